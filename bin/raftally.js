@@ -25,13 +25,13 @@ function refuse(sentence) {
 }
 
 if (!recent) {
-  const needed = `needs Node.js ${NEEDED.join(".")} or newer, and this is ${process.versions.node}`;
+  const needed = `needs Node.js ${NEEDED.join(".")} or newer, but this is ${process.versions.node}`;
   const advice = installed
     ? "install Node.js 24."
-    : "within the project, npm start and npx raftally use the right one.";
+    : "in the project directory, run npm start or npx raftally, which use a supported version.";
   refuse(`${needed}: ${advice}`);
 } else if (installed && !existsSync(join(root, "dist", "main.js"))) {
-  refuse("was installed from its sources without being built: let npm run scripts (--ignore-scripts=false).");
+  refuse("was installed from source but not built: reinstall it with --ignore-scripts=false.");
 } else {
   // V8 accepts FLAGS only at startup, so `serve` re-executes Node.js with them. This is skipped under a launcher
   // (detected by its IPC channel), which has already passed the flags, and on Windows, which has no execve.

@@ -56,10 +56,13 @@ const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
 
 /** Commands that raftally does not have, each with a hint on what to do instead. */
 const COMMAND_HINTS: readonly (readonly [RegExp, string])[] = [
-  [/^(?:down|quit|shutdown|stop)$/i, "Ctrl-C ends a cluster where it was started, and SIGTERM a node"],
+  [
+    /^(?:down|quit|shutdown|stop)$/i,
+    "stop a local cluster with Ctrl-C in its terminal, or a single node with SIGTERM",
+  ],
   [
     /^logs?$/i,
-    "each node of raftally cluster has its log in the data directory, and raftally serve prints it",
+    "raftally cluster writes each node's log to the data directory, and raftally serve prints its log",
   ],
 ];
 

@@ -20,12 +20,16 @@ import type { Terminal } from "./terminal.ts";
 
 export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
-  return explainingErrors(parsed, terminal, `back the cluster up to ${file}`, async () => {
+  return explainingErrors(parsed, terminal, `back up the cluster to ${file}`, async () => {
     const { json } = parsed.values;
     if (existsSync(file)) throw fileExistsError(file);
     const folder = dirname(resolve(file));
     if (!existsSync(folder))
-      throw commandFailure(`There is no directory ${folder}.`, "nothing was copied", "make it first");
+      throw commandFailure(
+        `The directory ${folder} does not exist.`,
+        "nothing was copied",
+        "create the directory first",
+      );
     const part = `${file}.${process.pid}.part`;
     const scratch = `${part}.verify`;
     return withCleanup(
@@ -103,8 +107,8 @@ export async function copyState(
   const { node, isReady } = await firstReady(withLocalNodes(url, data), signal);
   onNode?.(node);
   if (!isReady) {
-    const caveat = "the copy lacks what was counted without it, if anything was";
-    terminal.error(`No node is ready. ${node} answers, and ${caveat}: see raftally status.`);
+    const caveat = "the backup may be missing recent writes";
+    terminal.error(`No node is ready. Using ${node}, so ${caveat}. See raftally status.`);
   }
   const source = new NodeClient(node, { token });
   await download(source, part, signal);
@@ -159,7 +163,7 @@ async function firstReady(
     }
   }
   throw commandFailure(
-    `No node answers at ${urls.join(", ")}.`,
+    `No node responded at ${urls.join(", ")}.`,
     "nothing was copied",
     "raftally status --url URL",
   );
@@ -180,7 +184,7 @@ async function download(node: NodeClient, part: string, signal: AbortSignal): Pr
     if (error instanceof BadResponse) {
       if (error.status === 401) throw new Refused("TOKEN_REQUIRED", error.message, []);
       if (error.status === 403) throw new Refused("NOT_ALLOWED", error.message, []);
-      throw commandFailure(`${node.url} gave no backup.`, error.message, "another --url");
+      throw commandFailure(`${node.url} did not provide a backup.`, error.message, "another --url");
     }
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
     const why = signal.aborted ? "it took longer than --timeout" : systemReason(cause);
@@ -200,7 +204,7 @@ async function verify(part: string, scratch: string): Promise<BackupManifest> {
   } catch (error) {
     if (!(error instanceof Error && error.name === "BackupError")) throw error;
     throw commandFailure(
-      "What arrived is no whole backup, and was deleted.",
+      "The downloaded backup is incomplete or corrupted, and was deleted.",
       error.message,
       "again, or another --url",
     );
@@ -210,7 +214,7 @@ async function verify(part: string, scratch: string): Promise<BackupManifest> {
 /** Converts the error of an unreadable backup to a CommandFailure. Returns undefined for any other error. */
 export function explainBackupError(error: unknown): CommandFailure | undefined {
   if (!(error instanceof Error && error.name === "BackupError")) return undefined;
-  return commandFailure("The backup cannot be read.", error.message, "another one");
+  return commandFailure("The backup cannot be read.", error.message, "another backup file");
 }
 
 /**
@@ -228,7 +232,7 @@ export function publishFile(part: string, file: string): void {
 }
 
 export function fileExistsError(file: string, by = "a backup"): CommandFailure {
-  return commandFailure(`${file} exists already.`, `${by} never overwrites a file`, "another file name");
+  return commandFailure(`${file} already exists.`, `${by} never overwrites a file`, "another file name");
 }
 
 export function commandFailure(what: string, why: string, advice: string): CommandFailure {

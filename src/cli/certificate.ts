@@ -21,18 +21,18 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
   const key = await readText(files.key, "--tls-key");
   const x509 = orRefuse(
     () => new X509Certificate(cert),
-    () => `the file ${files.cert} of --tls-cert holds no certificate in PEM form (BEGIN CERTIFICATE)`,
+    () => `the --tls-cert file ${files.cert} contains no PEM certificate (BEGIN CERTIFICATE)`,
   );
   if (!x509.checkPrivateKey(parsePrivateKey(key, files.key))) {
     throw new StartRefusal(
-      `the key in ${files.key} does not belong to the first certificate in ${files.cert}: give the two files that ` +
-        "were made together, with the certificate of this node before those of its authority",
+      `the key in ${files.key} does not match the first certificate in ${files.cert}: specify a matching key ` +
+        "and certificate, and put this node's certificate before those of the certificate authority",
     );
   }
   const [beginsMs, expiresMs] = [Date.parse(x509.validFrom), Date.parse(x509.validTo)];
   if (expiresMs <= nowMs) {
     throw new StartRefusal(
-      `the certificate in ${files.cert} has expired at ${formatTimestamp(expiresMs)}: renew it`,
+      `the certificate in ${files.cert} expired at ${formatTimestamp(expiresMs)}: renew it`,
     );
   }
   if (beginsMs > nowMs) {
@@ -75,7 +75,7 @@ export async function readAuthorities(path: string): Promise<string> {
   const text = await readText(path, "--tls-ca");
   orRefuse(
     () => new X509Certificate(text),
-    () => `the file ${path} of --tls-ca holds no certificate in PEM form (BEGIN CERTIFICATE)`,
+    () => `the --tls-ca file ${path} contains no PEM certificate (BEGIN CERTIFICATE)`,
   );
   return text;
 }
@@ -87,7 +87,7 @@ function parsePrivateKey(text: string, path: string): KeyObject {
     () =>
       isLocked
         ? `the key in ${path} is protected by a passphrase: store it without one, readable by this user only`
-        : `the file ${path} of --tls-key holds no private key in PEM form (BEGIN PRIVATE KEY)`,
+        : `the --tls-key file ${path} contains no PEM private key (BEGIN PRIVATE KEY)`,
   );
 }
 
@@ -95,7 +95,7 @@ async function readText(path: string, flag: string): Promise<string> {
   try {
     return await readFile(path, "utf8");
   } catch (error) {
-    throw new StartRefusal(`the file ${path} of ${flag} cannot be read: ${systemReason(error)}`);
+    throw new StartRefusal(`the ${flag} file ${path} cannot be read: ${systemReason(error)}`);
   }
 }
 

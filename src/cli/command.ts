@@ -133,11 +133,12 @@ export const EXIT: Readonly<Record<ExitName, number>> = {
 };
 
 export const EXIT_MEANINGS: Readonly<Record<ExitName, string>> = {
-  done: "done",
-  failed: "it failed while running, or the cluster said no",
-  refused: "the command line, the configuration or the data directory is wrong: nothing was started",
-  unknown: "it may or may not have been done, because an answer was lost; the output says how to find out",
-  healthy: "nothing is wrong",
-  unhealthy: "something is wrong: what, and what to do, is printed",
-  blind: "it could not look: no node answered, there is no such directory, or the command line is not right",
+  done: "success",
+  failed: "the command failed, or the cluster refused the request",
+  refused: "invalid command line, configuration or data directory; nothing was started",
+  unknown: "the outcome is unknown because a response was lost; the output explains what to do",
+  healthy: "no problems were found",
+  unhealthy: "problems were found; the output explains how to fix them",
+  blind:
+    "the checks could not run: no node responded, the directory does not exist, or the command line is invalid",
 };

@@ -49,7 +49,7 @@ function withLocalClusterUrls(parsed: ClientArguments): ClientArguments {
   if (command.name === "doctor" || source("data") !== "flag" || source("url") !== "default") return parsed;
   const { data = DEFAULT_DATA } = values;
   const plan = storedPlan(data);
-  if (plan === undefined) throw new StartRefusal(`${data} holds no local cluster: give --url.`);
+  if (plan === undefined) throw new StartRefusal(`${data} does not contain a local cluster: specify --url.`);
   return { ...parsed, values: { ...values, url: plan.members.map(({ api }) => api) } };
 }
 
@@ -107,15 +107,16 @@ export function accessAdvice(parsed: ClientArguments, error: RaftallyError): str
   if (error instanceof OutcomeUnknown) {
     if (name === "token create")
       return `raftally token revoke ${parsed.positionals[0]}, then the same command again`;
-    return /^(?:token|access) /.test(name) ? "the same command again, which does no harm" : undefined;
+    return /^(?:token|access) /.test(name) ? "the same command again; it is safe to repeat" : undefined;
   }
   if (error.code !== "TOKEN_REQUIRED" && error.code !== "NOT_ALLOWED") return undefined;
   const { from, token, problem } = findCredentials(parsed) ?? {};
-  const asOperator = "--secret-file with the secret of the cluster, which allows everything";
+  const asOperator = "--secret-file with the cluster secret, which grants every permission";
   if (problem !== undefined) return `${asOperator}: ${problem}`;
   if (from === undefined) return `--token (or RAFTALLY_TOKEN) with a token of this cluster, or ${asOperator}`;
-  if (token === undefined) return `the secret that the nodes have: that of ${from} is another one`;
+  if (token === undefined) return `the secret that the nodes use; the secret from ${from} does not match it`;
   const { url = SHARED.url.fallback, data = DEFAULT_DATA } = parsed.values;
-  const orElse = localSecret(url, data) === undefined ? asOperator : "none, which asks as the operator";
-  return `another token than that of ${from} (raftally token create makes one), or ${orElse}`;
+  const orElse =
+    localSecret(url, data) === undefined ? asOperator : "omit the token to authenticate as the operator";
+  return `a different token from the one in ${from} (see raftally token create), or ${orElse}`;
 }

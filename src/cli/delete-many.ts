@@ -19,9 +19,12 @@ export async function deleteMany(
 ): Promise<number> {
   const { prefix, match, dryRun, yes, json, ifRevision, ifExists, idempotencyKey } = parsed.values;
   if (prefix === "" && match === undefined)
-    throw new UsageError("a KEY is needed, or --prefix or --match for many", "delete");
+    throw new UsageError("specify a KEY, or --prefix or --match to delete many counters", "delete");
   if (ifRevision !== undefined || ifExists || idempotencyKey !== undefined)
-    throw new UsageError("--if-revision, --if-exists and --idempotency-key are for one KEY", "delete");
+    throw new UsageError(
+      "--if-revision, --if-exists and --idempotency-key can be used only with a single KEY",
+      "delete",
+    );
   return explainingErrors(parsed, terminal, "delete these counters", async () => {
     const client = createClient(parsed.values);
     const wanted = { ...(prefix === "" ? {} : { prefix }), ...omitUndefined({ match }), limit: BATCH_SIZE };
@@ -30,7 +33,8 @@ export async function deleteMany(
     const count = `${keys.length.toLocaleString("en")} counter${keys.length === 1 ? "" : "s"}`;
     const some = keys.slice(0, SAMPLE_SIZE).map((key) => displayKey(terminal, key));
     const more = keys.length > SAMPLE_SIZE ? ", …" : "";
-    if (!json) terminal.error(keys.length === 0 ? "There is none." : `${count}: ${some.join(", ")}${more}`);
+    if (!json)
+      terminal.error(keys.length === 0 ? "No counters match." : `${count}: ${some.join(", ")}${more}`);
     if (dryRun || keys.length === 0) {
       const none = dryRun ? `${count} would be deleted` : "0 counters deleted";
       terminal.out(json ? JSON.stringify({ matching: keys.length, deleted: 0 }) : none);
@@ -40,7 +44,11 @@ export async function deleteMany(
       ? "yes"
       : await terminal.ask?.(`Type "yes" to delete ${keys.length === 1 ? "it" : "them"}: `);
     if (answer?.trim() !== "yes") {
-      terminal.error(answer === undefined ? "Nothing was deleted: say --yes." : "Nothing was deleted.");
+      terminal.error(
+        answer === undefined
+          ? "Nothing was deleted. Specify --yes to delete without confirmation."
+          : "Nothing was deleted.",
+      );
       return EXIT.refused;
     }
     for (let at = 0; at < keys.length; at += BATCH_SIZE) {

@@ -74,7 +74,7 @@ async function resolve(
   } catch (error) {
     if (isOptional) return [];
     const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    throw new Error(`${name} of --discover cannot be looked up (${code})`, { cause: error });
+    throw new Error(`the DNS lookup of ${name} for --discover failed (${code})`, { cause: error });
   }
 }
 

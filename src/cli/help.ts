@@ -9,20 +9,24 @@ import { wrap } from "./output.ts";
 export function generalHelp(): string {
   const rows = [...COMMANDS.filter(({ name }) => !name.includes(" ")), ...GROUPS];
   return `${[
-    "raftally: a counter service that does not lose a count.",
+    "raftally: a replicated counter service that does not lose counts.",
     "",
     "Usage: raftally COMMAND [options]",
     "",
     "Commands:",
     ...list(rows),
     "",
-    ...wrap("Begin with a cluster in one terminal, and count in another:", 0),
+    ...wrap("To get started, run a local cluster in one terminal and use it from another:", 0),
     "",
     "  raftally cluster",
     "  raftally incr visits",
     "  raftally list",
     "",
-    ...wrap("raftally COMMAND --help explains a command. Flags win over RAFTALLY_* variables.", 0),
+    ...wrap(
+      "Run raftally COMMAND --help for the options and examples of a command. Flags take precedence over " +
+        "RAFTALLY_* environment variables.",
+      0,
+    ),
   ].join("\n")}\n`;
 }
 
@@ -36,7 +40,7 @@ export function groupHelp({ name: group, about }: CommandGroup): string {
     "Commands:",
     ...list(commands),
     "",
-    ...wrap(`raftally ${group} COMMAND --help explains a command.`, 0),
+    ...wrap(`Run raftally ${group} COMMAND --help for the options and examples of a command.`, 0),
   ].join("\n")}\n`;
 }
 
@@ -73,7 +77,7 @@ function unflagged({ options, unflagged: [name] = [] }: Command): readonly strin
 }
 
 function formatAliases({ aliases = [] }: Command): readonly string[] {
-  return aliases.length === 0 ? [] : [`Also understood: ${aliases.join(", ")}`, ""];
+  return aliases.length === 0 ? [] : [`Aliases: ${aliases.join(", ")}`, ""];
 }
 
 function formatFlag({ flag, placeholder }: Option<unknown>): string {

@@ -172,7 +172,7 @@ class Search<S> {
       if (this.#isMember(wanted, reply)) return undefined;
       const { id, clusterId } = this.#options.identify(reply.status);
       const cluster = clusterId === wanted.clusterId ? "" : ` of cluster "${clusterId}"`;
-      return { kind: "wrongNode", api, reason: `it leads to ${id}${cluster}` };
+      return { kind: "wrongNode", api, reason: `the URL reaches ${id}${cluster}` };
     }
     return { kind: "unreachable", api, reason: reply.reason };
   }

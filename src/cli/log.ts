@@ -45,7 +45,7 @@ export function openLog({ level, format, node, extraFields = () => ({}) }: LogOp
     };
     pino({ ...options, level: "warn" }, { write }).warn(
       { event: "log-dropped", lines },
-      `${lines} lines of the log are missing here: they were dropped because nothing read them`,
+      `${lines} log lines were dropped here because the output was not being read`,
     );
     return text;
   };

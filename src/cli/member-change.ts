@@ -61,19 +61,20 @@ export class MemberSession {
    */
   async waitingNode(url: string): Promise<NewMember> {
     const read = readUrl(url);
-    if (!read.ok) throw cannotAdd(url, `a node is named by ${read.expected}`);
+    if (!read.ok) throw cannotAdd(url, `the address must be ${read.expected}`);
     const { token } = this.#parsed.values;
     const node = new RaftallyClient({ urls: [read.value], discoverMs: 0, ...omitUndefined({ token }) });
     const found = await this.change.contact((wait) => node.status(wait));
     const { state, id, incarnation, peerAddress: peer, apiUrl: api } = found;
     if (incarnation === undefined || peer === undefined || api === undefined) {
-      throw cannotAdd(url, `${id} has not said yet who it is; try again in a moment`);
+      throw cannotAdd(url, `${id} has not reported its identity yet; try again in a moment`);
     }
     const isKnown = async (): Promise<boolean> =>
       (await this.members()).some((member) => member.id === id && member.incarnation === incarnation);
-    if (state === "forming") throw cannotAdd(url, `${id} waits for the other members of a new cluster there`);
+    if (state === "forming")
+      throw cannotAdd(url, `${id} is forming a new cluster and is waiting for its other members`);
     if (state === "running" && !(await isKnown())) {
-      throw cannotAdd(url, `${id} belongs to the cluster "${found.clusterId}" already`);
+      throw cannotAdd(url, `${id} already belongs to the cluster "${found.clusterId}"`);
     }
     return { id, incarnation, peer, api };
   }
@@ -204,7 +205,7 @@ export class MemberChange {
       throw new CommandFailure({
         what: "The membership was changed, but a later request of this command failed.",
         why: error.message,
-        try: "raftally member list shows who belongs to the cluster",
+        try: "raftally member list shows the current members",
         exitCode: EXIT.failed,
       });
     }
@@ -309,7 +310,8 @@ export class MemberChange {
       // because a deposed leader may briefly report an outdated member list.
       missing = member === undefined && members.some(({ leads }) => leads) ? missing + 1 : 0;
       if (missing >= MISSING_POLLS) throw this.#removedError(id);
-      const line = member === undefined ? `no leader tells how far ${id} is; waiting` : formatCatchUp(member);
+      const line =
+        member === undefined ? `waiting for a leader to report the progress of ${id}` : formatCatchUp(member);
       // Only the leader knows a learner's progress (`match`, the last replicated log index). If `match` is missing, the
       // response came from a follower, so keep waiting.
       if (member?.role === "voter" || (line === undefined && member?.match !== undefined)) return;
@@ -318,19 +320,19 @@ export class MemberChange {
       const linking = member?.reachable === false && performance.now() - startedMs < LINK_MS;
       if (line !== undefined && !linking) this.#reportOnce(line);
       if (this.#isPastDeadline()) {
-        const why = `it is a member and goes on by itself (${line ?? "no leader tells how far it is"})`;
-        throw this.#timeoutError(`${id} has not caught up`, why, "raftally member list shows how far it is");
+        const why = `it is a member and continues to catch up in the background (${line ?? "no leader has reported its progress"})`;
+        throw this.#timeoutError(`${id} has not caught up`, why, "raftally member list shows its progress");
       }
       await this.#pause();
     }
   }
 
   #removedError(id: string): CommandFailure {
-    const what = `${id} is no member any more: somebody has removed it meanwhile.`;
+    const what = `${id} is no longer a member: it was removed while this command was waiting.`;
     return new CommandFailure({
       what,
       why: "it will not catch up",
-      try: "raftally member list shows who belongs to the cluster",
+      try: "raftally member list shows the current members",
       exitCode: 1,
     });
   }
@@ -379,7 +381,7 @@ function reasonToWait(
   request: MembershipChange,
 ): string {
   if (error.code === "ALREADY_CHANGING")
-    return formatChange(members) ?? "another change is under way; waiting";
+    return formatChange(members) ?? "waiting for another membership change to finish";
   if (error.code === "NOT_CAUGHT_UP") {
     const id = request.kind === "replace" ? request.by : "id" in request ? request.id : request.member.id;
     const learner = members.find((member) => member.id === id);

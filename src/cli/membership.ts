@@ -27,7 +27,7 @@ export function faultTolerance(members: readonly MemberView[]): Tolerance {
 
 /** Returns a text such as `n4 is catching up, 62 %, about 4 s left`, or undefined once the member has caught up. */
 export function formatCatchUp({ id, catchUp, reachable }: MemberView): string | undefined {
-  if (!reachable) return `${id} cannot be reached at the moment; waiting for it`;
+  if (!reachable) return `${id} is unreachable; waiting for it`;
   if (catchUp === undefined) return undefined;
   const left = catchUp.msLeft === undefined ? "" : `, about ${formatRoughTime(catchUp.msLeft)} left`;
   return `${id} is catching up, ${Math.floor(catchUp.percent)} %${left}`;
@@ -51,7 +51,7 @@ export function formatChange(members: readonly MemberView[]): string | undefined
     named("joining") === "" ? [] : [`${named("joining")} will vote`],
     named("leaving") === "" ? [] : [`${named("leaving")} will leave`],
   ].flat();
-  return parts.length === 0 ? undefined : `A change of the voters is under way: ${parts.join(", ")}.`;
+  return parts.length === 0 ? undefined : `A membership change is in progress: ${parts.join(", ")}.`;
 }
 
 /**
@@ -68,8 +68,8 @@ export function formatChangeWithAdvice(
 }
 
 const STUCK_CHANGE_ADVICE =
-  "No node leads, and this change needs a majority of the voters before it and one of those after it: start the nodes " +
-  "that are down. If one of them is lost for good, raftally recover on the survivor is the way out.";
+  "There is no leader. This change needs a majority of both the old and the new voters, so start the " +
+  "nodes that are down. If one of them is permanently lost, run raftally recover on the surviving node.";
 
 const COLUMNS: readonly Column[] = [
   { title: "member" },
@@ -115,19 +115,19 @@ export function formatPlan(before: Tolerance, after: Tolerance): readonly string
   if (reachable < after.voters) {
     const spare = reachable - majority;
     const left =
-      spare > 0 ? `${spare} more may fail` : spare === 0 ? "no other may fail" : "that is no majority";
-    lines.push(`Of the ${after.voters}, ${reachable} can be reached now: ${left}.`);
+      spare > 0 ? `${spare} more may fail` : spare === 0 ? "no other may fail" : "that is not a majority";
+    lines.push(`${reachable} of the ${after.voters} voters can be reached now: ${left}.`);
   }
   if (before.voters === 1 && after.voters === 2) {
     lines.push(
-      "Until the change is in force both nodes are needed, and as long as there are 2 voters: if one of them is down, " +
-        "nothing is decided.",
+      "Both nodes are needed during the change, and for as long as there are 2 voters: if either is down, " +
+        "the cluster is unavailable.",
     );
   }
   if (after.voters > before.voters && after.mayFail === before.mayFail) {
-    lines.push("One more voter, and no more failures that can be borne: an odd number of voters is better.");
+    lines.push("The additional voter does not improve fault tolerance. Use an odd number of voters.");
   }
-  if (after.mayFail < before.mayFail) lines.push("Fewer failures can be borne than before.");
+  if (after.mayFail < before.mayFail) lines.push("The cluster will tolerate fewer failures than before.");
   return lines;
 }
 

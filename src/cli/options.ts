@@ -61,7 +61,7 @@ const URL: readonly string[] = ["http://127.0.0.1:4000"];
 
 /** The options that several commands use. An option that only one command uses is declared with that command. */
 export const SHARED = {
-  help: toggle("help", "Show this text."),
+  help: toggle("help", "Show this help."),
   version: toggle("version", "Print the version of raftally and of Node.js."),
   data: defaulted("data", DEFAULT_DATA, {
     env: "RAFTALLY_DATA",
@@ -73,65 +73,67 @@ export const SHARED = {
   id: optional("id", {
     env: "RAFTALLY_ID",
     placeholder: "ID",
-    help: "The name of this node: 1 to 32 of a-z, 0-9 and -. Never reuse a name within a cluster.",
+    help: "The ID of this node: 1 to 32 characters from a-z, 0-9 and -. Never reuse an ID within a cluster.",
     read: id,
   }),
   clusterId: optional("cluster-id", {
     env: "RAFTALLY_CLUSTER_ID",
     placeholder: "NAME",
-    help: "The name of the cluster, the same on every member: nodes of different clusters never mix.",
+    help: "The name of the cluster, which must be the same on every member. Nodes reject peers from other clusters.",
     read: name,
   }),
   listen: defaulted("listen", LISTEN, {
     env: "RAFTALLY_LISTEN",
     placeholder: "HOST:PORT",
     fallbackLabel: formatAddress(LISTEN),
-    help: "Where to answer clients. 0.0.0.0:4000 is every IPv4 interface.",
+    help: "The address to listen on for HTTP clients. Use 0.0.0.0:4000 for all IPv4 interfaces.",
     read: address,
   }),
   listenPeer: defaulted("listen-peer", LISTEN_PEER, {
     env: "RAFTALLY_LISTEN_PEER",
     placeholder: "HOST:PORT",
     fallbackLabel: formatAddress(LISTEN_PEER),
-    help: "Where to answer the other nodes.",
+    help: "The address to listen on for the other nodes.",
     read: address,
   }),
   tlsCa: optional("tls-ca", {
     env: "RAFTALLY_TLS_CA",
     placeholder: "FILE",
     help:
-      "Trust nodes whose certificate is of an authority in this file, in PEM form, and no others. If not given, the " +
-      "authorities that Node.js knows, and those in NODE_EXTRA_CA_CERTS.",
+      "Trust only the certificate authorities in this PEM file. By default, the authorities built into " +
+      "Node.js and those in NODE_EXTRA_CA_CERTS are trusted.",
     read: path,
   }),
   advertise: optional("advertise", {
     env: "RAFTALLY_ADVERTISE",
     placeholder: "URL",
-    help: "Where clients reach this node. Taken from --members or --listen if not given.",
+    help: "The URL that clients use to reach this node. By default, it is taken from --members or --listen.",
     read: url,
   }),
   advertisePeer: optional("advertise-peer", {
     env: "RAFTALLY_ADVERTISE_PEER",
     placeholder: "HOST:PORT",
-    help: "Where the other nodes reach this node. Taken from --members or --listen-peer if not given.",
+    help:
+      "The address that other nodes use to reach this node. By default, it is taken from --members or " +
+      "--listen-peer.",
     read: address,
   }),
   writes: defaulted("writes", "redirect", {
     env: "RAFTALLY_WRITES",
-    placeholder: "HOW",
+    placeholder: "MODE",
     fallbackLabel: "redirect",
     help:
-      "What a follower does with a write. redirect: respond with 307 and the leader's URL. forward: forward it " +
-      "to the leader's peer address, for clients that reach only a load balancer or a container's port. Requests " +
-      "with a token, an Origin or Prefer: forward, and those in the formats of other services (POST /increment " +
-      "and so on), are forwarded in both modes.",
+      "How a follower handles a write. redirect: respond with 307 and the leader's URL. forward: send the " +
+      "write to the leader's peer address. Use forward if clients can reach only a load balancer or a " +
+      "container's port. In both modes, a follower forwards requests that have a token, an Origin header or " +
+      "Prefer: forward, and requests in the formats of other services, such as POST /increment.",
     read: choice("redirect", "forward"),
   }),
   badges: {
     ...toggle(
       "badges",
-      "Count visitors: GET /hit/KEY.svg adds 1 to KEY and answers with a picture of the number. Without this, no GET " +
-        "ever changes anything.",
+      "Enable hit counter badges: GET /hit/KEY.svg adds 1 to KEY and returns an image of the value. Without " +
+        "this option, GET requests never change a counter.",
     ),
     env: "RAFTALLY_BADGES",
   },
@@ -139,8 +141,8 @@ export const SHARED = {
     env: "RAFTALLY_ALLOW_ORIGIN",
     placeholder: "URL[,URL]",
     help:
-      "Allow pages at these URLs to read and write counters from a browser, as pages of the nodes may: " +
-      "your own site, or the name under which a proxy serves the nodes.",
+      "Allow web pages from these origins to read and write counters (CORS), like the nodes' own pages. List " +
+      "your site, or the public URL of a proxy in front of the nodes.",
     read: pages,
     isList: true,
   }),
@@ -148,33 +150,37 @@ export const SHARED = {
     env: "RAFTALLY_RATE_LIMIT",
     placeholder: "N/TIME",
     help:
-      "Refuse requests of one client beyond N in TIME: 100/10s, 5000/m. A client is a valid token, or else " +
-      "an address, so clients without a token share one limit behind a proxy. Health checks and metrics do not " +
-      "count. A forwarded request counts at the node that received it.",
+      "Limit each client to N requests per TIME, such as 100/10s or 5000/m. A client is identified by its " +
+      "API token if it has a valid one, and otherwise by its IP address, so clients without a token share " +
+      "one limit behind a proxy. Health checks and metrics are exempt. A forwarded request is counted by the " +
+      "node that received it.",
     read: rate,
   }),
   secret: optional("secret", {
     env: "RAFTALLY_SECRET",
     placeholder: "TEXT",
     help:
-      "The secret by which the nodes of a cluster know each other, the same on every member, at least " +
-      `${SECRET_CHARACTERS_MIN} characters. Required if a peer address is not loopback. Other users of this machine ` +
-      "can read flags: prefer the variable, or --secret-file.",
+      "The cluster secret, which the nodes use to authenticate each other. It must be the same on every " +
+      `member and have at least ${SECRET_CHARACTERS_MIN} characters. Required unless all peer addresses are ` +
+      "loopback addresses. Other users of this machine can see command lines, so prefer the environment " +
+      "variable or --secret-file.",
     read: text,
   }),
   secretFile: optional("secret-file", {
     env: "RAFTALLY_SECRET_FILE",
     placeholder: "FILE",
     help:
-      "The file with the secret, without surrounding white space. Excludes --secret. A running node reads it again when it " +
-      "changes.",
+      "Read the cluster secret from FILE, ignoring leading and trailing whitespace. A running node reloads " +
+      "the file when it changes. Cannot be combined with --secret.",
     read: path,
   }),
   url: defaulted("url", URL, {
     env: "RAFTALLY_URL",
     placeholder: "URL[,URL]",
     fallbackLabel: URL.join(","),
-    help: "The nodes to ask. With several, one of them may be down (health asks only the first).",
+    help:
+      "The URLs of the nodes to contact. If one node is down, the command tries the others. raftally health " +
+      "uses only the first URL.",
     read: urls,
     isList: true,
   }),
@@ -182,77 +188,90 @@ export const SHARED = {
     env: "RAFTALLY_TIMEOUT",
     placeholder: "TIME",
     fallbackLabel: "5s",
-    help: "Timeout for the whole command, with all retries.",
+    help: "The timeout for the whole command, including retries.",
     read: duration(10, 86_400_000),
   }),
-  json: toggle("json", "Print JSON, for programs."),
-  max: optional("max", { placeholder: "N", help: "Refuse if the result would be above N.", read: int64 }),
+  json: toggle("json", "Print the output as JSON."),
+  max: optional("max", {
+    placeholder: "N",
+    help: "Refuse the change if the new value would be greater than N.",
+    read: int64,
+  }),
   expires: optional("expires", {
     placeholder: "WHEN",
     help:
-      "End the counter then: after a duration such as 1m or 24h, or at a moment such as 2030-01-31T00:00:00Z. The next " +
-      "increment begins a new one. An end that the counter has stays.",
+      "Expire the counter after a TTL such as 1m or 24h, or at a timestamp such as 2030-01-31T00:00:00Z. " +
+      "After that, the next increment creates a new counter. An increment keeps an existing expiry unless " +
+      "you specify --renew.",
     read: text,
   }),
   ifRevision: optional("if-revision", {
     placeholder: "N",
-    help: "Refuse unless this is the revision of the counter, as raftally get --json shows it. 0: it must not exist.",
+    help:
+      "Write only if the counter's revision is N, as shown by raftally get --json. Revision 0 means that the " +
+      "counter must not exist.",
     read: wholeNumber(0, 999_999_999_999_999),
   }),
-  ifAbsent: toggle("if-absent", "Only if the counter does not exist yet."),
-  ifExists: toggle("if-exists", "Only if the counter exists."),
+  ifAbsent: toggle("if-absent", "Write only if the counter does not exist."),
+  ifExists: toggle("if-exists", "Write only if the counter exists."),
   idempotencyKey: optional("idempotency-key", {
     placeholder: "KEY",
-    help: "With the same KEY, a repeated command counts only once, for 10 minutes. Random if not given.",
+    help:
+      "Make the command safe to repeat: for 10 minutes, a repeat with the same KEY is not applied again. By " +
+      "default, a random key is used.",
     read: text,
   }),
   token: optional("token", {
     env: "RAFTALLY_TOKEN",
     placeholder: "TOKEN",
     help:
-      "A bearer token to send. If not given, the operator's token, where the secret of the cluster is known: from " +
-      "--secret-file or --secret, or because the cluster runs in ./data.",
+      "The API token to authenticate with. By default, the command uses the operator token if it knows the " +
+      "cluster secret, either from --secret-file or --secret, or from a local cluster in ./data.",
     read: bearerToken,
   }),
   prefixes: optional("prefix", {
     placeholder: "TEXT[,TEXT]",
-    help: "The rights without a PREFIX are only for keys that begin with TEXT; for all keys if not given. Not allowed with operate.",
+    help:
+      "Restrict the permissions that have no =PREFIX to keys that start with TEXT. By default, they apply to " +
+      "all keys. Cannot be combined with the operate permission.",
     read: prefixes,
     isList: true,
   }),
   consistency: defaulted("consistency", "linearizable", {
-    placeholder: "WHICH",
+    placeholder: "LEVEL",
     fallbackLabel: "linearizable",
     help:
-      "linearizable: see every write acknowledged before. stale: read what one node has now; works without " +
-      "a majority.",
+      "linearizable: the read includes every acknowledged write. stale: read one node's current state, which " +
+      "may be out of date but is available without a majority.",
     read: choice("linearizable", "stale"),
   }),
   minIndex: optional("min-index", {
     placeholder: "N",
     help:
-      "Wait until the node has applied entry N of the log, the `index` that a write prints with --json. So " +
-      "a stale read includes your own write.",
+      "Wait until the node has applied log entry N. Pass the index that a write prints with --json, so that " +
+      "a stale read includes that write.",
     read: wholeNumber(0, 999_999_999_999_999),
   }),
   prefix: defaulted("prefix", "", {
     placeholder: "TEXT",
     fallbackLabel: "every key",
-    help: "Only keys that begin with TEXT.",
+    help: "Select only keys that start with TEXT.",
     read: text,
   }),
   match: optional("match", {
     placeholder: "GLOB",
-    help: "Only keys that match GLOB as a whole: * any text, ? one character, [a-z] one of these, \\ takes the next as it is.",
+    help:
+      "Select only keys that match GLOB in full. * matches any text, ? one character, and [a-z] one " +
+      "character in a range. \\ escapes the next character.",
     read: text,
   }),
-  yes: toggle("yes", "Do not ask."),
+  yes: toggle("yes", "Do not ask for confirmation."),
   limit: optional("limit", {
     placeholder: "N",
-    help: "At most N; all of them if not given.",
+    help: "Print at most N results.",
     read: wholeNumber(1, 1_000_000_000),
   }),
-  dryRun: toggle("dry-run", "Change nothing, and print what the change would mean."),
+  dryRun: toggle("dry-run", "Show what would change, without changing anything."),
 };
 
 /** The options of every command that sends requests to a cluster. */

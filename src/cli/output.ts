@@ -14,7 +14,7 @@ export const CONSOLE: Terminal = {
   error: (line) => void process.stderr.write(`${line}\n`),
   nonBlocking: () => {
     const gap = (lines: number): string =>
-      `raftally: ${lines} lines are missing here: they were dropped because nothing read them\n`;
+      `raftally: ${lines} lines were dropped here because the output was not being read\n`;
     const [out, error] = [new LogWriter(1, gap), new LogWriter(2, gap)];
     return { out: (line) => out.write(`${line}\n`), error: (line) => error.write(`${line}\n`) };
   },
@@ -147,7 +147,7 @@ function explainByType(operation: string, error: RaftallyError): Explanation {
       try:
         key === undefined
           ? SEE_MEMBERS
-          : `the same command again with --idempotency-key ${shellWord(key)}: it counts once at most`,
+          : `the same command again with --idempotency-key ${shellWord(key)}, which prevents it from being applied twice`,
       exitCode: EXIT.unknown,
     };
   }
@@ -175,7 +175,7 @@ function explainByType(operation: string, error: RaftallyError): Explanation {
 function waitAdvice({ limit }: Refused): string | undefined {
   if (limit?.expiresAt === undefined) return undefined;
   const rest = limit.remaining === 0n ? "" : `; until then, ${limit.remaining} would still fit`;
-  return `again at ${limit.expiresAt}, when the counter ends${rest}`;
+  return `again at ${limit.expiresAt}, when the counter expires${rest}`;
 }
 
 /** Returns true if a node accepted a connection but did not respond. Such a node is busy or paused. */
@@ -186,7 +186,10 @@ export function hasTimedOut({ attempts }: Pick<RaftallyError, "attempts">): bool
 /** Returns the advice for the case that no node responded. */
 export function silenceAdvice(failure: Pick<RaftallyError, "attempts">): string {
   if (!hasTimedOut(failure)) return ADVICE["UNREACHABLE"] ?? "";
-  return "a longer --timeout, as a node is there and is busy or stopped; --url with other nodes of its cluster asks those too";
+  return (
+    "a longer --timeout, because a node accepted the connection but is busy or paused; or add other nodes " +
+    "of the cluster to --url"
+  );
 }
 
 export function printExplanation(terminal: Terminal, { what, why, try: advice }: Explanation): void {
@@ -195,32 +198,33 @@ export function printExplanation(terminal: Terminal, { what, why, try: advice }:
   terminal.error(`  try: ${advice}`);
 }
 
-const SEE_STATUS = "raftally status shows which nodes are up; a majority of them is needed";
+const SEE_STATUS = "raftally status shows which nodes are up; a majority must be running";
 
-const SEE_MEMBERS = "raftally member list shows who belongs to the cluster, and how far everybody is";
+const SEE_MEMBERS = "raftally member list shows the members and their progress";
 
 const ADVICE: Readonly<Record<string, string>> = {
   COUNTER_NOT_FOUND: "raftally list shows the counters that exist",
-  HOLD_NOT_FOUND: "raftally incr with --hold again, which is refused if nothing is left",
+  HOLD_NOT_FOUND: "raftally incr with --hold to create a new hold, if enough is still available",
   HOLD_TOO_SMALL: "--by with the same sign as the hold, or raftally resize to hold more first",
   EXPIRY_PASSED: "a later timestamp, or a duration such as 15m",
-  COUNTER_OVERFLOW: "a smaller step, or another counter: values are signed 64-bit integers",
-  REVISION_MISMATCH: "raftally get KEY --json shows the value and the revision that it has now",
-  LIMIT_REACHED: "raftally get shows the value that meets the bound",
+  COUNTER_OVERFLOW: "a smaller amount, or another counter: values are signed 64-bit integers",
+  REVISION_MISMATCH: "raftally get KEY --json shows the current value and revision",
+  LIMIT_REACHED: "raftally get shows the current value",
   EVENT_TOO_LATE: "a longer --expires, which counts from the end of the period",
   INVALID_KEY: `another key: ${KEY_RULE}`,
-  IDEMPOTENCY_KEY_REUSED: "another --idempotency-key, or none: one is made up for each call",
-  UNREACHABLE: "raftally cluster starts a cluster here; --url or RAFTALLY_URL names one elsewhere",
-  UNEXPECTED_ANSWER: "--url with the address of a Raftally node: something else answered there",
+  IDEMPOTENCY_KEY_REUSED: "another --idempotency-key, or omit it to use a random key",
+  UNREACHABLE: "raftally cluster to start a local cluster, or --url or RAFTALLY_URL to use a remote one",
+  UNEXPECTED_ANSWER:
+    "--url with the address of a Raftally node; a different service responded at this address",
   NO_LEADER: SEE_STATUS,
-  READ_TIMEOUT: `${SEE_STATUS}; --consistency stale reads without one`,
+  READ_TIMEOUT: `${SEE_STATUS}; --consistency stale reads without a majority`,
   OVERLOADED: "again in a moment, or with a longer --timeout",
   PREFIX_IN_USE: "raftally list --prefix __db: shows the counters to rename or delete first",
-  TOKEN_EXISTS: "another name, or raftally token revoke with this one first",
-  TOKEN_NOT_FOUND: "raftally token list shows the tokens that there are",
+  TOKEN_EXISTS: "another name, or revoke the existing token first with raftally token revoke",
+  TOKEN_NOT_FOUND: "raftally token list shows the existing tokens",
   MEMBER_NOT_FOUND: SEE_MEMBERS,
-  ID_USED: "another --id for the new node: an id is never used twice in the life of a cluster",
-  ALREADY_CHANGING: `again when the other change is through; ${SEE_MEMBERS}`,
+  ID_USED: "another --id for the new node, because a cluster never reuses a node ID",
+  ALREADY_CHANGING: `again when the other change has finished; ${SEE_MEMBERS}`,
   WOULD_LOSE_QUORUM: SEE_MEMBERS,
   NOT_CAUGHT_UP: `again in a moment; ${SEE_MEMBERS}`,
   INVALID_CHANGE: SEE_MEMBERS,
@@ -246,18 +250,18 @@ export function systemReason(error: unknown): string {
 }
 
 const SYSTEM_REASONS: Readonly<Record<string, string>> = {
-  EACCES: "this user has no permission",
-  EPERM: "this user has no permission",
+  EACCES: "permission denied",
+  EPERM: "permission denied",
   EROFS: "the file system is read-only",
   ENOSPC: "the disk is full",
   ENOTDIR: "a part of the path is a file, not a directory",
   EISDIR: "it is a directory",
-  EEXIST: "a file is in the way",
+  EEXIST: "a file with that name already exists",
   ENOENT: "it does not exist",
   ECONNREFUSED: "nothing listens there",
   ECONNRESET: "the connection broke",
   UND_ERR_SOCKET: "the connection broke",
-  ENOTFOUND: "the host name is not known",
+  ENOTFOUND: "unknown host name",
   EHOSTUNREACH: "the host cannot be reached",
   ENETUNREACH: "the network cannot be reached",
 };

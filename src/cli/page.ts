@@ -61,13 +61,15 @@ export async function buildPageIfMissing(
   const isClone = existsSync(join(root, "vite.config.ts"));
   if (!isClone || hasPage(root)) return;
   if (!existsSync(vitePath(root))) {
-    return warn("there is no dashboard: vite, which builds it, is not installed (npm install brings it).");
+    return warn(
+      "the dashboard is unavailable: it is built with vite, which is not installed (run npm install).",
+    );
   }
   try {
     await build(root);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    warn(`there is no dashboard: building it failed (${why}).`);
+    warn(`the dashboard is unavailable: the build failed (${why}).`);
   }
 }
 

@@ -39,7 +39,8 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
   if (first === "help") return { kind: "help", about: findCommand(others)?.found };
   if (first !== undefined && VERSION.includes(first)) return { kind: "version" };
   const named = findCommand(words);
-  if (named === undefined) throw new UsageError(`a command comes first, and ${first ?? argv[0]} is none`);
+  if (named === undefined)
+    throw new UsageError(`the first argument must be a command, but it is ${first ?? argv[0]}`);
   if (named.kind === "group") return { kind: "help", about: named.found };
   const { found: command, rest } = named;
   const line = readLine(command, [...leading, ...rest]);
@@ -55,7 +56,7 @@ export function parseCommandLine(argv: readonly string[], environment: Environme
 function refuseHost(argv: readonly string[], environment: Environment): void {
   const withUrl = translateHostFlags(argv);
   if (withUrl === undefined) return;
-  const refusal = new UsageError("-h shows help, and --url names a node", undefined, withUrl);
+  const refusal = new UsageError("-h shows help; use --url to specify a node", undefined, withUrl);
   if (suggestedLine(refusal, environment) !== undefined) throw refusal;
 }
 
@@ -122,7 +123,7 @@ function findCommand(words: readonly string[]): Named | undefined {
   const found = findByName(first);
   if (found !== undefined) return { kind: "command", found, rest: words.slice(1) };
   const hint = findCommandHint(first);
-  if (hint !== undefined) throw new UsageError(`there is no command ${first}: ${hint}`);
+  if (hint !== undefined) throw new UsageError(`unknown command ${first}: ${hint}`);
   const names = [
     ...COMMANDS.flatMap(({ name, aliases = [] }) => [name, ...aliases]),
     ...GROUPS.map(({ name }) => name),
@@ -134,7 +135,7 @@ function findCommand(words: readonly string[]): Named | undefined {
   const near = word === undefined ? undefined : (findByName(word)?.name ?? word);
   const suggestion = translateAlias(words) ?? (near === undefined ? undefined : [near, ...words.slice(1)]);
   throw new UsageError(
-    `there is no command ${first}${didYouMean(commandName(suggestion))}`,
+    `unknown command ${first}${didYouMean(commandName(suggestion))}`,
     undefined,
     suggestion,
   );
@@ -152,12 +153,15 @@ function findInGroup(group: CommandGroup, word: string | undefined, rest: readon
   const prefix = `${group.name} `;
   const words = COMMANDS.flatMap(({ name }) => (name.startsWith(prefix) ? name.slice(prefix.length) : []));
   if (word.startsWith("-")) {
-    throw new UsageError(`raftally ${group.name} is followed by one of ${words.join(", ")}`, group.name);
+    throw new UsageError(
+      `raftally ${group.name} needs one of these commands: ${words.join(", ")}`,
+      group.name,
+    );
   }
   const near = suggest(normalizeWord(word), words);
   const suggestion = near === undefined ? undefined : [group.name, near, ...rest];
   const hint = didYouMean(near === undefined ? undefined : prefix + near);
-  throw new UsageError(`there is no command ${group.name} ${word}${hint}`, group.name, suggestion);
+  throw new UsageError(`unknown command ${group.name} ${word}${hint}`, group.name, suggestion);
 }
 
 /** Finds a command by its name or an alias. As in redis-cli, the match is case-insensitive. */
@@ -209,7 +213,7 @@ function readLine(command: Command, argv: readonly string[]): Line {
     const { name, option } = found;
     const before = flags.get(name);
     if (before !== undefined && option.isList !== true) {
-      throw new UsageError(`${token.rawName} was given twice`, command.name);
+      throw new UsageError(`${token.rawName} was specified twice`, command.name);
     }
     const text = flagText(command, option, showSign(token.value), token.inlineValue === true);
     flags.set(name, { text: before === undefined ? text : `${before.text},${text}`, at: token.index });
@@ -303,7 +307,7 @@ function unknownFlag(
     // arguments if it is the command's first positional, and after them otherwise.
     const rest = args.toSpliced(index, inlineValue === true ? 1 : 2);
     const words = position === 0 ? [given, ...rest] : [...rest, given];
-    const hint = `: ${command.positionals[position]} stands without one`;
+    const hint = `: ${command.positionals[position]} is specified without a flag`;
     return new UsageError(message + hint, command.name, [...command.name.split(" "), ...words]);
   }
   const owner = COMMANDS.find(({ options }) => Object.values(options).some(({ flag }) => flag === name));
@@ -386,7 +390,7 @@ function extraArgumentError(command: Command, { args, flags }: Line, extra: stri
     words.push(placeholder);
   }
   const takes = words.length === 0 ? "takes no arguments" : `takes one ${words.join(" and one ")}`;
-  return new UsageError(`raftally ${name} ${takes}, so "${visible(extra)}" is too much`, name, line);
+  return new UsageError(`unexpected argument "${visible(extra)}": raftally ${name} ${takes}`, name, line);
 }
 
 /** Suggests a correction of the arguments that makes the extra argument valid. Returns undefined if there is none. */

@@ -14,7 +14,7 @@ export const PERIOD_OPTIONS = {
   }),
   zone: optional("zone", {
     placeholder: "ZONE",
-    help: "With --per: the time zone of the periods, such as Europe/Berlin. UTC if not given.",
+    help: "With --per: the time zone of the periods, such as Europe/Berlin. The default is UTC.",
     read: text,
   }),
   anchor: optional("anchor", {
@@ -35,6 +35,6 @@ type PeriodValues = { readonly [Name in keyof PeriodOptions]?: PeriodOptions[Nam
 export function periodOptions({ per, zone, anchor, at }: PeriodValues, command: string): PeriodOptions {
   if (anchor !== undefined && per !== "month") throw new UsageError("--anchor needs --per month", command);
   if (per === undefined && (zone !== undefined || at !== undefined))
-    throw new UsageError(`${zone === undefined ? "--at" : "--zone"} needs --per, the period`, command);
+    throw new UsageError(`${zone === undefined ? "--at" : "--zone"} needs --per, such as --per day`, command);
   return omitUndefined({ per, zone, anchor, at });
 }

@@ -35,12 +35,12 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
   const { id, clusterId, withoutTokens, json } = values;
   if (id === undefined)
     throw new UsageError(
-      "--id (or RAFTALLY_ID) is needed: the name of the new cluster's first node",
+      "--id (or RAFTALLY_ID) is required: specify the ID of the new cluster's first node",
       "restore",
     );
   if (clusterId === undefined) {
     throw new UsageError(
-      "--cluster-id (or RAFTALLY_CLUSTER_ID) is needed: a name for the new cluster, which no other has had",
+      "--cluster-id (or RAFTALLY_CLUSTER_ID) is required: specify a name that no other cluster has used",
       "restore",
     );
   }
@@ -75,9 +75,10 @@ function tokenLines(
   const count = countTokens(restored);
   if (count === 0) return [];
   const what = count === 1 ? "1 access token" : `${count} access tokens`;
-  if (withoutTokens) return [`${what} of the backup left out: create new ones with raftally token create`];
+  if (withoutTokens)
+    return [`${what} in the backup not restored: create new ones with raftally token create`];
   return [
-    `${what} restored: any that were revoked since the backup are valid again; --without-tokens leaves all out`,
+    `${what} restored: tokens revoked since the backup are valid again; use --without-tokens to restore none`,
   ];
 }
 
@@ -97,10 +98,13 @@ function formatRestored(
     ...tokenLines(restored, parsed.values),
     ...(ended === 0
       ? []
-      : [`${ended.toLocaleString("en")} of them have ended since, and go when the node starts`]),
+      : [
+          `${ended.toLocaleString("en")} of them have expired since the backup, and are deleted when the node starts`,
+        ]),
     "",
     ...startLines(findSoleMember(identity, data), flagsFromArguments(parsed)),
-    "Then let others join it: raftally serve --join with its peer address, and --join-as voter.",
+    "Then add the other nodes: run raftally serve with --join-as voter and --join with this node's peer " +
+      "address.",
   ];
 }
 
@@ -115,7 +119,7 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
   const { yesLoseData, json } = parsed.values;
   if (isInUse(directory)) {
     throw new StartRefusal(
-      `a node runs on ${directory}: stop it first, and only if the majority is lost for good.`,
+      `a node is running on ${directory}. Stop it first, and recover only if the majority is permanently lost.`,
     );
   }
   const outlook = await preservingOwner(directory, () => recoveryOutlook(directory));
@@ -167,28 +171,34 @@ function warning(
   // The smallest number of lost voters that leaves no majority.
   const lost = Math.ceil(voters.length / 2);
   const paragraphs = [
-    `${directory} is the data directory of ${id}, of cluster ${old} with the voters ${voters.join(", ")}. Its log ends ` +
-      `in term ${last.term} at index ${last.index}; up to ${knownCommitted} it knows that it was acknowledged.`,
-    "THIS CAN LOSE COUNTS THAT WERE ACKNOWLEDGED. A majority of the voters decides what counts; without one, nobody " +
-      "knows what the lost nodes had acknowledged to clients after this node last heard from them. Whatever it was, " +
-      "it will be gone, and nothing will tell which counts are too low. Idempotency keys of those writes are gone as " +
-      "well, so a client that tries such a write again is counted again.",
-    `Do it only if ${lost} of the voters can never come up again with their disks. If they can, start them instead: ` +
-      "then nothing is lost. Of several survivors take the one whose log ends in the highest term, and among equals " +
-      "at the highest index: run this command on each and answer no, to see where they end.",
-    `Afterwards ${id} is the only member of a new cluster called ${clusterId}. No other node of cluster ${old} can ` +
-      "ever join it or vote in it: they come back with empty data directories, under new ids.",
-    `But cluster ${old} does not know of that. If a majority of its voters ever runs again, it serves and counts on ` +
-      "beside the new one, and what clients count there is missing here. Keep the other nodes switched off, or " +
-      "delete their data directories.",
+    `${directory} is the data directory of ${id}, of cluster ${old} with the voters ${voters.join(", ")}. ` +
+      `Its log ends in term ${last.term} at index ${last.index}. The entries up to index ${knownCommitted} ` +
+      "are known to be committed.",
+    "THIS CAN LOSE COUNTS THAT WERE ACKNOWLEDGED. The lost nodes may have acknowledged writes that never " +
+      "reached this node. Those writes will be lost, and there is no way to find out which counters are " +
+      "affected. Their idempotency keys will be lost too, so a client that retries such a write is counted " +
+      "again.",
+    `Continue only if ${lost} of the voters can never be restarted with their disks. If they can, start ` +
+      "them instead, which loses no data. If several nodes survive, use the one whose log ends in the " +
+      "highest term, or at the highest index if the terms are equal. To compare them, run this command on " +
+      "each node and answer no.",
+    `Afterwards, ${id} is the only member of a new cluster called ${clusterId}. No other node of cluster ` +
+      `${old} can join it or vote in it. Those nodes must start again with empty data directories and new ` +
+      "IDs.",
+    `The other nodes of cluster ${old} are not notified. If a majority of its voters runs again, the old ` +
+      "cluster accepts writes alongside the new one, and those writes will be missing here. Keep the other " +
+      "nodes switched off, or delete their data directories.",
   ];
   return paragraphs.flatMap((paragraph) => [...wrap(paragraph, 0), ""]);
 }
 
 async function confirmed(terminal: Terminal): Promise<boolean> {
-  const answer = await terminal.ask?.('Type "yes" to do it: ');
+  const answer = await terminal.ask?.('Type "yes" to continue: ');
   if (answer?.trim() === "yes") return true;
-  const why = answer === undefined ? ": nobody can be asked here, so say --yes-lose-data." : ".";
+  const why =
+    answer === undefined
+      ? ": there is no terminal to ask for confirmation. Specify --yes-lose-data to continue."
+      : ".";
   terminal.error(`Nothing was done${why}`);
   return false;
 }
@@ -209,21 +219,19 @@ function formatRecovery(recovery: Recovery, data: string): readonly string[] {
   const sole = findSoleMember(identity, data);
   const gone = recovery.removed.map((member) => member.id).join(", ");
   return [
-    `${recovery.resumed ? "Finished what was begun before. " : ""}${data}: cluster ${clusterId}, whose only member is ${id}`,
+    `${recovery.resumed ? "Finished an interrupted recovery. " : ""}${data}: cluster ${clusterId}, whose only member is ${id}`,
     `kept: every entry up to index ${base.index}, ${counters.toLocaleString("en")} counters, revision ${revision}, digest ${digest}`,
     `known to have been acknowledged: up to index ${knownCommitted}` +
-      (unconfirmed === 0
-        ? ""
-        : `; ${unconfirmed} more were kept of which nobody here knows whether they were`),
+      (unconfirmed === 0 ? "" : `; ${unconfirmed} more were kept that may or may not have been acknowledged`),
     ...(wasVoter
       ? []
-      : [`${id} had no vote in cluster ${previous.clusterId}: it may be further behind than a voter`]),
-    `can never join: ${gone === "" ? `whatever is left of cluster ${previous.clusterId}` : gone}`,
+      : [`${id} was a learner in cluster ${previous.clusterId}, so it may be further behind than a voter`]),
+    `can never join: ${gone === "" ? `any remaining node of cluster ${previous.clusterId}` : gone}`,
     "",
     ...startLines(sole, flagsFromAddresses(sole.self)),
     ...wrap(
-      "Then take a backup, and let others join it with empty directories and new ids: raftally serve --join with its " +
-        "peer address, and --join-as voter.",
+      "Then take a backup, and add other nodes with empty data directories and new IDs: run raftally serve " +
+        "with --join-as voter and --join with this node's peer address.",
       0,
     ),
   ];
@@ -261,8 +269,9 @@ export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): 
   const line = `Start it:  ${whole.join(" ")}`;
   if (missing.length === 0) return [line];
   const note =
-    `Add ${missing.join(" and ")}: where this machine shall answer. The old node was reached by a name or through ` +
-    "something in between, so its own address is not known here; 0.0.0.0 and the port is every IPv4 interface.";
+    `Add ${missing.join(" and ")} to specify where this machine listens. The old node was reached through ` +
+    "a host name or a proxy, so its local address is unknown. Use 0.0.0.0 with the port to listen on all " +
+    "IPv4 interfaces.";
   return [line, ...wrap(note, 0)];
 }
 

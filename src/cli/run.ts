@@ -113,7 +113,9 @@ export function strayVariables(environment: Environment): readonly string[] {
     if (!name.startsWith("RAFTALLY_") || known.includes(name)) continue;
     if (/_(?:SERVICE_(?:HOST|PORT.*)|PORT_[0-9]+_(?:TCP|UDP).*)$/.test(name)) continue;
     const meant = suggest(name, known);
-    strays.push(`the variable ${name} means nothing here${meant === undefined ? "" : `; ${meant} does`}`);
+    strays.push(
+      `unknown variable ${name} is ignored${meant === undefined ? "" : `; did you mean ${meant}?`}`,
+    );
   }
   return strays;
 }
@@ -130,5 +132,5 @@ export function emptyVariables({ command, source }: Parsed, environment: Environ
     const fallback = command.defaults?.[name] ?? fallbackText;
     return fallback === undefined ? `${env}` : `${env} (--${flag} is ${fallback})`;
   });
-  return found.length === 0 ? undefined : `empty variables count as not set: ${found.join(", ")}`;
+  return found.length === 0 ? undefined : `empty variables are treated as unset: ${found.join(", ")}`;
 }

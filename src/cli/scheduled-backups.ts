@@ -50,7 +50,7 @@ export async function runScheduledBackups(
   try {
     mkdirSync(folder, { recursive: true });
   } catch (error) {
-    terminal.error(`${given} cannot hold backups: ${systemReason(error)}\n  try: a directory`);
+    terminal.error(`${given} cannot be used for backups: ${systemReason(error)}\n  try: a directory`);
     return EXIT.failed;
   }
   const stop = new AbortController();
@@ -65,7 +65,7 @@ export async function runScheduledBackups(
     while (await sleepUnlessAborted(waitMs, stop.signal)) {
       const startedMs = performance.now();
       let isSaved = false;
-      await explainingErrors(parsed, terminal, `back the cluster up to ${folder}`, () =>
+      await explainingErrors(parsed, terminal, `back up the cluster to ${folder}`, () =>
         backupNow(parsed, terminal, {
           folder,
           stop: stop.signal,
@@ -137,7 +137,7 @@ function removeLeftovers(folder: string, terminal: Terminal): void {
     try {
       rmSync(path, { recursive: true, force: true });
     } catch (error) {
-      terminal.error(`(${path} is of no use and could not be deleted: ${systemReason(error)})`);
+      terminal.error(`(the unusable file ${path} could not be deleted: ${systemReason(error)})`);
     }
   }
 }
@@ -192,8 +192,12 @@ async function testRestore(part: string, folder: string): ReturnType<typeof rest
     const refusal = explainBackupError(error);
     const isDiskError = error instanceof Error && (error.name === "StorageFailure" || "code" in error);
     if (refusal !== undefined || !isDiskError) throw refusal ?? error;
-    const room = "room for the backup and a node with its state";
-    throw commandFailure("The backup could not be tried, and was deleted.", systemReason(error), room);
+    const room = "free enough disk space for the backup and a restored copy of it";
+    throw commandFailure(
+      "The backup could not be test-restored, and was deleted.",
+      systemReason(error),
+      room,
+    );
   } finally {
     if (scratch !== undefined) rmSync(scratch, { recursive: true, force: true });
   }
@@ -211,10 +215,12 @@ function runPostCommand(file: string, command: string, signal: AbortSignal): Pro
     else signal.addEventListener("abort", killLater);
     child.on("close", () => signal.removeEventListener("abort", killLater));
     const fail = (why: string): void =>
-      reject(commandFailure(`${file} was not handed on.`, why, "the command of --then by hand"));
+      reject(
+        commandFailure(`The --then command failed for ${file}.`, why, "run the --then command manually"),
+      );
     child.on("error", (error) => fail(error.message));
     child.on("close", (code, signal) =>
-      code === 0 ? done() : fail(`the command of --then ended with ${signal ?? `exit code ${code}`}`),
+      code === 0 ? done() : fail(`the command ended with ${signal ?? `exit code ${code}`}`),
     );
   });
 }
@@ -233,5 +239,8 @@ async function announce(
       reasons.push(`${node} ${error instanceof BadResponse ? `answered ${error.status}` : "did not answer"}`);
     }
   }
-  terminal.error(`(no alert will tell if the next backup is missing: ${reasons.join(", ")})`);
+  terminal.error(
+    "(the backup schedule was not recorded, so no alert will fire if the next backup is missed: " +
+      `${reasons.join(", ")})`,
+  );
 }

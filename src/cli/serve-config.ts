@@ -53,28 +53,26 @@ export function serveConfig(values: ServeValues, host: string = hostname()): Ser
   const { listen, listenPeer, data, heartbeatInterval, electionTimeout } = values;
   const joins = values.join !== undefined || values.discover !== undefined;
   const id = values.id ?? (joins ? idFromHost(host) : undefined);
-  if (id === undefined) throw usageError("--id (or RAFTALLY_ID) is needed: the name of this node");
+  if (id === undefined) throw usageError("--id (or RAFTALLY_ID) is required: specify the ID of this node");
   if (electionTimeout < 3 * heartbeatInterval) {
     throw usageError("--election-timeout must be at least 3 times --heartbeat-interval");
   }
   if (listen.port === listenPeer.port && listen.host === listenPeer.host) {
-    throw usageError(`--listen and --listen-peer must differ, and both are ${formatAddress(listen)}`);
+    throw usageError(`--listen and --listen-peer must differ, but both are ${formatAddress(listen)}`);
   }
   const membership = joins
     ? joinOrBootstrap(id, values)
     : { members: initialMembers(id, values), join: undefined };
   if (membership.join === undefined && values.clusterId === undefined) {
     throw usageError(
-      "--cluster-id (or RAFTALLY_CLUSTER_ID) is needed: the name of the cluster, the same on every member",
+      "--cluster-id (or RAFTALLY_CLUSTER_ID) is required: specify the same cluster name on every member",
     );
   }
   refuseNeedlessNewCluster(values, membership);
   const { secret, warnings } = resolveSecret(values);
   const nextSecret = resolveNextSecret(values);
   if (values.nextSecretFile !== undefined && secret === "") {
-    throw usageError(
-      "--next-secret-file is for changing a secret, and this node has none: give --secret-file, too",
-    );
+    throw usageError("--next-secret-file needs a current secret to rotate: specify --secret-file too");
   }
   const detours = values.dial ?? new Map<string, string>();
   const dialled = [...membership.members.map(({ peer }) => peer), ...detours.values()];
@@ -109,11 +107,11 @@ function resolveTls(
     return undefined;
   }
   if (cert === undefined || key === undefined) {
-    throw usageError("--tls-cert and --tls-key (or their variables) belong together: give both, or neither");
+    throw usageError("--tls-cert and --tls-key (or their variables) must be specified together");
   }
   if (only && own.startsWith("http:")) {
     throw usageError(
-      `--tls-only would refuse the clients that are sent to ${own}: give this node an https URL with --advertise`,
+      `--tls-only would refuse clients that are redirected to ${own}: specify an https URL with --advertise`,
     );
   }
   return { cert, key, only };
@@ -125,11 +123,10 @@ function resolveTls(
  */
 function refuseNeedlessNewCluster({ newCluster }: ServeValues, { members, join }: Membership): void {
   if (!newCluster) return;
-  if (join !== undefined)
-    throw usageError("--new-cluster makes a cluster, and --join or --discover joins one");
+  if (join !== undefined) throw usageError("--new-cluster cannot be combined with --join or --discover");
   if (members.length > 1) {
     throw usageError(
-      "--new-cluster is for a cluster of one, and --members lists more: leave --new-cluster out",
+      "--new-cluster forms a single-node cluster, but --members lists several nodes: omit --new-cluster",
     );
   }
 }
@@ -143,7 +140,8 @@ function idFromHost(host: string): string {
   const [label = ""] = host.toLowerCase().split(".");
   if (parseId(label).ok) return label;
   throw usageError(
-    `--id (or RAFTALLY_ID) is needed: the host name, "${host}", cannot name a node (1 to 32 of a-z, 0-9 and -)`,
+    `--id (or RAFTALLY_ID) is required: the host name "${host}" is not a valid node ID (1 to 32 characters ` +
+      "from a-z, 0-9 and -)",
   );
 }
 
@@ -163,8 +161,8 @@ function joinOrBootstrap(id: string, values: ServeValues): Membership {
   const remoteSeed = join.find(({ host }) => !isLoopback(host));
   if (remoteSeed !== undefined && peer.ok && isLoopback(peer.value.host)) {
     throw usageError(
-      `--listen-peer or --advertise-peer must say where ${formatAddress(remoteSeed)} reaches this node; ${own.peer} is ` +
-        "reached from this machine only",
+      `--listen-peer or --advertise-peer must be an address that ${formatAddress(remoteSeed)} can reach; ` +
+        `${own.peer} is reachable only from this machine`,
     );
   }
   const ownAddresses = peer.ok ? [listenPeer, peer.value] : [listenPeer];
@@ -206,7 +204,7 @@ type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "
 function ownAddress(id: string, values: AddressValues, command?: string): MemberAddress {
   const { listen, listenPeer, advertise, advertisePeer } = values;
   if (advertise === undefined && isWildcard(listen.host)) {
-    throw usageError(`--advertise is needed: nobody can reach a node at ${formatAddress(listen)}`, command);
+    throw usageError(`--advertise is required: clients cannot connect to ${formatAddress(listen)}`, command);
   }
   const peer = formatAddress(advertisePeer ?? listenPeer);
   return { id, peer, api: advertise ?? `${values.tlsOnly ? "https" : "http"}://${formatAddress(listen)}` };
@@ -219,7 +217,7 @@ function ownAddress(id: string, values: AddressValues, command?: string): Member
 export function reachableOwnAddress(id: string, values: AddressValues, command?: string): MemberAddress {
   const own = ownAddress(id, values, command);
   if (values.advertisePeer === undefined && isWildcard(values.listenPeer.host)) {
-    throw usageError(`--advertise-peer is needed: no other node can reach one at ${own.peer}`, command);
+    throw usageError(`--advertise-peer is required: other nodes cannot connect to ${own.peer}`, command);
   }
   return own;
 }
@@ -234,7 +232,7 @@ export function resolveSecret(
   read: ReadFile = readFileSync,
 ): Pick<ServeConfig, "secret" | "warnings"> {
   if (secret !== undefined && secretFile !== undefined) {
-    throw usageError("--secret and --secret-file (or their variables) exclude each other");
+    throw usageError("--secret and --secret-file (or their variables) cannot be combined");
   }
   const bytes = secretFile === undefined ? undefined : readSecret(secretFile, read);
   const found = bytes?.toString("utf8").trim() ?? secret;
@@ -246,13 +244,20 @@ export function resolveSecret(
   }
   if (bytes !== undefined && encodingOf(bytes) !== "utf-8") {
     const same =
-      "a node that is told the same text otherwise does not know the secret; save it as UTF-8 on every node";
-    return { secret: found, warnings: [`the file ${secretFile} is in UTF-16, and taken for UTF-8: ${same}`] };
+      "the secret will not match on a node that receives the same text in another way; save the file as " +
+      "UTF-8 on every node";
+    return {
+      secret: found,
+      warnings: [`the file ${secretFile} is encoded in UTF-16, but is read as UTF-8: ${same}`],
+    };
   }
   const around = surroundings(found);
   if (around === "") return { secret: found, warnings: [] };
-  const without = "a node that is told it without them does not know the secret";
-  return { secret: found, warnings: [`the secret has ${around} around it, which belong to it: ${without}`] };
+  const without = "a node that has the secret without them cannot authenticate";
+  return {
+    secret: found,
+    warnings: [`the secret is surrounded by ${around}, which count as part of it: ${without}`],
+  };
 }
 
 /** Returns the characters that {@link unwrap} would strip, in a visible form. */
@@ -277,7 +282,7 @@ export function resolveNextSecret(
     found = read(path).toString("utf8").trim();
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw usageError(`the file ${path} of --next-secret-file cannot be read: ${systemReason(error)}`);
+    throw usageError(`the --next-secret-file ${path} cannot be read: ${systemReason(error)}`);
   }
   if (found === "") return undefined;
   if (found.length >= SECRET_CHARACTERS_MIN) return found;
@@ -292,7 +297,7 @@ function readSecret(path: string, read: ReadFile): Buffer {
   try {
     return read(path);
   } catch (error) {
-    throw usageError(`the file ${path} of --secret-file cannot be read: ${systemReason(error)}`);
+    throw usageError(`the --secret-file ${path} cannot be read: ${systemReason(error)}`);
   }
 }
 
@@ -308,7 +313,7 @@ function refuseOpenPeers(secret: string, addresses: readonly string[]): void {
   });
   if (open === undefined) return;
   throw usageError(
-    `the peer address ${open} can be reached from elsewhere, so the nodes need a secret: set RAFTALLY_SECRET ` +
-      "or --secret-file",
+    `the peer address ${open} is reachable from other machines, so the nodes need a secret: set ` +
+      "RAFTALLY_SECRET or --secret-file",
   );
 }

@@ -112,7 +112,8 @@ export const SERVE_FLAGS: readonly string[] = [
 export const STORE_FLAG = "--max-semi-space-size=4";
 
 const OPEN_ACCESS_WARNING =
-  "everybody who reaches this node may change every counter; raftally token create and raftally access require change that";
+  "authentication is off, so any client that can reach this node can change every counter; to turn it " +
+  "on, run raftally token create and raftally access require";
 /**
  * The interval at which the node retries reading the access settings, to decide whether to log `OPEN_ACCESS_WARNING`.
  */
@@ -185,7 +186,7 @@ class Server {
       makeDataDirectory(this.#config.data);
       const { join } = this.#config;
       if (join !== undefined)
-        this.#log.debug({ as: join.as, told: join.told }, "joins, if it has not joined yet");
+        this.#log.debug({ as: join.as, told: join.told }, "joining the cluster, unless already a member");
       node = await this.#startNode(service, api);
       this.#log.info(
         { pid: process.pid, url: this.#ownUrl(), listen: formatAddress(this.#config.listen) },
@@ -262,7 +263,7 @@ class Server {
       everyMs: CERTIFICATE_POLL_MS,
       onChange: (certificate) => {
         frontEnd.renew(certificate);
-        log.info({ ends: formatTimestamp(certificate.expiresMs) }, "uses the new certificate");
+        log.info({ ends: formatTimestamp(certificate.expiresMs) }, "loaded the new certificate");
         warnIfMisnamed(certificate);
       },
       onProblem: (reason) =>
@@ -280,7 +281,7 @@ class Server {
       onChange: (secrets) => {
         frontEnd.trust(secrets.map(operatorToken));
         const { length } = secrets;
-        log.info(`read the secret again: accepts ${length === 1 ? "one secret" : `${length} secrets`}`);
+        log.info(`reloaded the secret: accepts ${length === 1 ? "one secret" : `${length} secrets`}`);
       },
       onProblem: (reason) => log.error({ reason }, "the secret was not changed"),
     });
@@ -316,11 +317,12 @@ class Server {
           if (this.#values.listenRedis !== undefined) throw error;
           log.warn(
             { reason: error.message },
-            "no port for Redis clients; --listen-redis gives it another one",
+            "not listening for Redis clients; specify another address with --listen-redis",
           );
         },
-        onOperated: (about) => log.info(about, "a request has changed the cluster, or who may do what"),
-        onRefused: (counts) => log.warn(counts, "requests were refused for want of a token or a right"),
+        onOperated: (about) => log.info(about, "a request changed the cluster or its access settings"),
+        onRefused: (counts) =>
+          log.warn(counts, "requests were refused because of a missing token or permission"),
         droppedLogLines: this.#droppedLogLines,
         ...(log.isLevelEnabled("debug") ? { onRequest: (about) => log.debug(about, "request") } : {}),
       },
@@ -340,8 +342,8 @@ class Server {
     const { isFlagUnused } = await checkBootstrap(this.#config);
     if (!isFlagUnused) return;
     this.#log.warn(
-      "--new-cluster did nothing, because the data directory holds a node: leave it out from now on, so that this " +
-        "node is refused and not begun anew if its disk is ever lost",
+      "--new-cluster was ignored because the data directory already contains a node. Remove the flag, so " +
+        "that this node refuses to start instead of starting empty if its disk is ever lost",
     );
   }
 
@@ -424,7 +426,7 @@ class Server {
 
   /** Handles a stop request that arrives before the node has started. */
   async #stopEarly(api: FrontEnd | undefined): Promise<number> {
-    this.#log.info("stopped before it had started");
+    this.#log.info("stopped during startup");
     await api?.close(0);
     return EXIT.done;
   }
@@ -445,7 +447,7 @@ class Server {
   }
 
   #exitNow(signal: string): void {
-    this.#log.warn({ signal }, "asked again; exiting at once");
+    this.#log.warn({ signal }, "received a second signal; exiting immediately");
     process.exit(EXIT.failed);
   }
 
@@ -462,8 +464,8 @@ const CRASH_GRACE_MS = 200;
 const FORWARD_GRACE_MS = 1_000;
 /** Logged the first time that a Prometheus scrape exceeds the limit on exported counters. */
 const EXPORT_LIMIT_WARNING =
-  "--export-counters gives the first 1,000 counters in order of key only; raftally_counters_left_out says how many there " +
-  "are beyond";
+  "--export-counters exports only the first 1,000 counters in key order; raftally_counters_left_out " +
+  "reports how many are omitted";
 
 /** The default Redis port is the HTTP port plus this offset. */
 export const REDIS_PORT_OFFSET = 300;
@@ -522,9 +524,9 @@ async function checkBootstrap(
 
 function emptyDirectoryMessage(id: string, data: string): string {
   return (
-    `the data directory ${data} holds no node. If ${id} shall begin a new cluster of one, add --new-cluster this once; ` +
-    `to join a running cluster, use --join. If ${id} was a member before, its disk is lost, or is not mounted: do not ` +
-    "begin it anew, but start a fresh node under a new id with `raftally serve --join`, and put it in the place of " +
-    `${id} with \`raftally member replace\`.`
+    `the data directory ${data} holds no node. To form a new single-node cluster, add --new-cluster for this start only. ` +
+    `To join a running cluster, use --join. If ${id} was a member before, its disk is lost or not mounted. If it is lost, ` +
+    "do not use --new-cluster: start a node with a new ID using `raftally serve --join`, and replace " +
+    `${id} using \`raftally member replace\`.`
   );
 }

@@ -18,7 +18,7 @@ export async function skipEntry(
   const { index, chainHash: chain, force, json } = parsed.values;
   if (index === undefined || chain === undefined) {
     throw new UsageError(
-      "--index and --chain-hash are needed: the node's exit message and raftally doctor --data show both",
+      "--index and --chain-hash are required: the node's exit message and raftally doctor --data show both",
       "skip-entry",
     );
   }

@@ -105,7 +105,7 @@ export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): 
     }));
     const why = attempts.map((each) => `${each.url}: ${each.result}`).join("; ");
     const refusal = seen.flatMap((node) => (node.view === undefined ? (node.refusal ?? []) : []))[0];
-    const what = refusal === undefined ? "No node answered." : "No node says how it is.";
+    const what = refusal === undefined ? "No node answered." : "No node reported its status.";
     const advice = refusal && accessAdvice(parsed, refusal);
     const silence = silenceAdvice({ attempts });
     printExplanation(terminal, { what, why, try: advice ?? silence, exitCode: EXIT.failed });

@@ -60,5 +60,5 @@ function listRootOwned(directory: string): readonly string[] {
  */
 export function requireDataOption(parsed: Parsed<{ readonly data: string }>, command: string): string {
   if (parsed.source("data") !== "default") return parsed.values.data;
-  throw new UsageError("--data (or RAFTALLY_DATA) is needed: the data directory", command);
+  throw new UsageError("--data (or RAFTALLY_DATA) is required: specify the node's data directory", command);
 }

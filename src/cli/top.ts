@@ -29,7 +29,7 @@ const PAGE_MAX = 1_000;
 export async function top(parsed: ParsedBy<typeof TOP_OPTIONS>, terminal: Terminal): Promise<number> {
   const { justOnce, json, interval } = parsed.values;
   const screen = justOnce || json ? undefined : terminal.screen;
-  return explainingErrors(parsed, terminal, "read the greatest counters", async () => {
+  return explainingErrors(parsed, terminal, "read the highest counters", async () => {
     const client = createClient(parsed.values);
     if (screen !== undefined) return refresh(parsed, client, screen);
     const before = await read(parsed, client);
@@ -64,7 +64,7 @@ async function refresh(
         // Give up if the very first request fails (`before` is undefined), because there is probably no cluster at this
         // URL.
         if (!(error instanceof RaftallyError) || before === undefined) throw error;
-        const { what, why } = explain("read the greatest counters", error);
+        const { what, why } = explain("read the highest counters", error);
         screen.show([what, `  why: ${printable(why)}`]);
       }
       await sleep(parsed.values.interval, undefined, { signal }).catch(() => undefined);
@@ -117,7 +117,7 @@ function renderTable(
   before: TopCounters | undefined,
   terminal: Pick<Terminal, "screen">,
 ): readonly string[] {
-  if (now.count === 0) return ["There are no such counters yet."];
+  if (now.count === 0) return ["No counters match yet."];
   const total = before === undefined ? undefined : rate(now.sum - before.sum, now, before);
   const rows = withRates(now, before).map(({ counter, perSecond }) => [
     displayKey(terminal, counter.key),

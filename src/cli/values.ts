@@ -113,7 +113,7 @@ function readInt64(text: string): bigint | undefined {
 
 /** Accepts any non-empty text. */
 export function text(given: string): ValueResult<string> {
-  return given === "" ? invalid("something, not empty") : valid(given);
+  return given === "" ? invalid("a non-empty string") : valid(given);
 }
 
 /** Parses a path. Surrounding quotes and white space are stripped, unless a file with exactly that name exists. */
@@ -150,7 +150,7 @@ export function grants(given: string): ValueResult<readonly Grant[]> {
   if (all.length === found.length) return valid(all);
   const right = suggest(given.toLowerCase(), PERMISSIONS);
   return invalid(
-    "read, increment, count, write or operate, separated by commas, or RIGHT=PREFIX such as count=stock:",
+    "read, increment, count, write or operate, separated by commas, or PERMISSION=PREFIX such as count=stock:",
     right,
   );
 }
@@ -162,15 +162,13 @@ export function grants(given: string): ValueResult<readonly Grant[]> {
 export function prefixes(given: string): ValueResult<readonly string[]> {
   const parts = given.split(",");
   const isClear = parts.every((part) => part !== "" && part.trim() === part);
-  return isClear
-    ? valid(parts)
-    : invalid("what keys begin with, such as stock:, separated by commas without spaces");
+  return isClear ? valid(parts) : invalid("key prefixes such as stock:, separated by commas without spaces");
 }
 
 /** Parses a name, such as a cluster ID. The allowed characters never need quoting in a shell. */
 export function name(given: string): ValueResult<string> {
   if (/^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62}[A-Za-z0-9])?$/.test(given)) return valid(given);
-  return invalid("1 to 64 letters, digits or inner . _ -");
+  return invalid("1 to 64 letters, digits or . _ -, starting and ending with a letter or digit");
 }
 
 /** Parses the name of a character encoding, and returns the standard name. Also accepts spellings such as `cp932`. */
@@ -338,7 +336,10 @@ export function isWildcard(host: string): boolean {
 export function id(text: string): ValueResult<string> {
   if (NODE_ID.test(text)) return valid(text);
   const small = text.toLowerCase();
-  return invalid("1 to 32 of a-z, 0-9 and - (not first or last)", NODE_ID.test(small) ? small : undefined);
+  return invalid(
+    "1 to 32 characters from a-z, 0-9 and - (not first or last)",
+    NODE_ID.test(small) ? small : undefined,
+  );
 }
 
 /**
@@ -351,11 +352,11 @@ export function detours(text: string): ValueResult<ReadonlyMap<string, string>> 
     const [left, right] = part.split("=").map(address);
     if (left?.ok !== true || right?.ok !== true || part.split("=").length !== 2) {
       return invalid(
-        "ADDRESS=WAY, separated by commas, such as 10.0.0.2:4100=192.0.2.1:9100, each host:port",
+        "ADDRESS=TARGET, separated by commas, such as 10.0.0.2:4100=192.0.2.1:9100, each host:port",
       );
     }
     const key = formatAddress(left.value);
-    if (found.has(key)) return invalid(`a list in which no address has two ways (${key} has)`);
+    if (found.has(key)) return invalid(`a list with one target per address (${key} has two)`);
     found.set(key, formatAddress(right.value));
   }
   return valid(found);
@@ -433,7 +434,7 @@ export function members(text: string): ValueResult<readonly MemberAddress[]> {
     found.push(member.value);
   }
   const twice = firstRepeated(found);
-  return twice === undefined ? valid(found) : invalid(`a list in which nothing occurs twice (${twice} does)`);
+  return twice === undefined ? valid(found) : invalid(`a list without duplicates (${twice} occurs twice)`);
 }
 
 export function formatMembers(list: readonly MemberAddress[]): string {
@@ -449,7 +450,7 @@ function oneMember(text: string): ValueResult<MemberAddress> {
   const readPeer = address(peer);
   if (!readPeer.ok) return invalid(`a list whose peer addresses are ${readPeer.expected}`);
   const readApi = url(api);
-  if (!readApi.ok) return invalid(`a list in which what follows @ is ${readApi.expected}`);
+  if (!readApi.ok) return invalid(`a list in which each @ is followed by ${readApi.expected}`);
   return valid({ id: readId.value, peer: formatAddress(readPeer.value), api: readApi.value });
 }
 

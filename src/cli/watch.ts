@@ -13,7 +13,7 @@ export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Te
   const [key] = parsed.positionals;
   const { prefix, after, limit = Number.POSITIVE_INFINITY, consistency, json } = parsed.values;
   if (key !== undefined && prefix !== "") {
-    throw new UsageError("give either KEY or --prefix, not both", "watch");
+    throw new UsageError("specify either KEY or --prefix, not both", "watch");
   }
   const subject = key !== undefined ? `"${key}"` : prefix === "" ? "all counters" : `"${prefix}…"`;
   const stop = new StopCondition(parsed);
@@ -26,7 +26,9 @@ export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Te
         onConnection: (connection) => {
           if (connection.kind === "connected") stop.markConnected();
           if (json || connection.kind === "connected") return;
-          terminal.error(`(${connection.url} is lost: ${connection.reason}; going on at another node)`);
+          terminal.error(
+            `(lost the connection to ${connection.url}: ${connection.reason}; continuing on another node)`,
+          );
         },
       });
       let changes = 0;
@@ -36,7 +38,7 @@ export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Te
         if (event.kind === "change" && ++changes >= limit) return EXIT.done;
       }
       if (limit === Number.POSITIVE_INFINITY) return EXIT.done;
-      if (!json && stop.isTimedOut) terminal.error(`(the time is over after ${changes} of ${limit} changes)`);
+      if (!json && stop.isTimedOut) terminal.error(`(timed out after ${changes} of ${limit} changes)`);
       return EXIT.failed;
     });
   } finally {
@@ -48,7 +50,7 @@ function print(event: WatchEvent, key: string | undefined, terminal: Terminal): 
   switch (event.kind) {
     case "open":
       if (event.counter?.exists === true) terminal.out(String(event.counter.value));
-      else terminal.error(`(watching from revision ${event.revision} on)`);
+      else terminal.error(`(watching from revision ${event.revision})`);
       return;
     case "resync":
       terminal.error(`(changes may have been missed: ${printable(event.reason)})`);

@@ -72,14 +72,14 @@ describe("raftally token create", () => {
   });
 
   it.each([
-    [["--may", "count", "--prefix", ""], "--prefix must be what keys begin with"],
-    [["--may", "count", "--prefix", "a b, c"], "--prefix must be what keys begin with"],
+    [["--may", "count", "--prefix", ""], "--prefix must be key prefixes such as"],
+    [["--may", "count", "--prefix", "a b, c"], "--prefix must be key prefixes such as"],
     [["--may", "count="], "--may must be read, increment, count, write or operate"],
     [["--may", "operate=a:"], "--may must be read, increment, count, write or operate"],
     [["--may", "operate", "--prefix", "a:"], "--prefix cannot limit operate"],
     [["--may", "operate,count", "--prefix", "a:"], "--prefix cannot limit operate"],
     [["--may", "counts"], "did you mean count?"],
-    [[], "--may is needed"],
+    [[], "--may is required"],
   ])("refuses %j, which could allow more than was meant", async (words, sentence) => {
     const node = await fakeNode(made({ may: {} }));
     const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
@@ -132,7 +132,7 @@ describe("raftally token list", () => {
       "",
       "Access is required: without a token, nothing is allowed.",
     ]);
-    expect(ran.error).toBe("(n3 may know of later uses, and did not answer)");
+    expect(ran.error).toBe("(n3 did not respond, so the times of last use may be out of date)");
   });
 });
 
@@ -211,7 +211,7 @@ describe("a command asks", () => {
     const none = await raftally(["token", "revoke", "shop", "--data", folder()]);
     expect([none.exitCode, none.error]).toEqual([
       2,
-      expect.stringContaining("holds no local cluster: give --url"),
+      expect.stringContaining("does not contain a local cluster: specify --url"),
     ]);
   });
 
@@ -226,9 +226,11 @@ describe("a command asks", () => {
     expect(await tried({ RAFTALLY_SECRET: "short" })).toContain(
       "the secret must have at least 16 characters",
     );
-    expect(await tried({ RAFTALLY_SECRET: SECRET })).toContain("that of RAFTALLY_SECRET is another one");
+    expect(await tried({ RAFTALLY_SECRET: SECRET })).toContain(
+      "the secret from RAFTALLY_SECRET does not match it",
+    );
     expect(await tried({ RAFTALLY_TOKEN: "t" })).toContain(
-      "another token than that of RAFTALLY_TOKEN (raftally token create",
+      "a different token from the one in RAFTALLY_TOKEN (see raftally token create",
     );
     expect(authorizations(node)).toEqual([undefined, undefined, OPERATOR, "Bearer t"]);
     const typed = await raftally([...line, "--secret", "short"]);
@@ -266,7 +268,7 @@ describe("a command asks", () => {
     for (const line of ["status", "doctor", "member list", `backup ${join(folder(), "b")}`, "top --once"]) {
       const before = node.asked.length;
       const without = await run(line);
-      expect(without, line).toContain("--secret-file with the secret of the cluster");
+      expect(without, line).toContain("--secret-file with the cluster secret");
       const between = node.asked.length;
       await run(line, { RAFTALLY_SECRET: SECRET });
       const sent = node.asked

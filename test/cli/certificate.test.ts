@@ -62,18 +62,20 @@ describe("a certificate", () => {
       await refusal(AUTHORITY.issue({ begins: new Date(0), ends: past })),
       await refusal(AUTHORITY.issue({ begins: future, ends: new Date("2999-02-01") })),
     ]).toEqual([
-      "the key in key.pem does not belong to the first certificate in cert.pem: give the two files that were made " +
-        "together, with the certificate of this node before those of its authority",
-      "the file cert.pem of --tls-cert holds no certificate in PEM form (BEGIN CERTIFICATE)",
-      "the file key.pem of --tls-key holds no private key in PEM form (BEGIN PRIVATE KEY)",
+      "the key in key.pem does not match the first certificate in cert.pem: specify a matching key and certificate, " +
+        "and put this node's certificate before those of the certificate authority",
+      "the --tls-cert file cert.pem contains no PEM certificate (BEGIN CERTIFICATE)",
+      "the --tls-key file key.pem contains no PEM private key (BEGIN PRIVATE KEY)",
       "the key in key.pem is protected by a passphrase: store it without one, readable by this user only",
-      "the certificate in cert.pem has expired at 1970-01-02T00:00:00Z: renew it",
+      "the certificate in cert.pem expired at 1970-01-02T00:00:00Z: renew it",
       "the certificate in cert.pem is not valid before 2999-01-01T00:00:00Z: check the clock of this machine",
     ]);
     await expect(readCertificate({ ...files(), cert: "/nowhere" }, 0)).rejects.toThrow(
-      "the file /nowhere of --tls-cert cannot be read: it does not exist",
+      "the --tls-cert file /nowhere cannot be read: it does not exist",
     );
-    await expect(readAuthorities(files().key)).rejects.toThrow("of --tls-ca holds no certificate");
+    await expect(readAuthorities(files().key)).rejects.toThrow(
+      /--tls-ca file .* contains no PEM certificate/,
+    );
   });
 });
 
@@ -91,7 +93,7 @@ it("takes changed files over, and keeps the old certificate while they do not fi
   onTestFinished(end);
   write({ cert: second.cert });
   await until(() => problems.length > 0, "the problem was told");
-  expect(problems[0]).toContain("does not belong to");
+  expect(problems[0]).toContain("does not match the first certificate");
   write({ key: second.key });
   await until(() => used.length > 0, "the second one is used");
   write(third);

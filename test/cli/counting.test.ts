@@ -42,7 +42,7 @@ describe("raftally set", () => {
     const ran = await raftally(["set", "k", "1", "--if-revision", "12", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
     expect(ran.error).toContain('refused to set "k" to 1; nothing has changed (REVISION_MISMATCH)');
-    expect(ran.error).toContain("try: raftally get KEY --json shows the value and the revision");
+    expect(ran.error).toContain("try: raftally get KEY --json shows the current value and revision");
   });
 
   it("refuses what is no value, and two conditions, before anything is sent", async () => {
@@ -51,7 +51,7 @@ describe("raftally set", () => {
     expect(wrong.exitCode).toBe(2);
     expect(wrong.error).toContain("VALUE must be a whole number from");
     const both = await raftally(["set", "k", "1", "--if-absent", "--if-exists", "--url", node.url]);
-    expect(both.error).toContain("give one of --if-revision, --if-absent and --if-exists");
+    expect(both.error).toContain("specify only one of --if-revision, --if-absent and --if-exists");
     expect(node.asked).toEqual([]);
   });
 });
@@ -200,7 +200,7 @@ describe("raftally sum", () => {
       ["v:b", "0", "1"],
       ["(all)", huge, "1,200"],
     ]);
-    expect(ran.error).toContain("more groups than are shown");
+    expect(ran.error).toContain("some groups are not shown");
   });
 
   it("prints JSON without losing a digit", async () => {
@@ -243,7 +243,7 @@ describe("raftally watch", () => {
     const ran = await raftally(["watch", "--prefix", "a", "--after", "4", "--limit", "2", "--url", node.url]);
     expect(ran.out).toBe("5 a\\u{9}b\n9 a\\u{9}b");
     expect(ran.error).toContain(
-      `(${node.url} is lost: the node closed the stream; going on at another node)`,
+      `(lost the connection to ${node.url}: the node closed the stream; continuing on another node)`,
     );
     expect(ran.error).toContain("(changes may have been missed: too old)");
     expect(node.asked.map(({ headers }) => headers["last-event-id"])).toEqual(["4", "5"]);
@@ -282,7 +282,7 @@ describe("raftally watch", () => {
     expect(await raftally([...line, "--limit", "2"])).toEqual({
       exitCode: 1,
       out: "12\n5",
-      error: "(the time is over after 1 of 2 changes)",
+      error: "(timed out after 1 of 2 changes)",
     });
     const nobody = await raftally(["watch", "k", "--url", await deadUrl(), "--timeout", "300ms"]);
     expect(nobody).toMatchObject({ exitCode: 1, error: expect.stringContaining("Could not watch") });
@@ -379,7 +379,7 @@ describe("raftally top", () => {
     process.emit("SIGINT");
     expect(await ended).toBe(0);
     expect(shown[0]).toMatch(/^3 counters, sum 1050\n/);
-    expect(shown.some((text) => text.includes("refused to read the greatest counters"))).toBe(true);
+    expect(shown.some((text) => text.includes("refused to read the highest counters"))).toBe(true);
   });
 
   it("ends after the --timeout of the command line", async () => {

@@ -55,7 +55,7 @@ describe("the addresses that a joining node asks", () => {
     const lookup = () => Promise.reject(Object.assign(new Error("getaddrinfo"), { code: "ENOTFOUND" }));
     expect(await finder({ join: [A], discover: PEERS, lookup })()).toEqual(["10.0.0.1:4100"]);
     await expect(finder({ discover: PEERS, lookup })()).rejects.toThrow(
-      "peers of --discover cannot be looked up (ENOTFOUND)",
+      "the DNS lookup of peers for --discover failed (ENOTFOUND)",
     );
   });
 });

@@ -77,9 +77,11 @@ describe("a growing cluster", () => {
       expect(added.out).toContain("n2 is a learner and has caught up.");
       expect(await roles(1)).toBe("n1 voter, n2 learner");
       expect((await raftally(["member", "promote", "n2", "--url", url(1)])).out).toBe(
-        "n2 votes now.\n2 voters, none may fail.",
+        "n2 is now a voter.\n2 voters, none may fail.",
       );
-      expect((await raftally(["member", "transfer", "n2", "--url", url(1)])).out).toBe("n2 leads now.");
+      expect((await raftally(["member", "transfer", "n2", "--url", url(1)])).out).toBe(
+        "n2 is now the leader.",
+      );
 
       const removed = await raftally(["member", "remove", "n1", "--url", url(2)]);
       expect(removed.out).toContain("n1 was removed.");
@@ -113,7 +115,7 @@ describe("a growing cluster", () => {
       serve("n4", 4, "--join", `${peer(2)},${peer(3)}`);
       const { exitCode, out, error } = await replacing;
       expect(error).toMatch(/^waiting for n4 to join/);
-      expect(out).toContain("n4 has taken the place of n2, which may be switched off.");
+      expect(out).toContain("n4 has replaced n2, which can be switched off.");
       expect(out).toContain("\n3 voters, 1 may fail.");
       expect(exitCode).toBe(0);
       expect(await roles(1)).toBe("n1 voter, n3 voter, n4 voter");

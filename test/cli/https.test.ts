@@ -138,7 +138,10 @@ it("refuses to start with a certificate that does not fit its key", async () => 
     directory,
     ...flags,
   ]);
-  expect([ended.exitCode, ended.error]).toEqual([2, expect.stringContaining("does not belong to")]);
+  expect([ended.exitCode, ended.error]).toEqual([
+    2,
+    expect.stringContaining("does not match the first certificate"),
+  ]);
 });
 
 it("warns when a renewed certificate does not cover the advertised name, and at the next start", {
@@ -163,7 +166,7 @@ it("warns when a renewed certificate does not cover the advertised name, and at 
   await node.until(/"msg":"ready"/);
   expect(node.text()).not.toContain("does not cover");
   install(["other.example"]);
-  await node.until(/uses the new certificate/);
+  await node.until(/loaded the new certificate/);
   node.child.kill("SIGTERM");
   await node.ended;
   expect(node.text()).toMatch(warning);

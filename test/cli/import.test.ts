@@ -222,7 +222,10 @@ describe("many counters are deleted", () => {
     // A look at one key must not delete it, and neither may a prefix be passed over.
     for (const option of [["--dry-run"], ["--prefix", "test:"], ["--match", "test:*"]]) {
       const both = await raftally(["delete", "test:1", ...option, "--url", url()]);
-      expect([both.exitCode, both.error]).toEqual([2, expect.stringContaining("give a KEY, or --prefix")]);
+      expect([both.exitCode, both.error]).toEqual([
+        2,
+        expect.stringContaining("KEY cannot be combined with --prefix"),
+      ]);
     }
     const looked = await raftally(["delete", "--match", "test:?", "--dry-run", "--url", url()]);
     expect(looked).toMatchObject({ exitCode: 0, out: "10 counters would be deleted" });
@@ -255,6 +258,6 @@ describe("many counters are deleted", () => {
     await imported("key,value\nkept,1\n");
     const ran = await raftally(["delete", "--yes", "--url", url()]);
     expect([ran.exitCode, ...values("kept")]).toEqual([2, 1n]);
-    expect(ran.error).toContain("a KEY is needed, or --prefix or --match for many");
+    expect(ran.error).toContain("specify a KEY, or --prefix or --match to delete many counters");
   });
 });

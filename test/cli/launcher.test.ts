@@ -35,8 +35,7 @@ it("says in one sentence that npm did not build it", () => {
   const { status, stderr } = spawnSync(process.execPath, [program, "--version"], { encoding: "utf8" });
   expect({ status, stderr }).toEqual({
     status: 1,
-    stderr:
-      "raftally was installed from its sources without being built: let npm run scripts (--ignore-scripts=false).\n",
+    stderr: "raftally was installed from source but not built: reinstall it with --ignore-scripts=false.\n",
   });
 });
 

@@ -48,7 +48,10 @@ it("does not wait for an advertised URL that hangs", async () => {
 it("does not take a node of another cluster for the member of the same name", async () => {
   const network: Network = ({ url, node }) =>
     url === "a2" ? "n2 other" : node === undefined ? "n1" : "refused";
-  expect(await locate(["a1"], network)).toEqual(["n1 at a1", '? at a2: it leads to n2 of cluster "other"']);
+  expect(await locate(["a1"], network)).toEqual([
+    "n1 at a1",
+    '? at a2: the URL reaches n2 of cluster "other"',
+  ]);
 });
 
 it("does not trust a URL that all members advertise", async () => {

@@ -68,7 +68,7 @@ describe("a change of the membership", () => {
     const { change, said } = play(script);
     await change.apply(PROMOTE, votes);
     expect(script.changes).toBe(3);
-    expect(said).toEqual(["A change of the voters is under way: n5 will vote."]);
+    expect(said).toEqual(["A membership change is in progress: n5 will vote."]);
   });
 
   it("tells how far the newcomer is that has to catch up first", async () => {
@@ -137,7 +137,7 @@ describe("waiting for a newcomer", () => {
     const lagging = [behind, VOTERS, VOTERS, ...Array.from({ length: 20 }, () => leaderless)];
     await play(new Script([...lagging, learner({ match: 9 })])).change.waitForCatchUp("n4");
     await expect(play(new Script([behind, VOTERS])).change.waitForCatchUp("n4")).rejects.toThrow(
-      "n4 is no member any more: somebody has removed it meanwhile.",
+      "n4 is no longer a member: it was removed while this command was waiting.",
     );
   });
 
@@ -155,10 +155,7 @@ describe("waiting for a newcomer", () => {
     const script = new Script([catching, new Unavailable("NO_LEADER", "no leader", []), electing, learner()]);
     const { change, said } = play(script);
     await change.waitForCatchUp("n4");
-    expect(said).toEqual([
-      "n4 is catching up, 50 %",
-      "the progress of n4 is unknown because there is no leader; waiting",
-    ]);
+    expect(said).toEqual(["n4 is catching up, 50 %", "waiting for a leader to report the progress of n4"]);
   });
 
   it("ends when the time is over, and says that the newcomer goes on by itself", async () => {
@@ -167,7 +164,7 @@ describe("waiting for a newcomer", () => {
       name: "CommandFailure",
       explanation: {
         what: "n4 has not caught up within 0.02 s (--timeout).",
-        why: "it is a member and goes on by itself (n4 is catching up, 50 %, about 60 s left)",
+        why: "it is a member and continues to catch up in the background (n4 is catching up, 50 %, about 60 s left)",
       },
     });
     await expect(play(new Script([VOTERS]), 20).change.waitForJoin("n4")).rejects.toMatchObject({

@@ -80,14 +80,14 @@ describe.concurrent("raftally member add", () => {
       error: "n4 is a learner now\nn4 is catching up, 62 %, about 4 s left",
       out:
         "n4 is a learner and has caught up.\n" +
-        "It has no vote: raftally member promote n4 gives it one.\n3 voters, 1 may fail.",
+        "To make it a voter, run raftally member promote n4.\n3 voters, 1 may fail.",
     });
   });
 
   it.each([
-    [{ state: "forming" }, "n4 waits for the other members of a new cluster there"],
-    [{ state: "running", clusterId: "other" }, 'n4 belongs to the cluster "other" already'],
-    [{ incarnation: "" }, "n4 has not said yet who it is; try again in a moment"],
+    [{ state: "forming" }, "n4 is forming a new cluster and is waiting for its other members"],
+    [{ state: "running", clusterId: "other" }, 'n4 already belongs to the cluster "other"'],
+    [{ incarnation: "" }, "n4 has not reported its identity yet; try again in a moment"],
   ])("adds no node that says %o of itself", async (extra, why) => {
     const fresh = await fakeNode(nodeView(extra));
     const { url, asked } = await fakeNode(cluster([THREE]));
@@ -99,7 +99,7 @@ describe.concurrent("raftally member add", () => {
 
   it("says so when the argument is no URL", async () => {
     const ran = await raftally(["member", "add", "n4", "--url", await deadUrl()]);
-    expect(ran.error).toContain("why: a node is named by a URL such as http://127.0.0.1:4000");
+    expect(ran.error).toContain("why: the address must be a URL such as http://127.0.0.1:4000");
   });
 
   it("with --dry-run only says what it would mean", async () => {
@@ -122,7 +122,7 @@ describe.concurrent("raftally member remove", () => {
     const ran = await raftally(["member", "remove", "n3", "--url", url]);
     expect(ran.exitCode).toBe(0);
     expect(ran.out).toContain(
-      "n3 was removed.\nIf it runs it stops by itself. Its id and its data directory never",
+      "n3 was removed.\nIf the node is running, it stops automatically. Its ID and data directory cannot",
     );
     expect(ran.out).toContain("\n2 voters, none may fail.");
   });
@@ -178,9 +178,9 @@ describe.concurrent("raftally member replace", () => {
     expect(asked.find(({ method }) => method === "POST")?.body).toBe('{"by":"n4"}');
     expect(ran.error).toBe(
       "waiting for n4 to join: start it with raftally serve --id n4 --join and an empty directory\n" +
-        "n4 takes the place of n3",
+        "replacing n3 with n4",
     );
-    expect(ran.out).toContain("n4 has taken the place of n3, which may be switched off.\n");
+    expect(ran.out).toContain("n4 has replaced n3, which can be switched off.\n");
     expect(ran.exitCode).toBe(0);
   });
 
@@ -211,14 +211,14 @@ describe.concurrent("raftally member promote and transfer", () => {
   it("leave a voter as it is", async () => {
     const { url, asked } = await fakeNode(cluster([THREE]));
     const ran = await raftally(["member", "promote", "n3", "--url", url]);
-    expect(ran.out).toBe("n3 has a vote already.\n3 voters, 1 may fail.");
+    expect(ran.out).toBe("n3 is already a voter.\n3 voters, 1 may fail.");
     expect(asked.every(({ method }) => method === "GET")).toBe(true);
   });
 
   it("say who leads now", async () => {
     const leader = json(200, '{"leader":{"id":"n2","url":"http://10.0.0.2:4000"}}');
     const { url, asked } = await fakeNode(cluster([THREE], { "POST /v1/cluster/transfer": leader }));
-    expect((await raftally(["member", "transfer", "n2", "--url", url])).out).toBe("n2 leads now.");
+    expect((await raftally(["member", "transfer", "n2", "--url", url])).out).toBe("n2 is now the leader.");
     expect(asked[0]?.body).toBe('{"to":"n2"}');
   });
 });

@@ -48,7 +48,7 @@ describe("the list of members", () => {
     expect(lines[4]).toContain("n4      learner       yes, 62 %");
     expect(lines.slice(-3)).toEqual([
       "4 voters, 1 may fail.",
-      "A change of the voters is under way: n5 will vote.",
+      "A membership change is in progress: n5 will vote.",
       "n4 is catching up, 62 %, about 4 s left",
     ]);
   });
@@ -61,9 +61,9 @@ describe("a change of the voters that nobody leads", () => {
         "\n",
       );
     expect(joint(false)).toContain(
-      "A change of the voters is under way: n2 will vote.\nNo node leads, and this change needs a majority of",
+      "A membership change is in progress: n2 will vote.\nThere is no leader. This change needs a majority of",
     );
-    expect(joint(false)).toContain("raftally recover on the survivor is the way out");
+    expect(joint(false)).toContain("run raftally recover on the surviving node");
     expect(joint(true)).not.toContain("recover");
     expect(formatMembership([member("n1"), member("n2")]).join("\n")).not.toContain("recover");
   });
@@ -76,7 +76,7 @@ describe("the progress of a newcomer", () => {
     expect(at(0)).toBe("n4 is catching up, 0 %");
     expect(at(99.97, 200)).toBe("n4 is catching up, 99 %, about 1 s left");
     expect(formatCatchUp(member("n4"))).toBeUndefined();
-    expect(formatCatchUp(member("n4", { reachable: false }))).toContain("n4 cannot be reached");
+    expect(formatCatchUp(member("n4", { reachable: false }))).toContain("n4 is unreachable");
   });
 
   it("counts in seconds, then minutes, then hours", () => {
@@ -94,14 +94,14 @@ describe("what a change would mean", () => {
   it("says that one more voter may be of no use", () => {
     expect(formatPlan({ voters: 3, mayFail: 1 }, { voters: 4, mayFail: 1 })).toEqual([
       "3 voters, 1 may fail → 4 voters, 1 may fail",
-      "One more voter, and no more failures that can be borne: an odd number of voters is better.",
+      "The additional voter does not improve fault tolerance. Use an odd number of voters.",
     ]);
   });
 
   it("says of a second voter that both are needed from then on", () => {
     expect(formatPlan({ voters: 1, mayFail: 0 }, { voters: 2, mayFail: 0 })[1]).toBe(
-      "Until the change is in force both nodes are needed, and as long as there are 2 voters: if one of them is down, " +
-        "nothing is decided.",
+      "Both nodes are needed during the change, and for as long as there are 2 voters: if either is down, " +
+        "the cluster is unavailable.",
     );
     expect(formatPlan({ voters: 2, mayFail: 0 }, { voters: 3, mayFail: 1 })).toHaveLength(1);
   });
@@ -110,11 +110,11 @@ describe("what a change would mean", () => {
     const before = { voters: 3, mayFail: 1 };
     expect(formatPlan(before, { voters: 2, mayFail: 0, reachable: 1 })).toEqual([
       "3 voters, 1 may fail → 2 voters, none may fail",
-      "Of the 2, 1 can be reached now: that is no majority.",
-      "Fewer failures can be borne than before.",
+      "1 of the 2 voters can be reached now: that is not a majority.",
+      "The cluster will tolerate fewer failures than before.",
     ]);
     expect(formatPlan(before, { voters: 3, mayFail: 1, reachable: 2 })[1]).toBe(
-      "Of the 3, 2 can be reached now: no other may fail.",
+      "2 of the 3 voters can be reached now: no other may fail.",
     );
   });
 });

@@ -86,7 +86,9 @@ describe("through one address", { timeout: 240_000 }, () => {
     await nodes[1]?.process.ended;
     const { out } = await raftally(["status", "--url", url]);
     expect(
-      out.match(/^(?:raftally-\d|\? +down: it leads to raftally-2)/gm)?.map((row) => row.slice(0, 10).trim()),
+      out
+        .match(/^(?:raftally-\d|\? +down: the URL reaches raftally-2)/gm)
+        ?.map((row) => row.slice(0, 10).trim()),
     ).toEqual(["raftally-0", "raftally-2", "?"]);
   });
 });

@@ -178,7 +178,7 @@ describe("the packed file", () => {
     // This loads all of a node: the packed sources, and every package that they import.
     const serve = await run(process.execPath, [program, "serve", "--id", "n1"], directory);
     expect(serve).toMatchObject({ exitCode: 2 });
-    expect(serve.text).toContain("--cluster-id (or RAFTALLY_CLUSTER_ID) is needed");
+    expect(serve.text).toContain("--cluster-id (or RAFTALLY_CLUSTER_ID) is required");
   });
 
   it("holds no sources, and none of their tests", async (context) => {

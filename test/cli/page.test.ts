@@ -62,7 +62,7 @@ describe("the page that a launcher builds", () => {
     writeFileSync(join(root, "vite.config.ts"), "");
     await build();
     expect(said).toEqual([
-      "there is no dashboard: vite, which builds it, is not installed (npm install brings it).",
+      "the dashboard is unavailable: it is built with vite, which is not installed (run npm install).",
     ]);
   });
 
@@ -72,7 +72,7 @@ describe("the page that a launcher builds", () => {
     writeFileSync(join(root, "vite.config.ts"), "throw new Error('no such luck');");
     await build();
     expect(said).toHaveLength(1);
-    expect(said[0]).toMatch(/^there is no dashboard: building it failed \(.*no such luck/);
+    expect(said[0]).toMatch(/^the dashboard is unavailable: the build failed \(.*no such luck/);
     expect(existsSync(join(root, "dist/dashboard"))).toBe(false);
   }, 180_000);
 

@@ -124,39 +124,42 @@ describe("what a command line may look like", () => {
 
 describe("what is refused", () => {
   const cases: readonly (readonly [string, string])[] = [
-    ["clutser", "there is no command clutser; did you mean cluster?"],
-    ["xyzzy", "there is no command xyzzy"],
-    ["--nodes 3", "a command comes first, and --nodes is none"],
+    ["clutser", "unknown command clutser; did you mean cluster?"],
+    ["xyzzy", "unknown command xyzzy"],
+    ["--nodes 3", "the first argument must be a command, but it is --nodes"],
     ["cluster --noeds 3", "raftally cluster has no option --noeds; did you mean --nodes?"],
     ["cluster --qqqq", "raftally cluster has no option --qqqq"],
     ["cluster --members n1", "raftally cluster has no option --members; it belongs to raftally serve"],
-    ["cluster --nodes 3 --nodes 5", "--nodes was given twice"],
+    ["cluster --nodes 3 --nodes 5", "--nodes was specified twice"],
     ["cluster --nodes", "--nodes needs a value: --nodes N"],
     ["cluster --data --port 1", "--data needs a value: --data DIR"],
     ["cluster --nodes 0", '--nodes must be a whole number from 1 to 9; it is "0"'],
     ["cluster --nodes 3.0", '--nodes must be a whole number from 1 to 9; it is "3.0"'],
     ["cluster --port 65536", '--port must be a whole number from 1 to 65400; it is "65536"'],
     ["cluster now", 'the N of raftally cluster must be a whole number from 1 to 9; it is "now"'],
-    ["cluster 3 5", 'raftally cluster takes one N, so "5" is too much'],
-    ["backup a b", 'raftally backup takes one FILE, so "b" is too much'],
-    ["serve now", 'raftally serve takes no arguments, so "now" is too much'],
+    ["cluster 3 5", 'unexpected argument "5": raftally cluster takes one N'],
+    ["backup a b", 'unexpected argument "b": raftally backup takes one FILE'],
+    ["serve now", 'unexpected argument "now": raftally serve takes no arguments'],
     ["incr", "raftally incr needs a KEY"],
     [
       "incr k 1.5",
       "the N of raftally incr must be a whole number from -9223372036854775808 to 9223372036854775807; " +
         'it is "1.5"',
     ],
-    ["incr k 5 --by 3", 'raftally incr takes one KEY and one N, so "5" is too much'],
+    ["incr k 5 --by 3", 'unexpected argument "5": raftally incr takes one KEY and one N'],
     [
       "incr k --by 9223372036854775808",
       '--by must be a whole number from -9223372036854775808 to 9223372036854775807; it is "9223372036854775808"',
     ],
-    ["member ad http://h:1", "there is no command member ad; did you mean member add?"],
-    ["member --json", "raftally member is followed by one of list, add, promote, remove, replace, transfer"],
+    ["member ad http://h:1", "unknown command member ad; did you mean member add?"],
+    [
+      "member --json",
+      "raftally member needs one of these commands: list, add, promote, remove, replace, transfer",
+    ],
     ["member promote", "raftally member promote needs an ID"],
     ["member replace n1", "raftally member replace needs a NEW"],
-    ["member replace a b c", 'raftally member replace takes one OLD and one NEW, so "c" is too much'],
-    ["member transfer a b", 'raftally member transfer takes one ID, so "b" is too much'],
+    ["member replace a b c", 'unexpected argument "c": raftally member replace takes one OLD and one NEW'],
+    ["member transfer a b", 'unexpected argument "b": raftally member transfer takes one ID'],
     ["member list --by 3", "raftally member list has no option --by; it belongs to raftally incr"],
     [
       "serve --join n1",
@@ -184,14 +187,17 @@ describe("what is refused", () => {
     ],
     [
       "serve --id N1",
-      '--id must be 1 to 32 characters (a-z, 0-9 and -) without a leading or trailing -; it is "N1"; did you mean n1?',
+      '--id must be 1 to 32 characters from a-z, 0-9 and - (not first or last); it is "N1"; did you mean n1?',
     ],
     [
       "serve --listen 4000",
       '--listen must be host:port with a port from 1 to 65535, such as 127.0.0.1:4000 or [::1]:4000; it is "4000"; ' +
         "did you mean 127.0.0.1:4000?",
     ],
-    ["serve --cluster-id a/b", '--cluster-id must be 1 to 64 letters, digits or inner . _ -; it is "a/b"'],
+    [
+      "serve --cluster-id a/b",
+      '--cluster-id must be 1 to 64 letters, digits or . _ -, starting and ending with a letter or digit; it is "a/b"',
+    ],
   ];
 
   it.each(cases)("says of `%s`: %s", (line, sentence) => {
@@ -206,12 +212,12 @@ describe("what is refused", () => {
 
   it.each([
     ["n1", 'a list such as n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=… (member 1 is "n1")'],
-    ["n1=h:1@http://h:1,N2=h:2@http://h:2", "a list whose ids are 1 to 32 of a-z"],
+    ["n1=h:1@http://h:1,N2=h:2@http://h:2", "a list whose ids are 1 to 32 characters from a-z"],
     ["n1=h@http://h:1", "a list whose peer addresses are host:port"],
     ["n1=h:1@h", 'what follows @ is a URL such as http://127.0.0.1:4000 (member 1 is "n1=h:1@h")'],
-    ["n1=h:1@http://h:2,n1=h:3@http://h:4", "nothing occurs twice (id n1 does)"],
-    ["n1=h:1@http://h:2,n2=h:1@http://h:4", "nothing occurs twice (peer address h:1 does)"],
-    ["n1=h:1@http://h:2,n2=h:3@http://h:2", "nothing occurs twice (URL http://h:2 does)"],
+    ["n1=h:1@http://h:2,n1=h:3@http://h:4", "without duplicates (id n1 occurs twice)"],
+    ["n1=h:1@http://h:2,n2=h:1@http://h:4", "without duplicates (peer address h:1 occurs twice)"],
+    ["n1=h:1@http://h:2,n2=h:3@http://h:2", "without duplicates (URL http://h:2 occurs twice)"],
   ])("says what is wrong with the members %s", (list, sentence) => {
     expect(refusal(`serve --members ${list}`)).toContain(sentence);
   });
@@ -372,7 +378,7 @@ describe("empty variables", () => {
   it("count as not set, and are told with what holds instead", () => {
     expect(run("get k", { RAFTALLY_URL: '""\r' }).values["url"]).toEqual(["http://127.0.0.1:4000"]);
     expect(said("get k", { RAFTALLY_URL: "", RAFTALLY_TOKEN: " ", RAFTALLY_TIMEOUT: "1s" })).toBe(
-      "empty variables count as not set: RAFTALLY_URL (--url is http://127.0.0.1:4000), RAFTALLY_TOKEN",
+      "empty variables are treated as unset: RAFTALLY_URL (--url is http://127.0.0.1:4000), RAFTALLY_TOKEN",
     );
   });
 
@@ -384,7 +390,7 @@ describe("empty variables", () => {
 describe("stray variables", () => {
   it("are reported with what was probably meant", () => {
     expect(strayVariables({ RAFTALLY_ADVERTIZE: "x", PATH: "y", RAFTALLY_ID: "n1" })).toEqual([
-      "the variable RAFTALLY_ADVERTIZE means nothing here; RAFTALLY_ADVERTISE does",
+      "unknown variable RAFTALLY_ADVERTIZE is ignored; did you mean RAFTALLY_ADVERTISE?",
     ]);
   });
 

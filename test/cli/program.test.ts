@@ -36,8 +36,8 @@ describe("the executable", () => {
         signal: undefined,
         out: "",
         error:
-          `raftally needs Node.js 22.18 or newer, and this is ${version}: ` +
-          "within the project, npm start and npx raftally use the right one.\n",
+          `raftally needs Node.js 22.18 or newer, but this is ${version}: ` +
+          "in the project directory, run npm start or npx raftally, which use a supported version.\n",
       });
     },
   );
@@ -82,7 +82,7 @@ describe("the executable", () => {
       exitCode: 2,
       signal: undefined,
       out: "",
-      error: "raftally: there is no command clutser; did you mean cluster?\n  try: raftally cluster\n",
+      error: "raftally: unknown command clutser; did you mean cluster?\n  try: raftally cluster\n",
     });
   });
 
@@ -90,7 +90,9 @@ describe("the executable", () => {
     const ended = await run(["get", "k", "--timeout", "10ms", "--url", await deadUrl()], {
       env: { RAFTALLY_ULR: "http://127.0.0.1:4001" },
     });
-    expect(ended.error).toContain("warning: the variable RAFTALLY_ULR means nothing here; RAFTALLY_URL does");
+    expect(ended.error).toContain(
+      "warning: unknown variable RAFTALLY_ULR is ignored; did you mean RAFTALLY_URL?",
+    );
   });
 });
 
@@ -109,7 +111,7 @@ describe("a refusal to start", () => {
 
   it("comes from a node without a name", async () => {
     expect(await refused(["serve"])).toBe(
-      "raftally: --id (or RAFTALLY_ID) is needed: the name of this node\n  try: raftally serve --help\n",
+      "raftally: --id (or RAFTALLY_ID) is required: specify the ID of this node\n  try: raftally serve --help\n",
     );
   });
 

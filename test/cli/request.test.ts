@@ -54,7 +54,7 @@ describe("raftally incr", () => {
       out: "",
       error:
         'The cluster refused to add 1 to "visits"; nothing has changed (LIMIT_REACHED).\n' +
-        "  why: 12 is above 10\n  try: raftally get shows the value that meets the bound",
+        "  why: 12 is above 10\n  try: raftally get shows the current value",
     });
   });
 
@@ -64,7 +64,7 @@ describe("raftally incr", () => {
     expect(ran.exitCode).toBe(3);
     const key = node.asked[0]?.idempotencyKey?.replaceAll('"', "");
     expect(ran.error).toContain(
-      `try: the same command again with --idempotency-key ${key}: it counts once at most`,
+      `try: the same command again with --idempotency-key ${key}, which prevents it from being applied twice`,
     );
   });
 
@@ -102,7 +102,7 @@ describe("raftally incr", () => {
     expect(ran.exitCode).toBe(1);
     expect(ran.error).toContain('Could not add 1 to "visits"; nothing has changed (UNREACHABLE).');
     expect(ran.error).toContain("why: nothing listens there");
-    expect(ran.error).toContain("try: raftally cluster starts a cluster here");
+    expect(ran.error).toContain("try: raftally cluster to start a local cluster");
   });
 });
 
@@ -231,7 +231,7 @@ describe("raftally status", () => {
       ["n4", "joining"],
     ]);
     expect(lines.slice(4)).toEqual([
-      "A change of the voters is under way: n3 will vote.",
+      "A membership change is in progress: n3 will vote.",
       "n2 is catching up, 62 %, about 4 s left",
     ]);
   });

@@ -125,10 +125,10 @@ describe("raftally backup and restore", () => {
       const restore = (id: string, ...more: string[]): ReturnType<typeof raftally> =>
         raftally(["restore", file, ...flags(id), "--cluster-id", "new", ...more]);
       expect((await restore("r1")).out).toMatch(
-        /^2 access tokens restored: .* are valid again; --without-tokens/m,
+        /^2 access tokens restored: .* are valid again; use --without-tokens/m,
       );
       const without = await restore("r2", "--without-tokens");
-      expect(without.out).toMatch(/^2 access tokens of the backup left out: /m);
+      expect(without.out).toMatch(/^2 access tokens in the backup not restored: /m);
       expect(JSON.parse((await restore("r3", "--json")).out)).toMatchObject({ tokens: 2 });
     },
     PROCESS_MS,
@@ -141,24 +141,24 @@ describe("raftally backup and restore", () => {
       const first = await raftally(["backup", path("b"), "--url", wrong.url]);
       expect([first.exitCode, first.error]).toEqual([
         1,
-        expect.stringContaining("What arrived is no whole backup, and was deleted."),
+        expect.stringContaining("The downloaded backup is incomplete or corrupted, and was deleted."),
       ]);
       const ready = json(200, "ok");
       const refusing = await fakeNode(ready, problem("SHUTTING_DOWN", { detail: "it is stopping" }));
       const second = await raftally(["backup", path("b"), "--url", refusing.url]);
-      expect(second.error).toContain("gave no backup.\n  why: it is stopping");
+      expect(second.error).toContain("did not provide a backup.\n  why: it is stopping");
       const nowhere = await raftally(["backup", path("no/b"), "--url", refusing.url]);
-      expect(nowhere.error).toContain(`There is no directory ${path("no")}.`);
+      expect(nowhere.error).toContain(`The directory ${path("no")} does not exist.`);
       expect(readdirSync(directory)).toEqual([]);
     },
     PROCESS_MS,
   );
 
   it.each([
-    ["restore b --id r1 --cluster-id new", "--data (or RAFTALLY_DATA) is needed"],
-    ["restore b --data d --cluster-id new", "--id (or RAFTALLY_ID) is needed"],
-    ["restore b --data d --id r1", "--cluster-id (or RAFTALLY_CLUSTER_ID) is needed"],
-    ["recover", "--data (or RAFTALLY_DATA) is needed"],
+    ["restore b --id r1 --cluster-id new", "--data (or RAFTALLY_DATA) is required"],
+    ["restore b --data d --cluster-id new", "--id (or RAFTALLY_ID) is required"],
+    ["restore b --data d --id r1", "--cluster-id (or RAFTALLY_CLUSTER_ID) is required"],
+    ["recover", "--data (or RAFTALLY_DATA) is required"],
     ["recover --data /nowhere", "/nowhere is not the data directory of a node"],
   ])(
     "say of `%s`: %s",
@@ -207,7 +207,7 @@ describe("raftally recover", () => {
       await until(votes, "two voters");
       await raftally(["incr", "k", "--by", "7", "--url", url()]);
       const running = await raftally(["recover", "--data", path("n1")]);
-      expect([running.exitCode, running.error]).toEqual([2, expect.stringContaining("a node runs on")]);
+      expect([running.exitCode, running.error]).toEqual([2, expect.stringContaining("a node is running on")]);
       await stop(n1);
       await stop(n2);
 
@@ -215,10 +215,12 @@ describe("raftally recover", () => {
       expect(asked.exitCode).toBe(2);
       expect(asked.error).toMatch(/Its log ends in term\s\d+ at index \d+/);
       expect(asked.error.replaceAll("\n", " ")).toContain(
-        "If a majority of its voters ever runs again, it serves",
+        "If a majority of its voters runs again, the old cluster accepts writes",
       );
       expect(asked.error).toContain("THIS CAN LOSE COUNTS");
-      expect(asked.error).toContain("Nothing was done: nobody can be asked here, so say --yes-lose-data.");
+      expect(asked.error).toContain(
+        "Nothing was done: there is no terminal to ask for confirmation. Specify --yes-lose-data to continue.",
+      );
       const hesitant = await raftally(["recover", "--data", path("n1")], {}, "no");
       expect([hesitant.exitCode, hesitant.error]).toEqual([
         2,
@@ -261,7 +263,7 @@ describe("raftally recover", () => {
       expect([forPrograms.exitCode, forPrograms.error]).toEqual([0, ""]);
       expect(JSON.parse(forPrograms.out)).toMatchObject({ clusterId: "recovered-1", id: "n1", counters: 1 });
       const { exitCode, out } = await raftally(["recover", "--data", path("n1")]);
-      expect([exitCode, out]).toEqual([0, expect.stringMatching(/^Finished what was begun before\. /)]);
+      expect([exitCode, out]).toEqual([0, expect.stringMatching(/^Finished an interrupted recovery\. /)]);
       const again = start((/Start it: {2}raftally (.*)\n/.exec(out)?.[1] ?? "").split(" "));
       await again.until(/"msg":"ready"/);
       expect((await raftally(["get", "k", "--url", url()])).out).toBe("7");

@@ -104,7 +104,7 @@ it("keeps no more of them where none can be handed on", async () => {
   child.stderr.on("data", (chunk: Buffer) => {
     said += chunk.toString();
   });
-  await until(() => said.split("was not handed on").length > 4, "four backups");
+  await until(() => said.split("The --then command failed for").length > 4, "four backups");
   const ended = new Promise((resolve) => child.once("exit", resolve));
   child.kill("SIGTERM");
   await ended;
@@ -153,7 +153,7 @@ it("says of a copy of a node that is not ready that it may lack counts, and leav
   served.isReady = false;
   expect(await backup("b.backup")).toMatchObject({
     exitCode: 0,
-    error: expect.stringContaining(`No node is ready. ${served.url} answers, and the copy lacks what`),
+    error: expect.stringContaining(`No node is ready. Using ${served.url}, so the backup may be missing`),
   });
   expect(readdirSync(folder).toSorted()).toEqual(["a.backup", "b.backup"]);
 });
@@ -166,7 +166,7 @@ it("says that a file cannot hold backups", async () => {
   const { status, stderr } = spawnSync(process.execPath, [program, "backup", file, "--every", "6h"], {
     encoding: "utf8",
   });
-  expect([status, stderr]).toEqual([1, expect.stringContaining(`${file} cannot hold backups: `)]);
+  expect([status, stderr]).toEqual([1, expect.stringContaining(`${file} cannot be used for backups: `)]);
   expect(stderr).not.toContain("    at ");
 });
 

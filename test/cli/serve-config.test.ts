@@ -127,80 +127,80 @@ describe("the configuration of a node", () => {
     expect(told(secret).warnings).toEqual([]);
     expect(told(`${secret}\r`).secret).toBe(`${secret}\r`);
     expect(told(`${secret}\r`).warnings[0]).toMatch(
-      /^the secret has <U\+000D> around it, which belong to it/,
+      /^the secret is surrounded by <U\+000D>, which count as part of it/,
     );
-    expect(told(`"${secret}" `).warnings[0]).toMatch(/^the secret has " and "<U\+0020> around it/);
+    expect(told(`"${secret}" `).warnings[0]).toMatch(/^the secret is surrounded by " and "<U\+0020>, which/);
     const file = join(directory, "utf16");
     writeFileSync(file, Buffer.from(`\ufeff${secret}\r\n`, "utf16le"));
     const read = config(`${REMOTE} --secret-file ${file}`);
     expect(read.secret).toBe(readFileSync(file, "utf8").trim());
     expect(read.warnings[0]).toMatch(
-      /utf16 is in UTF-16, and taken for UTF-8: .*save it as UTF-8 on every node$/,
+      /utf16 is encoded in UTF-16, but is read as UTF-8: .*save the file as UTF-8 on every node$/,
     );
     writeFileSync(file, `\ufeff${secret}\r\n`);
     expect(config(`${REMOTE} --secret-file ${file}`)).toMatchObject({ secret, warnings: [] });
   });
 
   it.each([
-    ["", "--id (or RAFTALLY_ID) is needed: the name of this node"],
+    ["", "--id (or RAFTALLY_ID) is required: specify the ID of this node"],
     [
       "--id n1",
-      "--cluster-id (or RAFTALLY_CLUSTER_ID) is needed: the name of the cluster, the same on every member",
+      "--cluster-id (or RAFTALLY_CLUSTER_ID) is required: specify the same cluster name on every member",
     ],
     [LOCAL.replace("--id n1", "--id n9"), "--members must contain this node, n9; it lists n1, n2"],
     [
       "--join 127.0.0.1:4100",
-      '--id (or RAFTALLY_ID) is needed: the host name, "Host_1", cannot name a node (1 to 32 of a-z, 0-9 and -)',
+      '--id (or RAFTALLY_ID) is required: the host name "Host_1" is not a valid node ID (1 to 32 characters from a-z, 0-9 and -)',
     ],
     [
       "--id n4 --join 10.0.0.1:4100 --listen 10.0.0.4:4000 --listen-peer 0.0.0.0:4100",
-      "--advertise-peer is needed: no other node can reach one at 0.0.0.0:4100",
+      "--advertise-peer is required: other nodes cannot connect to 0.0.0.0:4100",
     ],
     [
       "--id n4 --join 10.0.0.1:4100 --listen 0.0.0.0:4000 --listen-peer 10.0.0.4:4100",
-      "--advertise is needed: nobody can reach a node at 0.0.0.0:4000",
+      "--advertise is required: clients cannot connect to 0.0.0.0:4000",
     ],
     [
       "--id n4 --join 127.0.0.1:4101,10.0.0.1:4100",
-      "--listen-peer or --advertise-peer must say where 10.0.0.1:4100 reaches this node; 127.0.0.1:4100 is reached " +
-        "from this machine only",
+      "--listen-peer or --advertise-peer must be an address that 10.0.0.1:4100 can reach; 127.0.0.1:4100 is reachable " +
+        "only from this machine",
     ],
     [
       "--id n4 --join 10.0.0.1:4100 --listen-peer 10.0.0.4:4100",
-      "the peer address 10.0.0.4:4100 can be reached from elsewhere, so the nodes need a secret: " +
+      "the peer address 10.0.0.4:4100 is reachable from other machines, so the nodes need a secret: " +
         "set RAFTALLY_SECRET or --secret-file",
     ],
     [
       `${LOCAL} --new-cluster`,
-      "--new-cluster is for a cluster of one, and --members lists more: leave --new-cluster out",
+      "--new-cluster forms a single-node cluster, but --members lists several nodes: omit --new-cluster",
     ],
     [
       "--id n4 --join 127.0.0.1:4101 --new-cluster",
-      "--new-cluster makes a cluster, and --join or --discover joins one",
+      "--new-cluster cannot be combined with --join or --discover",
     ],
-    [`${BASE} --listen 0.0.0.0:4000`, "--advertise is needed: nobody can reach a node at 0.0.0.0:4000"],
+    [`${BASE} --listen 0.0.0.0:4000`, "--advertise is required: clients cannot connect to 0.0.0.0:4000"],
     [
       `${BASE} --listen 127.0.0.1:4100`,
-      "--listen and --listen-peer must differ, and both are 127.0.0.1:4100",
+      "--listen and --listen-peer must differ, but both are 127.0.0.1:4100",
     ],
     [
       REMOTE,
-      "the peer address 10.0.0.1:4100 can be reached from elsewhere, so the nodes need a secret: " +
+      "the peer address 10.0.0.1:4100 is reachable from other machines, so the nodes need a secret: " +
         "set RAFTALLY_SECRET or --secret-file",
     ],
     [
       `${LOCAL} --listen-peer 0.0.0.0:4100`,
-      "the peer address 0.0.0.0:4100 can be reached from elsewhere, so the nodes need a secret: " +
+      "the peer address 0.0.0.0:4100 is reachable from other machines, so the nodes need a secret: " +
         "set RAFTALLY_SECRET or --secret-file",
     ],
     [`${REMOTE} --secret short`, "the secret must have at least 16 characters; it has 5"],
     [
       `${REMOTE} --secret 0123456789abcdef --secret-file /nowhere`,
-      "--secret and --secret-file (or their variables) exclude each other",
+      "--secret and --secret-file (or their variables) cannot be combined",
     ],
     [
       `${REMOTE} --secret-file /nowhere/at/all`,
-      "the file /nowhere/at/all of --secret-file cannot be read: it does not exist",
+      "the --secret-file /nowhere/at/all cannot be read: it does not exist",
     ],
     [`${LOCAL} --election-timeout 100ms`, "--election-timeout must be at least 3 times --heartbeat-interval"],
   ])("refuses `%s`: %s", (line, sentence) => {
@@ -228,14 +228,14 @@ describe("the ways on which peers are reached", () => {
     "127.0.0.1:1=127.0.0.1:2=127.0.0.1:3",
     "127.0.0.1:1=127.0.0.1:2=",
   ])("are not %s", (ways) => {
-    expect(refusal(`${LOCAL} --dial ${ways}`)).toMatch(/^--dial must be ADDRESS=WAY, separated by commas/);
+    expect(refusal(`${LOCAL} --dial ${ways}`)).toMatch(/^--dial must be ADDRESS=TARGET, separated by commas/);
   });
 
   it("are one for each address, and need a secret like any address that others reach", () => {
     expect(refusal(`${LOCAL} --dial 127.0.0.1:1=127.0.0.1:2,127.0.0.1:1=127.0.0.1:3`)).toMatch(
-      /^--dial must be a list in which no address has two ways \(127\.0\.0\.1:1 has\)/,
+      /^--dial must be a list with one target per address \(127\.0\.0\.1:1 has two\)/,
     );
-    expect(refusal(`${LOCAL} --dial 127.0.0.1:4101=10.0.0.1:1`)).toMatch(/10\.0\.0\.1:1 can be reached from/);
+    expect(refusal(`${LOCAL} --dial 127.0.0.1:4101=10.0.0.1:1`)).toMatch(/10\.0\.0\.1:1 is reachable from/);
   });
 });
 
@@ -245,10 +245,10 @@ describe("the certificate of a node", () => {
   it("needs its key, and --tls-only needs both and an https URL", () => {
     expect(config(`${LOCAL} ${FILES}`).tls).toEqual({ cert: "c.pem", key: "k.pem", only: false });
     expect(refusal(`${LOCAL} --tls-cert c.pem`)).toContain(
-      "--tls-cert and --tls-key (or their variables) belong",
+      "--tls-cert and --tls-key (or their variables) must be specified together",
     );
     expect(refusal(`${LOCAL} --tls-only`)).toBe("--tls-only needs --tls-cert and --tls-key");
-    expect(refusal(`${LOCAL} ${FILES} --tls-only`)).toContain("give this node an https URL with --advertise");
+    expect(refusal(`${LOCAL} ${FILES} --tls-only`)).toContain("specify an https URL with --advertise");
     const alone = config(`${BASE} ${FILES}`, { RAFTALLY_TLS_ONLY: "true" });
     expect(alone.members[0]?.api).toBe("https://127.0.0.1:4000");
   });

@@ -167,7 +167,7 @@ describe("raftally serve", () => {
     expect([unheardOf.exitCode, unheardOf.error]).toEqual([
       2,
       expect.stringMatching(
-        /^raftally: the data directory \S+ holds no node\. .*--new-cluster this once; .*--join.*\n$/,
+        /^raftally: the data directory \S+ holds no node\. .*--new-cluster for this start only\. .*--join.*\n$/,
       ),
     ]);
     expect(existsSync(data())).toBe(false);
@@ -189,7 +189,7 @@ describe("raftally serve", () => {
   it("goes on with --new-cluster left on its command line, and warns of it", async () => {
     await stop(await ready());
     const again = start(founding());
-    await again.until(/--new-cluster did nothing/);
+    await again.until(/--new-cluster was ignored/);
     await again.until(/"msg":"ready"/);
     await stop(again);
   });

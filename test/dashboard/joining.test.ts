@@ -58,7 +58,7 @@ it("shows a node that joins as a learner that has no vote, then as a voter, and 
     return own.ok && ((await own.json()) as { readonly value: number }).value === before + 1;
   }, "the learner has the count too");
 
-  expect(await member("promote", "n9")).toContain("n9 votes now.");
+  expect(await member("promote", "n9")).toContain("n9 is now a voter.");
   await verdict(page, /4 of 4 nodes, \w+ leads term \d+, can lose 1 more/);
   await page.locator('.topology-node[data-node="n9"][data-look="follower"]').waitFor();
   await page.locator(".quorum-voter", { hasText: "n9" }).waitFor();

@@ -63,7 +63,7 @@ function heard(part: string, booted: Booted): void {
 
 /** Removes progress messages, whose number depends on the machine. */
 function withoutProgress(text: string): string {
-  return text.replaceAll(/^n\d (?:is catching up|cannot be reached at the moment).*\n/gm, "");
+  return text.replaceAll(/^n\d is (?:catching up|unreachable).*\n/gm, "");
 }
 
 let machines: Machines;
@@ -243,7 +243,8 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     const unasked = await machines.shell(line, "n3");
     expect(unasked.exitCode).not.toBe(0);
     const warning = block("/var/lib/raftally is the data directory of n3").replace(/Type "yes".*/, "");
-    const refusal = "Nothing was done: nobody can be asked here, so say --yes-lose-data.";
+    const refusal =
+      "Nothing was done: there is no terminal to ask for confirmation. Specify --yes-lose-data to continue.";
     expect(difference(`${warning}${refusal}`, unasked.error, true)).toBeUndefined();
     const done = await machines.shell(`${line} --yes-lose-data`, "n3");
     expect(difference(warning, done.error, true)).toBeUndefined();

@@ -28,7 +28,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/\brecovered-[0-9a-f]{8}\b/g, "recovered-ID"],
   [/\b[0-9]{20}\.wal\b/g, "SEGMENT.wal"],
   [/^(n[0-9]+ ROLE.*)$/gm, "$1"],
-  [/\bn[0-9] leads\b/g, "nN leads"],
+  [/\bn[0-9] (leads|is now the leader)\b/g, "nN $1"],
   [/\b[0-9]+(?:\.[0-9]+)? ?(ms|s|min|h)\b/g, "T $1"],
   [/-{2,}/g, "--"],
 ];

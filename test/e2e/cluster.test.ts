@@ -219,6 +219,6 @@ describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
     await held;
     // With an error, because the second one cut it short; unless it was quicker than that.
     const { exitCode, out } = await alone.ended;
-    expect(exitCode).toBe(out.includes("asked again; exiting at once") ? 1 : 0);
+    expect(exitCode).toBe(out.includes("received a second signal; exiting immediately") ? 1 : 0);
   });
 });

@@ -183,7 +183,7 @@ describe("skip-entry", { timeout: 60_000 }, () => {
       [[...wrongHash, "--force"], "does not have the chain hash"],
       [[...skipArguments(node, 6), "--force"], "an earlier entry has to be skipped first: entry 5"],
       [skipArguments(node, 7), "the log of this node ends at entry 6"],
-      [skipArguments(node, 5).slice(0, -2), "--index and --chain-hash are needed"],
+      [skipArguments(node, 5).slice(0, -2), "--index and --chain-hash are required"],
       [skipArguments({ ...node, directory: newDirectory() }, 5), "is not the data directory of a node"],
     ] as const;
     for (const [argv, sentence] of refusals) {

@@ -22,7 +22,7 @@ export function printChanged(
     return EXIT.done;
   }
   terminal.out(String(result.value));
-  if (result.replayed) terminal.error("(done before: this is the outcome of the first attempt)");
+  if (result.replayed) terminal.error("(already applied: this is the result of the first attempt)");
   if (!result.changed) terminal.error("(nothing changed)");
   return EXIT.done;
 }

@@ -26,10 +26,10 @@ import { hasRange, RANGE_OPTIONS, topOfRange } from "./reports.ts";
 const incr = command({
   name: "incr",
   aliases: ["inc", "increment", "incrby"],
-  summary: "add to a counter",
+  summary: "increment or decrement a counter",
   about: [
-    "Prints the value after this increment. Retries at other nodes until it is answered, and never " +
-      "counts twice. A counter that does not exist counts as 0.",
+    "Adds N to the counter and prints the new value. A counter that does not exist starts at 0. If a node " +
+      "fails, the command retries on the other nodes without counting twice.",
     `KEY is ${KEY_RULE}.`,
   ],
   positionals: ["KEY"],
@@ -38,48 +38,62 @@ const incr = command({
     by: defaulted("by", 1n, {
       placeholder: "N",
       fallbackLabel: "1",
-      help: "How much to add; negative to subtract.",
+      help: "The amount to add. Use a negative number to subtract.",
       read: int64,
     }),
-    min: optional("min", { placeholder: "N", help: "Refuse if the result would be below N.", read: int64 }),
+    min: optional("min", {
+      placeholder: "N",
+      help: "Refuse the change if the new value would be less than N.",
+      read: int64,
+    }),
     max: SHARED.max,
     onLimit: defaulted("on-limit", "reject", {
-      placeholder: "WHAT",
+      placeholder: "MODE",
       fallbackLabel: "reject",
-      help: "What --min and --max do. reject: refuse. saturate: add only as much as they allow.",
+      help:
+        "What to do if the change would exceed --min or --max. reject: refuse the change. saturate: add as " +
+        "much as the limit allows.",
       read: choice("reject", "saturate"),
     }),
     once: optional("once", {
-      placeholder: "MEMBER",
-      help: "Count MEMBER, such as a visitor, only the first time for this key.",
+      placeholder: "ID",
+      help: "Apply the increment only if this counter has not counted ID before, for example to count unique visitors.",
       read: text,
     }),
     expires: SHARED.expires,
     hold: optional("hold", {
       placeholder: "WHEN",
-      help: "With --once: take back then what this adds, unless raftally confirm keeps it. WHEN is as for --expires.",
+      help:
+        "With --once: make the increment a hold, which is undone at WHEN unless you run raftally confirm " +
+        "first. WHEN is a duration or a timestamp, as for --expires.",
       read: text,
     }),
-    renew: toggle("renew", "With --expires or --hold: replace the end that is there."),
+    renew: toggle("renew", "With --expires or --hold: replace the existing expiry."),
     ...PERIOD_OPTIONS,
     idempotencyKey: SHARED.idempotencyKey,
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { description: "one more visit", line: "raftally incr visits" },
+    { description: "count a visit", line: "raftally incr visits" },
     {
-      description: "sell two, never more than there are",
+      description: "sell two apples, unless fewer than two are in stock",
       line: "raftally incr stock:apples --by -2 --min 0",
     },
     {
-      description: "give back as many as were taken, at most 100 in all",
+      description: "return two apples, without raising the stock above 100",
       line: "raftally incr stock:apples --by 2 --max 100 --on-limit saturate",
     },
     { description: "count each visitor once", line: "raftally incr visitors:today --once 203.0.113.7" },
-    { description: "at most 100 calls a minute", line: "raftally incr calls:ann --max 100 --expires 1m" },
-    { description: "count each day by itself", line: "raftally incr visits --per day --zone Europe/Berlin" },
     {
-      description: "reserve two for a quarter of an hour",
+      description: "enforce a rate limit of 100 calls per minute",
+      line: "raftally incr calls:ann --max 100 --expires 1m",
+    },
+    {
+      description: "use a separate counter for each day",
+      line: "raftally incr visits --per day --zone Europe/Berlin",
+    },
+    {
+      description: "reserve two apples for 15 minutes",
       line: "raftally incr stock:apples --by -2 --min 0 --once order-17 --hold 15m",
     },
   ],
@@ -88,9 +102,9 @@ const incr = command({
     const [key = ""] = parsed.positionals;
     const { by, min, max, onLimit, once, expires, hold, renew, idempotencyKey, json } = parsed.values;
     if (renew && expires === undefined && hold === undefined)
-      throw new UsageError("--renew needs --expires or --hold, the new end", "incr");
+      throw new UsageError("--renew needs --expires or --hold to set the new expiry", "incr");
     if (hold !== undefined && once === undefined)
-      throw new UsageError("--hold needs --once, the member that holds", "incr");
+      throw new UsageError("--hold needs --once with an ID for the hold", "incr");
     const period = periodOptions(parsed.values, "incr");
     const operation = by < 0n ? `take ${-by} from "${key}"` : `add ${by} to "${key}"`;
     return explainingErrors(parsed, terminal, operation, async () => {
@@ -105,7 +119,7 @@ const incr = command({
       if (json) terminal.out(printExact({ ...result }));
       else terminal.out(String(result.value));
       if (!json && result.replayed)
-        terminal.error("(counted before: this is the outcome of the first attempt)");
+        terminal.error("(already counted: this is the result of the first attempt)");
       const { applied = by } = result;
       if (!json && result.changed && applied !== by)
         terminal.error(`(only ${applied} of ${by} could be added)`);
@@ -123,7 +137,7 @@ function describeUnchanged({ hold }: Incremented): string {
 const get = command({
   name: "get",
   summary: "read a counter",
-  about: ["Prints the value. Exits with 1 if the counter was never written.", `KEY is ${KEY_RULE}.`],
+  about: ["Prints the counter's value. Exits with 1 if the counter does not exist.", `KEY is ${KEY_RULE}.`],
   positionals: ["KEY"],
   options: {
     ...PERIOD_OPTIONS,
@@ -132,10 +146,10 @@ const get = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { description: "the value, with every write that was acknowledged", line: "raftally get visits" },
-    { description: "what was counted today", line: "raftally get visits --per day --zone Europe/Berlin" },
+    { description: "read the current value", line: "raftally get visits" },
+    { description: "read today's count", line: "raftally get visits --per day --zone Europe/Berlin" },
     {
-      description: "whatever the node has, even without a majority",
+      description: "read from one node, even if the cluster has no majority",
       line: "raftally get visits --consistency stale",
     },
   ],
@@ -150,7 +164,7 @@ const get = command({
       if (reading === undefined) {
         if (json) terminal.error(printExact({ code: "COUNTER_NOT_FOUND", outcome: "not-applied" }));
         else {
-          const why = "it has never been written, was deleted, or has ended";
+          const why = "it has never been written, was deleted, or has expired";
           const advice = "raftally list shows the counters that exist";
           const when = period.per === undefined ? "" : ` for that ${period.per}`;
           printExplanation(terminal, {
@@ -181,8 +195,8 @@ const list = command({
   aliases: ["ls", "keys"],
   summary: "list counters",
   about: [
-    "Prints keys and values, by default in byte order of the keys. An argument without a flag is a GLOB " +
-      "if it contains one of * ? [ and a prefix otherwise.",
+    "Prints keys and values, sorted by key unless you specify --order. An argument without a flag is " +
+      "treated as --match if it contains *, ? or [, and as --prefix otherwise.",
   ],
   positionals: [],
   unflagged: ["match", "prefix"],
@@ -192,7 +206,7 @@ const list = command({
     order: defaulted("order", "key", {
       placeholder: "ORDER",
       fallbackLabel: "key",
-      help: "key: by the bytes of the keys. value: the least first. -value: the greatest first.",
+      help: "The sort order. key: by key, in byte order. value: lowest value first. -value: highest value first.",
       read: choice("key", "value", "-value"),
     }),
     limit: SHARED.limit,
@@ -201,9 +215,9 @@ const list = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { description: "all counters of a group", line: "raftally list --prefix stock:" },
+    { description: "list the counters with a prefix", line: "raftally list --prefix stock:" },
     {
-      description: "the ten most visited pages",
+      description: "list the ten most visited pages",
       line: "raftally list --match visits:*:page --order -value --limit 10",
     },
   ],
@@ -244,10 +258,11 @@ const list = command({
 const set = command({
   name: "set",
   aliases: ["put"],
-  summary: "give a counter a value",
+  summary: "set a counter to a value",
   about: [
-    "Prints the value. With a condition, the command is refused if the counter has changed since it was " +
-      "read, so two people who set the same counter notice each other. Without --expires, the counter does not end.",
+    "Sets the counter to VALUE and prints the value. Any existing expiry is removed unless you specify " +
+      "--expires. To avoid overwriting another client's change, use --if-revision, --if-absent or " +
+      "--if-exists: the command is refused if the condition does not hold.",
   ],
   positionals: ["KEY", "VALUE"],
   options: {
@@ -259,12 +274,15 @@ const set = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { description: "begin again", line: "raftally set visits 0" },
+    { description: "reset a counter", line: "raftally set visits 0" },
     {
-      description: "only if nobody changed it since revision 12",
+      description: "set the price only if it is still at revision 12",
       line: "raftally set price 499 --if-revision 12",
     },
-    { description: "only if it is new", line: "raftally set stock:apples 100 --if-absent" },
+    {
+      description: "create a counter unless it already exists",
+      line: "raftally set stock:apples 100 --if-absent",
+    },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
@@ -272,7 +290,7 @@ const set = command({
     const value = parseInt64Argument(parsed, "VALUE", text);
     const { ifRevision, ifAbsent, ifExists, expires, idempotencyKey } = parsed.values;
     if ([ifRevision !== undefined, ifAbsent, ifExists].filter((is) => is).length > 1) {
-      throw new UsageError("give one of --if-revision, --if-absent and --if-exists, not several", "set");
+      throw new UsageError("specify only one of --if-revision, --if-absent and --if-exists", "set");
     }
     return explainingErrors(parsed, terminal, `set "${key}" to ${value}`, async () => {
       const condition = ifAbsent ? { ifAbsent } : ifExists ? { ifExists } : omitUndefined({ ifRevision });
@@ -286,22 +304,23 @@ const set = command({
 const expire = command({
   name: "expire",
   aliases: ["ttl"],
-  summary: "say when a counter ends",
+  summary: "set or remove the TTL of a counter",
   about: [
-    "Prints the moment. WHEN is a duration such as 90s, 1h30m or 24h, a moment such as 2030-01-31T00:00:00Z, or " +
-      "never. From then on there is no such counter, and the next increment begins a new one.",
+    "Sets the counter's expiry and prints it. WHEN is a TTL such as 90s, 1h30m or 24h, a timestamp such as " +
+      "2030-01-31T00:00:00Z, or never. An expired counter is deleted, and the next increment creates a new " +
+      "one.",
   ],
   positionals: ["KEY", "WHEN"],
   options: { ifRevision: SHARED.ifRevision, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
   examples: [
-    { description: "gone in an hour", line: "raftally expire visits 1h" },
-    { description: "to stay", line: "raftally expire visits never" },
+    { description: "expire the counter in one hour", line: "raftally expire visits 1h" },
+    { description: "remove the expiry", line: "raftally expire visits never" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = "", when = ""] = parsed.positionals;
     const { ifRevision, idempotencyKey, json } = parsed.values;
-    return explainingErrors(parsed, terminal, `let "${key}" end (${when})`, async () => {
+    return explainingErrors(parsed, terminal, `set the expiry of "${key}" to ${when}`, async () => {
       const result = await createClient(parsed.values).expire(
         key,
         when,
@@ -316,17 +335,25 @@ const expire = command({
 const deleteCommand = command({
   name: "delete",
   aliases: ["del", "rm"],
-  summary: "remove a counter, with the members that --once has counted",
+  summary: "delete one or more counters",
   about: [
-    "Prints 0. Deleting a counter that does not exist succeeds.",
-    "With --prefix or --match in place of KEY it says how many counters there are, and asks before it deletes them.",
+    "Deletes the counter and the IDs recorded by --once, and prints 0. The command succeeds even if the " +
+      "counter does not exist.",
+    "To delete many counters, specify --prefix or --match instead of KEY. The command shows how many " +
+      "counters match, and asks for confirmation.",
   ],
   positionals: ["[KEY]"],
   options: DELETE_OPTIONS,
   examples: [
-    { description: "visits is gone", line: "raftally delete visits" },
-    { description: "see how many a pattern matches", line: "raftally delete --match 'test:*' --dry-run" },
-    { description: "all below a prefix", line: "raftally delete --prefix test: --yes" },
+    { description: "delete one counter", line: "raftally delete visits" },
+    {
+      description: "show how many counters match a pattern",
+      line: "raftally delete --match 'test:*' --dry-run",
+    },
+    {
+      description: "delete all counters with a prefix, without confirmation",
+      line: "raftally delete --prefix test: --yes",
+    },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal): Promise<number> {
@@ -339,13 +366,16 @@ async function deleteOne(parsed: ParsedBy<typeof DELETE_OPTIONS>, terminal: Term
   const [key = ""] = parsed.positionals;
   const { ifRevision, ifExists, idempotencyKey, prefix, match, dryRun } = parsed.values;
   if (dryRun || prefix !== "" || match !== undefined) {
-    throw new UsageError("give a KEY, or --prefix or --match with or without --dry-run, not both", "delete");
+    throw new UsageError("KEY cannot be combined with --prefix, --match or --dry-run", "delete");
   }
   if (ifRevision !== undefined && ifExists) {
-    throw new UsageError("give either --if-revision or --if-exists, not both", "delete");
+    throw new UsageError("specify either --if-revision or --if-exists, not both", "delete");
   }
   if (ifRevision === 0) {
-    throw new UsageError("--if-revision must be at least 1: what does not exist cannot be deleted", "delete");
+    throw new UsageError(
+      "--if-revision must be at least 1, because revision 0 means that the counter does not exist",
+      "delete",
+    );
   }
   return explainingErrors(parsed, terminal, `delete "${key}"`, async () => {
     const options = { ...(ifExists ? { ifExists } : {}), ...omitUndefined({ ifRevision, idempotencyKey }) };
@@ -356,18 +386,18 @@ async function deleteOne(parsed: ParsedBy<typeof DELETE_OPTIONS>, terminal: Term
 
 const allocate = command({
   name: "allocate",
-  summary: "reserve the next numbers of a counter",
+  summary: "reserve a range of unique sequence numbers",
   about: [
-    "Prints the first and the last number. No other caller gets them. A new counter begins at 1. For " +
-      "order numbers, for example: a program takes a hundred at once and hands them out by itself. Numbers " +
-      "that it does not hand out stay unused.",
+    "Reserves the next COUNT numbers of the counter, and prints the first and the last. No other caller " +
+      "receives these numbers. A new counter starts at 1. For example, an application can reserve 100 order " +
+      "numbers at once and assign them locally. Numbers that it does not assign are not reused.",
   ],
   positionals: ["KEY", "COUNT"],
   options: { max: SHARED.max, ...PERIOD_OPTIONS, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
   examples: [
-    { description: "a hundred order numbers", line: "raftally allocate orders 100" },
+    { description: "reserve 100 order numbers", line: "raftally allocate orders 100" },
     {
-      description: "an invoice number that restarts each year",
+      description: "get an invoice number from a sequence that restarts each year",
       line: "raftally allocate invoices 1 --per year --json",
     },
   ],
@@ -384,7 +414,7 @@ const allocate = command({
       });
       terminal.out(json ? printExact({ ...result }) : `${result.from} ${result.to}`);
       if (!json && result.replayed)
-        terminal.error("(taken before: this is the outcome of the first attempt)");
+        terminal.error("(already allocated: this is the result of the first attempt)");
       return EXIT.done;
     });
   },
@@ -398,17 +428,17 @@ const COLUMNS: readonly Column[] = [
 
 const sum = command({
   name: "sum",
-  summary: "sum up the counters below a prefix",
+  summary: "add up the counters with a prefix",
   about: [
-    "Prints the exact sum of all counters whose key begins with PREFIX, at one moment. With --depth, " +
-      "prints a table of the groups below the prefix, with the number of counters in each.",
+    "Prints the exact sum of all counters whose key starts with PREFIX, from a consistent snapshot. With " +
+      "--depth, prints a table with the sum and the number of counters in each group of keys.",
   ],
   positionals: ["[PREFIX]"],
   options: {
     depth: defaulted("depth", 0, {
       placeholder: "N",
       fallbackLabel: "0",
-      help: "Group by the next N segments of the keys, separated by colons; 0 to 8.",
+      help: "Group the keys by the next N colon-separated segments after PREFIX, 0 to 8.",
       read: wholeNumber(0, 8),
     }),
     consistency: SHARED.consistency,
@@ -416,8 +446,8 @@ const sum = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { description: "all visits", line: "raftally sum visits:" },
-    { description: "by site", line: "raftally sum visits: --depth 1" },
+    { description: "add up all visits", line: "raftally sum visits:" },
+    { description: "add up the visits of each site", line: "raftally sum visits: --depth 1" },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
@@ -443,7 +473,7 @@ const sum = command({
       }
       if (found.counters === 0)
         terminal.error(prefix === "" ? "There are no counters yet." : `No key begins with "${prefix}".`);
-      if (found.more) terminal.error("(there are more groups than are shown; the sum is of all)");
+      if (found.more) terminal.error("(some groups are not shown; the total includes them)");
       return EXIT.done;
     });
   },
@@ -453,19 +483,21 @@ const watchCommand = command({
   name: "watch",
   summary: "print changes as they happen",
   about: [
-    "Prints a line with the new value for each change of one counter, of those with a --prefix, or of " +
-      "all. Changes of one counter within 50 ms become one line. If the node dies, the watch continues at " +
-      "another one without a gap. Ends with Ctrl-C, after --limit changes, or after --timeout: then with " +
-      "exit code 1 if fewer changes came than --limit. RAFTALLY_TIMEOUT does not end it.",
-    "With --json each line is an event: open, change (with the range of revisions that it stands for), " +
-      "or resync (changes may have been missed).",
+    "Prints the new value whenever a counter changes. Watches KEY, the counters with --prefix, or by " +
+      "default all counters. Changes to one counter within 50 ms are merged into one line. If the node " +
+      "fails, the watch continues on another node without missing changes.",
+    "Stops on Ctrl-C, after --limit " +
+      "changes, or after --timeout. Exits with 1 if the timeout elapses before --limit is reached. " +
+      "RAFTALLY_TIMEOUT does not stop a watch.",
+    "With --json, each line is an event: open, change (with the range of revisions that it covers), or " +
+      "resync (changes may have been missed).",
   ],
   positionals: ["[KEY]"],
   options: WATCH_OPTIONS,
   examples: [
-    { description: "one counter", line: "raftally watch visits" },
+    { description: "watch one counter", line: "raftally watch visits" },
     {
-      description: "the next ten changes of a group, for a program",
+      description: "print the next ten changes under a prefix as JSON",
       line: "raftally watch --prefix stock: --limit 10 --json",
     },
   ],
@@ -475,10 +507,10 @@ const watchCommand = command({
 
 const topCommand = command({
   name: "top",
-  summary: "show the greatest counters, and how fast they grow",
+  summary: "show the highest counters and their rates",
   about: [
-    "Shows the greatest counters, and how much each and the sum of all grew per second since the " +
-      "previous reading. Ends with Ctrl-C, or after --timeout.",
+    "Shows the counters with the highest values. It also shows how much each counter, and the sum of all " +
+      "counters, changed per second since the previous refresh. Stops on Ctrl-C or after --timeout.",
     "With --per, prints the keys with the highest totals over a range of periods, and exits.",
   ],
   positionals: [],
@@ -486,13 +518,13 @@ const topCommand = command({
   options: { ...RANGE_OPTIONS, ...TOP_OPTIONS },
   defaults: { limit: "20" },
   examples: [
-    { description: "all counters", line: "raftally top" },
+    { description: "show the highest counters until Ctrl-C", line: "raftally top" },
     {
-      description: "the five most visited, for a program",
+      description: "print the five most visited pages once, as JSON",
       line: "raftally top --prefix visits: --limit 5 --once --json",
     },
     {
-      description: "the most visited in the last seven days",
+      description: "show the most visited pages of the last seven days",
       line: "raftally top --prefix visits: --per day --last 7",
     },
   ],

@@ -75,21 +75,22 @@ const exportCommand = command({
 
 const backupCommand = command({
   name: "backup",
-  summary: "copy the state of a running cluster to a file",
+  summary: "back up a running cluster to a file",
   about: [
-    "Copies a consistent snapshot from one node while it serves: all counters at one log index, with " +
-      "idempotency keys and sessions. Verifies the copy, and never overwrites an existing file. Prints " +
-      "index, counters and digest.",
-    "With --every FILE is a directory, and the command goes on until it is stopped: it tries each backup by restoring it, keeps the " +
-      "latest, and tells the cluster when the next one is due, so that an alert comes if it is missing.",
+    "Copies a consistent snapshot from one node, which keeps serving requests. The backup contains all " +
+      "counters, idempotency keys and sessions as of one log index. The command verifies the copy, and " +
+      "prints its log index, number of counters and digest. An existing file is never overwritten.",
+    "With --every, FILE is a directory, and the command makes backups on a schedule until you stop it. It " +
+      "tests each backup by restoring it, and keeps the most recent backups. It also reports to the cluster " +
+      "when the next backup is due, so that an alert fires if a backup is missed.",
   ],
   positionals: ["FILE"],
   options: BACKUP_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { description: "the local cluster", line: "raftally backup counts.backup" },
+    { description: "back up the local cluster", line: "raftally backup counts.backup" },
     {
-      description: "four a day, kept for a week",
+      description: "make four backups a day and keep them for a week",
       line: "raftally backup /var/backups/raftally --every 6h --keep 28",
     },
   ],
@@ -104,18 +105,20 @@ const backupCommand = command({
 
 const restoreCommand = command({
   name: "restore",
-  summary: "make the data directory of a new cluster's first node from a backup",
+  summary: "restore a backup as the first node of a new cluster",
   about: [
-    "Verifies the file first, which may be compressed with gzip. The directory must be empty or not " +
-      "exist. The new cluster has one member and needs a name that was never used before: nodes of the old " +
-      "cluster can never join it. Start the node, then let others join.",
-    "Access tokens that were revoked after the backup are valid again, unless all are left out.",
+    "Verifies the backup, which may be compressed with gzip, and creates a data directory from it. The " +
+      "directory must be empty or not exist. The result is a new cluster with one member, which needs a " +
+      "cluster ID that has never been used. Nodes of the old cluster cannot join it. Start the restored " +
+      "node, then add new nodes with raftally serve --join.",
+    "API tokens that were revoked after the backup become valid again. Use --without-tokens to restore no " +
+      "tokens.",
   ],
   positionals: ["FILE"],
   options: RESTORE_OPTIONS,
   examples: [
     {
-      description: "the first node of a new cluster, with every count of the backup",
+      description: "restore a backup and start the node",
       line:
         "raftally restore counts.backup --data ./restored --id r1 --cluster-id shop-2\n" +
         "raftally serve --data ./restored --id r1 --cluster-id shop-2",
@@ -127,29 +130,35 @@ const restoreCommand = command({
 
 const recoverCommand = command({
   name: "recover",
-  summary: "make a new cluster from one surviving node, after losing a majority for good",
+  summary: "rebuild a cluster from one node after permanently losing the majority",
   about: [
-    "The last resort. The survivor may lack acknowledged counts, and nothing can tell which, so the " +
-      "command asks before it changes anything. The node must be stopped. Of several survivors, use the " +
-      "one whose log ends last (this command prints where). Afterwards the directory belongs to a new " +
-      "cluster with one member. Other nodes join with empty directories and new ids; no node of the old " +
-      "cluster can ever join.",
-    "If the lost nodes can come back with their disks, start them instead: then nothing is lost. After a " +
-      "recovery, keep them switched off or delete their directories: a majority of them would continue as " +
-      "the old cluster, beside the new one.",
-    "If the only voter was to be joined by a second one that died, the first holds every count, and " +
-      "recovering it loses nothing. Run the same command again to finish an interrupted recovery.",
+    "Use this command only as a last resort. The surviving node may be missing acknowledged writes, and " +
+      "there is no way to find out which, so the command asks for confirmation. Stop the node first. If " +
+      "several nodes survive, use the one with the most recent log; the command prints the last term and " +
+      "index before it asks.",
+    "Afterwards, the node is the only member of a new cluster. Other nodes must " +
+      "join with empty data directories and new IDs. Nodes of the old cluster cannot join.",
+    "If the lost nodes can be restarted with their disks, do that instead, because it loses no data. After " +
+      "a recovery, keep the old nodes switched off or delete their data directories. Otherwise, a majority " +
+      "of them could continue to run as the old cluster alongside the new one.",
+    "If a single-voter cluster is stuck because a second voter failed while being added, the first voter " +
+      "has every write, and recovering it loses nothing. Rerun the command to finish an interrupted recovery.",
   ],
   positionals: [],
   options: RECOVER_OPTIONS,
-  examples: [{ description: "asks, and then does it", line: "raftally recover --data /var/lib/raftally" }],
+  examples: [
+    {
+      description: "recover from a stopped node, after confirmation",
+      line: "raftally recover --data /var/lib/raftally",
+    },
+  ],
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await import("../restore.ts")).recover(parsed, terminal),
 });
 
 const skipEntryCommand = command({
   name: "skip-entry",
-  summary: "get a stopped node past a log entry that crashes every node",
+  summary: "skip a log entry that crashes every node",
   about: [
     "Discards the commands in one committed log entry, takes a snapshot, and removes the entry from the log. " +
       "The node's exit message names the entry, and raftally doctor --data prints the complete command. " +

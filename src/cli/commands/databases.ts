@@ -8,20 +8,26 @@ import { createClient, explainingErrors } from "../request.ts";
 export const DATABASES_GROUP: CommandGroup = {
   name: "databases",
   summary: "enable the Redis databases 1 to 15 after an upgrade",
-  about: ["A new cluster has the databases 0 to 15. An upgraded cluster has only database 0 at first."],
+  about: [
+    "A new cluster supports the Redis databases 0 to 15. A cluster that was upgraded from an earlier " +
+      "version supports only database 0 until you enable the others.",
+  ],
 };
 
 const databasesEnable = command({
   name: "databases enable",
   summary: "let Redis clients select the databases 1 to 15",
   about: [
-    "Until then, SELECT is refused, and most clients count in database 0 instead. Those clients switch to their own, " +
-      "empty database when they reconnect. Read how to move their counters in docs/reference/redis.md first.",
+    "Until the databases are enabled, SELECT is refused, and most clients use database 0 instead. After " +
+      "you enable them, these clients switch to their own, empty database when they reconnect. Before you " +
+      "run this command, see docs/reference/redis.md for how to move their counters.",
     "Every member must run this version, and no key may start with __db:. The databases cannot be disabled again.",
   ],
   positionals: [],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
-  examples: [{ description: "after the last node was upgraded", line: "raftally databases enable" }],
+  examples: [
+    { description: "enable the databases after upgrading the last node", line: "raftally databases enable" },
+  ],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "enable the databases", async () => {

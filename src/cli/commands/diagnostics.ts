@@ -8,33 +8,37 @@ import { DOCTOR_OPTIONS } from "./lazy-options.ts";
 
 const statusCommand = command({
   name: "status",
-  summary: "show the nodes of a cluster: who leads, who is behind, who is down",
+  summary: "show the role and progress of each node",
   about: [
-    "Asks every member, at its own URL or else through a given URL. Exits with 1 if there is no leader.",
+    "Shows which node is the leader, and which nodes are behind or down. Each member is queried at its own " +
+      "URL, or through a URL from --url if that fails. Exits with 1 if there is no leader.",
   ],
   positionals: [],
   unflagged: ["url"],
   options: CLIENT_OPTIONS,
-  examples: [{ description: "the local cluster", line: "raftally status" }],
+  examples: [{ description: "show the status of the local cluster", line: "raftally status" }],
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await import("../status.ts")).status(parsed, terminal),
 });
 
 export const healthCommand = command({
   name: "health",
-  summary: "ask one node whether it can serve; exits with 0 or 1",
-  about: ["For supervisors and containers. Asks one node: of several URLs only the first counts."],
+  summary: "check whether one node is ready to serve requests",
+  about: [
+    "Exits with 0 if the node is ready, and with 1 otherwise. Use it as a health check for process " +
+      "supervisors and containers. If --url lists several nodes, only the first is checked.",
+  ],
   positionals: [],
   unflagged: ["url"],
   options: {
-    live: toggle("live", "Ask only whether the process runs, not whether it can serve."),
+    live: toggle("live", "Check only that the process is running (liveness), not that it is ready."),
     url: SHARED.url,
     tlsCa: SHARED.tlsCa,
     timeout: SHARED.timeout,
   },
   examples: [
-    { description: "can it serve?", line: "raftally health" },
-    { description: "does the process run?", line: "raftally health --live" },
+    { description: "check readiness", line: "raftally health" },
+    { description: "check liveness", line: "raftally health --live" },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
@@ -64,27 +68,27 @@ export const healthCommand = command({
 
 const doctorCommand = command({
   name: "doctor",
-  summary: "look at a running cluster or a data directory, and say what is wrong and what to do",
+  summary: "diagnose problems in a cluster or a data directory",
   about: [
-    "Asks the given nodes and those that they name, and compares their answers: leader, lag, " +
-      "reachability, clocks, versions, digests, fsync times. With --data it also checks a data directory, " +
-      "of one node or of a local cluster, and measures the disk, whether the node runs or not; without " +
-      "--url it does only that. It changes nothing.",
-    "Each finding says what is wrong, what to do, and which section of docs/operations.md explains more; " +
-      "every node serves that page at /docs/operations. Exits with 0 if all is well, 1 if something is " +
-      "wrong, 2 if it could not look.",
+    "Queries the nodes in --url and the other members of their cluster, and compares their leader, " +
+      "replication lag, connectivity, clocks, versions, digests and fsync times. The command changes " +
+      "nothing.",
+    "With --data, it also checks the data directory of a node or a local cluster, and measures " +
+      "the disk. The node may be running or stopped. With --data and no --url, only the directory is checked.",
+    "Each finding describes the problem and the fix, and refers to a section of the manual, which every " +
+      "node serves at /docs.",
   ],
   positionals: [],
   unflagged: ["url"],
   options: DOCTOR_OPTIONS,
   examples: [
-    { description: "the local cluster", line: "raftally doctor" },
+    { description: "check the local cluster", line: "raftally doctor" },
     {
-      description: "a cluster, and the directory of the node on this machine",
+      description: "check a cluster and the data directory of the node on this machine",
       line: "raftally doctor --url http://10.0.0.1:4000 --data /var/lib/raftally",
     },
     {
-      description: "only a directory, of a node that does not start",
+      description: "check only the data directory of a node that does not start",
       line: "raftally doctor --data /var/lib/raftally",
     },
   ],

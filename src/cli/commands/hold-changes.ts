@@ -9,27 +9,35 @@ import { parseInt64Argument, printChanged } from "./changes.ts";
 
 const OPTIONS = { ...PERIOD_OPTIONS, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS };
 const IN_PERIOD =
-  "For a hold that was made with --per, give the same --per. The current and the previous period are searched.";
+  "If the hold was created with --per, specify the same --per. The command searches the current and the " +
+  "previous period.";
 
 const confirm = command({
   name: "confirm",
   summary: "make a hold permanent",
   about: [
-    "Prints the counter's value. The amount that raftally incr --hold added for ID stays. An expired hold is refused.",
+    "Keeps the amount that raftally incr --hold added for ID, and prints the counter's value. An expired " +
+      "hold cannot be confirmed.",
     IN_PERIOD,
   ],
   positionals: ["KEY", "ID"],
   options: {
     by: optional("by", {
       placeholder: "N",
-      help: "Keep only N, which has the same sign as the hold, and release the rest.",
+      help: "Confirm only N and release the rest. N must have the same sign as the hold.",
       read: int64,
     }),
     ...OPTIONS,
   },
   examples: [
-    { description: "the order is paid", line: "raftally confirm stock:apples order-17" },
-    { description: "the job used 4 of the 10 that it held", line: "raftally confirm credits job-9 --by 4" },
+    {
+      description: "confirm a reservation when the order is paid",
+      line: "raftally confirm stock:apples order-17",
+    },
+    {
+      description: "keep 4 of the 10 credits that a job held",
+      line: "raftally confirm credits job-9 --by 4",
+    },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
@@ -46,12 +54,17 @@ const release = command({
   name: "release",
   summary: "undo a hold before it expires",
   about: [
-    "Prints the counter's value. The amount that raftally incr --hold added for ID is subtracted again.",
+    "Undoes the change that raftally incr --hold made for ID, and prints the counter's value.",
     IN_PERIOD,
   ],
   positionals: ["KEY", "ID"],
   options: OPTIONS,
-  examples: [{ description: "the order is cancelled", line: "raftally release stock:apples order-17" }],
+  examples: [
+    {
+      description: "release a reservation when the order is canceled",
+      line: "raftally release stock:apples order-17",
+    },
+  ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = "", id = ""] = parsed.positionals;
@@ -67,24 +80,28 @@ const resize = command({
   name: "resize",
   summary: "change the amount of a hold",
   about: [
-    "Prints the counter's value. The hold of ID gets the new AMOUNT, and the counter changes by the difference. If " +
-      "--min or --max refuses that, the hold stays as it was.",
+    "Sets the amount held for ID to AMOUNT, adjusts the counter by the difference, and prints the " +
+      "counter's value. If the new value would exceed --min or --max, the hold is left unchanged.",
     IN_PERIOD,
   ],
   positionals: ["KEY", "ID", "AMOUNT"],
   options: {
-    min: optional("min", { placeholder: "N", help: "Refuse if the result would be below N.", read: int64 }),
+    min: optional("min", {
+      placeholder: "N",
+      help: "Refuse the change if the new value would be less than N.",
+      read: int64,
+    }),
     max: SHARED.max,
     hold: optional("hold", {
       placeholder: "WHEN",
-      help: "Move the hold's expiry to a duration from now, such as 15m, or to a timestamp.",
+      help: "Set a new expiry for the hold: a duration from now, such as 15m, or a timestamp.",
       read: text,
     }),
     ...OPTIONS,
   },
   examples: [
     {
-      description: "the cart now has three apples",
+      description: "change a reservation to three apples",
       line: "raftally resize stock:apples order-17 -3 --min 0",
     },
   ],

@@ -23,7 +23,7 @@ export const WATCH_OPTIONS = {
   prefix: SHARED.prefix,
   after: optional("after", {
     placeholder: "N",
-    help: "Continue after this revision, the `to` of the last change that was seen.",
+    help: "Resume after revision N. Pass the to field of the last change event that you received.",
     read: wholeNumber(0, 999_999_999_999_999),
   }),
   limit: SHARED.limit,
@@ -38,10 +38,10 @@ export const TOP_OPTIONS = {
   interval: defaulted("interval", 1_000, {
     placeholder: "TIME",
     fallbackLabel: "1s",
-    help: "The time between two readings, from which the rates are computed.",
+    help: "The refresh interval, over which the rates are measured.",
     read: duration(100, 3_600_000),
   }),
-  justOnce: toggle("once", "Print once and end. This is the default if the output is no terminal."),
+  justOnce: toggle("once", "Print once and exit. This is the default if the output is not a terminal."),
   consistency: SHARED.consistency,
   ...CLIENT_OPTIONS,
 };
@@ -150,17 +150,17 @@ export const EXPORT_OPTIONS = {
 export const BACKUP_OPTIONS = {
   every: optional("every", {
     placeholder: "TIME",
-    help: "Make a backup this often, such as 6h.",
+    help: "Make a backup at this interval, such as 6h.",
     read: duration(1_000, 2_592_000_000),
   }),
   keep: optional("keep", {
     placeholder: "N",
-    help: "How many backups to keep, 28 if you do not say; older ones are deleted.",
+    help: "With --every: the number of backups to keep. Older backups are deleted. The default is 28.",
     read: wholeNumber(1, 100_000),
   }),
   postCommand: optional("then", {
     placeholder: "COMMAND",
-    help: 'Run this in a shell for each backup, whose file is "$1".',
+    help: 'With --every: run this shell command after each backup. "$1" is the path of the backup.',
     read: text,
   }),
   ...CLIENT_OPTIONS,
@@ -176,7 +176,7 @@ export const RESTORE_OPTIONS = {
   advertisePeer: SHARED.advertisePeer,
   withoutTokens: toggle(
     "without-tokens",
-    "Leave out the access tokens. Create new ones with raftally token create.",
+    "Do not restore API tokens. Create new ones with raftally token create.",
   ),
   json: SHARED.json,
 };
@@ -184,7 +184,10 @@ export const RESTORE_OPTIONS = {
 export const RECOVER_OPTIONS = {
   data: SHARED.data,
   clusterId: SHARED.clusterId,
-  yesLoseData: toggle("yes-lose-data", "Do it without asking. See above for what may be lost."),
+  yesLoseData: toggle(
+    "yes-lose-data",
+    "Do not ask for confirmation. Acknowledged writes may be lost, as described above.",
+  ),
   json: SHARED.json,
 };
 
@@ -202,7 +205,7 @@ export const SKIP_ENTRY_OPTIONS = {
   }),
   force: toggle(
     "force",
-    "Skip the entry even if this version can apply it, as when other nodes have already skipped it.",
+    "Skip the entry even if this version can apply it, for example because other nodes have already skipped it.",
   ),
   json: SHARED.json,
 };
@@ -214,7 +217,7 @@ export const CLUSTER_OPTIONS = {
     env: "RAFTALLY_NODES",
     placeholder: "N",
     fallbackLabel: "3",
-    help: "How many nodes to run, 1 to 9. Odd numbers make sense: 3 nodes can lose 1, 5 can lose 2.",
+    help: "The number of nodes, 1 to 9. Use an odd number: 3 nodes tolerate 1 failure, and 5 tolerate 2.",
     read: wholeNumber(1, 9),
   }),
   data: SHARED.data,
@@ -222,7 +225,9 @@ export const CLUSTER_OPTIONS = {
     env: "RAFTALLY_PORT",
     placeholder: "PORT",
     fallbackLabel: "4000",
-    help: "The port of the first node; the others use the next ones. Peer ports are 100 higher.",
+    help:
+      "The HTTP port of the first node. The other nodes use the following ports. Each node's peer port is " +
+      "its HTTP port plus 100.",
     read: wholeNumber(1, 65_400),
   }),
   writes: SHARED.writes,
@@ -231,7 +236,8 @@ export const CLUSTER_OPTIONS = {
   rateLimit: SHARED.rateLimit,
   chaos: toggle(
     "chaos",
-    "Allow raftally local, and the page that the nodes serve to this machine, to kill, pause, wipe and " +
-      "cut off nodes. Their links then run through proxies in the launcher.",
+    "Enable fault injection: raftally local, and the dashboard when opened on this machine, can kill, " +
+      "pause, wipe and disconnect nodes. Traffic between the nodes then passes through proxies in the " +
+      "raftally cluster process.",
   ),
 };

@@ -5,11 +5,12 @@ import { SHARED, toggle } from "../options.ts";
 
 export const LOCAL_GROUP: CommandGroup = {
   name: "local",
-  summary: "break a local cluster on purpose: kill, pause, wipe and cut off its nodes",
+  summary: "inject faults into a local cluster",
   about: [
-    "For a cluster on this machine that was started with raftally cluster --chaos, or npm start. " +
-      "Whatever you break here, its counts stay exact.",
-    "NODE is an id such as n1, or leader. Only the owner of the data directory can use these commands.",
+    "Kill, pause, wipe or disconnect the nodes of a cluster that was started on this machine with raftally " +
+      "cluster --chaos or npm start. The counts stay exact through all of these faults.",
+    "NODE is a node ID such as n1, or the word leader. Only the owner of the data directory can use these " +
+      "commands.",
   ],
 };
 
@@ -19,12 +20,13 @@ const launcher = () => import("../local/requests.ts");
 
 const status = command({
   name: "local status",
-  summary: "show the processes of the nodes, and which links are cut",
+  summary: "show the node processes and the cut links",
   about: [
-    "Shows the launcher's view of its processes. raftally status shows the nodes' view of the cluster.",
+    "Shows the state of each node process as raftally cluster sees it, and the network links that are cut. " +
+      "For the nodes' own view of the cluster, use raftally status.",
   ],
   positionals: [],
-  examples: [{ description: "which are up?", line: "raftally local status" }],
+  examples: [{ description: "show which nodes are running", line: "raftally local status" }],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await launcher()).localStatus(parsed, terminal),
@@ -32,12 +34,13 @@ const status = command({
 
 const kill = command({
   name: "local kill",
-  summary: "kill a node as a power failure would, for 10 s",
+  summary: "kill a node for 10 s to simulate a crash",
   about: [
-    "Uses SIGKILL. The launcher starts the node again after 10 s, or at once with raftally local start.",
+    "Sends SIGKILL to the node. The node is restarted automatically after 10 s. To restart it sooner, run " +
+      "raftally local start.",
   ],
   examples: [
-    { description: "another node leads within a second", line: "raftally local kill leader" },
+    { description: "kill the leader to force an election", line: "raftally local kill leader" },
     { description: "kill n2", line: "raftally local kill n2" },
   ],
   positionals: ["NODE"],
@@ -48,12 +51,12 @@ const kill = command({
 
 const pause = command({
   name: "local pause",
-  summary: "pause a node, so that it does not answer",
+  summary: "pause a node so that it stops responding",
   about: [
-    "Uses SIGSTOP. A paused leader still believes that it leads when it resumes, until it hears of a " +
+    "Sends SIGSTOP to the node. When a paused leader resumes, it acts as the leader until it learns of a " +
       "newer term.",
   ],
-  examples: [{ description: "a leader that hangs", line: "raftally local pause leader" }],
+  examples: [{ description: "simulate a leader that hangs", line: "raftally local pause leader" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -63,8 +66,8 @@ const pause = command({
 const resume = command({
   name: "local resume",
   summary: "resume a paused node",
-  about: ["Uses SIGCONT."],
-  examples: [{ description: "n2 goes on", line: "raftally local resume n2" }],
+  about: ["Sends SIGCONT to a node that was paused with raftally local pause."],
+  examples: [{ description: "resume n2", line: "raftally local resume n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -73,9 +76,10 @@ const resume = command({
 
 const restart = command({
   name: "local restart",
-  summary: "stop a node gracefully and start it again, or start it if it is down",
+  summary: "restart a node gracefully, or start it if it is down",
   about: [
-    "It hands leadership over first. raftally rolling-restart does this to all of them, one after the other.",
+    "If the node is the leader, it transfers leadership before it stops. To restart all nodes one at a " +
+      "time, use raftally rolling-restart.",
   ],
   examples: [{ description: "restart n2", line: "raftally local restart n2" }],
   positionals: ["NODE"],
@@ -86,9 +90,9 @@ const restart = command({
 
 const start = command({
   name: "local start",
-  summary: "start a node that was killed, before the launcher does",
-  about: ["Refused if it runs."],
-  examples: [{ description: "n2 comes back", line: "raftally local start n2" }],
+  summary: "start a killed node immediately",
+  about: ["Starts the node without waiting for its automatic restart. Fails if the node is already running."],
+  examples: [{ description: "start n2", line: "raftally local start n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -97,13 +101,14 @@ const start = command({
 
 const wipe = command({
   name: "local wipe",
-  summary: "destroy a node with its data, and put a fresh one in its place",
+  summary: "delete a node's data and replace it with a new node",
   about: [
-    "Kills the node, deletes its directory, and starts a node with a new id at the same addresses. The " +
-      "new node joins, copies everything, and gets the vote of the old one. Prints the new id; raftally " +
-      "local status shows its progress. Refused if the other nodes are too few to hold every count.",
+    "Kills the node, deletes its data directory, and starts a node with a new ID at the same addresses. " +
+      "The new node joins the cluster, catches up, and replaces the old node as a voter. Prints the new ID. " +
+      "Use raftally local status to follow the progress. The command is refused if too few other nodes " +
+      "remain to preserve every count.",
   ],
-  examples: [{ description: "the disk of n2 is lost", line: "raftally local wipe n2" }],
+  examples: [{ description: "simulate the loss of n2's disk", line: "raftally local wipe n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
@@ -112,21 +117,21 @@ const wipe = command({
 
 const cut = command({
   name: "local cut",
-  summary: "cut the links between groups of nodes",
+  summary: "partition the network between groups of nodes",
   about: [
-    "A GROUP is one or more ids, separated by commas. Cuts every link between nodes of different groups, " +
-      "and heals all others. A single group is cut off from all other nodes. Clients still reach every " +
-      "node.",
+    "A GROUP is a comma-separated list of node IDs. The command cuts every link between nodes in different " +
+      "groups, and restores all other links. If you specify only one group, it is cut off from all other " +
+      "nodes. Clients can still reach every node.",
   ],
   positionals: ["GROUP", "[GROUP]", "[GROUP]"],
   options: {
-    oneWay: toggle("one-way", "Cut only the direction from each group to later groups."),
+    oneWay: toggle("one-way", "Drop only the traffic from each group to the groups listed after it."),
     ...LOCAL_OPTIONS,
   },
   examples: [
-    { description: "n1 on one side, the other two on the other", line: "raftally local cut n1 n2,n3" },
+    { description: "separate n1 from n2 and n3", line: "raftally local cut n1 n2,n3" },
     {
-      description: "n1 hears the others, but they do not hear n1",
+      description: "drop the messages that n1 sends, but not those that it receives",
       line: "raftally local cut n1 n2,n3 --one-way",
     },
   ],
@@ -139,10 +144,10 @@ const cut = command({
 
 const heal = command({
   name: "local heal",
-  summary: "make every link whole again",
-  about: ["Undoes every cut."],
+  summary: "restore all network links",
+  about: ["Restores every link that was cut with raftally local cut."],
   positionals: [],
-  examples: [{ description: "no link is cut", line: "raftally local heal" }],
+  examples: [{ description: "end a network partition", line: "raftally local heal" }],
   options: LOCAL_OPTIONS,
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await launcher()).putLinks({ groups: [] }, parsed, terminal),

@@ -20,13 +20,14 @@ import { url as readUrl } from "../values.ts";
 
 export const MEMBER_GROUP: CommandGroup = {
   name: "member",
-  summary: "see who belongs to a cluster, and change that while it runs",
+  summary: "list, add, remove and replace the members of a cluster",
   about: [
-    "A cluster needs a majority of its voters: 3 voters tolerate 1 failure, 5 tolerate 2; an even number " +
-      "tolerates no more than the odd number below it. A learner copies everything and has no vote. Each " +
-      "voter begins as a learner, so a new node never weakens the cluster. Changes are made one at a time, " +
-      "and clients do not notice them.",
-    "Ids are never reused: a node that lost its disk comes back under a new id, with raftally member " +
+    "A cluster is available while a majority of its voters is running: 3 voters tolerate 1 failure, and 5 " +
+      "tolerate 2. An even number of voters tolerates no more failures than the odd number below it. A " +
+      "learner replicates all data but does not vote. Every new node starts as a learner, so adding a node " +
+      "does not reduce availability. Membership changes are applied one at a time and do not interrupt " +
+      "clients.",
+    "Node IDs cannot be reused. If a node loses its disk, start it with a new ID and run raftally member " +
       "replace.",
   ],
 };
@@ -36,15 +37,15 @@ const CHANGE_OPTIONS = { dryRun: SHARED.dryRun, ...CLIENT_OPTIONS };
 const memberList = command({
   name: "member list",
   aliases: ["member ls"],
-  summary: "show the members: who votes, who leads, who is reached, who catches up",
+  summary: "list the members with their role, reachability and progress",
   about: [
-    "Asks the leader, which knows the progress of all members, or without a leader the given node. Also " +
-      "prints how many voters may fail.",
+    "Queries the leader, which tracks the progress of all members. If there is no leader, queries the node " +
+      "in --url. Also prints how many voter failures the cluster can tolerate.",
   ],
   positionals: [],
   unflagged: ["url"],
   options: CLIENT_OPTIONS,
-  examples: [{ description: "the members of the local cluster", line: "raftally member list" }],
+  examples: [{ description: "list the members of the local cluster", line: "raftally member list" }],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "list the members", async () => {
@@ -58,24 +59,25 @@ const memberList = command({
 
 const memberAdd = command({
   name: "member add",
-  summary: "add a waiting node, as a learner without a vote",
+  summary: "add a waiting node as a learner",
   about: [
-    "URL is the client address of a new node, which was started with raftally serve --join and an empty " +
-      "data directory. The node becomes a learner. When this command ends it has copied everything, and " +
-      "raftally member promote can give it a vote.",
-    "Only a node that was started with --join-as wait needs this command. Others join by themselves.",
+    "URL is the HTTP address of a new node that was started with raftally serve --join and an empty data " +
+      "directory. The command adds the node as a learner and waits until it has caught up. To make it a " +
+      "voter, run raftally member promote.",
+    "This command is needed only for a node that was started with --join-as wait. Other nodes join " +
+      "automatically.",
   ],
   positionals: ["URL"],
   options: CHANGE_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     {
-      description: "start a fourth node, which waits, and add it from another terminal",
+      description: "start a fourth node, then add it from another terminal",
       line:
         "raftally serve --id n4 --join 10.0.0.1:4100 --join-as wait --listen 10.0.0.4:4000 --listen-peer 10.0.0.4:4100\n" +
         "raftally member add http://10.0.0.4:4000 --url http://10.0.0.1:4000",
     },
-    { description: "what it would mean", line: "raftally member add http://10.0.0.4:4000 --dry-run" },
+    { description: "preview the change", line: "raftally member add http://10.0.0.4:4000 --dry-run" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
@@ -87,7 +89,7 @@ const memberAdd = command({
       if (parsed.values.dryRun) return session.plan(request);
       const members = await session.add(member);
       const role = members.find(({ id }) => id === member.id)?.role;
-      const vote = `It has no vote: raftally member promote ${member.id} gives it one.`;
+      const vote = `To make it a voter, run raftally member promote ${member.id}.`;
       return session.done(request, [
         `${member.id} is a ${role ?? "learner"} and has caught up.`,
         ...(role === "learner" ? [vote] : []),
@@ -98,27 +100,27 @@ const memberAdd = command({
 
 const memberPromote = command({
   name: "member promote",
-  summary: "give a learner a vote",
+  summary: "promote a learner to a voter",
   about: [
-    "Waits until the learner has caught up. Promote two learners to keep the number of voters odd: 3 " +
-      "voters tolerate 1 failure, 4 voters 1, 5 voters 2.",
+    "Waits until the learner has caught up, then makes it a voter. Promote learners in pairs to keep the " +
+      "number of voters odd: 3 or 4 voters tolerate 1 failure, and 5 voters tolerate 2.",
   ],
   positionals: ["ID"],
   options: CHANGE_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
-  examples: [{ description: "n4 gets a vote", line: "raftally member promote n4" }],
+  examples: [{ description: "make n4 a voter", line: "raftally member promote n4" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [id = ""] = parsed.positionals;
-    return explainingErrors(parsed, terminal, `give ${id} a vote`, async () => {
+    return explainingErrors(parsed, terminal, `promote ${id}`, async () => {
       const session = await beginChange(parsed, terminal);
       const request: MembershipChange = { kind: "promote", id };
       if (parsed.values.dryRun) return session.plan(request);
       const before = await session.members();
-      if (roleOf(before, id) === "voter") return session.done(request, [`${id} has a vote already.`]);
+      if (roleOf(before, id) === "voter") return session.done(request, [`${id} is already a voter.`]);
       if (roleOf(before, id) === "learner") await session.change.waitForCatchUp(id);
       await session.change.apply(request, (members) => roleOf(members, id) === "voter");
-      return session.done(request, [`${id} votes now.`]);
+      return session.done(request, [`${id} is now a voter.`]);
     });
   },
 });
@@ -126,18 +128,18 @@ const memberPromote = command({
 const memberRemove = command({
   name: "member remove",
   aliases: ["member rm", "member delete"],
-  summary: "remove a voter or a learner, for good",
+  summary: "remove a voter or a learner permanently",
   about: [
-    "The node may be down. If it is up, its process stops by itself; if it leads, another node takes " +
-      "over. Its id and its data directory can never be used again: a new node takes a new id. Refused if " +
-      "the remaining reachable voters would be no majority.",
+    "The node may be running or down. A running node exits when it is removed. If it is the leader, " +
+      "another node takes over. The node's ID and data directory can never be used again. The command is " +
+      "refused if the remaining reachable voters would not form a majority.",
   ],
   positionals: ["ID"],
   options: CHANGE_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
-    { description: "what it would mean", line: "raftally member remove n2 --dry-run" },
-    { description: "n2 leaves", line: "raftally member remove n2" },
+    { description: "preview the change", line: "raftally member remove n2 --dry-run" },
+    { description: "remove n2", line: "raftally member remove n2" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
@@ -154,22 +156,24 @@ const memberRemove = command({
 
 /** Printed after a member has been removed. */
 const REMOVAL_NOTE =
-  "If it runs it stops by itself. Its id and its data directory never come back; the directory can be deleted.";
+  "If the node is running, it stops automatically. Its ID and data directory cannot be used again, and " +
+  "you can delete the directory.";
 
 const memberReplace = command({
   name: "member replace",
-  summary: "replace a lost or old node by a new one, in one change",
+  summary: "replace a member with a new node",
   about: [
-    "NEW is the id of a learner, or the URL of a node that waits to be added. When NEW has joined and " +
-      "caught up, one change gives it the vote of OLD and removes OLD, so the number of voters never " +
-      "drops. OLD may be up, down or lost. Afterwards it can be switched off, and can never come back.",
+    "NEW is the ID of a learner, or the URL of a node that is waiting to be added. The command waits until " +
+      "NEW has joined and caught up. It then promotes NEW and removes OLD in a single change, so the number " +
+      "of voters never drops. OLD may be running, down or lost. Afterwards, OLD can be switched off and can " +
+      "never rejoin.",
   ],
   positionals: ["OLD", "NEW"],
   options: CHANGE_OPTIONS,
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     {
-      description: "the disk of n2 is lost: start n4 on a new one, and put it in the place of n2",
+      description: "replace n2, which lost its disk, with the new node n4",
       line:
         "raftally serve --id n4 --join 10.0.0.1:4100 --listen 10.0.0.2:4000 --listen-peer 10.0.0.2:4100\n" +
         "raftally member replace n2 n4 --url http://10.0.0.1:4000",
@@ -178,7 +182,7 @@ const memberReplace = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [old = "", given = ""] = parsed.positionals;
-    return explainingErrors(parsed, terminal, `replace ${old} by ${given}`, async () => {
+    return explainingErrors(parsed, terminal, `replace ${old} with ${given}`, async () => {
       const session = await beginChange(parsed, terminal);
       const waiting = readUrl(given).ok ? await session.waitingNode(given) : undefined;
       const by = waiting?.id ?? given;
@@ -187,12 +191,12 @@ const memberReplace = command({
       if (waiting !== undefined) await session.add(waiting);
       await session.change.waitForJoin(by);
       await session.change.waitForCatchUp(by);
-      session.report(`${by} takes the place of ${old}`);
+      session.report(`replacing ${old} with ${by}`);
       await session.change.apply(
         request,
         (members) => roleOf(members, old) === undefined && roleOf(members, by) === "voter",
       );
-      const lines = [`${by} has taken the place of ${old}, which may be switched off.`, REMOVAL_NOTE];
+      const lines = [`${by} has replaced ${old}, which can be switched off.`, REMOVAL_NOTE];
       return session.done(request, lines);
     });
   },
@@ -200,26 +204,26 @@ const memberReplace = command({
 
 const memberTransfer = command({
   name: "member transfer",
-  summary: "hand leadership to another voter",
+  summary: "transfer leadership to another voter",
   about: [
-    "To ID, or to the voter with the most complete log. Writes wait for a few milliseconds. A node that " +
-      "is stopped with SIGTERM does this by itself.",
+    "Transfers leadership to ID, or by default to the voter with the most complete log. Writes pause for a " +
+      "few milliseconds. A leader that is stopped with SIGTERM transfers leadership automatically.",
   ],
   positionals: ["[ID]"],
   options: CLIENT_OPTIONS,
   defaults: { timeout: "30s" },
   examples: [
-    { description: "any other voter", line: "raftally member transfer" },
-    { description: "n2", line: "raftally member transfer n2" },
+    { description: "transfer leadership to any other voter", line: "raftally member transfer" },
+    { description: "transfer leadership to n2", line: "raftally member transfer n2" },
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [to] = parsed.positionals;
-    const operation = to === undefined ? "hand leadership over" : `hand leadership to ${to}`;
+    const operation = to === undefined ? "transfer leadership" : `transfer leadership to ${to}`;
     return explainingErrors(parsed, terminal, operation, async () => {
       const leader = await createClient(parsed.values).transfer(to);
       if (parsed.values.json) terminal.out(printExact({ leader: { ...leader } }));
-      else terminal.out(`${leader.id} leads now.`);
+      else terminal.out(`${leader.id} is now the leader.`);
       return EXIT.done;
     });
   },

@@ -5,23 +5,24 @@ import { SERVE_OPTIONS } from "./serve-options.ts";
 
 export const clusterCommand = command({
   name: "cluster",
-  summary: "run a whole cluster on this machine, to try it or to develop against it",
+  summary: "run a local cluster for evaluation or development",
   about: [
-    "Starts each node (n1, n2, …) as a process with its own directory and log in the data directory. A " +
-      "node that dies is started again. Ctrl-C stops all nodes; the next start continues with every count.",
-    "The first start fixes the number of nodes and their ports.",
+    "Starts each node (n1, n2, …) as a separate process, with its own subdirectory and log in the data " +
+      "directory. A node that crashes is restarted. Ctrl-C stops all nodes, and the counters are kept for " +
+      "the next start.",
+    "The number of nodes and their ports are set at the first start and cannot be changed later.",
   ],
   positionals: [],
   unflagged: ["nodes"],
   options: CLUSTER_OPTIONS,
   examples: [
-    { description: "three nodes on ports 4000 to 4002", line: "raftally cluster" },
+    { description: "run three nodes on ports 4000 to 4002", line: "raftally cluster" },
     {
-      description: "three that raftally local may break, as npm start does",
+      description: "enable fault injection with raftally local, as npm start does",
       line: "raftally cluster --chaos",
     },
     {
-      description: "five of them, elsewhere",
+      description: "run five nodes with other ports and another data directory",
       line: "raftally cluster --nodes 5 --port 7000 --data /var/tmp/five",
     },
   ],
@@ -32,16 +33,19 @@ export const clusterCommand = command({
 
 const rollingRestartCommand = command({
   name: "rolling-restart",
-  summary: "restart every node of a local cluster, one after the other, while it serves",
+  summary: "restart the nodes of a local cluster without downtime",
   about: [
-    "Restarts the nodes of the cluster that raftally cluster runs in the data directory. Each waits " +
-      "until the previous one is ready and has caught up. The leader is last, and hands leadership over " +
-      "first. Clients that retry notice nothing. Refused while a node is down.",
-    "Ctrl-C ends it after the node that is being restarted.",
+    "Restarts the nodes that raftally cluster is running in the data directory, one at a time. Each node " +
+      "must be ready and caught up before the next one is restarted. The leader is restarted last, after it " +
+      "transfers leadership. Clients that retry are not affected. The command is refused while a node is " +
+      "down.",
+    "Ctrl-C stops the command after the current node has restarted.",
   ],
   positionals: [],
   options: { data: SHARED.data },
-  examples: [{ description: "after npm install brought a new version", line: "raftally rolling-restart" }],
+  examples: [
+    { description: "restart the nodes after installing a new version", line: "raftally rolling-restart" },
+  ],
   exits: USUAL_EXITS,
   run: async (parsed, terminal) => (await import("../local/requests.ts")).rollingRestart(parsed, terminal),
 });
@@ -50,24 +54,26 @@ export const serveCommand = command({
   name: "serve",
   summary: "run one node",
   about: [
-    "With an empty data directory, --members forms a new cluster with the other nodes in the list, and " +
-      "--join or --discover joins a running one. With both, the nodes in the list form the cluster and any " +
-      "other node joins it, so all nodes can share their settings. A cluster of one node needs " +
-      "--new-cluster at its first start.",
-    "Later starts continue from the data directory, which holds the id and the cluster, and ignore the " +
-      "options for forming and joining. If the addresses of the node change, give the new ones in its row " +
-      "of --members, or with --advertise and --advertise-peer; the node tells the others. SIGTERM stops it " +
-      "gracefully: it hands leadership over, finishes the requests in flight, and exits with 0.",
+    "On the first start, when the data directory is empty, the node forms or joins a cluster. --members " +
+      "forms a new cluster with the listed nodes. --new-cluster forms a single-node cluster. --join or " +
+      "--discover joins a running cluster. If you combine --members with --join or --discover, the listed " +
+      "nodes form the cluster and any other node joins it, so all nodes can use the same settings.",
+    "On later starts, the node reads its identity and membership from the data directory, and ignores the " +
+      "options for forming and joining a cluster. To change the node's addresses, update its entry in " +
+      "--members, or specify --advertise and --advertise-peer. The node announces the new addresses to the " +
+      "cluster.",
+    "SIGTERM stops the node gracefully: it transfers leadership, finishes the requests in " +
+      "progress, and exits with 0.",
   ],
   positionals: [],
   options: SERVE_OPTIONS,
   examples: [
     {
-      description: "a cluster of one node, for the first time",
+      description: "start a single-node cluster for the first time",
       line: "raftally serve --id n1 --cluster-id shop --new-cluster",
     },
     {
-      description: "the first of three machines (with the same RAFTALLY_SECRET on each)",
+      description: "start the first of three nodes (set the same RAFTALLY_SECRET on each)",
       line:
         "export RAFTALLY_MEMBERS=n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=10.0.0.2:4100@http://10.0.0.2:4000," +
         "n3=10.0.0.3:4100@http://10.0.0.3:4000\n" +
@@ -75,7 +81,7 @@ export const serveCommand = command({
         "  --listen 10.0.0.1:4000 --listen-peer 10.0.0.1:4100",
     },
     {
-      description: "a fourth one, which joins them, copies everything, and gets a vote",
+      description: "add a fourth node, which becomes a voter when it has caught up",
       line:
         "raftally serve --id n4 --join 10.0.0.1:4100,10.0.0.2:4100 --join-as voter --data /var/lib/raftally \\\n" +
         "  --listen 10.0.0.4:4000 --listen-peer 10.0.0.4:4100",

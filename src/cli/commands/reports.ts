@@ -23,8 +23,9 @@ const holds = command({
   name: "holds",
   summary: "list the holds of a counter",
   about: [
-    "Prints the counter's value and how much of it is held, and then each hold with its amount and expiry.",
-    "With --json, each line is a page of up to 1,000 holds, with the value, revision and held total at that instant.",
+    "Prints the counter's value and the total amount held, followed by each hold with its amount and expiry.",
+    "With --json, each line is a page of up to 1,000 holds. It includes the value, revision and total held " +
+      "when that page was read.",
   ],
   positionals: ["KEY"],
   options: {
@@ -34,7 +35,7 @@ const holds = command({
     minIndex: SHARED.minIndex,
     ...CLIENT_OPTIONS,
   },
-  examples: [{ description: "the open reservations", line: "raftally holds stock:apples" }],
+  examples: [{ description: "list the open reservations", line: "raftally holds stock:apples" }],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     const [key = ""] = parsed.positionals;
@@ -82,12 +83,12 @@ export const RANGE_OPTIONS = {
   }),
   to: optional("to", {
     placeholder: "WHEN",
-    help: "With --per: the end of the range. A date is inclusive, and a timestamp is exclusive. Now if not given.",
+    help: "With --per: the end of the range. A date is inclusive, and a timestamp is exclusive. The default is now.",
     read: text,
   }),
   last: optional("last", {
     placeholder: "N",
-    help: "With --per, instead of --from: the last N periods of the range; 30 by default.",
+    help: "With --per: select the last N periods, instead of specifying --from. The default is 30.",
     read: wholeNumber(1, 1_500),
   }),
 };
@@ -98,8 +99,8 @@ const history = command({
   name: "history",
   summary: "read a counter over a range of periods",
   about: [
-    "Prints the value of each period, with 0 for the gaps, and the total. --per is required. " +
-      "Use the same --per, --zone and --anchor as the increments.",
+    "Prints the value for each period, and the total. A period without a counter shows 0. --per is " +
+      "required. Use the same --per, --zone and --anchor as for the increments.",
   ],
   positionals: ["KEY"],
   options: {
@@ -110,11 +111,11 @@ const history = command({
   },
   examples: [
     {
-      description: "the last seven days, including today",
+      description: "show the last seven days, including today",
       line: "raftally history visits --per day --last 7",
     },
     {
-      description: "each month of a year",
+      description: "show each month of a year",
       line: "raftally history visits --per month --from 2026 --to 2026",
     },
   ],
@@ -147,7 +148,7 @@ function parseRange(
 ): HistoryOptions {
   if (per === undefined) throw new UsageError("a range of periods needs --per, such as --per day", name);
   if (from !== undefined && last !== undefined)
-    throw new UsageError("give either --from or --last, not both", name);
+    throw new UsageError("specify either --from or --last, not both", name);
   return { ...periodOptions({ per, zone, anchor }, name), per, ...omitUndefined({ from, to, last }) };
 }
 

@@ -37,24 +37,27 @@ export const SERVE_OPTIONS = {
     env: "RAFTALLY_MEMBERS",
     placeholder: "LIST",
     help:
-      "All members, this one included: ID=HOST:PORT@URL, separated by commas. HOST:PORT is where the other " +
-      "nodes reach it, URL where clients do. Without it, the node is the only one (--new-cluster) or joins.",
+      "All members of the cluster, including this node, as a comma-separated list of ID=HOST:PORT@URL. " +
+      "HOST:PORT is the member's peer address, and URL is its address for clients. Not needed with " +
+      "--new-cluster, --join or --discover.",
     read: members,
     isList: true,
   }),
   newCluster: toggle(
     "new-cluster",
-    "Form a new cluster with this node as its only member. Give it once, at the first start, and never " +
-      "in a unit file: without it, a node that lost its disk is refused instead of starting with no " +
-      "counts. So it has no variable, and does nothing if the directory holds a node.",
+    "Form a new cluster with this node as its only member. Specify this flag only at the first start, and " +
+      "never in a service definition: with it, a node that lost its disk would start empty instead of " +
+      "refusing to start. For that reason, it has no environment variable. It is ignored if the data " +
+      "directory already contains a node.",
   ),
   foundingWait: defaulted("founding-wait", BOOTSTRAP_WAIT_MS, {
     env: "RAFTALLY_FOUNDING_WAIT",
     placeholder: "TIME",
     fallbackLabel: "2s",
     help:
-      "How long the first start looks for members of an older cluster of the same name before it forms a " +
-      "new one. If the founders have lost their disks, this keeps them from counting from zero.",
+      "How long a node with an empty data directory waits for an existing cluster of the same name to " +
+      "contact it, before it forms a new cluster. This prevents the original members from starting again at " +
+      "zero after losing their disks.",
     read: duration(0, 600_000),
   }),
   listen: SHARED.listen,
@@ -63,16 +66,16 @@ export const SERVE_OPTIONS = {
     env: "RAFTALLY_LISTEN_PROBES",
     placeholder: "HOST:PORT",
     help:
-      "Answer /livez and /readyz at this address too. It answers at once, however many clients there are at the other " +
-      "one, if only probes reach it.",
+      "An additional address for /livez and /readyz. If only health checks use this address, they get a " +
+      "prompt response even when the --listen address is overloaded.",
     read: address,
   }),
   listenRedis: optional("listen-redis", {
     env: "RAFTALLY_LISTEN_REDIS",
     placeholder: "HOST:PORT",
     help:
-      "Where to answer clients that speak to Redis, or off. If not given, at 127.0.0.1, 300 above the port of --listen, unless that " +
-      "port is in use.",
+      "The address to listen on for Redis clients, or off. The default is 127.0.0.1 with the --listen port " +
+      "plus 300, if that port is free.",
     read: addressOrOff,
   }),
   httpThreads: defaulted("http-threads", 1, {
@@ -80,29 +83,31 @@ export const SERVE_OPTIONS = {
     placeholder: "N",
     fallbackLabel: "1",
     help:
-      "Threads that answer clients, 1 to 16. One answers some 25,000 increments a second and leaves a core to the " +
-      "rest of the node; more help where there are more cores. Needs Linux or FreeBSD.",
+      "The number of threads that serve clients, 1 to 16. One thread handles about 25,000 increments per " +
+      "second. More threads help only if there are spare cores, because the rest of the node needs a core " +
+      "too. More than one requires Linux or FreeBSD.",
     read: wholeNumber(1, 16),
   }),
   tlsCert: optional("tls-cert", {
     env: "RAFTALLY_TLS_CERT",
     placeholder: "FILE",
     help:
-      "The certificate of this node in PEM form, followed by those that lead to its authority. With it, the ports for " +
-      "clients answer https and rediss as well as http and redis. A changed file is taken over within 10 s.",
+      "A PEM file with this node's TLS certificate, followed by any intermediate certificates. The client " +
+      "ports then accept https and rediss in addition to http and redis. The node reloads the file within 10 " +
+      "s of a change.",
     read: path,
   }),
   tlsKey: optional("tls-key", {
     env: "RAFTALLY_TLS_KEY",
     placeholder: "FILE",
-    help: "The private key that belongs to --tls-cert, in PEM form, without a passphrase.",
+    help: "A PEM file with the private key for --tls-cert. The key must not have a passphrase.",
     read: path,
   }),
   tlsOnly: {
     ...toggle(
       "tls-only",
-      "Redirect http to https, and refuse Redis clients without TLS. Only /livez and /readyz still answer http, for health " +
-        "checks.",
+      "Redirect http to https, and refuse Redis clients that do not use TLS. /livez and /readyz stay " +
+        "available over http for health checks.",
     ),
     env: "RAFTALLY_TLS_ONLY",
   },
@@ -111,10 +116,11 @@ export const SERVE_OPTIONS = {
   advertisePeer: SHARED.advertisePeer,
   dial: optional("dial", {
     env: "RAFTALLY_DIAL",
-    placeholder: "ADDRESS=WAY[,…]",
+    placeholder: "ADDRESS=TARGET[,…]",
     help:
-      "Connect to WAY instead of the peer address ADDRESS, both HOST:PORT: for a tunnel, a proxy, or NAT. " +
-      "This changes only what this node dials, not the addresses that the cluster knows.",
+      "Connect to TARGET instead of the peer address ADDRESS, for example through a tunnel, a proxy or NAT. " +
+      "Both are HOST:PORT. This affects only this node's outgoing connections, not the addresses stored in " +
+      "the cluster.",
     read: detours,
     isList: true,
   }),
@@ -122,8 +128,8 @@ export const SERVE_OPTIONS = {
     env: "RAFTALLY_JOIN",
     placeholder: "HOST:PORT[,…]",
     help:
-      "Peer addresses of members of a running cluster, which a node with an empty data directory joins. A " +
-      "node that already belongs to a cluster ignores them.",
+      "Join a running cluster through the members at these peer addresses. Ignored if the node already " +
+      "belongs to a cluster.",
     read: addresses,
     isList: true,
   }),
@@ -131,33 +137,33 @@ export const SERVE_OPTIONS = {
     env: "RAFTALLY_DISCOVER",
     placeholder: "dns:NAME:PORT",
     help:
-      "Like --join, with all addresses (A or AAAA) that DNS has for NAME, looked up at each attempt: for a " +
-      "headless service of Kubernetes, or a network alias of Docker Compose.",
+      "Like --join, but use the A and AAAA records of NAME, which are looked up on each attempt. Use it with " +
+      "a Kubernetes headless service or a Docker Compose network alias.",
     read: dnsName,
   }),
   joinAs: defaulted("join-as", "learner", {
     env: "RAFTALLY_JOIN_AS",
-    placeholder: "WHAT",
+    placeholder: "MODE",
     fallbackLabel: "learner",
     help:
-      "wait: join only after raftally member add. learner: join at once, without a vote. voter: join as a " +
-      "learner, and get a vote after catching up.",
+      "How a new node joins. wait: wait for raftally member add. learner: join immediately as a learner, " +
+      "which does not vote. voter: join as a learner, and become a voter after catching up.",
     read: choice<JoinAs>("wait", "learner", "voter"),
   }),
   autoremoveAfter: optional("autoremove-after", {
     env: "RAFTALLY_AUTOREMOVE_AFTER",
     placeholder: "TIME",
     help:
-      "While this node leads, remove members that were silent for this long; a voter only if there are " +
-      "more than --wanted-voters, and a majority is reachable. A removed node can return only under a new " +
-      "id. Without this option, no member is removed automatically.",
+      "While this node is the leader, remove members that have been unreachable for this long. A voter is " +
+      "removed only if there are more voters than --wanted-voters and a majority is reachable. A removed " +
+      "node can rejoin only with a new ID. By default, members are never removed automatically.",
     read: duration(1_000, 2_592_000_000),
   }),
   wantedVoters: defaulted("wanted-voters", 3, {
     env: "RAFTALLY_WANTED_VOTERS",
     placeholder: "N",
     fallbackLabel: "3",
-    help: "Minimum number of voters that --autoremove-after leaves, 1 to 9.",
+    help: "The minimum number of voters that --autoremove-after keeps, 1 to 9.",
     read: wholeNumber(1, 9),
   }),
   cacheMb: defaulted("cache-mb", 128, {
@@ -165,8 +171,8 @@ export const SERVE_OPTIONS = {
     placeholder: "MIB",
     fallbackLabel: "128",
     help:
-      "How many MiB of memory a node may use for cached counters and for changes that are not in SQLite yet. " +
-      "A counter takes about 100 bytes plus its key. Other counters are read from disk when they are needed.",
+      "The memory, in MiB, for cached counters and for changes not yet written to SQLite. A counter takes " +
+      "about 100 bytes plus its key. Counters that are not cached are read from disk.",
     read: wholeNumber(1, 2_048),
   }),
   catchUpLogMb: defaulted("catch-up-log-mb", 1_024, {
@@ -174,8 +180,9 @@ export const SERVE_OPTIONS = {
     placeholder: "MIB",
     fallbackLabel: "1024",
     help:
-      "How many MiB of compacted log a leader may keep on disk for followers that are catching up; 0 for none. " +
-      "It must hold the writes that arrive while a follower loads a snapshot.",
+      "The disk space, in MiB, for compacted log entries that a leader keeps for followers that are catching " +
+      "up. It must be large enough for the writes that arrive while a follower loads a snapshot. 0 keeps no " +
+      "entries.",
     read: wholeNumber(0, 16_777_216),
   }),
   writes: SHARED.writes,
@@ -185,7 +192,7 @@ export const SERVE_OPTIONS = {
   exportCounters: {
     ...toggle(
       "export-counters",
-      "Also export the values of the first 1,000 counters, in order of key, to Prometheus, as " +
+      "Export the values of the first 1,000 counters, in key order, as the Prometheus metric " +
         "raftally_counter{key=...}.",
     ),
     env: "RAFTALLY_EXPORT_COUNTERS",
@@ -197,52 +204,53 @@ export const SERVE_OPTIONS = {
     env: "RAFTALLY_NEXT_SECRET_FILE",
     placeholder: "FILE",
     help:
-      "Accept the secret in this file as well, to change the secret while the cluster runs. The file may be missing or " +
-      "empty, and is read again when it changes.",
+      "Also accept the secret in FILE, so that you can rotate the cluster secret without downtime. The file " +
+      "may be missing or empty. The node reloads it when it changes.",
     read: path,
   }),
   heartbeatInterval: durationOption(
     "heartbeat-interval",
     50,
     [10, 5_000],
-    "Time between heartbeats of a leader. Increase it for nodes far apart.",
+    "The time between the leader's heartbeats. Increase it if the latency between nodes is high.",
   ),
   electionTimeout: durationOption(
     "election-timeout",
     300,
     [30, 60_000],
-    "Followers replace a leader that was silent for one to two times this long. At least 3 heartbeats.",
+    "A follower starts an election if it receives nothing from the leader for between one and two times " +
+      "this long. Must be at least 3 times --heartbeat-interval.",
   ),
   writeTimeout: durationOption(
     "write-timeout",
     5_000,
     [100, 60_000],
-    "Maximum wait for the outcome of a write.",
+    "How long a node waits for a write to commit.",
   ),
   readTimeout: durationOption(
     "read-timeout",
     3_000,
     [100, 60_000],
-    "Maximum wait for the confirmation of a read.",
+    "How long a node waits for a linearizable read to be confirmed.",
   ),
   stopTimeout: durationOption(
     "stop-timeout",
     8_000,
     [500, 300_000],
-    "Maximum time for a graceful stop. Then the process exits anyway.",
+    "The time limit for a graceful shutdown, after which the process exits anyway.",
   ),
   logLevel: defaulted("log-level", "info", {
     env: "RAFTALLY_LOG_LEVEL",
     placeholder: "LEVEL",
     fallbackLabel: "info",
-    help: "The lowest level that is logged: debug, info, warn or error.",
+    help: "The minimum log level: debug, info, warn or error.",
     read: choice("debug", "info", "warn", "error"),
   }),
   logFormat: defaulted("log-format", "auto", {
     env: "RAFTALLY_LOG_FORMAT",
     placeholder: "FORMAT",
     fallbackLabel: "auto",
-    help: "json, text, or auto: text on a terminal, JSON lines elsewhere.",
+    help: "The log format: json, text or auto. auto uses text on a terminal and JSON lines otherwise.",
     read: choice("auto", "json", "text"),
   }),
 };

@@ -30,19 +30,21 @@ import { formatRate, type Grant, grants, rate, text } from "../values.ts";
 
 export const TOKEN_GROUP: CommandGroup = {
   name: "token",
-  summary: "make, list and revoke the tokens of clients",
+  summary: "create, list and revoke API tokens",
   about: [
-    "A token says what a client may do, and with which keys. It limits nobody until raftally access require.",
-    "These commands need the secret of the cluster, or a token that may operate. For a cluster that runs in ./data they find " +
-      "it by themselves.",
+    "An API token authenticates a client and grants it permissions, optionally only for some key prefixes. " +
+      "Permissions are not enforced until you run raftally access require.",
+    "These commands need the cluster secret, or a token with the operate permission. For a local cluster " +
+      "in ./data, they find the secret automatically.",
   ],
 };
 
 export const ACCESS_GROUP: CommandGroup = {
   name: "access",
-  summary: "say what is allowed without a token",
+  summary: "turn authentication on or off",
   about: [
-    "At first everything is allowed. raftally token list shows what is allowed at the moment, and the tokens.",
+    "A new cluster allows every request without a token. raftally token list shows the current setting and " +
+      "the API tokens.",
   ],
 };
 
@@ -55,28 +57,29 @@ const TOKEN_DEFAULTS = { timeout: "30s" } as const;
 const tokenCreate = command({
   name: "token create",
   aliases: ["token add", "token new"],
-  summary: "make a token for a client, and print it",
+  summary: "create an API token and print it",
   about: [
-    "Prints the token alone on standard output, so that it can be put into a variable. It cannot be shown again.",
-    "NAME is 1 to 64 of a-z, 0-9, dot, _ and -.",
+    "Prints only the token on standard output, so that a script can capture it. The token cannot be shown " +
+      "again.",
+    "NAME is 1 to 64 characters: a-z, 0-9, period, underscore and hyphen.",
   ],
   positionals: ["NAME"],
   unflagged: ["may"],
   options: {
     may: optional("may", {
-      placeholder: "RIGHT[=PREFIX][,…]",
+      placeholder: "PERMISSION[=PREFIX][,…]",
       help:
-        "What the token allows. read: values, sums, lists and changes. increment: only adding 1 to 100 per request, for " +
-        "untrusted clients. count: increments up and down, with TTLs and holds. write: " +
-        "everything that changes counters. operate: members, backups and tokens. With =PREFIX, only for keys that begin with " +
-        "PREFIX.",
+        "The token's permissions. read: get, list, sum and watch counters. increment: only add 1 to 100 per " +
+        "request, for untrusted clients. count: increment and decrement, including TTLs and holds. write: make " +
+        "any change to counters. operate: manage members, backups and tokens. Append =PREFIX to restrict a " +
+        "permission to keys that start with PREFIX.",
       read: grants,
       isList: true,
     }),
     prefixes: SHARED.prefixes,
     tokenExpires: optional("expires", {
       placeholder: "WHEN",
-      help: "End the token after a duration such as 90d, or at a moment such as 2030-01-31T00:00:00Z.",
+      help: "Expire the token after a duration such as 90d, or at a timestamp such as 2030-01-31T00:00:00Z.",
       read: text,
     }),
     tenant: optional("tenant", {
@@ -86,7 +89,7 @@ const tokenCreate = command({
     }),
     tokenRate: optional("rate-limit", {
       placeholder: "N/TIME",
-      help: "Each node refuses the token's requests beyond N in TIME, such as 100/10s. Replaces the node's --rate-limit.",
+      help: "Limit the token to N requests per TIME on each node, such as 100/10s. Overrides the node's --rate-limit.",
       read: rate,
     }),
     data: SHARED.data,
@@ -95,11 +98,11 @@ const tokenCreate = command({
   defaults: TOKEN_DEFAULTS,
   examples: [
     {
-      description: "may count in keys that begin with stock:",
+      description: "allow counting in keys that start with stock:",
       line: "raftally token create shop --may count --prefix stock:",
     },
     {
-      description: "may also read everything, for 90 days",
+      description: "also allow reading all keys, and expire the token in 90 days",
       line: "raftally token create till --may read,count=stock: --expires 90d",
     },
   ],
@@ -107,9 +110,10 @@ const tokenCreate = command({
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
     const { may, prefixes, tokenExpires: expires, tenant, tokenRate: rateLimit, json } = parsed.values;
-    if (may === undefined) throw new UsageError("--may is needed: what the token allows", "token create");
+    if (may === undefined)
+      throw new UsageError("--may is required: specify the token's permissions", "token create");
     const permissions = buildPermissions(may, prefixes, "token create");
-    return explainingErrors(parsed, terminal, `make the token ${name}`, async () => {
+    return explainingErrors(parsed, terminal, `create the token ${name}`, async () => {
       const client = createClient(parsed.values);
       const created = await client.createToken(
         name,
@@ -169,14 +173,15 @@ const COLUMNS: readonly Column[] = [
 const tokenList = command({
   name: "token list",
   aliases: ["token ls"],
-  summary: "show the tokens, what each allows, and when it was last used",
+  summary: "list the API tokens with their permissions and last use",
   about: [
-    "Also says what is allowed without a token. Nodes remember the last use of a token until they are restarted.",
+    "Lists the API tokens, and shows what clients may do without a token. Each node keeps the time of last " +
+      "use in memory, and forgets it on restart.",
   ],
   positionals: [],
   unflagged: ["url"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
-  examples: [{ description: "the tokens of the local cluster", line: "raftally token list" }],
+  examples: [{ description: "list the tokens of the local cluster", line: "raftally token list" }],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "list the tokens", async () => {
@@ -197,9 +202,10 @@ const tokenList = command({
       const columns = hasTenants ? [...COLUMNS, { title: "tenant" }] : COLUMNS;
       if (rows.length > 0) for (const line of [...table(columns, rows), ""]) terminal.out(line);
       terminal.out(formatAnonymousAccess(anyone));
-      if (rows.length === 0) terminal.error("There are no tokens yet: raftally token create makes one.");
+      if (rows.length === 0)
+        terminal.error("There are no tokens yet. Create one with raftally token create.");
       if (silent.length > 0)
-        terminal.error(`(${silent.join(", ")} may know of later uses, and did not answer)`);
+        terminal.error(`(${silent.join(", ")} did not respond, so the times of last use may be out of date)`);
       return EXIT.done;
     });
   },
@@ -254,12 +260,12 @@ const PROPAGATION_MS = 1_000;
 const tokenRevoke = command({
   name: "token revoke",
   aliases: ["token rm", "token delete", "token remove"],
-  summary: "end a token",
-  about: ["From then on the cluster does not know it."],
+  summary: "revoke an API token",
+  about: ["Deletes the token permanently. All nodes stop accepting it within one second."],
   positionals: ["NAME"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   defaults: TOKEN_DEFAULTS,
-  examples: [{ description: "shop has to ask for another one", line: "raftally token revoke shop" }],
+  examples: [{ description: "revoke the token named shop", line: "raftally token revoke shop" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
@@ -274,23 +280,27 @@ const tokenRevoke = command({
 
 const tokenOperator = command({
   name: "token operator",
-  summary: "print the token that allows everything",
+  summary: "print the operator token, which has every permission",
   about: [
-    "It follows from the secret of the cluster, and changes with it. Asks no node. For programs that operate a cluster; " +
-      "commands that know the secret make it by themselves.",
+    "The operator token is derived from the cluster secret, and changes when the secret changes. This " +
+      "command does not contact the cluster. Use the token in programs that administer a cluster. raftally " +
+      "commands derive it automatically if they know the secret.",
   ],
   positionals: [],
   options: { data: SHARED.data, secretFile: SHARED.secretFile, secret: SHARED.secret },
   examples: [
-    { description: "of the local cluster", line: "raftally token operator" },
-    { description: "of another one", line: "raftally token operator --secret-file /etc/raftally.secret" },
+    { description: "print the operator token of the local cluster", line: "raftally token operator" },
+    {
+      description: "print the operator token of another cluster",
+      line: "raftally token operator --secret-file /etc/raftally.secret",
+    },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
     const secret = findSecret(parsed);
     if (secret === undefined) {
-      const why = "the operator's token follows from the secret of the cluster";
-      throw new UsageError(`${why}: give --secret-file`, "token operator");
+      const why = "the operator token is derived from the cluster secret";
+      throw new UsageError(`${why}: specify --secret-file`, "token operator");
     }
     terminal.out(operatorToken(secret));
     return EXIT.done;
@@ -299,16 +309,19 @@ const tokenOperator = command({
 
 const accessRequire = command({
   name: "access require",
-  summary: "refuse clients that show no token",
+  summary: "require an API token for requests",
   about: [
-    "From then on each request needs a token that allows it. Make the tokens first: clients without one are refused at once. " +
-      "The operator's token always works.",
+    "Turns authentication on: every request then needs a token with the necessary permission. Create and " +
+      "distribute the tokens first, because clients without a token are refused immediately. The operator " +
+      "token always works.",
   ],
   positionals: [],
   options: {
     anyoneMay: optional("anyone-may", {
-      placeholder: "RIGHT[=PREFIX][,…]",
-      help: "What is still allowed without a token, as in raftally token create --may. Nothing if not given.",
+      placeholder: "PERMISSION[=PREFIX][,…]",
+      help:
+        "The permissions of clients without a token, in the format of raftally token create --may. By default, " +
+        "they have no permissions.",
       read: grants,
       isList: true,
     }),
@@ -318,9 +331,9 @@ const accessRequire = command({
   },
   defaults: TOKEN_DEFAULTS,
   examples: [
-    { description: "nothing without a token", line: "raftally access require" },
+    { description: "require a token for every request", line: "raftally access require" },
     {
-      description: "except to count page views",
+      description: "require a token, except for counting page views",
       line: "raftally access require --anyone-may increment --prefix views:",
     },
   ],
@@ -328,19 +341,19 @@ const accessRequire = command({
   run(parsed, terminal) {
     const { anyoneMay = [], prefixes } = parsed.values;
     if (anyoneMay.length === 0 && prefixes !== undefined)
-      throw new UsageError("--prefix needs --anyone-may, the right", "access require");
+      throw new UsageError("--prefix needs --anyone-may with the permissions to restrict", "access require");
     return setAccess(parsed, terminal, buildPermissions(anyoneMay, prefixes, "access require"));
   },
 });
 
 const accessOpen = command({
   name: "access open",
-  summary: "allow everything without a token again",
-  about: ["Tokens stay, and limit nobody."],
+  summary: "allow all requests without a token",
+  about: ["Turns authentication off. Existing tokens are kept, but their permissions are not enforced."],
   positionals: [],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   defaults: TOKEN_DEFAULTS,
-  examples: [{ description: "as at the beginning", line: "raftally access open" }],
+  examples: [{ description: "turn authentication off", line: "raftally access open" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     return setAccess(parsed, terminal, "everything");
@@ -348,7 +361,7 @@ const accessOpen = command({
 });
 
 function setAccess(parsed: Parsed<ClientValues>, terminal: Terminal, wanted: Anyone): Promise<number> {
-  const operation = wanted === "everything" ? "open the access" : "require tokens";
+  const operation = wanted === "everything" ? "open access" : "require tokens";
   return explainingErrors(parsed, terminal, operation, async () => {
     const anyone = await createClient(parsed.values).setAccess(wanted);
     await sleep(PROPAGATION_MS);

@@ -139,7 +139,7 @@ function feed(input: Buffer): Verdict {
     demand(error.message.length > 10, "refusal: it does not say what is wrong");
     const meant = suggestedLine(error, environment);
     demand(!isDeepStrictEqual(meant, argv), "refusal: it advises the line that it refuses");
-    return refused(error.message.replace(/(is none|there is no command) .*/, "$1"));
+    return refused(error.message.replace(/(must be a command, but it is|unknown command) .*/, "$1"));
   }
 }
 
