@@ -192,7 +192,7 @@ describe("a rolling restart", () => {
     await until(async () => /^n4 +voter/m.test(await voters()), "n4 votes");
     const spared = await run(["rolling-restart", ...where()]);
     expect(spared.out).toMatch(/^n4 was started elsewhere, and is not restarted\.$/m);
-    expect(spared.out).not.toContain("cannot spare");
+    expect(spared.out).not.toContain("has no majority");
     expect(spared.out).toMatch(/^All 2 nodes were restarted/m);
     n4.child.kill("SIGTERM");
     await n4.ended;
