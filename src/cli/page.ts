@@ -1,7 +1,7 @@
-/** Locates the built dashboard, and builds it if it is missing. */
+/** Locates the built dashboard, and builds it if it is missing or outdated. */
 
 import { spawn } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { mkdir, mkdtemp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,6 +10,9 @@ import { isLoopback } from "../base/index.ts";
 
 /** The package root. It is two folders above this file, both in the sources and in the built package. */
 const ROOT: string = fileURLToPath(new URL("../..", import.meta.url));
+
+/** The folders under `src` from which the dashboard is built. */
+const SOURCE_FOLDERS: readonly string[] = ["base", "client", "dashboard", "doctor"];
 
 function dashboardDirectory(root: string): string {
   return join(root, "dist", "dashboard");
@@ -47,29 +50,38 @@ export function hasPage(root: string = ROOT): boolean {
   return existsSync(join(dashboardDirectory(root), "index.html"));
 }
 
+/** Returns true if the dashboard of a clone was built after the last change to its sources. */
+export function isPageCurrent(root: string = ROOT): boolean {
+  const built = statSync(join(dashboardDirectory(root), "index.html"), { throwIfNoEntry: false });
+  if (built === undefined) return false;
+  const sources = SOURCE_FOLDERS.map((name) => join(root, "src", name))
+    .filter((folder) => existsSync(folder))
+    .flatMap((folder) => readdirSync(folder, { recursive: true, withFileTypes: true }))
+    .map(({ parentPath, name }) => join(parentPath, name));
+  return [join(root, "vite.config.ts"), ...sources].every((path) => statSync(path).mtimeMs <= built.mtimeMs);
+}
+
 /**
- * Builds the dashboard if it has not been built and `root` is a clone of the repository. An outdated build is not
- * detected.
+ * Builds the dashboard if `root` is a clone of the repository, and the build is missing or older than its sources.
  * @param warn - receives a message if the dashboard cannot be built.
  * @param root - the root of the repository or of the installed package.
  */
-export async function buildPageIfMissing(
+export async function buildPageIfOutdated(
   warn: (message: string) => void,
   root: string = ROOT,
 ): Promise<void> {
   // Only a clone of the repository has the build tools.
   const isClone = existsSync(join(root, "vite.config.ts"));
-  if (!isClone || hasPage(root)) return;
+  if (!isClone || isPageCurrent(root)) return;
+  const problem = `the dashboard is ${hasPage(root) ? "outdated" : "unavailable"}`;
   if (!existsSync(vitePath(root))) {
-    return warn(
-      "the dashboard is unavailable: it is built with vite, which is not installed (run npm install).",
-    );
+    return warn(`${problem}: it is built with vite, which is not installed (run npm install).`);
   }
   try {
     await build(root);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    warn(`the dashboard is unavailable: the build failed (${why}).`);
+    warn(`${problem}: the build failed (${why}).`);
   }
 }
 
@@ -82,6 +94,9 @@ async function build(root: string): Promise<void> {
   const scratch = await mkdtemp(join(root, "dist", ".dashboard-"));
   try {
     await runVite(root, scratch);
+    // Another process may have finished its build in the meantime.
+    if (isPageCurrent(root)) return;
+    await rm(dashboardDirectory(root), { recursive: true, force: true });
     await rename(scratch, dashboardDirectory(root)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== "ENOTEMPTY" && error.code !== "EEXIST") throw error;
     });

@@ -6,12 +6,13 @@ import {
   readFileSync,
   rmSync,
   symlinkSync,
+  utimesSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { buildPageIfMissing, hasPage, pageOptions } from "../../src/cli/page.ts";
+import { buildPageIfOutdated, hasPage, pageOptions } from "../../src/cli/page.ts";
 
 const REPOSITORY = join(import.meta.dirname, "../..");
 
@@ -24,7 +25,7 @@ beforeEach(() => {
 afterEach(() => rmSync(root, { recursive: true }));
 
 function build(): Promise<void> {
-  return buildPageIfMissing((sentence) => said.push(sentence), root);
+  return buildPageIfOutdated((sentence) => said.push(sentence), root);
 }
 
 /** The repository as it was cloned and installed: with nothing built. */
@@ -50,13 +51,25 @@ describe("the page that a launcher builds", () => {
     );
   }, 180_000);
 
-  it("is left as it is where there is one", async () => {
+  it("is kept if it is newer than its sources", async () => {
     clone();
     mkdirSync(join(root, "dist/dashboard"), { recursive: true });
     writeFileSync(join(root, "dist/dashboard/index.html"), "of before");
     await build();
     expect(readFileSync(join(root, "dist/dashboard/index.html"), "utf8")).toBe("of before");
   });
+
+  it("is rebuilt if it is older than its sources, as after a git pull", async () => {
+    clone();
+    const index = join(root, "dist/dashboard/index.html");
+    mkdirSync(join(root, "dist/dashboard"), { recursive: true });
+    writeFileSync(index, "of before");
+    utimesSync(index, new Date(0), new Date(0));
+    await build();
+    expect(said).toEqual([]);
+    expect(readFileSync(index, "utf8")).toContain("<title>Raftally</title>");
+    expect(readdirSync(join(root, "dist"))).toEqual(["dashboard"]);
+  }, 180_000);
 
   it("is done without where Vite is not installed, in one sentence", async () => {
     writeFileSync(join(root, "vite.config.ts"), "");

@@ -1,17 +1,12 @@
 /** Builds the dashboard from the current sources, once for each test run. */
 
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { isPageCurrent } from "../../src/cli/page.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const SOURCES = [
-  join(ROOT, "src/dashboard"),
-  join(ROOT, "src/client"),
-  join(ROOT, "src/doctor"),
-  join(ROOT, "vite.config.ts"),
-];
 
 /** The output folder of `npm run build:dashboard`. */
 export const PAGE: string = join(ROOT, "dist/dashboard");
@@ -26,7 +21,7 @@ export function buildPage(): void {
   if (isBuilt()) return;
   lock();
   try {
-    if (isBuiltNow()) return;
+    if (isPageCurrent()) return;
     const vite = join(ROOT, "node_modules/vite/bin/vite.js");
     const { status, stderr, stdout } = spawnSync(process.execPath, [vite, "build", "--logLevel", "warn"], {
       cwd: ROOT,
@@ -39,12 +34,7 @@ export function buildPage(): void {
 }
 
 function isBuilt(): boolean {
-  return !existsSync(LOCK) && isBuiltNow();
-}
-
-function isBuiltNow(): boolean {
-  const built = join(PAGE, "index.html");
-  return existsSync(built) && statSync(built).mtimeMs > Math.max(...SOURCES.map(newest));
+  return !existsSync(LOCK) && isPageCurrent();
 }
 
 function lock(): void {
@@ -58,10 +48,4 @@ function lock(): void {
       else Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
     }
   }
-}
-
-function newest(path: string): number {
-  const { mtimeMs } = statSync(path);
-  if (!statSync(path).isDirectory()) return mtimeMs;
-  return Math.max(mtimeMs, ...readdirSync(path).map((name) => newest(join(path, name))));
 }

@@ -7,7 +7,7 @@ import type { ParsedBy } from "../command.ts";
 import { EXIT } from "../command.ts";
 import type { CLUSTER_OPTIONS } from "../commands/lazy-options.ts";
 import { type Column, StartRefusal, table } from "../output.ts";
-import { buildPageIfMissing, hasPage } from "../page.ts";
+import { buildPageIfOutdated, hasPage } from "../page.ts";
 import { REDIS_PORT_OFFSET } from "../serve.ts";
 import { onStopSignal } from "../signals.ts";
 import { type SurveyedNode, survey } from "../status.ts";
@@ -46,7 +46,7 @@ export async function cluster(parsed: ParsedBy<typeof CLUSTER_OPTIONS>, terminal
   terminal.error(
     `Starting ${count === 1 ? "1 node" : `${count} nodes`} in ${data}; this can take a while on a busy machine.`,
   );
-  await buildPageIfMissing((sentence) => terminal.error(sentence));
+  await buildPageIfOutdated((sentence) => terminal.error(sentence));
   const running = new AbortController();
   const launcher = { terminal, signal: running.signal };
   const local = await prepareLocal(plan, parsed, launcher);
