@@ -212,7 +212,6 @@ export const SHARED = {
       "counter must not exist.",
     read: wholeNumber(0, 999_999_999_999_999),
   }),
-  ifAbsent: toggle("if-absent", "Write only if the counter does not exist."),
   ifExists: toggle("if-exists", "Write only if the counter exists."),
   idempotencyKey: optional("idempotency-key", {
     placeholder: "KEY",

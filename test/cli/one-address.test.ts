@@ -76,7 +76,7 @@ describe("through one address", { timeout: 240_000 }, () => {
     const url = nodes[0]?.url ?? "";
     const { findings } = await doctor(url);
     const reports = findings.map(
-      ({ code, about, what }) => `${code} ${about} ${/it leads to ([\w-]+)/.exec(what)?.[1]}`,
+      ({ code, about, what }) => `${code} ${about} ${/the URL reaches ([\w-]+)/.exec(what)?.[1]}`,
     );
     expect(reports.toSorted()).toEqual(
       IDS.map((id, index) => `url-leads-elsewhere ${id} ${IDS[(index + 1) % 3]}`),

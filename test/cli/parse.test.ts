@@ -214,7 +214,7 @@ describe("what is refused", () => {
     ["n1", 'a list such as n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=… (member 1 is "n1")'],
     ["n1=h:1@http://h:1,N2=h:2@http://h:2", "a list whose ids are 1 to 32 characters from a-z"],
     ["n1=h@http://h:1", "a list whose peer addresses are host:port"],
-    ["n1=h:1@h", 'what follows @ is a URL such as http://127.0.0.1:4000 (member 1 is "n1=h:1@h")'],
+    ["n1=h:1@h", 'each @ is followed by a URL such as http://127.0.0.1:4000 (member 1 is "n1=h:1@h")'],
     ["n1=h:1@http://h:2,n1=h:3@http://h:4", "without duplicates (id n1 occurs twice)"],
     ["n1=h:1@http://h:2,n2=h:1@http://h:4", "without duplicates (peer address h:1 occurs twice)"],
     ["n1=h:1@http://h:2,n2=h:3@http://h:2", "without duplicates (URL http://h:2 occurs twice)"],

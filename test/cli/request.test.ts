@@ -82,7 +82,7 @@ describe("raftally incr", () => {
     ]);
     expect([ran.exitCode, ran.error]).toEqual([
       3,
-      expect.stringContaining("--idempotency-key 'it'\\''s $5': it"),
+      expect.stringContaining("--idempotency-key 'it'\\''s $5', which"),
     ]);
   });
 
@@ -249,7 +249,7 @@ describe("raftally status", () => {
     const ran = await raftally(["status", "--url", n1.url]);
     expect([ran.exitCode, ran.out]).toEqual([
       1,
-      expect.stringContaining("under way: n2 will vote.\nNo node leads"),
+      expect.stringContaining("in progress: n2 will vote.\nThere is no leader"),
     ]);
   });
 

@@ -71,7 +71,7 @@ describe("raftally backup and restore", () => {
         /b: cluster old, index \d+ of term \d+\n1 counters, revision 1, digest \d+, verified$/,
       );
       const again = await raftally(["backup", path("b"), "--url", url()]);
-      expect([again.exitCode, again.error]).toEqual([1, expect.stringContaining("b exists already.")]);
+      expect([again.exitCode, again.error]).toEqual([1, expect.stringContaining("b already exists.")]);
       const forPrograms = JSON.parse((await raftally(["backup", path("c"), "--json", "--url", url()])).out);
       expect(forPrograms).toMatchObject({ file: path("c"), clusterId: "old", counters: 1, revision: 1 });
       expect(readdirSync(directory).filter((name) => name.includes("part"))).toEqual([]);
@@ -295,7 +295,7 @@ describe("the line that starts what was made", () => {
     );
     expect(named).not.toMatch(/--listen \S+:/);
     expect(line("10.0.0.1:4100", "http://n1.example:4000")).toMatch(
-      /--advertise http:\/\/n1.example:4000 --listen-peer 10.0.0.1:4100\nAdd --listen: /,
+      /--advertise http:\/\/n1.example:4000 --listen-peer 10.0.0.1:4100\nAdd --listen to specify /,
     );
   });
 });

@@ -268,7 +268,7 @@ const set = command({
   options: {
     expires: SHARED.expires,
     ifRevision: SHARED.ifRevision,
-    ifAbsent: SHARED.ifAbsent,
+    ifAbsent: toggle("if-absent", "Write only if the counter does not exist."),
     ifExists: SHARED.ifExists,
     idempotencyKey: SHARED.idempotencyKey,
     ...CLIENT_OPTIONS,

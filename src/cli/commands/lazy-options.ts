@@ -109,7 +109,7 @@ export const IMPORT_FILE_OPTIONS = {
 
 export const IMPORT_OPTIONS = {
   add: toggle("add", "Add the values to the counters instead of overwriting the counters."),
-  ifAbsent: { ...SHARED.ifAbsent, help: "Import only the counters that do not exist yet." },
+  ifAbsent: toggle("if-absent", "Import only the counters that do not exist yet."),
   keyPrefix: optional("key-prefix", {
     placeholder: "TEXT",
     help: "Put this text before every key that is imported from the file or from Redis.",

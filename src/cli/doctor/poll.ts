@@ -87,7 +87,7 @@ function toResult(located: Located<Sample>): StatusResult {
 }
 
 /** What to do about nodes that answer with 401 or 403. */
-const TOKEN_ADVICE = "specify --secret-file with the secret of the cluster, or --token";
+const TOKEN_ADVICE = "specify --secret-file with the cluster secret, or --token";
 
 function describeFailure(error: NoResponse | BadResponse, timeoutMs: number): string {
   if (error instanceof NoResponse) {
