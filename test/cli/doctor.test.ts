@@ -213,7 +213,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
         metrics: `raftally_certificate_expiry_timestamp_seconds ${Math.floor(Date.now() / 1_000) + 300_000}\n`,
       }),
       {},
-      "The certificate of n2 for https ends in 3 days.",
+      "The certificate of n2 for https expires in 3 days.",
     ],
     [
       "slow-fsync",
