@@ -256,7 +256,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "short-window",
       with_("n1", { status: { idempotencyWindowMs: 90_000 } }),
       {},
-      "each is kept for 90 s only",
+      "each is kept for only 90 s",
     ],
     [
       "not-in-cluster",
