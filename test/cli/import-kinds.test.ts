@@ -1,6 +1,7 @@
 /** Every row and column of a file is imported or reported, and an ambiguous file stops the import. */
 
 import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -220,6 +221,34 @@ const AMBIGUOUS: readonly (readonly [string, string, string, string, Counters])[
     "key,value,expires\nbolts,3,\nnuts,8,\nTotal,11,\n",
     "Line 4",
     "--totals skip",
+    BOTH,
+  ],
+  [
+    "a total added to an export, in key order",
+    "key,value,expires\nA-1,8,\nB-2,3,\nTotal,11,\n",
+    'Line 4: "Total" is the sum',
+    "--totals skip",
+    { "A-1": 8, "B-2": 3 },
+  ],
+  [
+    "subtotals above their groups",
+    "key,value\nSteel Total,11\nnuts,8\nbolts,3\nWood Total,5\npegs,4\npins,1\n",
+    'Line 5: "Wood Total" is the sum',
+    "--totals skip",
+    { ...BOTH, pegs: 4, pins: 1 },
+  ],
+  [
+    "two numeric columns, of which the first is named like a value",
+    "stock,shares\n7203,100\n",
+    'could be the key: "stock", "shares"',
+    "--key-column stock",
+    { 7203: 100 },
+  ],
+  [
+    "JSON objects with different expiry fields",
+    '{"key":"nuts","value":8,"ttl":45}\n{"key":"bolts","value":3,"expires":null,"ttl":9}\n',
+    'Some objects have their expiry in "ttl"',
+    "--no-expiry",
     BOTH,
   ],
   [
@@ -534,6 +563,16 @@ it.each(FORMATS)(
     expect(await expiry("total")).toBe(MAY);
   },
 );
+
+it("resumes an import of JSON that release 0.2.0 began", async () => {
+  const content = '{"name":"nuts","count":8}\n{"name":"bolts","count":3}\n';
+  const sha256 = (text: string): string => createHash("sha256").update(text).digest("hex");
+  const identity = JSON.stringify([sha256(content), "add", undefined, "key", "value"]);
+  // The release has written the only batch, and was interrupted before it removed its marker.
+  await run(`key,value\nnuts,8\nbolts,3\nraftally-import:${sha256(identity).slice(0, 16)}:0,1\n`);
+  expect(await run(content, "--add")).toMatchObject({ exitCode: 0 });
+  expectCounters(BOTH);
+});
 
 it("reads gzip from standard input", async () => {
   const program = join(import.meta.dirname, "../../bin/raftally.js");

@@ -196,13 +196,16 @@ class Checker {
   }
 
   #settleTotals(totals: readonly Total[]): void {
-    const stops = totals.some(({ key, isLikely }) => key === "" || (isLikely && !this.#isExport));
-    for (const { line, key, isSum } of totals) {
+    // A total that was appended to an export may happen to keep the keys sorted.
+    const stops = totals.some(
+      ({ key, isLikely }) => key === "" || (isLikely && (!this.#isExport || key === this.#lastKey)),
+    );
+    for (const { line, key, isSum, isLikely } of totals) {
       const subject = key === "" ? "the row without a key" : quote(key);
       const what = `${subject} ${isSum ? "is the sum of other rows, and may be" : "may be"} a total`;
       if (this.#options.totals === "skip") {
         this.#dropped.add(line);
-        this.#notes.totals.add(`${this.#at(line)} is skipped: ${subject} is a total.`);
+        this.#notes.totals.add(`${this.#at(line)} is skipped: ${isLikely ? `${subject} is a total` : what}.`);
       } else if (stops) this.#errors.add(`${this.#at(line)}: ${what}.`, WHICH_TOTALS);
       else this.#notes.doubts.add(`${this.#at(line)}: ${what}. It is imported unless you use --totals skip.`);
     }

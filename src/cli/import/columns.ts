@@ -164,7 +164,9 @@ function assignPair(first: Column, second: Column): Omit<Roles, "expires"> {
   const forSwap = isKey(second) || (isValueName(first.name) && words(first.name) !== "number");
   if (!first.isNumeric) return inOrder;
   if (!forSwap) return { ...inOrder, isByOrder: !forOrder && second.isNumeric && first.name !== "" };
-  if (!forOrder) return { key: second, value: first, isByOrder: false };
+  // A name such as `stock` or `value` is too weak a reason to swap two columns of numbers.
+  if (!forOrder && (isKey(second) || !second.isNumeric))
+    return { key: second, value: first, isByOrder: false };
   throw unclear([first, second], { key: [first, second], value: [first, second] }, "column");
 }
 

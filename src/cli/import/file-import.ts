@@ -112,7 +112,11 @@ function summarize({ layout, checked, manner }: Plan): readonly string[] {
 
 /** The prefix of the counters that record the progress. Two runs share it only if they form the same batches. */
 function markerPrefix({ source, layout, checked, manner, values }: Plan): string {
-  const { key, value } = layout.columns();
+  // Release 0.2.0 identified the fields of a JSON file by the options, not by the names in the file.
+  const { key, value } =
+    layout.origin === "json"
+      ? { key: values.keyColumn ?? "key", value: values.valueColumn ?? "value" }
+      : layout.columns();
   const { keyPrefix, encoding, headerLine, duplicates } = values;
   // Options that are not given add nothing, so an import that an earlier release began can be resumed.
   const options = Object.entries({

@@ -189,6 +189,8 @@ class ObjectReader {
   #names: Readonly<Record<"key" | "value", string>> | undefined;
   /** The role of each field name that has occurred. */
   readonly #roles = new Map<string, "key" | "value" | "expires" | "ignored">();
+  /** For each expiry field, whether its objects take their expiry from it or from another field. */
+  readonly #isExpiryUsed = new Map<string, boolean>();
 
   constructor(options: LayoutOptions) {
     this.#options = options;
@@ -197,7 +199,9 @@ class ObjectReader {
   /** @throws {ImportError} if the chosen expiry field is in none of the objects. */
   columns(): ReturnType<Layout["columns"]> {
     const having = (role: string): string[] =>
-      [...this.#roles].flatMap(([name, own]) => (own === role ? name : []));
+      [...this.#roles].flatMap(([name, own]) =>
+        (this.#isExpiryUsed.get(name) === false ? "ignored" : own) === role ? name : [],
+      );
     const [expires, ignored, { expiresColumn }] = [having("expires"), having("ignored"), this.#options];
     if (expiresColumn !== undefined && expires.length === 0)
       throw new ImportError(
@@ -220,10 +224,20 @@ class ObjectReader {
     const expiries = Object.keys(item).filter((name) => this.#role(name) === "expires");
     const column =
       expiries.length > 1 ? findExpiry(expiries.map(unnumbered), this.#options)?.name : expiries[0];
-    for (const name of expiries) if (name !== column) this.#roles.set(name, "ignored");
+    for (const name of expiries) this.#noteExpiryField(name, name === column);
     const text = column === undefined ? undefined : cellText(item[column]);
     const expires = column === undefined || text === undefined ? undefined : { text, column };
     return { kind: "data", line, key: cellText(key), value: valueText(field(names.value, "value")), expires };
+  }
+
+  /** @throws {ImportError} if the field is the expiry of some objects, and would be ignored in others. */
+  #noteExpiryField(name: string, isUsed: boolean): void {
+    if (this.#isExpiryUsed.get(name) === !isUsed)
+      throw new ImportError(
+        `Some objects have their expiry in ${quote(name)}, and others have an additional expiry field.`,
+        "--expires-column NAME to choose one field, or --no-expiry to import counters that never expire",
+      );
+    if (this.#roles.has(name)) this.#isExpiryUsed.set(name, isUsed);
   }
 
   #chooseNames(item: Fields): Readonly<Record<"key" | "value", string>> {

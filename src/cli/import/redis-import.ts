@@ -101,6 +101,9 @@ async function copyAndDelete(run: Run, client: RaftallyClient): Promise<number> 
   checkDeletion(run, outcome);
   const doomed = values.deleteMissing ? (outcome.missing?.inside ?? []) : [];
   if (doomed.length > 0 && !values.yes) {
+    // With --json the details were not printed, but the user must see what they confirm.
+    if (values.json && outcome.missing !== undefined)
+      for (const line of describeMissing(outcome.missing, run.selection, true)) terminal.error(line);
     const answer = await terminal.ask?.(`Type "yes" to delete ${countOf(doomed.length, "counter")}: `);
     if (answer?.trim() !== "yes") {
       terminal.error("Nothing was deleted.");

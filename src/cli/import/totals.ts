@@ -45,6 +45,10 @@ export class TotalFinder {
   #group: Sum = { value: 0n, rows: 0 };
   /** The first row, if it has a label. Some reports put the total at the top. */
   #top: { readonly line: number; readonly key: string; readonly value: bigint } | undefined;
+  /** The latest row with a key such as `Fruit Total`, and the rows since. Some reports put a subtotal above its group. */
+  #heading:
+    | { readonly line: number; readonly key: string; readonly value: bigint; readonly below: Sum }
+    | undefined;
   /** The latest row, if it has no label but is the sum of all rows above. */
   #unlabeled: Total | undefined;
 
@@ -55,11 +59,17 @@ export class TotalFinder {
     const matches = (sum: Sum): boolean => sum.rows > 0 && sum.value === value && value !== 0n;
     const summed = matches(this.#all) ? this.#all : matches(this.#group) ? this.#group : undefined;
     this.#unlabeled = undefined;
+    if (hasLabel) this.#closeHeading();
+    else if (this.#heading !== undefined) {
+      this.#heading.below.value += value;
+      this.#heading.below.rows += 1;
+    }
     if (hasLabel && summed !== undefined) {
       this.#found.push({ line, key, isSum: true, isLikely: summed.rows > 1 || UNMISTAKABLE.test(key) });
       this.#group = { value: 0n, rows: 0 };
       return true;
     }
+    if (hasLabel && !isLabel) this.#heading = { line, key, value, below: { value: 0n, rows: 0 } };
     if (hasLabel && this.#all.rows === 0) this.#top = { line, key, value };
     else if (isLabel) this.#found.push({ line, key, isSum: false, isLikely: UNMISTAKABLE.test(key) });
     else if (summed === this.#all && summed.rows > 1)
@@ -71,10 +81,19 @@ export class TotalFinder {
     return false;
   }
 
+  #closeHeading(): void {
+    if (this.#heading === undefined) return;
+    const { line, key, value, below } = this.#heading;
+    if (value !== 0n && below.value === value)
+      this.#found.push({ line, key, isSum: true, isLikely: below.rows > 1 });
+    this.#heading = undefined;
+  }
+
   /** The rows that may be totals, in the order of the file. */
   finish(): readonly Total[] {
+    this.#closeHeading();
     const found = [...this.#found];
-    if (this.#top !== undefined) {
+    if (this.#top !== undefined && found[0]?.line !== this.#top.line) {
       const { line, key, value } = this.#top;
       const isSum = value !== 0n && this.#all.value === 2n * value;
       const isLikely = (isSum && this.#all.rows > 2) || UNMISTAKABLE.test(key);
