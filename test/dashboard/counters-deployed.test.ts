@@ -8,6 +8,7 @@ import { Authority } from "../support/certificates.ts";
 import { type HiddenNode, SECRET, startBalancer, startHiddenNodes } from "../support/one-address.ts";
 import { until } from "../support/until.ts";
 import { violations } from "./axe.ts";
+import { verdict } from "./browser.ts";
 import { beginChange, button, copyCode, expectText, runCode, signIn } from "./counter-steps.ts";
 import { Stage } from "./stage.ts";
 
@@ -93,6 +94,12 @@ it("finds and changes one of 100,000 counters through a load balancer", LONG, as
   await expectText(listedKeys(second), userKeys(94_949));
   await button(await beginChange(page, "Delete"), "Delete").click();
   await page.getByText("This counter does not exist.").waitFor();
+
+  // The cluster view works in the same setup. This token may not write the demo counter.
+  await page.getByRole("link", { name: "Cluster", exact: true }).click();
+  await verdict(page, /3 of 3 nodes, [\w-]+ leads/);
+  expect(await button(page, "+1").count()).toBe(0);
+  expect(await violations(page)).toEqual([]);
 });
 
 it("offers code that works over https, and survives the node that served it", LONG, async (context) => {

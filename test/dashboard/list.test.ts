@@ -44,6 +44,7 @@ function press(page: Page, name: string): Promise<void> {
 async function saveCsv(page: Page): Promise<string> {
   const download = page.waitForEvent("download");
   await press(page, "Save as CSV");
+  await page.getByRole("status").filter({ hasText: "use raftally backup" }).waitFor();
   return readFileSync(await (await download).path(), "utf8");
 }
 

@@ -11,6 +11,7 @@ import { REQUEST_ROWS_MAX, readOptions, sortByValue } from "./list-reads.ts";
 
 /** The maximum number of rows to export. More would need too much memory in the browser. */
 const ROWS_MAX = 100_000;
+const SAVED = "Saved. The file has no holds or once IDs: to keep those, use raftally backup.";
 
 export function ExportButton({ scope, order }: { readonly scope: Scope; readonly order: Order }): VNode {
   const { writer } = useServices();
@@ -26,7 +27,7 @@ export function ExportButton({ scope, order }: { readonly scope: Scope; readonly
     try {
       const rows = await readAll(writer.client("follower"), scope, stop.signal);
       save(order === "largest" || order === "smallest" ? sortByValue(rows, order) : rows);
-      setStatus({ text: "", isBusy: false });
+      setStatus({ text: SAVED, isBusy: false });
     } catch (error) {
       if (stop.signal.aborted) return;
       setStatus({ text: `Not saved: ${error instanceof Error ? error.message : error}`, isBusy: false });
