@@ -97,7 +97,7 @@ const AS_IN_ETCD: readonly NodeMetric[] = [
   ),
   gauge(
     "proposals_pending",
-    "The number of log entries that this node has proposed as leader and that are not committed yet.",
+    "The number of uncommitted log entries that this node has proposed as leader.",
     ({ proposalsPending }) => proposalsPending,
   ),
 ];
@@ -155,7 +155,8 @@ const RAFT: readonly NodeMetric[] = [
   ),
   gauge(
     "clock_ahead_seconds",
-    "How far this node's clock is ahead of the cluster's time, which is used for expiry. Absent while the difference is unknown.",
+    "How far this node's clock is ahead of the cluster's time (the time that determines when counters " +
+      "expire). Absent while the difference is unknown.",
     ({ status: { clockAheadMs } }) =>
       clockAheadMs === undefined ? [] : [{ labels: {}, value: clockAheadMs / 1_000 }],
   ),
@@ -179,7 +180,7 @@ const COUNTERS: readonly NodeMetric[] = [
   ),
   gauge(
     "idempotency_keys_recent",
-    `New idempotency keys that clients sent to this node in the last ten minutes, for the ${TOKENS_MAX} tokens with the most. An empty token name stands for anonymous clients. Shown only to callers who may read every counter.`,
+    `New idempotency keys that clients sent to this node in the last ten minutes, by API token. Only the ${TOKENS_MAX} tokens that sent the most idempotency keys are reported. An empty token name stands for anonymous clients. Shown only to callers who may read every counter.`,
     ({ recentKeys }) =>
       [...recentKeys].slice(0, TOKENS_MAX).map(([token, value]) => ({ labels: { token }, value })),
     ["token"],
@@ -279,7 +280,7 @@ const HEALTH: readonly NodeMetric[] = [
   ),
   gauge(
     "state_alarm",
-    "1 if this node has detected that the checksums of the nodes' data differ, otherwise 0.",
+    "1 if this node has detected that the nodes have different checksums for their data, otherwise 0.",
     ({ status }) => bit(status.alarm !== undefined),
   ),
   counter(
@@ -289,7 +290,8 @@ const HEALTH: readonly NodeMetric[] = [
   ),
   gauge(
     "backup_due_timestamp_seconds",
-    "The Unix time by which the next scheduled backup is due. Absent until a backup job, such as `raftally backup` with `--every`, reports a schedule.",
+    "The Unix time by which the next scheduled backup is due. Absent until a backup job reports a " +
+      "schedule, as `raftally backup` does when it runs with `--every`.",
     ({ backupDueMs }) => (backupDueMs === undefined ? [] : [{ labels: {}, value: backupDueMs / 1_000 }]),
   ),
   gauge(
@@ -300,7 +302,7 @@ const HEALTH: readonly NodeMetric[] = [
   ),
   gauge(
     "disk_used_bytes",
-    "The disk space that this node's log, state database and snapshots use.",
+    "The disk space used by this node's log, state database and snapshots.",
     ({ diskBytes }) => diskBytes,
   ),
   gauge(
@@ -394,7 +396,7 @@ export const NODE_DURATIONS: readonly HistogramMetric[] = [
   ),
   duration(
     "election_duration",
-    "The time from when this node notices that it has no leader until it knows a leader again.",
+    "The time from when this node notices that it has no leader until it knows of a leader again.",
     "election",
   ),
   duration(

@@ -75,12 +75,12 @@ export const periodOptions = {
     .meta({
       type: "string",
       description:
-        "The start of a subscription, as a timestamp or a date. Each month then starts on that day and at that " +
-        "time, in `zone`. Requires `per` to be `month`.",
+        "The start of a subscription, as a timestamp or a date. Each monthly period then starts on that day of " +
+        "the month and at that time, in the time zone given in `zone`. Requires `per` to be `month`.",
     }),
   at: parsedString(parseTime, TIME_FORM).optional().meta({
     type: "string",
-    description: "Use the period that contains this timestamp instead of the current period.",
+    description: "Instead of the current period, use the period that contains this timestamp.",
   }),
 };
 

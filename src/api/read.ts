@@ -28,9 +28,9 @@ export const FRESHNESS = {
     .default("linearizable")
     .meta({
       description:
-        "A `linearizable` read includes every write that any node acknowledged before the read. A `stale` read " +
-        "returns this node's local data immediately, and works without a majority. Its `Raftally-Age-Ms` header " +
-        "shows how old the data may be.",
+        "A `linearizable` read includes every write that any node acknowledged before the read began. A " +
+        "`stale` read returns this node's local data immediately, and works without a majority. The " +
+        "`Raftally-Age-Ms` header of the response shows how old the data may be.",
     }),
   minIndex: wholeNumber(0, Number.MAX_SAFE_INTEGER)
     .optional()
@@ -38,8 +38,9 @@ export const FRESHNESS = {
       maximum: undefined,
       example: 0,
       description:
-        "Wait until the node has applied the log entry with this index. Pass the `index` of a write to be sure " +
-        "that the read includes that write, on any node and even with `consistency=stale`.",
+        "Wait until the node has applied the log entry with this index. To make sure that the read includes a " +
+        "particular write, pass the `index` from that write's response. This works on any node, even with " +
+        "`consistency=stale`.",
     }),
 };
 

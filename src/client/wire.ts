@@ -30,9 +30,9 @@ export interface Counter {
   readonly expiresAt?: string;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
 }
 export const Counter: Readers<Counter> = {
@@ -85,7 +85,7 @@ export interface BatchDone {
   readonly results: readonly BatchResult[];
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
 }
 export const BatchDone: Readers<BatchDone> = {
@@ -99,7 +99,7 @@ export interface Session {
   readonly session: number;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
 }
 export const Session: Readers<Session> = {
@@ -113,7 +113,7 @@ export interface CarriedOut {
   readonly outcome: string;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
 }
 export const CarriedOut: Readers<CarriedOut> = {
@@ -137,7 +137,7 @@ export interface Allocated {
   readonly revision: number;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
 }
 export const Allocated: Readers<Allocated> = {
@@ -157,11 +157,11 @@ export interface Page {
   readonly next?: string;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
-  /** Only if nothing was found: a possible mistake in the query */
+  /** Only if nothing was found: a hint about a possible mistake in the query */
   readonly hint?: string;
 }
 export const Page: Readers<Page> = {
@@ -201,11 +201,11 @@ export interface Sum {
   readonly more: boolean;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
-  /** Only if nothing was found: a possible mistake in the query */
+  /** Only if nothing was found: a hint about a possible mistake in the query */
   readonly hint?: string;
 }
 export const Sum: Readers<Sum> = {
@@ -226,11 +226,11 @@ export interface Selection {
   readonly more?: boolean;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
-  /** Only if nothing was found: a possible mistake in the query */
+  /** Only if nothing was found: a hint about a possible mistake in the query */
   readonly hint?: string;
 }
 export const Selection: Readers<Selection> = {
@@ -277,9 +277,9 @@ export interface Holds {
   readonly next?: string;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
 }
 export const Holds: Readers<Holds> = {
@@ -297,7 +297,7 @@ export const Holds: Readers<Holds> = {
 };
 
 export interface PeriodValue {
-  /** The period's name. The period's counter has the key `KEY:NAME` */
+  /** The period's name. The key of the period's counter is the requested key, followed by a colon and this name */
   readonly period: string;
   /** The start of the period */
   readonly start: string;
@@ -322,9 +322,9 @@ export interface History {
   readonly periods: readonly PeriodValue[];
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
 }
 export const History: Readers<History> = {
@@ -355,16 +355,16 @@ export interface Top {
   readonly from: string;
   /** The end of the last period */
   readonly to: string;
-  /** The exact sum over all keys, including the keys that `limit` cut off. It may exceed 64 bits */
+  /** The exact sum over all keys, including the keys that were omitted because of `limit`. The sum may exceed 64 bits */
   readonly total: bigint;
   /** The number of keys that have a counter in the range */
   readonly count: number;
   readonly keys: readonly KeyTotal[];
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
-  /** The Raft term of the log entry `index` */
+  /** The Raft term of the log entry at `index` */
   readonly term: number;
-  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never heard from one */
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
   readonly ageMs?: number;
 }
 export const Top: Readers<Top> = {
@@ -418,14 +418,14 @@ export const RemovedMember: Readers<RemovedMember> = {
 export interface Configuration {
   /** The IDs of the members that vote */
   readonly voters: readonly string[];
-  /** The previous voters, while a change of the voters is in progress */
+  /** Only while the set of voters is changing: the previous voters */
   readonly outgoing: readonly string[];
   /** The IDs of the members that receive the log but do not vote */
   readonly learners: readonly string[];
   readonly members: readonly Member[];
   /** The former members, whose IDs cannot be used again */
   readonly removed: readonly RemovedMember[];
-  /** The cluster version, which every member supports. It increases after all members are upgraded. Absent means version 2 */
+  /** The cluster version, which determines the available features. Every member supports this version, and it increases after all members are upgraded. If the field is absent, the version is 2 */
   readonly version?: number;
   /** True if the cluster was created with Redis databases enabled */
   readonly databases?: boolean;
@@ -459,7 +459,7 @@ export interface MemberStatus {
   readonly peer: string;
   /** The URL at which clients reach the member */
   readonly api: string;
-  /** During a change of the voters, `joining` marks a new voter and `leaving` marks a voter that is being removed */
+  /** While the set of voters is changing, `joining` marks a new voter and `leaving` marks a voter that is being removed */
   readonly role: "voter" | "learner" | "joining" | "leaving";
   /** Whether this member is the leader */
   readonly leads: boolean;
@@ -483,7 +483,7 @@ export const MemberStatus: Readers<MemberStatus> = {
 
 export interface Members {
   readonly members: readonly MemberStatus[];
-  /** The node whose view this is */
+  /** The ID of the node that reported this list */
   readonly seenBy: string;
   readonly leader?: Leader;
 }
@@ -588,11 +588,11 @@ export interface RedisRefusal {
   readonly kind: "unsupported_command" | "failed_script" | "non_integer_value" | "refused_select";
   /** The command's name in lowercase, or `other` for a command that does not exist in Redis either */
   readonly command: string;
-  /** How often the node has rejected the command since the node started */
+  /** How many times the node has rejected the command since the node started */
   readonly count: number;
   /** The time since the latest rejection, in ms */
   readonly ageMs: number;
-  /** The name and address of the latest client that sent the command. Shown only to callers who may read every counter */
+  /** The name and address of the client that most recently sent the command. Shown only to callers who may read every counter */
   readonly client?: string;
 }
 export const RedisRefusal: Readers<RedisRefusal> = {
@@ -636,20 +636,20 @@ export interface NodeStatus {
   readonly revision: number;
   /** The number of counters */
   readonly counters: number;
-  /** The number of pending expiries of counters and holds */
+  /** The number of counters and holds that are scheduled to expire */
   readonly ends: number;
-  /** A checksum of all replicated data. It is equal on all nodes that have the same `applied`. Shown only to callers who may read every counter */
+  /** A checksum of all replicated data. All nodes with the same `applied` index have the same checksum. Shown only to callers who may read every counter */
   readonly digest?: number;
   /** The number of remembered idempotency keys */
   readonly rememberedKeys: number;
-  /** How long an idempotency key is remembered, in ms, measured by the timestamps in the log */
+  /** How long an idempotency key is remembered, in ms. This time is measured with the timestamps in the log */
   readonly idempotencyWindowMs: number;
   /** How many times a cluster setting, such as a token, has changed */
   readonly settingsChanged: number;
   readonly configuration: Configuration;
   /** The committed cluster version, which determines the available features */
   readonly clusterVersion: number;
-  /** The members that block this version's new features because they are down or run an older version. Only the leader reports them */
+  /** The members that are down or run an older version, and so prevent the cluster from enabling this version's new features. Only the leader reports them */
   readonly upgradeAwaits?: readonly string[];
   /** The other members */
   readonly peers: readonly Peer[];
@@ -663,7 +663,7 @@ export interface NodeStatus {
   readonly redisAddress?: string;
   /** The value of `--writes`, which sets how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
-  /** How far this node's clock is ahead of the cluster's time, which is used for expiry, in ms */
+  /** How far this node's clock is ahead of the cluster's time, in ms. The cluster's time determines when counters expire */
   readonly clockAheadMs?: number;
   /** How stale this node's data may be, in ms: the node has every write that was acknowledged at least this long ago. Absent until the node has heard from a leader */
   readonly ageMs?: number;
@@ -811,7 +811,7 @@ export interface Problem {
   readonly code: string;
   /** `not-applied` means that the request had no effect and never will. `unknown` means that the write may or may not have been applied */
   readonly outcome: "not-applied" | "unknown";
-  /** How long to wait before a retry, in ms. The `Retry-After` header has the same time in seconds */
+  /** How long to wait before a retry, in ms. The `Retry-After` header gives the same delay in seconds */
   readonly retryAfterMs?: number;
   /** The zero-based index of the operation that made a batch fail */
   readonly position?: number;
@@ -846,7 +846,7 @@ export const Problem: Readers<Problem> = {
 export interface WatchOpened {
   /** The stream contains the changes after this revision */
   readonly revision: number;
-  /** Pass this as `minIndex` when you list the counters, to get values that include every change before the stream */
+  /** Pass this index as `minIndex` when you list the counters. The listed values then include every change that was made before the stream started */
   readonly index: number;
   readonly term: number;
   /** Only with `key`: the counter's current value, or 0 if the counter does not exist */
@@ -870,7 +870,7 @@ export interface WatchChange {
   readonly revision: number;
   /** The first revision that the event covers, which is the previous event's `to` plus 1 */
   readonly from: number;
-  /** The last revision that the event covers. This is also the event's `id` */
+  /** The last revision that the event covers. This revision is also the event's `id` */
   readonly to: number;
   /** Whether the counter was deleted */
   readonly deleted: boolean;
@@ -905,7 +905,7 @@ export const WatchResync: Readers<WatchResync> = {
 export interface ClusterEvent {
   /** The event's sequence number, which starts at 1 when the process starts */
   readonly seq: number;
-  /** The Unix time in ms on the node's clock. Use it only for display */
+  /** The Unix time in ms, according to the node's clock. Use this time only for display */
   readonly atMs: number;
   readonly node: string;
   /** The kind of event, such as election, role, leader, configuration, snapshot, link, disk or alarm */
@@ -928,9 +928,9 @@ export const ClusterEvent: Readers<ClusterEvent> = {
 
 export interface NodePicture {
   readonly status: NodeStatus;
-  /** The Unix time in ms on the node's clock */
+  /** The Unix time in ms, according to the node's clock */
   readonly atMs: number;
-  /** Only with `node=*`: the node that serves the stream. Absent in that node's own status snapshots */
+  /** Only with `node=*`: the node that relayed this status snapshot from another member. Absent if the snapshot describes the node that serves the stream */
   readonly via?: string;
   readonly checks: readonly {
     readonly name: string;
@@ -950,28 +950,28 @@ export interface NodePicture {
   }[];
   /** The index of the last log entry on this node's disk */
   readonly stable: number;
-  /** Percentiles of the duration, in ms */
+  /** Percentiles of the time to commit a log entry, in ms */
   readonly commitLatency?: {
     readonly count: number;
     readonly p50: number;
     readonly p99: number;
     readonly max: number;
   };
-  /** Percentiles of the duration, in ms */
+  /** Percentiles of the time to write log entries and sync them to disk, in ms */
   readonly fsync?: {
     readonly count: number;
     readonly p50: number;
     readonly p99: number;
     readonly max: number;
   };
-  /** Percentiles of the duration, in ms */
+  /** Percentiles of the time to apply a batch of log entries, in ms */
   readonly apply?: {
     readonly count: number;
     readonly p50: number;
     readonly p99: number;
     readonly max: number;
   };
-  /** Percentiles of the duration, in ms */
+  /** Percentiles of the event loop delay of the Raft thread, in ms */
   readonly eventLoopDelay?: {
     readonly count: number;
     readonly p50: number;

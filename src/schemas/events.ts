@@ -8,8 +8,8 @@ const opened = z.object({
   revision: whole.meta({ description: "The stream contains the changes after this revision" }),
   index: whole.meta({
     description:
-      "Pass this as `minIndex` when you list the counters, to get values that include every change before the " +
-      "stream",
+      "Pass this index as `minIndex` when you list the counters. The listed values then include every change " +
+      "that was made before the stream started",
   }),
   term: whole,
   value: int64
@@ -24,7 +24,9 @@ const change = z.object({
   from: whole.meta({
     description: "The first revision that the event covers, which is the previous event's `to` plus 1",
   }),
-  to: whole.meta({ description: "The last revision that the event covers. This is also the event's `id`" }),
+  to: whole.meta({
+    description: "The last revision that the event covers. This revision is also the event's `id`",
+  }),
   deleted: z.boolean().describe("Whether the counter was deleted"),
   expired: z
     .literal(true)
@@ -40,7 +42,9 @@ const resync = z.object({
 
 const clusterEvent = z.object({
   seq: whole.meta({ description: "The event's sequence number, which starts at 1 when the process starts" }),
-  atMs: whole.meta({ description: "The Unix time in ms on the node's clock. Use it only for display" }),
+  atMs: whole.meta({
+    description: "The Unix time in ms, according to the node's clock. Use this time only for display",
+  }),
   node: nodeId,
   kind: z.string().meta({
     description:
@@ -52,16 +56,18 @@ const clusterEvent = z.object({
 });
 const clusterResync = z.object({ reason: z.string().describe("Why the stream could not resume") });
 
-const percentiles = z
-  .object({ count: whole, p50: ms, p99: ms, max: ms })
-  .meta({ description: "Percentiles of the duration, in ms" });
+const percentiles = (what: string) =>
+  z
+    .object({ count: whole, p50: ms, p99: ms, max: ms })
+    .meta({ description: `Percentiles of ${what}, in ms` });
 const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
-  atMs: whole.meta({ description: "The Unix time in ms on the node's clock" }),
+  atMs: whole.meta({ description: "The Unix time in ms, according to the node's clock" }),
   via: nodeId
     .meta({
       description:
-        "Only with `node=*`: the node that serves the stream. Absent in that node's own status snapshots",
+        "Only with `node=*`: the node that relayed this status snapshot from another member. Absent if the " +
+        "snapshot describes the node that serves the stream",
     })
     .optional(),
   /** The readiness checks. */
@@ -78,10 +84,10 @@ const statusSnapshot = z.looseObject({
     .meta({ description: "The last entries of the log, oldest first" }),
   stable: whole.meta({ description: "The index of the last log entry on this node's disk" }),
   // The percentiles and message counts cover the time since the previous status snapshot.
-  commitLatency: percentiles.optional(),
-  fsync: percentiles.optional(),
-  apply: percentiles.optional(),
-  eventLoopDelay: percentiles.optional(),
+  commitLatency: percentiles("the time to commit a log entry").optional(),
+  fsync: percentiles("the time to write log entries and sync them to disk").optional(),
+  apply: percentiles("the time to apply a batch of log entries").optional(),
+  eventLoopDelay: percentiles("the event loop delay of the Raft thread").optional(),
   messages: z.array(z.looseObject({ to: nodeId, kind: z.string(), count: whole })),
   /**
    * The checksums of the state at the log indexes that the nodes compared most recently. There are at most 8, newest

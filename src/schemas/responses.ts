@@ -18,7 +18,7 @@ const position = {
     "The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read " +
       "include that entry",
   ),
-  term: whole.describe("The Raft term of the log entry `index`"),
+  term: whole.describe("The Raft term of the log entry at `index`"),
 };
 const changed = z.boolean().meta({
   description: "False if nothing changed, for example because the `once` ID was already counted",
@@ -37,8 +37,8 @@ const hold = z
 const age = {
   ageMs: whole
     .describe(
-      "Only for stale reads: the time in ms since this node last heard from a leader. Absent if it has never " +
-        "heard from one",
+      "Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has " +
+        "never heard from a leader",
     )
     .optional(),
 };
@@ -77,7 +77,7 @@ const more = z.boolean().meta({ description: "True if there are more results tha
 const hint = {
   hint: z
     .string()
-    .meta({ description: "Only if nothing was found: a possible mistake in the query" })
+    .meta({ description: "Only if nothing was found: a hint about a possible mistake in the query" })
     .optional(),
 };
 const page = z.object({
@@ -148,7 +148,12 @@ const history = z.object({
   total: bigInteger.describe("The exact sum of all periods, which may exceed 64 bits"),
   periods: z.array(
     z.object({
-      period: z.string().describe("The period's name. The period's counter has the key `KEY:NAME`"),
+      period: z
+        .string()
+        .describe(
+          "The period's name. The key of the period's counter is the requested key, followed by a colon and this " +
+            "name",
+        ),
       start: z.iso.datetime().describe("The start of the period"),
       value: int64.describe("The period's value, or 0 if the period has no counter"),
     }),
@@ -160,7 +165,8 @@ const top = z.object({
   prefix: z.string(),
   ...range,
   total: bigInteger.describe(
-    "The exact sum over all keys, including the keys that `limit` cut off. It may exceed 64 bits",
+    "The exact sum over all keys, including the keys that were omitted because of `limit`. The sum may " +
+      "exceed 64 bits",
   ),
   count: whole.describe("The number of keys that have a counter in the range"),
   keys: z.array(
@@ -184,7 +190,7 @@ const member = z.object({
 const ids = z.array(nodeId);
 const configuration = z.object({
   voters: ids.describe("The IDs of the members that vote"),
-  outgoing: ids.meta({ description: "The previous voters, while a change of the voters is in progress" }),
+  outgoing: ids.meta({ description: "Only while the set of voters is changing: the previous voters" }),
   learners: ids.describe("The IDs of the members that receive the log but do not vote"),
   members: z.array(member),
   removed: z
@@ -192,8 +198,8 @@ const configuration = z.object({
     .describe("The former members, whose IDs cannot be used again"),
   version: whole
     .describe(
-      "The cluster version, which every member supports. It increases after all members are upgraded. Absent " +
-        "means version 2",
+      "The cluster version, which determines the available features. Every member supports this version, and " +
+        "it increases after all members are upgraded. If the field is absent, the version is 2",
     )
     .optional(),
   databases: z.boolean().describe("True if the cluster was created with Redis databases enabled").optional(),
@@ -202,7 +208,8 @@ const memberStatus = member.extend({
   role: z
     .enum(["voter", "learner", "joining", "leaving"])
     .describe(
-      "During a change of the voters, `joining` marks a new voter and `leaving` marks a voter that is being removed",
+      "While the set of voters is changing, `joining` marks a new voter and `leaving` marks a voter that is " +
+        "being removed",
     ),
   leads: z.boolean().describe("Whether this member is the leader"),
   reachable: z.boolean().meta({ description: "Whether the responding node is connected to this member" }),
@@ -219,7 +226,7 @@ const memberStatus = member.extend({
 });
 const members = z.object({
   members: z.array(memberStatus),
-  seenBy: nodeId.describe("The node whose view this is"),
+  seenBy: nodeId.describe("The ID of the node that reported this list"),
   leader: leader.optional(),
 });
 const change = z.object({
@@ -270,13 +277,13 @@ const redisRefusal = z.object({
     .describe(
       "The command's name in lowercase, or `other` for a command that does not exist in Redis either",
     ),
-  count: whole.describe("How often the node has rejected the command since the node started"),
+  count: whole.describe("How many times the node has rejected the command since the node started"),
   ageMs: whole.describe("The time since the latest rejection, in ms"),
   client: z
     .string()
     .describe(
-      "The name and address of the latest client that sent the command. Shown only to callers who may read " +
-        "every counter",
+      "The name and address of the client that most recently sent the command. Shown only to callers who may " +
+        "read every counter",
     )
     .optional(),
 });
@@ -306,18 +313,18 @@ const status = z.object({
   snapshot: whole.describe("The index of the last log entry that the latest snapshot includes"),
   revision: whole.describe("The revision of the latest change to any counter"),
   counters: whole.describe("The number of counters"),
-  ends: whole.describe("The number of pending expiries of counters and holds"),
+  ends: whole.describe("The number of counters and holds that are scheduled to expire"),
   digest: z
     .number()
     .meta({
       description:
-        "A checksum of all replicated data. It is equal on all nodes that have the same `applied`. Shown only to " +
-        "callers who may read every counter",
+        "A checksum of all replicated data. All nodes with the same `applied` index have the same checksum. " +
+        "Shown only to callers who may read every counter",
     })
     .optional(),
   rememberedKeys: whole.describe("The number of remembered idempotency keys"),
   idempotencyWindowMs: whole.describe(
-    "How long an idempotency key is remembered, in ms, measured by the timestamps in the log",
+    "How long an idempotency key is remembered, in ms. This time is measured with the timestamps in the log",
   ),
   /** The node's cache of tokens and other settings stays valid while this number is unchanged. */
   settingsChanged: whole.describe("How many times a cluster setting, such as a token, has changed"),
@@ -327,8 +334,8 @@ const status = z.object({
   upgradeAwaits: ids
     .meta({
       description:
-        "The members that block this version's new features because they are down or run an older version. Only " +
-        "the leader reports them",
+        "The members that are down or run an older version, and so prevent the cluster from enabling this " +
+        "version's new features. Only the leader reports them",
     })
     .optional(),
   peers: z.array(peer).describe("The other members"),
@@ -353,7 +360,8 @@ const status = z.object({
     .int()
     .meta({
       description:
-        "How far this node's clock is ahead of the cluster's time, which is used for expiry, in ms",
+        "How far this node's clock is ahead of the cluster's time, in ms. The cluster's time determines when " +
+        "counters expire",
     })
     .optional(),
   ageMs: ms
@@ -390,7 +398,7 @@ const problem = z
     }),
     retryAfterMs: whole
       .describe(
-        "How long to wait before a retry, in ms. The `Retry-After` header has the same time in seconds",
+        "How long to wait before a retry, in ms. The `Retry-After` header gives the same delay in seconds",
       )
       .optional(),
     position: whole.describe("The zero-based index of the operation that made a batch fail").optional(),
@@ -424,7 +432,7 @@ const compatibility = {
   DataValue: z.object({ data: z.object({ value }) }),
   ItemsCounted: z.object({
     received: whole.describe("The number of items in the request"),
-    counted: whole.describe("The number of items that were not counted before"),
+    counted: whole.describe("The number of new items, which no earlier request had counted"),
     counts: z.record(z.string(), value).meta({ description: "Each tenant's count" }),
     index: position.index.optional(),
     term: position.term.optional(),
@@ -443,7 +451,9 @@ const compatibility = {
   }),
   ErrorsByField: z.object({
     errors: z.record(z.string(), z.union([z.string(), z.array(z.string())])).meta({
-      description: "The error messages by field name. An error that concerns no field is under `detail`",
+      description:
+        "The error messages by field name. An error that is not about a particular field is listed under " +
+        "`detail`",
     }),
     code: code.optional(),
     outcome: z.enum(["not-applied", "unknown"]).optional(),

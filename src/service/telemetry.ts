@@ -79,7 +79,9 @@ export const COUNTS = {
   },
   writesFailed: {
     name: "proposals_failed",
-    help: "Writes that failed on this node or have an unknown outcome. Excludes writes rejected by a counter's own rules, such as a limit.",
+    help:
+      "Writes that failed on this node or have an unknown outcome. Excludes writes that were refused because " +
+      "of a limit or another condition on the counter.",
   },
   /** Counts real elections only. A pre-vote that fails does not start an election. */
   elections: { name: "raft_elections", help: "Elections in which this node was a candidate." },
@@ -91,7 +93,9 @@ export const COUNTS = {
   readsRefused: { ...READS, outcome: "refused" },
   changesAcknowledged: {
     name: "changes_acknowledged",
-    help: "Counter changes in the writes that this node acknowledged. Retries that got a stored response are not counted.",
+    help:
+      "The number of changes to counters made by the writes that this node acknowledged. Retries that got a " +
+      "stored response are not counted.",
   },
   /**
    * Like `changesAcknowledged`, but a counter that one command changes several times counts once. The value is
@@ -110,7 +114,9 @@ export const COUNTS = {
   snapshotsSent: { name: "snapshots_sent", help: "Snapshots that this node sent to a peer successfully." },
   snapshotsFailed: {
     name: "snapshots_failed",
-    help: "Snapshots sent by this node that a peer did not receive completely or could not use.",
+    help:
+      "Snapshot transfers from this node that failed because the peer did not receive the whole snapshot or " +
+      "could not use it.",
   },
   /** Counts the log writes that took longer than {@link SLOW_WRITE_MS}. */
   slowWrites: {

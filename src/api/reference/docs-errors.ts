@@ -15,16 +15,15 @@ function explain(when: string, todo: string, example: string): ErrorExplanation 
   return { when, todo, example };
 }
 
-const SAME_KEY =
-  "Retry the request. Send a write again with the same idempotency key or session sequence number.";
+const SAME_KEY = "Retry the request. For a write, use the same idempotency key or session sequence number.";
 
 export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   INVALID_JSON: explain(
     "The body is not valid JSON in UTF-8, is nested too deeply, or contains a field twice.",
     "Correct the body. `detail` describes the mistake and what the node received. On Windows, escape each " +
-      "double quote in an argument of `curl.exe` with a backslash. Use `-d '{\\\"by\\\":5}'` in Windows PowerShell " +
-      'and in PowerShell before 7.3, and `-d "{\\"by\\":5}"` in cmd.exe. PowerShell 7.3 and later work like ' +
-      "other shells: `-d '{\"by\":5}'`.",
+      "double quote in an argument of `curl.exe` with a backslash. Use `-d '{\\\"by\\\":5}'` in Windows " +
+      'PowerShell and in PowerShell before 7.3, and `-d "{\\"by\\":5}"` in cmd.exe. PowerShell 7.3 and later ' +
+      "need no backslashes: `-d '{\"by\":5}'`.",
     'the field "by" is given twice',
   ),
   INVALID_BODY: explain(
@@ -44,20 +43,20 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     'unknown query parameter "limt"; known: prefix, limit',
   ),
   INVALID_HEADER: explain(
-    "A header that affects the request is invalid, or this route does not support it.",
+    "A header that affects the request is invalid, or the route does not support that header.",
     "Correct or remove the header that `detail` names.",
     "specify either Idempotency-Key or Raftally-Session, not both",
   ),
   MALFORMED_REQUEST: explain(
     "The request is not valid HTTP/1.1, or the node did not receive all of it in time.",
-    "Check the client and any proxy. Common causes are a proxy that uses another protocol, a URL with a " +
-      "character that is not percent-encoded, and a broken connection.",
+    "Check the client, and the proxy if you use one. Common causes are a proxy that uses a protocol other " +
+      "than HTTP/1.1, a URL with a character that should have been percent-encoded, and a broken connection.",
     "the request target must be percent-encoded ASCII",
   ),
   INVALID_BATCH: explain(
     "A batch is empty or has more than 1,000 operations.",
-    "Send 1 to 1,000 operations per batch. If you split a batch, each part is atomic, but the parts together " +
-      "are not.",
+    "Send 1 to 1,000 operations per batch. If you split a batch, each part is atomic, but one part can " +
+      "succeed while another fails.",
     "a batch takes 1 to 1,000 operations; got 1,001",
   ),
   BODY_TOO_LARGE: explain(
@@ -72,7 +71,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "a body needs Content-Type: application/json; got text/plain",
   ),
   ROUTE_NOT_FOUND: explain(
-    "No route has this path. A trailing slash makes it a different path.",
+    "No route has this path. A path with a trailing slash is not the same as the path without it.",
     "Check the path in the API reference at `/docs/reference/api`. Write a slash in a key as `%2F`. If a " +
       "proxy decodes `%2F`, configure the proxy to pass paths unchanged. In nginx, use `proxy_pass` without a " +
       "path.",
@@ -80,8 +79,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   METHOD_NOT_ALLOWED: explain(
     "The path exists, but does not support this HTTP method. GET never changes a counter, except on the " +
-      "badge route, which is off by default.",
-    "Use a method from the `Allow` header.",
+      "badge route (`/hit/{key}.svg`), which is off by default.",
+    "Use one of the methods that the response's `Allow` header lists.",
     "GET is not allowed for /v1/counters/visits/increment; allowed: POST",
   ),
   QUERY_TOO_LARGE: explain(
@@ -99,8 +98,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "https://example.org is not the origin of a node of this cluster",
   ),
   TOKEN_REQUIRED: explain(
-    "This request requires authentication, and it has no token or an unknown token. An unknown token may " +
-      "have expired or been revoked.",
+    "This request requires authentication, but it has no token, or the cluster does not know the token. " +
+      "The token may have expired or been revoked.",
     "Send `Authorization: Bearer TOKEN`. An operator can create a token with `raftally token create`.",
     "the cluster does not know this token; it may have expired or been revoked",
   ),
@@ -127,16 +126,16 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "there is no token named shop",
   ),
   TOO_MANY_REQUESTS: explain(
-    "The client has exceeded the node's `--rate-limit` or its token's rate limit, or the client's tenant has " +
-      "too many open event streams on this node. For a rate limit, the `RateLimit` header shows the remaining " +
-      "requests, and `RateLimit-Policy` shows the limit.",
+    "The client has exceeded the node's `--rate-limit` or its token's rate limit, or the client's tenant " +
+      "has too many open event streams on this node. For a rate limit, the `RateLimit` header shows how many " +
+      "requests remain, and `RateLimit-Policy` shows the limit.",
     "Wait for the time in `Retry-After`. To send fewer requests, combine increments into batches.",
     "more than 100 requests in 10 s",
   ),
   UPGRADE_PENDING: explain(
     "The request uses a feature that not every member of the cluster supports yet. A new feature becomes " +
-      "available when all members run a version that has it. A member that is down is treated as running an " +
-      "older version.",
+      "available when all members run a version that supports the feature. A member that is down is treated " +
+      "as running an older version.",
     "Upgrade or start the members that `detail` names, or remove them from the cluster.",
     "this can be used once every member runs this version; the cluster waits for n3",
   ),
@@ -148,7 +147,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   HOLD_NOT_FOUND: explain(
     "The hold has expired, was released, or was never created. The error also occurs if you release or " +
       "resize a hold that was already confirmed.",
-    "Create a new hold. That request fails with `LIMIT_REACHED` if the amount is no longer available.",
+    "Create a new hold. The request for the new hold fails with `LIMIT_REACHED` if the amount is no longer " +
+      "available.",
     "There is no such hold: it has ended, was given back, or was never made.",
   ),
   HOLD_TOO_SMALL: explain(
@@ -163,8 +163,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The expiry is in the past, so the count would be lost at once.",
   ),
   EVENT_TOO_LATE: explain(
-    "The increment's `at` selects a period that ended longer ago than `expires`, so that period's counter " +
-      "has expired.",
+    "The increment's `at` selects a period whose counter has already expired: more than the duration in " +
+      "`expires` has passed since the period ended.",
     "Handle this event separately, for example on the next invoice. For future events, choose an `expires` " +
       "that is longer than the longest delay you expect.",
     "The counter of the period 2026-10 has expired.",
@@ -190,9 +190,10 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   LIMIT_REACHED: explain(
     "The result would be below the request's `min` or above its `max`. For example, the stock or the quota " +
       "is used up.",
-    "This error is a normal result, so handle it in your application. `remaining` is the amount that still " +
-      "fits. If the error has `expiresAt`, the counter resets after the time in `Retry-After`. To take the " +
-      'remaining amount instead of failing, send `"onLimit":"saturate"`.',
+    "This error is a normal result, so handle it in your application. `remaining` is the amount that can " +
+      "still be added within the limit. If the error has `expiresAt`, the counter resets after the time in " +
+      "`Retry-After`. To apply only the remaining amount instead of getting an error, send " +
+      '`"onLimit":"saturate"`.',
     "The counter is at 10; adding -100 would bring it to -90, below the minimum of 0.",
   ),
   REVISION_MISMATCH: explain(
@@ -204,21 +205,22 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   IDEMPOTENCY_KEY_REUSED: explain(
     "This idempotency key, or this sequence number of the session, was already used for a different request.",
-    "Use a new idempotency key for each request. Reuse a key only to retry the same request.",
+    "Use a new idempotency key for each request. Reuse an idempotency key only to retry the same request.",
     "this idempotency key was used for another request",
   ),
   IDEMPOTENCY_CAPACITY: explain(
-    "The cluster has no room for another idempotency key, because too many keys arrived within the last " +
-      "minute. For a session, the error means that the session has 256 unanswered requests or 4 MiB of stored " +
-      "responses.",
+    "The cluster has no room for another idempotency key, because it received too many of them within the " +
+      "last minute. If the request uses a session, the error means that the session has 256 unanswered " +
+      "requests or 4 MiB of stored responses.",
     "Wait, and retry with the same idempotency key. For a high write rate, use a session, which needs far " +
-      "less memory than keys. If you already use a session, retry with an up-to-date `first` in the " +
-      "`Raftally-Session` header.",
+      "less memory than idempotency keys. If you already use a session, retry with an up-to-date `first` in " +
+      "the `Raftally-Session` header.",
     "no room for another idempotency key",
   ),
   SESSION_EXPIRED: explain(
-    "The session was idle for too long, or the request's sequence number is below the `first` of an earlier " +
-      "request, so the cluster has discarded its result. This attempt changed nothing.",
+    "The cluster no longer stores the result for this request. Either the session was idle for too long, " +
+      "or the request's sequence number is lower than the `first` value that an earlier request sent in " +
+      "`Raftally-Session`. This attempt changed nothing.",
     "Open a new session. Before you repeat the write, read the counter to check whether an earlier attempt " +
       "was applied.",
     "session 12 has expired",
@@ -230,14 +232,14 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "n2 is the leader and accepts writes at http://127.0.0.1:4001",
   ),
   NO_LEADER: explain(
-    "The node waited 3 seconds and found no leader. Either an election is in progress, or a majority of the " +
-      "nodes cannot reach each other.",
+    "The node waited 3 seconds and found no leader. Either an election is in progress, or too few nodes " +
+      "can reach each other to form a majority.",
     `${SAME_KEY} If the error persists, check \`/readyz?verbose\` on each node.`,
     "no leader is known; an election may be in progress",
   ),
   OVERLOADED: explain(
     "Too many requests are waiting on this node, or the node's disk has no room for a backup. The node did " +
-      "not start this request.",
+      "not start processing this request.",
     "Wait for the time in `Retry-After` plus a small random delay, and send fewer requests. One batch can " +
       "carry up to 1,000 increments.",
     "too many writes are waiting",
@@ -249,7 +251,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   READ_TIMEOUT: explain(
     "The read waited more than 3 seconds, either for a majority of the nodes to respond (a linearizable " +
-      "read) or for the node to reach `minIndex`.",
+      "read) or for the node to apply the log up to `minIndex`.",
     "Retry on this node or on another node. With `consistency=stale`, the node responds from its local data.",
     "no majority confirmed the read within 3 s",
   ),
@@ -261,11 +263,12 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "the digest at entry 2048 differs from that of n1 and n3",
   ),
   OUTCOME_UNKNOWN: explain(
-    "The write may or may not have been applied. The leader proposed it, but the leader changed or lost its " +
-      "majority before the write was confirmed. This code is also used for a membership change or a leadership " +
-      "transfer that may still take effect.",
-    "Retry with the same idempotency key, which ensures that the write is applied only once. If the request " +
-      "had no key, first read the counter or list the members to check whether it took effect.",
+    "The write may or may not have been applied. The leader proposed the write. Before the write was " +
+      "confirmed, another node became the leader, or the leader lost contact with the majority. This code is " +
+      "also used for a membership change or a leadership transfer that may still take effect.",
+    "Retry with the same idempotency key, which ensures that the write is applied only once. If the " +
+      "request had no idempotency key, check whether the request took effect before you retry: read the " +
+      "counter, or list the members.",
     "the write was not confirmed by a majority within 5 s",
   ),
   MEMBER_NOT_FOUND: explain(
@@ -296,13 +299,14 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "After this change, 2 of 2 voters must be available, but only 1 can be reached (not n3).",
   ),
   NOT_CAUGHT_UP: explain(
-    "The learner does not have most of the log yet. Promoting it now would slow down the cluster.",
+    "The learner has not yet caught up with the leader's log. Promoting the learner now would slow down " +
+      "the cluster.",
     "Wait until the learner has no `catchUp` field in `GET /v1/cluster/members?from=leader`, and then retry.",
     "n4 has 800 of 1000 log entries and must catch up before it can become a voter.",
   ),
   INVALID_CHANGE: explain(
-    "The change is not possible with the current members. For example, a voter cannot be promoted, and the " +
-      "last voter cannot be removed.",
+    "The change is not possible with the current members. For example, you cannot promote a member that is " +
+      "already a voter, or remove the only remaining voter.",
     "Check the members and their roles with `GET /v1/cluster/members`.",
     "n1 is a voter already",
   ),

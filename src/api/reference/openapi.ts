@@ -29,74 +29,79 @@ import { ANY_HEADERS, HEADERS } from "./response-headers.ts";
 
 const TAGS: Readonly<Record<Tag, string>> = {
   Counting:
-    "A write has one of three results: it was applied, it was rejected and changed nothing, or its outcome is " +
-    "unknown. If the outcome is unknown, it is safe to retry with the same idempotency key.",
+    "A write has one of three outcomes: applied, refused (nothing changed) or unknown. If the outcome is " +
+    "unknown, it is safe to retry the write with the same idempotency key.",
   Reading:
-    "Every node serves reads. By default, reads are linearizable, which means that they include every write that was " +
-    "acknowledged before the read.",
+    "Every node serves reads. By default, reads are linearizable, which means that they include every " +
+    "write that was acknowledged before the read began.",
   Watching: "A client can subscribe to changes instead of polling for them.",
   Cluster: "Operators use these routes to inspect the cluster, change its members and make backups.",
-  Access: "These routes manage authentication: API tokens, and the permissions of anonymous clients.",
+  Access: "These routes manage API tokens and set the permissions of anonymous clients.",
   "Health and metrics": "Load balancers, Kubernetes and Prometheus use these routes to monitor a node.",
   "Forms of other services":
-    "These routes accept the request formats of other counter services, so that scripts written for those services " +
-    "run unchanged. Followers forward writes on these routes to the leader instead of redirecting them.",
+    "These routes accept the request formats of other counter services, so that scripts written for those " +
+    "services run unchanged. On these routes, a follower forwards a write to the leader instead of " +
+    "responding with a redirect.",
   Pages: "These routes serve the dashboard, this manual and the OpenAPI document.",
 };
 
-const DESCRIPTION = `**Redirects.** You can send any request to any node, but only the leader applies writes. Other nodes respond to a
-write with status 307 and the leader's URL, which \`curl -L\` follows. A node forwards the write to the leader instead
-if the request has the header \`Prefer: forward\`, or if the node runs with \`--writes forward\`. The response header
-\`Raftally-Forwarded-By\` then names the forwarding node. If the cluster has no leader, a node waits up to 3 s for one
-before it returns an error. A node responds with 503 immediately while it is starting, or while a new cluster is
-forming.
+const DESCRIPTION = `**Redirects.** You can send any request to any node, but only the leader applies writes. Other
+nodes respond to a write with a redirect (status 307) to the leader, which \`curl -L\` follows. If the request has the
+header \`Prefer: forward\`, or if the node runs with \`--writes forward\`, the node forwards the write to the leader
+instead. The response header \`Raftally-Forwarded-By\` then names the forwarding node. If the cluster has no leader, a
+node waits up to 3 s for a leader to be elected before it returns an error. A node responds with 503 immediately while
+it is starting, or while a new cluster is forming.
 
 **Retries.** If a node fails during a write, send the request to another node with the same \`Idempotency-Key\`
 header. The write is then applied only once. \`curl\` does not retry automatically. A retry gets the same response as
 the first attempt, except that \`index\` and \`term\` refer to the retry's own log entry.
 
-**Pipelining.** A node handles the requests on one connection in order, and starts each request after it has sent
-the previous response. Pipelined writes therefore do not share a disk sync. For higher throughput, use a batch or
-several connections. A client that closes only its sending side of the connection (a half-close) still gets the
-responses to its complete requests, but a half-close ends an event stream.
+**Pipelining.** A node handles the requests on one connection in order. It starts processing a request only after it
+has sent the response to the previous request. Pipelined writes therefore do not share a disk sync. For higher
+throughput, use a batch or several connections. A client that closes only its sending side of the connection (a
+half-close) still gets the responses to all requests that it has sent in full. However, a half-close ends an event
+stream.
 
-**Integers.** Counter values are plain JSON integers in the signed 64-bit range, and sums can be larger. JSON
-parsers that use floating-point numbers round integers beyond 2^53. The TypeScript client keeps them exact.
+**Integers.** Counter values are plain JSON integers in the signed 64-bit range, and sums can be larger. If your JSON
+parser uses floating-point numbers, it rounds integers beyond 2^53. The TypeScript client does not round them.
 
 **Keys.** A key is 1 to 512 bytes of UTF-8 without control characters. In a path, percent-encode the key as one
 segment, with a slash as \`%2F\`. In a query string, \`+\` means a space, so write a plus sign as \`%2B\`. Keys are
-compared byte by byte. For example, \`visits\` followed by a no-break space is a different counter from \`visits\`. The
-dashboard, and \`raftally list\` in a terminal, show that key as \`visits<U+00A0>\`.
+compared byte by byte. For example, \`visits\` followed by a no-break space is a different counter from \`visits\`.
+The dashboard shows the key with the no-break space as \`visits<U+00A0>\`, and so does \`raftally list\` in a
+terminal.
 
 **Responses.** \`revision\` is a number that identifies the counter's latest change, and the \`ETag\` header has the
-same number. \`index\` and \`term\` identify the Raft log entry that the response reflects. To read your own write from
-any node, pass the write's \`index\` as \`minIndex\`. In a stale read, \`ageMs\` is the time since the node last heard
-from a leader. JSON responses do not end with a newline; \`curl -w '\\n'\` adds one. Later versions may add fields, so
-ignore fields that you do not know. Every GET route also accepts HEAD, except for event streams and backups.
+same number. \`index\` and \`term\` identify the Raft log entry that the response reflects. To read your own write
+from any node, pass the write's \`index\` as the \`minIndex\` parameter of the read. In the response to a stale read,
+\`ageMs\` is the time since the node last heard from a leader. JSON responses do not end with a newline; \`curl -w
+'\\n'\` adds one. Later versions may add fields, so ignore fields that you do not know. Except for event streams and
+the backup download, every GET route also accepts HEAD.
 
-**Errors.** Error responses use the problem details format of RFC 9457. Each error has a \`code\` and an \`outcome\`,
-which is \`not-applied\` if nothing changed, or \`unknown\` if the write may have been applied. An error that is worth
-retrying has a \`Retry-After\` header. The \`type\` field, such as \`/docs/errors#limit-reached\`, links to a page on the
-node that explains what to do. Nodes reject unknown query parameters and body fields so that you notice typos.
+**Errors.** Error responses use the problem details format of RFC 9457. Each error has a \`code\` and an \`outcome\`.
+The outcome is \`not-applied\` if nothing changed, or \`unknown\` if the write may have been applied. An error that is
+worth retrying has a \`Retry-After\` header. The \`type\` field is a link, such as \`/docs/errors#limit-reached\`, to
+an explanation of what to do. Nodes reject unknown query parameters and body fields so that you notice typos.
 
-**Browsers (CORS).** A web page may use the whole API if a node of the cluster served it, or if its origin is listed
-in \`--allow-origin\`. Responses to these pages have the header \`Access-Control-Allow-Origin\`. A preflight request
-(OPTIONS) to any route gets status 204 with the allowed methods and headers. Followers forward the writes of these
-pages to the leader, because a browser cannot follow a redirect to a third origin. Pages from other origins cannot
-read any response, and get 403 \`FOREIGN_ORIGIN\` for preflight requests and writes.
+**Browsers (CORS).** A web page may use the whole API if the page was served by a node of the cluster, or if the
+page's origin is listed in \`--allow-origin\`. Responses to these pages have the header
+\`Access-Control-Allow-Origin\`. A preflight request (OPTIONS) to any route gets status 204 with the allowed methods
+and headers. When one of these pages sends a write to a follower, the follower forwards it to the leader, because a
+browser cannot follow a redirect to a third origin (neither the page's nor the follower's). Pages from any other
+origin cannot read responses, and they get 403 \`FOREIGN_ORIGIN\` for preflight requests and writes.
 
-Nodes never allow cross-origin requests with credentials (cookies). A beacon must therefore send its JSON as a
-string, as in \`navigator.sendBeacon(url, '{"by":5}')\`. A \`Blob\` of type \`application/json\` does not work, because
-the browser sends it only if credentials are allowed.
+Nodes never allow cross-origin requests with credentials (cookies). If you use \`sendBeacon\`, you must therefore pass
+the JSON as a string, as in \`navigator.sendBeacon(url, '{"by":5}')\`. A \`Blob\` of type \`application/json\` does
+not work, because the browser sends it only if credentials are allowed.
 
 **Authentication.** By default, authentication is off, and every client may read and write. After an operator turns
-authentication on, send an API token in the header \`Authorization: Bearer TOKEN\`. A follower forwards a write that
-has a token instead of redirecting it, because curl and browsers drop the token when they follow a redirect. To get
-the redirect anyway, send \`Prefer: redirect\`.
+authentication on, send an API token in the header \`Authorization: Bearer TOKEN\`. If a write has a token, a follower
+forwards the write to the leader instead of responding with a redirect, because curl and browsers drop the token when
+they follow a redirect. To get the redirect anyway, send \`Prefer: redirect\`.
 
 **Rate limits.** If a node runs with \`--rate-limit\`, the limit applies to each valid token separately. Requests
-without a valid token are limited by client address. A token that was created with \`rateLimit\` uses that limit
-instead, even on nodes that run without \`--rate-limit\`.`;
+without a valid token are limited by client address. If a token was created with its own \`rateLimit\`, that limit
+replaces \`--rate-limit\`. The token's own limit applies even on nodes that run without \`--rate-limit\`.`;
 
 const json = "application/json";
 const PROBLEM = "application/problem+json";

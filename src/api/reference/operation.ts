@@ -20,7 +20,7 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   read: "If authentication is on, this route requires the `read` permission.",
   increment:
     "If authentication is on, this route requires the `count` permission. The `increment` permission is enough if the " +
-    `request adds a total of 1 to ${INCREMENT_MAX} and uses no options other than \`per\` and \`zone\`.`,
+    `total amount is between 1 and ${INCREMENT_MAX} and the request uses no options other than \`per\` and \`zone\`.`,
   count: "If authentication is on, this route requires the `count` permission.",
   write: "If authentication is on, this route requires the `write` permission.",
   operate: "If authentication is on, this route requires the `operate` permission.",

@@ -37,8 +37,8 @@ export const HEADERS: Readonly<Record<string, HeaderObject>> = {
   },
   "Raftally-Age-Ms": {
     description:
-      "Only for stale reads: the time in ms since the node last heard from a leader, or `unknown` if it has " +
-      "never heard from one.",
+      "Only for stale reads: the time in ms since the node last heard from a leader, or `unknown` if the " +
+      "node has never heard from a leader.",
     schema: { type: "string", pattern: "^([0-9]+|unknown)$" },
     example: "11",
   },

@@ -72,7 +72,8 @@ export const counterKey = checkedString(keyProblem, "INVALID_KEY").meta({
 });
 export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
   description:
-    "An ID that is counted only once for this counter, and that identifies a hold: 1 to 512 bytes of UTF-8",
+    "An ID of 1 to 512 bytes of UTF-8. The counter counts each ID only once. If the increment is a hold, " +
+    "the ID also identifies the hold",
 });
 
 /**

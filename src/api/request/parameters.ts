@@ -34,9 +34,9 @@ const IDEMPOTENCY_KEY: Parameter = {
   description:
     "A unique string that you choose for this request: 1 to 255 ASCII characters, with or without double " +
     "quotes (RFC 8941). The request is applied only once, no matter how often you send it with the same " +
-    "idempotency key. A retry gets the first response, with the header `Idempotency-Replayed: true`. The " +
-    "cluster remembers each key for at least 10 minutes, or for at least 1 minute when its storage for keys " +
-    "is full.",
+    "idempotency key. A retry gets the response to the first attempt, with the header " +
+    "`Idempotency-Replayed: true`. The cluster remembers each idempotency key for at least 10 minutes, or " +
+    "for at least 1 minute if the storage for these keys is full.",
 };
 
 const SESSION: Parameter = {
@@ -56,8 +56,9 @@ const IF_MATCH: Parameter = {
   schema: z.string(),
   example: '"12"',
   description:
-    "Write only if the counter still has this revision. Send one `ETag` value (not a weak one), or `*` to " +
-    "require only that the counter exists. If the condition is false, the status is 412.",
+    "Write only if the counter still has this revision. Send one strong `ETag` value (without the prefix " +
+    "`W/`), or send `*` to require only that the counter exists. If the condition is false, the status is " +
+    "412.",
 };
 
 const IF_NONE_MATCH_ANY: Parameter = {

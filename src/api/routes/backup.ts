@@ -31,9 +31,9 @@ const takeBackup = route({
   tag: "Cluster",
   summary: "Download a backup of all counters",
   description:
-    "Returns a consistent copy of the data of the node that receives the request. The node keeps serving " +
-    "requests during the download. `raftally backup` downloads and verifies the file, and `raftally restore` " +
-    "creates a new cluster from it.",
+    "The node that receives the request returns a consistent copy of its data. The node keeps serving " +
+    "requests during the download. `raftally backup` downloads and verifies the file, and `raftally " +
+    "restore` creates a new cluster from it.",
   help: "download a backup of all counters;\nPUT /v1/backup/last records a backup, and GET /v1/backup/status shows the record",
   responses: {
     200: {
@@ -182,9 +182,10 @@ const backupStatus = route({
   permission: "operate",
   id: "backupStatus",
   tag: "Cluster",
-  summary: "Read the last backup and the time by which the next is due",
+  summary: "Read the record of the last backup and the due time of the next backup",
   description:
-    "The node responds from its own state, so this also works without a majority. `last` is absent until a backup is recorded.",
+    "The node responds from its own state, so this route works even without a majority. `last` is absent " +
+    "until a backup is recorded.",
   help: false,
   responses: {
     200: {

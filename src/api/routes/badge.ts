@@ -40,8 +40,9 @@ export const hitBadge = route({
   tag: "Counting",
   summary: "Count a visit and show the count as an image",
   description:
-    "Counts visits to pages that have no JavaScript. Each load of the image adds 1 to the counter. HEAD " +
-    "requests and browser prefetches are not counted. This is the only GET route that changes data.",
+    "Returns a badge, which is an image that shows the counter's value. Use it to count visits to a page " +
+    "without JavaScript. Each time the image is loaded, the counter increases by 1. HEAD requests and " +
+    "browser prefetches are not counted. This is the only GET route that changes data.",
   help: false,
   param: { ...KEY, parse: (call) => parseBadgeKey(pathOf(call.target)) },
   query: query({
@@ -65,7 +66,9 @@ export const hitBadge = route({
       .default("blue")
       .meta({
         example: "green",
-        description: "The badge's color: 3 or 6 hex digits, or blue, green, grey, orange, purple or red.",
+        description:
+          "The badge's color: either 3 or 6 hex digits, or one of the names blue, green, grey, orange, purple or " +
+          "red.",
       }),
   }),
   headers: IDEMPOTENT,

@@ -176,14 +176,14 @@ export const writeBatch = route({
   tag: "Counting",
   summary: "Apply up to 1,000 operations atomically",
   description:
-    "Applies 1 to 1,000 operations in order. If one operation fails, none is applied, and `position` in the " +
-    "error is the index of the failed operation.\n\n" +
-    "`op` is `increment` (the default), `set`, `delete`, `expire`, `confirm`, `release` or `resize`. Each " +
-    "operation has a `key` and the fields of the corresponding route. `set`, `delete` and `expire` also " +
-    "accept `ifRevision`, which is the revision that the counter must have. Use 0 if the counter must not " +
-    'exist, or `"any"` if it must exist.\n\n' +
-    "If the batch exceeds several quotas, the error describes the quota that resets last, so that " +
-    "`Retry-After` is long enough for all of them.",
+    "Applies 1 to 1,000 operations in order. If one operation fails, none of them is applied. `position` " +
+    "in the error is then the zero-based index of the failed operation.\n\n" +
+    "The `op` field sets the type of an operation: `increment` (the default), `set`, `delete`, `expire`, " +
+    "`confirm`, `release` or `resize`. Each operation has a `key` and the fields of the corresponding " +
+    "route. `set`, `delete` and `expire` also accept `ifRevision`, which is the revision that the counter " +
+    'must have. Set `ifRevision` to 0 if the counter must not exist, or to `"any"` if it must exist.\n\n' +
+    "If the batch exceeds several quotas, the error describes the quota that resets last, so the wait in " +
+    "`Retry-After` is long enough for all of those quotas.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
   headers: IDEMPOTENT,
   body: customBody(

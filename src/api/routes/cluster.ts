@@ -141,7 +141,7 @@ const changed: RouteDeclaration["responses"] = {
 };
 
 const IN_FORCE =
-  "The leader handles this request, and responds when the change has taken effect. Use `dryRun=true` to " +
+  "The leader handles this request and responds when the change has taken effect. Use `dryRun=true` to " +
   "preview the change.";
 
 const readCluster = route({
@@ -217,13 +217,13 @@ const listMembers = route({
   tag: "Cluster",
   summary: "List the members and the progress of learners",
   description:
-    "Returns the members as the node that receives the request sees them. Only the leader knows how far each " +
-    "member has replicated the log.",
+    "Returns the list of members that is known to the node that receives the request. Only the leader " +
+    "knows how far each member has replicated the log.",
   help: '?from=leader; POST a new one: {"id","incarnation","peer","api"}',
   query: query({
     from: choice(["leader"])
       .optional()
-      .meta({ description: "Get the list from the leader, if the node knows a leader." }),
+      .meta({ description: "Get the list from the leader, if the node knows which member is the leader." }),
   }),
   responses: {
     200: {
@@ -270,7 +270,7 @@ const addMember = route({
     schema: z.strictObject({
       id: nodeName.describe("The new node's ID"),
       incarnation: incarnation.describe(
-        "The random ID of the new node's data directory, from the node's `GET /v1/cluster`",
+        "The random ID of the new node's data directory, which `GET /v1/cluster` on that node returns",
       ),
       peer: peerAddress.describe("The address at which other nodes reach the member, as host:port"),
       api: apiUrl.describe("The URL at which clients reach the member"),
@@ -307,7 +307,8 @@ const promoteMember = route({
   tag: "Cluster",
   summary: "Promote a learner to a voter",
   description:
-    "The request fails with `NOT_CAUGHT_UP` until the learner has caught up with the log. It has no body. " +
+    "The request fails with `NOT_CAUGHT_UP` until the learner has caught up with the leader's log. The " +
+    "request has no body. " +
     `${IN_FORCE}`,
   help: false,
   param: MEMBER_ID,
@@ -351,7 +352,8 @@ const replaceMember = route({
   tag: "Cluster",
   summary: "Replace a member with a learner",
   description:
-    "Promotes the learner named in `by` and permanently removes the member `id`, in a single membership " +
+    "Promotes the learner named in `by` and permanently removes the member named in `id`, in a single " +
+    "membership " +
     `change. ${IN_FORCE}`,
   help: false,
   param: MEMBER_ID,
@@ -378,8 +380,8 @@ const moveMember = route({
   tag: "Cluster",
   summary: "Change the addresses of a member that is down",
   description:
-    "Send `peer`, `api` or both. Use this route only for a member that is down, because a running node " +
-    `announces its own addresses, which override the addresses set here. ${IN_FORCE}`,
+    "Send `peer`, `api` or both. Use this route only for a member that is down. A running node announces " +
+    `its own addresses, and they override the addresses that you set here. ${IN_FORCE}`,
   help: false,
   param: MEMBER_ID,
   query: DRY_RUN,
@@ -421,11 +423,11 @@ const transferLeadership = route({
   tag: "Cluster",
   summary: "Transfer leadership",
   description:
-    "Makes the voter named in `to` the leader. By default, the voter with the most up-to-date log is chosen. " +
-    "If you send `from`, the transfer happens only if that node is the leader, which makes a retry safe. The " +
-    "response is sent when the new leader has taken over. If the chosen node was told to take over but has " +
-    "not done so within the write timeout, the request fails with `OUTCOME_UNKNOWN`, and the node may still " +
-    "take over later.",
+    "Transfers leadership to the voter named in `to`. By default, the voter with the most up-to-date log " +
+    "is chosen. If you send a node's ID in `from`, the transfer happens only if that node is the current " +
+    "leader. This check makes the request safe to retry. The response is sent when the new leader has " +
+    "taken over. If the chosen node was told to take over but has not done so within the write timeout, " +
+    "the request fails with `OUTCOME_UNKNOWN`. The chosen node may still take over later.",
   help: 'transfer leadership: {"to":"n2"}, or {"from":"n1"} only if n1 is the leader',
   headers: NO_RETRY_HEADERS,
   body: jsonBody({

@@ -82,7 +82,7 @@ const incrementElsewhere = route({
   permission: "increment",
   id: "incrementElsewhere",
   tag: TAG,
-  summary: "Add `value` to `key`",
+  summary: "Add `value` to the counter named `key`",
   description: "The request does not need a `Content-Type` header. Unknown fields in the body are ignored.",
   help: false,
   headers: WRITE_HEADERS,
@@ -112,7 +112,7 @@ const incrementData = route({
   permission: "increment",
   id: "incrementData",
   tag: TAG,
-  summary: "Add `value` to `key`, and return the result in `data`",
+  summary: "Add `value` to the counter named `key`, and return the result in `data`",
   description:
     "If a field is invalid, the status is 422, and `errors` has an explanation under the field's name.",
   help: false,
@@ -354,7 +354,11 @@ const incrementLabels = route({
   body: jsonBody({
     name: "LabelsBody",
     schema: z.object({
-      labels: z.array(counterKey).min(1, "must not be empty").max(BATCH_MAX, `must be at most ${BATCH_MAX}`),
+      labels: z
+        .array(counterKey)
+        .min(1, "must not be empty")
+        .max(BATCH_MAX, `must be at most ${BATCH_MAX}`)
+        .describe("The keys of the counters. Each key is 1 to 512 bytes of UTF-8"),
       increment: int64.describe("The amount to add to each counter"),
     }),
     untyped: true,
@@ -386,7 +390,9 @@ const queryLabels = route({
   id: "queryLabels",
   tag: TAG,
   summary: "Read several counters",
-  description: "Returns the requested counters that exist, in the order of the request.",
+  description:
+    "Returns the counters in the order in which the request lists them, and omits counters that do not " +
+    "exist.",
   help: false,
   query: query({
     expression: z.string("is missing").meta({
@@ -446,8 +452,8 @@ const readMetrics = route({
   summary: "Get Prometheus metrics",
   description:
     "Returns the node's metrics in the Prometheus text format. With `Accept: application/json`, the route " +
-    "instead returns the first 1,000 counters in key order, for scripts written for other counter services. " +
-    "The JSON variant accepts `consistency` and `minIndex`, but not `node`.",
+    "instead returns the first 1,000 counters in key order. This JSON format is for scripts written for " +
+    "other counter services. A request for JSON accepts `consistency` and `minIndex`, but not `node`.",
   help: "Prometheus metrics",
   unlimited: true,
   query: {

@@ -21,8 +21,8 @@ const home = route({
   tag: "Pages",
   summary: "Show the dashboard, or a list of routes in plain text",
   description:
-    "A client that accepts `text/html`, such as a browser, gets the dashboard if the dashboard was built. " +
-    "Other clients get a list of the routes.",
+    "A client that accepts `text/html`, such as a browser, gets the dashboard, provided that the dashboard " +
+    "has been built. Other clients get a list of the routes.",
   help: false,
   query: ANY_QUERY,
   responses: {
@@ -76,7 +76,8 @@ function viewRoute(path: string, id: string, summary: string): RouteDeclaration 
     id,
     tag: "Pages",
     summary,
-    description: "Returns the same HTML as `/`. The page loads its data from the API, with the user's token.",
+    description:
+      "Returns the same HTML as `/`. The page loads its data from the API, using the user's token.",
     help: false,
     query: ANY_QUERY,
     responses: {
@@ -96,7 +97,7 @@ const readAsset = route({
   permission: "nothing",
   id: "readAsset",
   tag: "Pages",
-  summary: "Get a script, style sheet or image of the dashboard",
+  summary: "Get a script, style sheet or image that the dashboard uses",
   description: "The file name contains a hash of the content, so clients can cache the file indefinitely.",
   help: false,
   param: {

@@ -24,8 +24,9 @@ export const enableDatabases = route({
   summary: "Enable the Redis databases 1 to 15",
   description:
     "Only a cluster that was upgraded from an earlier release needs this request; a new cluster has the " +
-    "databases from the start. Redis clients that select one of these databases switch to it when they " +
-    "reconnect. The databases cannot be disabled again. Repeating the request changes nothing.",
+    "databases from the start. A Redis client that selects one of these databases starts using it when the " +
+    "client reconnects. Once enabled, the databases cannot be disabled. Repeating the request changes " +
+    "nothing.",
   help: "for operators: enables the Redis databases 1 to 15 after an upgrade",
   headers: NOT_IDEMPOTENT,
   body: noBody("enabling the databases"),

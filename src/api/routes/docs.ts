@@ -97,7 +97,7 @@ function pathPattern(path: string, example: string): Pick<Page, "path" | "param"
 
 /** A page that release 0.2.0 served at `path`, and that the navigation now lists at `current`. */
 function movedPage(path: string, current: string, id: string, summary: string): RouteDeclaration {
-  const description = `The same page as \`${current}\`.`;
+  const description = `Returns the same page as \`${current}\`.`;
   return page({ path, id, summary, description, render: (node, call) => readManual(current, node, call) });
 }
 
@@ -120,11 +120,15 @@ export const DOCS_ROUTES = [
     summary: "Show the index of the manual",
     help: { request: "GET  /docs, /openapi.json", text: "the manual, and the API as an OpenAPI document" },
   }),
-  page({ path: ERRORS_PATH, id: "readErrors", summary: "Show the cause and remedy of each error code" }),
+  page({
+    path: ERRORS_PATH,
+    id: "readErrors",
+    summary: "Show the cause of each error and what to do about it",
+  }),
   page({
     path: "/docs/operations",
     id: "readRunbooks",
-    summary: "Show the list of operations tasks and alerts",
+    summary: "Show the list of operator tasks and alerts",
     help: "operations tasks and alerts",
   }),
   movedPage("/docs/machines", "/docs/operations/install", "readMachines", "Show the installation guide"),
@@ -142,7 +146,7 @@ export const DOCS_ROUTES = [
   page({
     ...pathPattern("/docs/images/:name", "/docs/images/dashboard-light.png"),
     id: "readDocsImage",
-    summary: "Get an image of the manual",
+    summary: "Get an image that the manual uses",
     description: "All images are PNG files.",
     responses: { 200: { description: "The image.", content: { "image/png": {} } } },
     curl: { options: "-O", target: "/docs/images/dashboard-light.png" },

@@ -27,13 +27,13 @@ export const watchCluster = route({
   permission: "known",
   id: "watchCluster",
   tag: "Cluster",
-  summary: "Stream elections, snapshots, link changes and faults",
+  summary: "Stream events about elections, snapshots, connections and faults",
   description:
-    "Streams the events of the node that receives the request, as server-sent events. Each event includes a " +
-    "human-readable sentence. The stream starts with the recent events that the node has in memory. To " +
-    "resume, send the last event's ID in `Last-Event-ID`. If the node has restarted since that event, the " +
-    "stream starts with a `resync` event instead. If `node` names another member, the stream closes when the " +
-    "connection to that member breaks.",
+    "Streams the events of the node that receives the request, as server-sent events. Each event includes " +
+    "a human-readable description. The stream starts with the recent events that the node has in memory. " +
+    "To resume, send the last event's ID in `Last-Event-ID`. If the node has restarted since that event, " +
+    "the stream starts with a `resync` event instead. If you use the `node` parameter to stream the events " +
+    "of another member, the stream closes when the connection to that member breaks.",
   help: "stream this node's elections, link changes and faults; ?pictures=250",
   query: query({
     pictures: wholeNumber(
@@ -45,8 +45,8 @@ export const watchCluster = route({
       .meta({
         example: 250,
         description:
-          "Also send a status snapshot of the node (`event: picture`) at this interval in ms, and immediately when " +
-          "the node's role or leader changes.",
+          "Also send a status snapshot of the node (`event: picture`) at this interval, in ms. A status snapshot " +
+          "is also sent immediately when the node's role or leader changes.",
       }),
     after: z.string().optional().meta({
       example: "3f2a-17",
@@ -60,8 +60,8 @@ export const watchCluster = route({
       .meta({
         description:
           "The ID of the member to report on, or `*` for all members in one stream. With `*`, the stream omits " +
-          "members that are unreachable or run an older release. Also with `*`, the events of other members have " +
-          "no ID, so a resumed stream repeats them.",
+          "members that are unreachable or run an older release. In this combined stream, the events of other " +
+          "members have no ID, so they are sent again when you resume the stream.",
       }),
   }),
   headers: header({

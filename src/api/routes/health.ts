@@ -46,10 +46,10 @@ const checkReady = route({
   tag: "Health and metrics",
   summary: "Check whether the node can serve requests",
   description:
-    "Use this route as a readiness probe or as a load balancer's health check. While the node should not " +
-    "receive requests, the status is 503, and the body has one line for each check. Add `leader` if your " +
-    "load balancer should send all requests to the leader. With `node`, the request needs the same " +
-    "authentication as `GET /v1/cluster`.",
+    "Use this route as a readiness probe or as a load balancer's health check. If the node is not ready " +
+    "for requests, the status is 503, and the body has one line for each check. Add the `leader` parameter " +
+    "if your load balancer should send all requests to the leader. With the `node` parameter, the request " +
+    "needs the same authentication as `GET /v1/cluster`.",
   help: false,
   unlimited: true,
   query: query({

@@ -22,8 +22,9 @@ const readHistory = route({
   tag: "Reading",
   summary: "Read a counter over a range of periods",
   description:
-    "Reads a counter that is incremented with `per`. Returns the value of each period that overlaps the " +
-    "range, oldest first, and the total. All values are read from one consistent snapshot. A period without " +
+    "Reads a counter that is incremented with `per`. Select a time range with `from`, `to` or `last`. The " +
+    "response has the value of each period that overlaps the range, oldest first, and the total of these " +
+    "values. All values are read from one consistent snapshot. A period without " +
     `a counter has the value 0. ${RANGE_RULE}`,
   help: "?per=day&from=&to=&last=",
   param: KEY,
@@ -63,11 +64,12 @@ const rankKeys = route({
   permission: "read",
   id: "rankKeys",
   tag: "Reading",
-  summary: "Rank keys over a range of periods",
+  summary: "Rank keys by their totals over a range of periods",
   description:
-    "Ranks the keys that start with `prefix` and are incremented with `per`. The request adds up each key's " +
-    "periods in the range, from one consistent snapshot, and returns the keys with the highest totals. Ties " +
-    "are sorted by key. Only periods of the unit `per` are included, so `per=day` ignores hourly counters. " +
+    "Ranks the keys that start with `prefix` and are incremented with `per`. For each key, the node adds " +
+    "up the values of the periods in the range. The response lists the keys with the highest totals, and " +
+    "sorts equal totals by key. All values are read from one consistent snapshot. Only periods of the " +
+    "length given in `per` are included, so `per=day` ignores hourly counters. " +
     `${RANGE_RULE}\n\n` +
     "The request scans all counters with the prefix. A scan that takes too long fails with `QUERY_TOO_LARGE`.",
   help: "?prefix=&per=day&from=&to=&last=&limit=",

@@ -72,9 +72,9 @@ export function toResizeHold(
 
 const MISSING = 'a hold is named by a body such as {"once":"order-17"}';
 const IN_PERIOD =
-  "If the hold was created with `per`, send the same `per`, `zone` and `anchor`. The cluster looks for the " +
-  "hold in the current and the previous period. For an older hold, also send `at`, or use the full key " +
-  "from the response that created the hold.";
+  "If the hold was created with `per`, send the same `per`, `zone` and `anchor`. The cluster looks for " +
+  "the hold in the current period and in the previous period. For a hold in an earlier period, either " +
+  "send `at` as well, or use the full key from the response that created the hold.";
 
 export const confirmHold = route({
   method: "POST",
@@ -150,10 +150,10 @@ export const resizeHold = route({
   tag: "Counting",
   summary: "Change the amount of a hold",
   description:
-    "Sets the amount of a hold to `by`, and adds the difference between the new and the old amount to the " +
-    "counter. If that would take the counter below `min` or above `max`, the request fails with " +
-    "`LIMIT_REACHED` and the hold is unchanged. The hold keeps its expiry unless you send `hold`. If the " +
-    "hold has expired or was confirmed, the request fails with `HOLD_NOT_FOUND`.\n\n" +
+    "Sets the amount of a hold to `by`, and adjusts the counter by the difference between the new and the " +
+    "old amount. If the adjustment would take the counter below `min` or above `max`, the request fails " +
+    "with `LIMIT_REACHED` and the hold is unchanged. The hold keeps its expiry unless you send a new " +
+    "expiry in `hold`. If the hold has expired or was confirmed, the request fails with `HOLD_NOT_FOUND`.\n\n" +
     `${IN_PERIOD}`,
   help: false,
   param: KEY,

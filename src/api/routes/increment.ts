@@ -13,19 +13,20 @@ import { counterDone, POSITION, ROW } from "./content.ts";
 
 /** The options of an increment, alone or in a batch. */
 export const incrementOptions = z.strictObject({
-  by: int64.describe("The amount to add, 1 by default. A negative amount decrements").optional(),
+  by: int64.describe("The amount to add, 1 by default. A negative amount decrements the counter").optional(),
   min: int64.describe("The lowest value that the counter may reach").optional(),
   max: int64.describe("The highest value that the counter may reach").optional(),
   onLimit: oneOf(["reject", "saturate"])
     .describe(
-      "What to do if the result would pass `min` or `max`: `reject` (the default) fails, and `saturate` adds as much as fits",
+      "What to do if the result would be below `min` or above `max`. With `reject` (the default), the " +
+        "request fails. With `saturate`, it adds as much as the limit allows",
     )
     .optional(),
   once: onceId.optional(),
   expires: expiry().optional(),
   hold: expiry<never>(
     undefined,
-    "Makes the increment a hold, and requires `once`. Sets when the hold expires",
+    "Makes the increment a hold. Requires `once`. The value sets when the hold expires",
   ).optional(),
   renew: z.boolean().describe("Reset an existing expiry to the time in `expires` or `hold`").optional(),
   ...periodOptions,
@@ -111,40 +112,43 @@ export const incrementCounter = route({
   tag: "Counting",
   summary: "Increment or decrement a counter",
   description:
-    "Adds `by` to the counter, or 1 if `by` is absent. A negative `by` decrements. A counter that does not " +
-    "exist starts at 0. The response contains the value right after this increment.\n\n" +
+    "Adds the amount in `by` to the counter. The default amount is 1, and a negative amount decrements the " +
+    "counter. A counter that does not exist starts at 0. The response contains the value right after this " +
+    "increment.\n\n" +
     "**Limits.** An increment that would take the value below `min` or above `max` fails with " +
-    "`LIMIT_REACHED`. If the value is already outside a limit, an increment that moves it toward that limit " +
-    'succeeds. With `"onLimit":"saturate"`, the increment adds as much as fits instead of failing, and ' +
-    "`applied` in the response is the amount added. To check the value against a limit without changing it, " +
-    'send `"by":0`.\n\n' +
+    "`LIMIT_REACHED`. If the value is already past a limit, an increment that moves the value back toward " +
+    'that limit succeeds. With `"onLimit":"saturate"`, the increment does not fail, but adds as much as ' +
+    "the limit allows. `applied` in the response is then the amount that was added. To check a limit " +
+    'without changing the counter, send `"by":0`.\n\n' +
     "**Count once.** `once` is an ID of your choice, such as a visitor ID or an order number. Each ID is " +
-    "counted only once for this key, for as long as the counter exists.\n\n" +
+    "counted only once per counter, for as long as the counter exists.\n\n" +
     "**Expiry (TTL).** With `expires`, the counter expires after a duration or at a timestamp. The next " +
-    "increment then starts a new counter at 0. A counter that already has an expiry keeps it, so a time " +
-    'window starts with its first increment. With `"renew":true`, every increment that changes the counter ' +
-    "also resets the expiry. Combine `expires` with `max` to enforce a quota or a rate limit in one request. " +
-    "The `LIMIT_REACHED` error then contains `value`, `remaining` and `expiresAt`, and has a `Retry-After` " +
-    "header.\n\n" +
-    "**Holds.** A hold is a temporary increment, for example for a reservation, a running job or an online " +
+    "increment then starts a new counter at 0. By default, an increment keeps an existing expiry, so the " +
+    'time window starts at the counter\'s first increment. With `"renew":true`, every increment that ' +
+    "changes the counter also resets the expiry. Combine `expires` with `max` to enforce a quota or a rate " +
+    "limit with a single request. The `LIMIT_REACHED` error then contains `value`, `remaining` and " +
+    "`expiresAt`, and has a `Retry-After` header.\n\n" +
+    "**Holds.** A hold is a temporary increment. It can represent a reservation, a running job or an online " +
     "user. To create a hold, send `hold` (a duration or a timestamp) together with a `once` ID. When the " +
-    "hold expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. " +
-    'Sending the same ID again does not change the amount. With `"renew":true`, the repeated request resets ' +
-    "the hold's expiry. Without `hold`, the repeated request makes the hold permanent. `hold` in the " +
-    "response shows the amount and expiry that are in effect. If `expires` or `hold` is a timestamp in the " +
-    "past, the increment fails with `EXPIRY_PASSED`.\n\n" +
-    "**Periods.** With `per`, each calendar period has its own counter, whose key is your key followed by " +
-    "the period's name. For the key `visits`, the counters are named like `visits:2026-12-24T1504` (minute), " +
-    "`visits:2026-12-24T15` (hour), `visits:2026-12-24` (day), `visits:2026-W52` (ISO week), " +
-    "`visits:2026-12` (month) and `visits:2026` (year). The cluster's time selects the period, in the time " +
-    "zone `zone` (UTC by default). The response contains the full key. When daylight saving time ends, the " +
-    "name of the repeated hour has the suffix `b`, as in `T02b`. With `per`, a duration in `expires` is " +
-    "measured from the end of the period, and a `LIMIT_REACHED` error for `max` reports the end of the " +
-    "period.\n\n" +
-    "**Billing periods and late events.** With `anchor`, each month starts on the day and at the time that a " +
-    "subscription started. These months have keys like `visits:2026-12@31T093000`. With `at`, the event's " +
-    "own timestamp selects the period. If that period ended longer ago than `expires`, the increment fails " +
-    "with `EVENT_TOO_LATE`.",
+    "hold expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. A " +
+    "second increment with the same ID does not change the held amount. If the second increment has " +
+    '`"renew":true`, it resets the hold\'s expiry. If it has no `hold` field, it makes the hold permanent. ' +
+    "The `hold` field of the response shows the hold's current amount and expiry. If `expires` or `hold` " +
+    "is a timestamp in the past, the increment fails with `EXPIRY_PASSED`.\n\n" +
+    "**Periods.** With `per`, each calendar period has its own counter. The full key of that counter is " +
+    "the key in the request, followed by the period's name. For `visits`, the full keys look like " +
+    "`visits:2026-12-24T1504` (minute), `visits:2026-12-24T15` (hour), `visits:2026-12-24` (day), " +
+    "`visits:2026-W52` (ISO week), `visits:2026-12` (month) and `visits:2026` (year). The current period " +
+    "is determined by the cluster's time and by the time zone in `zone` (UTC by default). The response " +
+    "contains the full key. When daylight saving time ends, one hour occurs twice, and the name of its " +
+    "second occurrence has the suffix `b`, as in `T02b`. With `per`, a duration in `expires` is measured " +
+    "from the end of the period. If an increment would exceed `max`, the `LIMIT_REACHED` error reports " +
+    "when the period ends.\n\n" +
+    "**Billing periods and late events.** To count per billing month, send the start of a subscription as " +
+    "`anchor`. Each monthly period then starts on that day of the month and at that time. The counters of " +
+    "these periods have keys like `visits:2026-12@31T093000`. To count a late event in the period in which " +
+    "it happened, send the event's timestamp as `at`. If more than the duration in `expires` has passed " +
+    "since that period ended, the increment fails with `EVENT_TOO_LATE`.",
   help: 'add 1, or {"by":5,"min":0,"max":100,"onLimit":"saturate","once":"visitor-7"}',
   param: KEY,
   headers: IDEMPOTENT,

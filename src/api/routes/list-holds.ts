@@ -22,16 +22,16 @@ export const listHolds = route({
   summary: "List a counter's holds",
   description:
     "Returns the counter's value and revision, the total of all its holds, and one page of holds sorted by " +
-    "ID. All of these are read from one consistent snapshot. `value - held` is the value without the holds. " +
-    "An expired hold is listed until the cluster has undone it. A counter that does not exist has the value " +
-    "0 and the revision 0.",
+    "ID. All of these are read from one consistent snapshot. To get the counter's value without the holds, " +
+    "subtract `held` from `value`. An expired hold is listed until the cluster has undone it. A counter " +
+    "that does not exist has the value 0 and the revision 0.",
   help: "?limit=&cursor=",
   param: KEY,
   query: query({
     ...periodParameters,
     limit: wholeNumber(0, PAGE_MAX).default(PAGE_DEFAULT).meta({
       example: 100,
-      description: "The maximum number of holds to return. 0 returns only the totals.",
+      description: "The maximum number of holds to return. With 0, the response has only the totals.",
     }),
     cursor: z.string().optional().meta({ description: "The `next` value of the previous page." }),
     ...FRESHNESS,

@@ -31,9 +31,9 @@ export const carryOutOperation = route({
   summary: "Apply operations that another node forwards",
   description:
     "This internal route is deprecated. While the cluster has a member that runs release 0.2.0, nodes use " +
-    "this route to forward the commands of their Redis clients. Applications must not use it, because the " +
-    "format of `operation` changes between versions. A request can contain at most 10,000 operations and 700 " +
-    "KB of keys. Each increment in a batch counts as one operation.",
+    "this route to forward the commands of their Redis clients. Applications must not use this route, " +
+    "because the format of `operation` changes between versions. A request can contain at most 10,000 " +
+    "operations and 700 KB of keys. Each increment in a batch counts as one operation.",
   deprecated: true,
   help: false,
   headers: IDEMPOTENT,

@@ -40,9 +40,9 @@ const readCounter = route({
   tag: "Reading",
   summary: "Read a counter",
   description:
-    "By default, the value includes every acknowledged write. With `Accept: text/plain`, the response is " +
-    "only the number. If you send the `ETag` of an earlier response in `If-None-Match`, the status is 304 as " +
-    "long as the counter has not changed.\n\n" +
+    "By default, the value includes every acknowledged write. With `Accept: text/plain`, the response body " +
+    "contains only the value. If you send the `ETag` of an earlier response in `If-None-Match`, the status " +
+    "is 304 as long as the counter has not changed.\n\n" +
     "With `per`, the request reads the counter that an increment with the same `per`, `zone`, `anchor` and " +
     "`at` would change.",
   help: "?consistency=linearizable|stale&minIndex= (all reads accept these)",
@@ -99,7 +99,7 @@ const listCounters = route({
   permission: "read",
   id: "listCounters",
   tag: "Reading",
-  summary: "List counters by prefix or glob, sorted by key or value",
+  summary: "List counters by prefix or glob pattern, sorted by key or value",
   description:
     "Returns one page of counters. To get the next page, send the response's `next` as `cursor`. By default, " +
     "counters are sorted by the UTF-8 bytes of their keys. `order=value` sorts by ascending value, and " +
@@ -167,19 +167,23 @@ const sumCounters = route({
   tag: "Reading",
   summary: "Sum counters by prefix",
   description:
-    "Returns the sum and the number of all counters whose keys start with `prefix`, read from one consistent " +
-    "snapshot. The sum is exact even if it exceeds 64 bits.\n\n" +
-    "`depth` (1 to 8) adds subtotals. Colons split a key into segments, and the counters are grouped by the " +
-    "first `depth` segments after the prefix. For example, with `prefix=items:&depth=1`, the counters " +
-    "`items:acme:a` and `items:acme:b` form the group `items:acme:`. A counter named `items:acme` forms the " +
-    "separate group `items:acme`.",
+    "Adds up all counters whose keys start with `prefix`, and returns the sum and the number of counters. " +
+    "Both are read from one consistent snapshot. The sum is exact even if it exceeds 64 bits.\n\n" +
+    "To get subtotals as well, set `depth` to a number from 1 to 8. Colons split a key into segments, and " +
+    "the counters are grouped by the first `depth` segments after the prefix. For example, with " +
+    "`prefix=items:&depth=1`, the counters `items:acme:a` and `items:acme:b` form the group `items:acme:`. " +
+    "A counter named `items:acme` forms the separate group `items:acme`.",
   help: "?prefix=&depth=",
   query: query({
     prefix: PREFIX,
-    depth: wholeNumber(0, DEPTH_MAX).default(0).meta({
-      example: 1,
-      description: "The number of key segments after the prefix to group by. 0 returns no groups.",
-    }),
+    depth: wholeNumber(0, DEPTH_MAX)
+      .default(0)
+      .meta({
+        example: 1,
+        description:
+          "How many key segments after the prefix are used to group the counters. With 0, the response has no " +
+          "groups.",
+      }),
     ...FRESHNESS,
   }),
   responses: {
@@ -219,10 +223,11 @@ const queryCounters = route({
   tag: "Reading",
   summary: "Read several counters at once",
   description:
-    "Reads a comma-separated list of keys and glob patterns from one consistent snapshot. An entry that " +
-    "contains `*`, `?` or `[` is a glob pattern, and `\\` escapes the next character. Write a comma inside a " +
-    "key as `%2C`. The response omits counters that do not exist. The list can have up to 100 entries, and " +
-    "the response has up to 1,000 counters. `more` is true if more counters match.",
+    "Reads the counters that match `expression`, which is a comma-separated list of keys and glob " +
+    "patterns. All counters are read from one consistent snapshot. A list entry that contains `*`, `?` or " +
+    "`[` is a glob pattern, and `\\` escapes the next character. Write a comma inside a key as `%2C`. The " +
+    "response omits counters that do not exist. The list can have up to 100 entries, and the response has " +
+    "up to 1,000 counters. If more than 1,000 counters match, `more` in the response is true.",
   help: "?expression=a,b,items:*",
   query: query({
     expression: z.string(EXPRESSION_MISSING).meta({

@@ -14,12 +14,12 @@ export const openSession = route({
   permission: "count",
   id: "openSession",
   tag: "Counting",
-  summary: "Open a session for a high write rate",
+  summary: "Open a session for safe retries at a high write rate",
   description:
-    "A session makes retries safe without idempotency keys. The cluster stores a few bytes for each session, " +
-    "instead of a key for each write. Send the session's ID in the `Raftally-Session` header of each write. " +
-    "After the session expires, retries fail with `SESSION_EXPIRED`, so a write is never applied twice. This " +
-    "request has no body.",
+    "A session makes retries safe without idempotency keys. The cluster stores a few bytes for each " +
+    "session, instead of an idempotency key for each write. Send the session's ID in the " +
+    "`Raftally-Session` header of each write. After the session expires, retries fail with " +
+    "`SESSION_EXPIRED`, so a write is never applied twice. This request has no body.",
   help: "open a client session",
   headers: IDEMPOTENT_BY_KEY,
   body: noJsonBody("opening a session"),

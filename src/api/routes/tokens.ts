@@ -49,7 +49,10 @@ const permissions = z
   .strictObject({
     read: prefixes.describe("The key prefixes for which reads are allowed").optional(),
     increment: prefixes
-      .describe("The key prefixes for which only small increments are allowed, for untrusted clients")
+      .describe(
+        "The key prefixes for which only small increments are allowed. This permission is meant for untrusted " +
+          "clients",
+      )
       .optional(),
     count: prefixes
       .describe("The key prefixes for which all increments and decrements are allowed")
@@ -91,8 +94,9 @@ const listTokens = route({
   tag: "Access",
   summary: "List the API tokens and the permissions of anonymous clients",
   description:
-    "Returns the name and permissions of each token, but never the secret token itself. `lastUsed` covers " +
-    "only requests to the node that responds, and is not stored on disk.",
+    "Returns the name and permissions of each token, but never the secret token itself. `lastUsed` shows " +
+    "when the responding node last saw the token. This time does not reflect requests to other nodes, and " +
+    "it is not stored on disk.",
   help: 'for operators; POST {"name":"shop","may":{"count":["stock:"]}}, DELETE /v1/tokens/{name}',
   responses: {
     200: {
@@ -156,9 +160,9 @@ const createToken = route({
   tag: "Access",
   summary: "Create an API token",
   description:
-    "Save the token from the response. It cannot be shown again, because the cluster stores only its hash. " +
-    "The token works on every node immediately. This route does not accept an idempotency key. If the " +
-    "response is lost, revoke the token and create another.",
+    "Save the token from the response. The token cannot be shown again, because the cluster stores only " +
+    "its hash. The token works on every node immediately. This route does not accept an idempotency key. " +
+    "If the response is lost, revoke the token and create another.",
   help: false,
   headers: NOT_IDEMPOTENT,
   body: jsonBody({
@@ -175,7 +179,7 @@ const createToken = route({
         .meta({
           description:
             "The tenant that the token belongs to. Only tokens of the same tenant can use the token's idempotency " +
-            "keys and sessions. The same characters are allowed as in `name`",
+            "keys and sessions. A tenant's name may contain the same characters as `name`",
         })
         .optional(),
       rateLimit: ownRateLimit.optional(),
@@ -252,7 +256,7 @@ const revokeToken = route({
   id: "revokeToken",
   tag: "Access",
   summary: "Revoke an API token",
-  description: "Every node that is in contact with the leader rejects the token within one second.",
+  description: "Every node that is in contact with the leader starts rejecting the token within one second.",
   help: false,
   param: {
     parameters: [

@@ -43,7 +43,7 @@ const setCounter = route({
   permission: "write",
   id: "setCounter",
   tag: "Counting",
-  summary: "Set a counter, optionally only at a known revision",
+  summary: "Set a counter, with an optional revision check",
   description:
     "Sets the counter to `value`. For a compare-and-set, send the `ETag` of an earlier read in `If-Match`. " +
     "To create the counter only if it does not exist, send `If-None-Match: *`.\n\n" +
@@ -83,11 +83,12 @@ const expireCounter = route({
   tag: "Counting",
   summary: "Set or remove a counter's expiry (TTL)",
   description:
-    'Makes the counter expire after a duration or at a timestamp. `"never"` removes the expiry. The counter ' +
-    "keeps its value and gets a new revision. A timestamp in the past makes the counter expire immediately.\n\n" +
-    "Expiry uses the cluster's time, which a majority of the nodes agree on, so one wrong clock cannot make " +
-    "a counter expire early. A counter can expire up to 100 ms late. While the cluster has no leader, " +
-    "counters do not expire until a leader is elected.",
+    'Makes the counter expire after a duration or at a timestamp. `"never"` removes the expiry. The ' +
+    "counter keeps its value and gets a new revision. A timestamp in the past makes the counter expire " +
+    "immediately.\n\n" +
+    "Expiry uses the cluster's time, which a majority of the nodes agree on. A wrong clock on one node " +
+    "therefore cannot make a counter expire early. A counter can expire up to 100 ms late. If the cluster " +
+    "has no leader, no counter expires until a leader is elected.",
   help: '{"expires":"1h"} sets a TTL; increments also accept it: {"max":100,"expires":"1m"}',
   param: KEY,
   headers: conditional({ creates: false }),
@@ -162,13 +163,13 @@ const allocateNumbers = route({
   tag: "Counting",
   summary: "Reserve a range of unique numbers",
   description:
-    "Allocates `count` consecutive numbers, and returns the first as `from` and the last as `to`. A new " +
-    "counter starts with the number 1. No other request gets any of these numbers, as long as the counter is " +
-    "never decreased or deleted. A retry with the same idempotency key gets the same numbers. `max` is the " +
-    "highest number that may be allocated. If a client crashes before it uses its numbers, the sequence has " +
-    "a gap.\n\n" +
-    "With `per`, the numbers restart at 1 in each period, and `key` in the response includes the period, as " +
-    "in `invoices:2026`.",
+    "Allocates `count` consecutive numbers, and returns the first as `from` and the last as `to`. For a " +
+    "new counter, the first number is 1. No other request gets any of these numbers, as long as the " +
+    "counter is never decreased or deleted. A retry with the same idempotency key gets the same numbers. " +
+    "`max` is the highest number that may be allocated. If a client crashes before it uses its numbers, " +
+    "the sequence has a gap.\n\n" +
+    "With `per`, the numbers restart at 1 in each period, and `key` in the response includes the period, " +
+    "as in `invoices:2026`.",
   help: '{"count":100}: a range of unique numbers',
   param: KEY,
   headers: IDEMPOTENT,
