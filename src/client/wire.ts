@@ -7,7 +7,7 @@ export interface CounterRow {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
-  /** The revision of the counter's latest change. The `ETag` header has the same number */
+  /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
@@ -24,7 +24,7 @@ export interface Counter {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
-  /** The revision of the counter's latest change. The `ETag` header has the same number */
+  /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
@@ -61,7 +61,7 @@ export interface BatchResult {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
-  /** The revision of the counter's latest change. The `ETag` header has the same number */
+  /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
@@ -133,7 +133,7 @@ export interface Allocated {
   readonly count: number;
   /** The counter's value, which is the last allocated number */
   readonly value: bigint;
-  /** The revision of the counter's latest change. The `ETag` header has the same number */
+  /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;

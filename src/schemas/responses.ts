@@ -11,7 +11,7 @@ import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
 const revision = whole.describe(
-  "The revision of the counter's latest change. The `ETag` header has the same number",
+  "The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number",
 );
 const position = {
   index: whole.describe(
