@@ -33,7 +33,7 @@ export const RANGE = {
       description:
         "The start of the range: a timestamp, or a date such as `2026-12-01`, `2026-12` or `2026`. A date is " +
         "interpreted in the time zone given in `zone`. The range includes the whole period that contains this " +
-        "time. Write a plus sign as `%2B`.",
+        "time. In a UTC offset such as `+01:00`, write the plus sign as `%2B`.",
     }),
   to: z
     .string()

@@ -49,8 +49,8 @@ export const PREFIX = limitedText(KEY_BYTES_MAX)
   .meta({
     example: "items:",
     description:
-      "Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). Write a plus sign " +
-      "as `%2B`.",
+      "Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix " +
+      "contains a plus sign, write it as `%2B`.",
   });
 
 export interface Freshness {

@@ -157,7 +157,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The hold is for -2, so -3 cannot be confirmed.",
   ),
   EXPIRY_PASSED: explain(
-    "The `expires` or `hold` of an increment is a timestamp in the past, so the increment would be lost " +
+    "The `expires` or `hold` field is a timestamp in the past, so the increment would expire " +
       "immediately.",
     "Send a later timestamp, or a duration. To delete a counter, use `DELETE`.",
     "The expiry is in the past, so the count would be lost at once.",

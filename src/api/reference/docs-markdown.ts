@@ -176,7 +176,7 @@ const OUTCOMES: Readonly<Record<ErrorInfo["outcome"], string>> = {
 /** Returns a sentence that says whether a request may be retried after this error. */
 export function retryText({ retry, outcome }: ErrorInfo): string {
   if (!retry && outcome === "unknown") return "Only with the same idempotency key.";
-  if (!retry) return "No. The same request fails again until the cause is fixed.";
+  if (!retry) return "No. An immediate retry gets the same error.";
   if (outcome === "unknown") return "Yes, with the same idempotency key.";
   return "Yes.";
 }

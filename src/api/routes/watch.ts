@@ -45,12 +45,12 @@ export const watchCounters = route({
     key: z
       .string()
       .optional()
-      .meta({ example: "visits", description: "Watch only this counter. Write a plus sign as `%2B`." }),
+      .meta({ example: "visits", description: "Watch only this counter. If a key contains a plus sign, write it as `%2B`." }),
     prefix: PREFIX.meta({
       example: "items:",
       description:
         "Watch only counters whose keys start with this prefix. If you send neither `key` nor `prefix`, all " +
-        "counters are watched. Write a plus sign as `%2B`.",
+        "counters are watched. If a key contains a plus sign, write it as `%2B`.",
     }),
     // `after` is declared as a string, because it is parsed as a number only if there is no Last-Event-ID header.
     after: z.string().optional().meta({
