@@ -88,7 +88,7 @@ export function refusalText(
   if (token !== undefined)
     return some === undefined
       ? `the token ${token} lacks the ${permission} permission`
-      : `the token ${token} may ${some}`;
+      : `the token ${token} may only ${some}`;
   const needed = `this needs a token with the ${permission} permission`;
   return some === undefined ? needed : `${needed}; without one you may ${some}`;
 }

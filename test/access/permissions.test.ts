@@ -63,7 +63,7 @@ describe("a right", () => {
   it("tells what is allowed when more was asked for", () => {
     const shop = { permissions: { count: ["stock:", "views:"] }, token: "shop" };
     expect(refusalText(shop, { permission: "count", start: "x" })).toBe(
-      'the token shop may count in keys that begin with "stock:" or "views:"',
+      'the token shop may only count in keys that begin with "stock:" or "views:"',
     );
     expect(refusalText({ permissions: {}, token: undefined }, { permission: "read", start: "x" })).toBe(
       "this needs a token with the read permission",

@@ -128,7 +128,7 @@ describe("a token for some keys", () => {
     const document = await expectRefusal(
       await post(bench, INCREMENT, { headers }),
       "NOT_ALLOWED",
-      'the token shop may count in keys that begin with "stock:"',
+      'the token shop may only count in keys that begin with "stock:"',
     );
     expect(document["prefixes"]).toEqual(["stock:"]);
     expect(bench.service.counter("hits")).toBeUndefined();

@@ -103,5 +103,5 @@ it("shortens a refusal that would list many long prefixes", async () => {
   await setSetting(service, "token:wide", { hash: hashOfToken("wide"), may: { count } });
   const client = connect();
   await client.ask("AUTH", "wide");
-  expect(await client.ask("INCR", "a")).toMatch(/^-NOPERM the token wide may count in .{1,300}\r\n$/);
+  expect(await client.ask("INCR", "a")).toMatch(/^-NOPERM the token wide may only count in .{1,300}\r\n$/);
 });

@@ -108,7 +108,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
       "prefixes for which the token has the permission. The node did not look up the counter, so this error " +
       "does not reveal whether the counter exists.",
     "Use only keys with those prefixes, or ask an operator for a token that has the permission.",
-    'the token shop may count in keys that begin with "stock:"',
+    'the token shop may only count in keys that begin with "stock:"',
   ),
   PREFIX_IN_USE: explain(
     "The Redis databases 1 to 15 are stored under the prefix `__db:`, and existing counters have that prefix.",

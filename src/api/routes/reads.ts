@@ -116,7 +116,8 @@ const listCounters = route({
       .optional()
       .meta({
         example: "items:*",
-        description: "Return only keys that match this glob pattern. If a key contains a plus sign, write it as `%2B`.",
+        description:
+          "Return only keys that match this glob pattern. If a key contains a plus sign, write it as `%2B`.",
       }),
     order: choice(["key", "value", "-value"], "key, value or -value")
       .default("key")
@@ -232,7 +233,8 @@ const queryCounters = route({
   query: query({
     expression: z.string(EXPRESSION_MISSING).meta({
       example: "visits,items:*",
-      description: "Comma-separated keys and glob patterns. If a key contains a plus sign, write it as `%2B`.",
+      description:
+        "Comma-separated keys and glob patterns. If a key contains a plus sign, write it as `%2B`.",
     }),
     ...FRESHNESS,
   }),

@@ -42,10 +42,10 @@ export const watchCounters = route({
     "stream. On an idle stream, the node sends a comment line every 10 s.",
   help: "stream changes; ?key=|prefix=&after=",
   query: query({
-    key: z
-      .string()
-      .optional()
-      .meta({ example: "visits", description: "Watch only this counter. If a key contains a plus sign, write it as `%2B`." }),
+    key: z.string().optional().meta({
+      example: "visits",
+      description: "Watch only this counter. If a key contains a plus sign, write it as `%2B`.",
+    }),
     prefix: PREFIX.meta({
       example: "items:",
       description:

@@ -165,7 +165,9 @@ const get = command({
         if (json) terminal.error(printExact({ code: "COUNTER_NOT_FOUND", outcome: "not-applied" }));
         else {
           const why = "it has never been written, was deleted, or has expired";
-          const advice = "raftally list shows the counters that exist";
+          const check =
+            period.per === undefined ? "" : "use the same --zone and --anchor as the increments; ";
+          const advice = `${check}raftally list shows the counters that exist`;
           const when = period.per === undefined ? "" : ` for that ${period.per}`;
           printExplanation(terminal, {
             what: `There is no counter "${visible(key)}"${when}.`,

@@ -121,7 +121,7 @@ function feed(input: Buffer): Verdict {
   }
   const argv = words.filter((word) => !word.startsWith(VARIABLE));
   for (const stray of strayVariables(environment))
-    demand(stray.includes("means nothing"), "stray: without a sentence");
+    demand(stray.includes("is ignored"), "stray: without a sentence");
   try {
     const request = parseCommandLine(argv, environment);
     if (request.kind !== "run") return accepted(request.kind);
