@@ -1,11 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { expiryRowHash } from "../../src/counter/digest.ts";
 import { idSetName } from "../../src/counter/id-sets.ts";
 import {
   applyPayload,
   decodePayload,
   encodePayload,
   type Limits,
+  type Operation,
   type Payload,
 } from "../../src/counter/index.ts";
 import { storedKey } from "../../src/counter/tenants.ts";
@@ -18,9 +20,14 @@ import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./nai
 function agrees(limits: Limits, history: readonly Payload[], reached?: (name: BillingCase) => void): void {
   const table = new MemoryTable();
   const model = new NaiveModel(limits, reached);
+  model.tieBreak = (row) =>
+    expiryRowHash(
+      row.hold === undefined ? row : { ...row, key: idSetName(row.key, table.generation(row.key)) },
+    );
   for (const payload of history) {
-    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
+    // The model goes first, because its tie-break reads the table as it is before the payload.
     const expected = model.applyPayload(payload);
+    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
     expect(bareOutcomes(payload.items, outcomes)).toEqual(expected);
     compareStates(table, model);
   }
@@ -148,4 +155,24 @@ describe("applying payloads", () => {
       { numRuns: cases(200) },
     );
   });
+});
+
+it("releases holds that expire together in the stored order, after their counter has expired once", () => {
+  const hold = (once: string, by: bigint) =>
+    ({ kind: "add", key: "a", by, once, expiry: { afterMs: 10, holds: true } }) as const;
+  const entry = (time: number, ...operations: readonly Operation[]): Payload => ({
+    elapsed: 10,
+    time,
+    format: 3,
+    items: operations.map((operation) => ({ kind: "command", command: { operation } })),
+  });
+  // Earlier writes change the revision that names the generation, and with it the order.
+  for (let writes = 0; writes < 8; writes++)
+    agrees({ ...WIDE, idsRemoved: 1 }, [
+      entry(110, ...Array.from({ length: writes }, () => ({ kind: "add", key: "b", by: 1n }) as const)),
+      entry(120, { kind: "add", key: "a", by: -3n, expiry: { afterMs: 30 } }),
+      entry(130, hold("m", -3n)),
+      entry(150, hold("m", -3n), hold("n", 2n), { kind: "set", key: "a", value: 2n ** 63n - 1n }),
+      entry(180),
+    ]);
 });

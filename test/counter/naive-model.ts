@@ -532,12 +532,18 @@ export class NaiveModel {
     if (isReached) this.#reached(name);
   }
 
+  /**
+   * Orders the rows that expire at the same time. The real order of holds also depends on the generation of their
+   * counter's IDs, which this model does not track.
+   */
+  tieBreak: (row: ExpiryRow) => number = expiryRowHash;
+
   /** The first to end goes first. Each removal has a revision. */
   #removeEnded(): void {
     const due = [...this.counters].flatMap(([key, { expiry, holds = [] }]): ExpiryRow[] =>
       [...(expiry === undefined ? [] : [{ key, at: expiry }]), ...holds].filter(({ at }) => at <= this.time),
     );
-    due.sort((a, b) => a.at - b.at || expiryRowHash(a) - expiryRowHash(b));
+    due.sort((a, b) => a.at - b.at || this.tieBreak(a) - this.tieBreak(b));
     for (const row of due) {
       const counter = this.counters.get(row.key);
       if (counter === undefined) continue;
