@@ -67,6 +67,8 @@ const config: UserConfig = {
   base: "/",
   publicDir: false,
   plugins: [compress(), putInPlace()],
+  // Otherwise NODE_ENV decides, and a development build contains the absolute paths of the sources.
+  oxc: { jsx: { development: false } },
   build: {
     outDir: BESIDE,
     emptyOutDir: true,

@@ -92,11 +92,11 @@ export async function buildPageIfOutdated(
 async function build(root: string): Promise<void> {
   await mkdir(join(root, "dist"), { recursive: true });
   const scratch = await mkdtemp(join(root, "dist", ".dashboard-"));
+  const hadPage = hasPage(root);
   try {
     await runVite(root, scratch);
-    // Another process may have finished its build in the meantime.
-    if (isPageCurrent(root)) return;
-    await rm(dashboardDirectory(root), { recursive: true, force: true });
+    // Another process may have replaced the outdated build in the meantime.
+    if (hadPage && !isPageCurrent(root)) await rm(dashboardDirectory(root), { recursive: true, force: true });
     await rename(scratch, dashboardDirectory(root)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== "ENOTEMPTY" && error.code !== "EEXIST") throw error;
     });
