@@ -349,6 +349,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET / 304": "page.test.ts",
   "GET /counters 200": "page.test.ts",
   "GET /counters 304": "page.test.ts",
+  "GET /counters 404": "access/digest.test.ts",
+  "GET /operations 404": "access/digest.test.ts",
   "GET /counters 429": "the limit holds for every route alike",
   "GET /operations 200": "page.test.ts",
   "GET /operations 304": "page.test.ts",

@@ -84,6 +84,7 @@ function viewRoute(path: string, id: string, summary: string): RouteDeclaration 
       200: { description: "The dashboard.", headers: ["ETag"], content: { "text/html": { schema: HTML } } },
       304: { description: "The dashboard has not changed.", headers: ["ETag"] },
     },
+    errors: ["ROUTE_NOT_FOUND"],
     curl: { target: path },
     enabled: (node) => dashboard(node) !== undefined,
     handle: async (request, node) =>

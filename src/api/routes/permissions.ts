@@ -25,7 +25,7 @@ export const readPermissions = route({
       }),
     },
   },
-  errors: ["TOKEN_REQUIRED", "READ_TIMEOUT"],
+  errors: ["TOKEN_REQUIRED", "READ_TIMEOUT", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED"],
   curl: { target: "/v1/permissions" },
   async handle({ context, call }, { authenticator }) {
     const given = tokenOf(context);
