@@ -36,7 +36,7 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     [
       "UTF-16 with its mark",
       Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]),
-      /it is UTF-16, .* -Encoding utf8$/,
+      /it is UTF-16, .* -Encoding utf8\)$/,
     ],
     ["UTF-16 whose zeros curl -d has dropped", Buffer.from('\xff\xfe{"by":5}', "latin1"), /it is UTF-16/],
     [

@@ -167,7 +167,7 @@ describe("a watch", () => {
     const watcher = await watch(bench, "", 1);
     await watcher.until(({ resyncs }) => resyncs.length === 1);
     expect(watcher.resyncs).toEqual([
-      { revision: 2, index: 2, term: 3, reason: expect.stringMatching(/not remembered/) },
+      { revision: 2, index: 2, term: 3, reason: expect.stringMatching(/no longer available/) },
     ]);
     await change(bench, add("a"));
     await watcher.until(({ changes }) => changes.length === 1);

@@ -71,7 +71,7 @@ describe("cluster.json", () => {
     const stored = JSON.parse(readFileSync(join(data, "cluster.json"), "utf8")) as object;
     for (const wrong of ["n4", [7], [{ id: "n4" }], [{ id: "../n4", replaces: "n2", done: true }]]) {
       writeFileSync(join(data, "cluster.json"), JSON.stringify({ ...stored, newcomers: wrong }));
-      expect(refusal(plan)).toMatch(/cluster\.json is damaged \(its field newcomers is missing or wrong\)/);
+      expect(refusal(plan)).toMatch(/cluster\.json is damaged \(its field newcomers is missing or invalid\)/);
     }
   });
 

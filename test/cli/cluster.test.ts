@@ -262,7 +262,7 @@ describe("a local cluster", () => {
       rmSync(join(cluster.data, "n1"), { recursive: true });
       const sentence = await refused();
       expect(sentence).toMatch(
-        /^raftally: n1: .*incarnation\): too few nodes are left to continue without it \(n2 of 2\)\./,
+        /^raftally: n1: .*incarnation has changed\): too few nodes are left to continue without it \(n2 of 2\)\./,
       );
       const [, advice = ""] = /`raftally (recover --data [^`]*)`/.exec(sentence) ?? [];
       const recovered = await run([...advice.split(" "), "--yes-lose-data"]);

@@ -36,7 +36,7 @@ describe("what is refused", PATIENT, () => {
     expect([a, b, c]).toEqual(["it resolved", "it resolved", "it resolved"]);
     expect(full).toBeInstanceOf(Refused);
     expect(full).toMatchObject({ code: "COUNTER_OVERFLOW", outcome: "not-applied", position: undefined });
-    expect(String(full)).toContain("the sum of 2 calls");
+    expect(String(full)).toContain("the sum of 2 combined calls");
     expect(fuller).toBe(full);
     expect(empty).toMatchObject({ code: "COUNTER_OVERFLOW" });
     expect(empty).not.toBe(full);

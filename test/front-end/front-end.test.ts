@@ -119,7 +119,9 @@ describe("the thread that serves HTTP", () => {
   it("ends the process with a sentence if it ends by itself", async () => {
     const fatal: Error[] = [];
     const worker = new Worker("throw new RangeError('out of ideas')", { eval: true, stderr: true });
-    await expect(connectThread(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(/has ended/);
+    await expect(connectThread(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(
+      /has exited/,
+    );
     expect(fatal.map(({ message }) => message)).toEqual([
       "the HTTP thread has exited: RangeError: out of ideas",
     ]);

@@ -115,7 +115,7 @@ describe("a data directory that is not this node's", { timeout: PATIENT_MS }, ()
     const wiped = await refusal(await cluster.start("n3"));
     expect(wiped.name).toBe("RefusedByPeer");
     expect(wiped.message).toMatch(
-      /^\S*n3 was wiped or replaced after n[12] first connected to n3 \(.*incarnation\): start a node with a new ID .*member replace OLD NEW`\.$/,
+      /^\S*n3 was wiped or replaced after n[12] first connected to n3 \(.*incarnation has changed\): start a node with a new ID .*member replace OLD NEW`\.$/,
     );
     expect(wiped.message.split("\n").length).toBe(1);
     await cluster.crash("n3");

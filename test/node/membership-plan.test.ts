@@ -85,7 +85,9 @@ describe("a judgement", () => {
     );
     const renamed = { ...memberNamed("n5"), incarnation: memberNamed("n4").incarnation };
     expect(verdict(cluster, { kind: "add", member: renamed })).toMatch(/^ID_USED: .* was already used by n4/);
-    expect(verdict(cluster, { kind: "move", member: wiped })).toMatch(/^INVALID_CHANGE: n3 is known with/);
+    expect(verdict(cluster, { kind: "move", member: wiped })).toMatch(
+      /^INVALID_CHANGE: n3 is a member with a different/,
+    );
   });
 
   it("names the members when one is meant that is none", () => {
@@ -134,9 +136,9 @@ describe("a judgement", () => {
     expect(verdict({ ...THREE, down: ["n3"] }, remove("n3"))).toBe("change");
     expect(verdict({ ...THREE, learners: ["n4"], down: ["n3"] }, replace("n3", "n4"))).toBe("change");
     expect(verdict({ ...THREE, learners: ["n4"], down: ["n3"] }, remove("n4"))).toBe("change");
-    expect(verdict({ ...THREE, down: ["n2", "n3"] }, remove("n3"))).toMatch(/^WOULD_LOSE_QUORUM: Until/);
+    expect(verdict({ ...THREE, down: ["n2", "n3"] }, remove("n3"))).toMatch(/^WOULD_LOSE_QUORUM: During/);
     const four = { voters: ["n1", "n2"], learners: ["n3"], down: ["n2"] };
-    expect(verdict(four, promote("n3"))).toMatch(/^WOULD_LOSE_QUORUM: Until/);
+    expect(verdict(four, promote("n3"))).toMatch(/^WOULD_LOSE_QUORUM: During/);
   });
 
   it("keeps the last voter, and replaces only who has a vote", () => {

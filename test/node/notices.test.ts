@@ -19,7 +19,7 @@ it("names everyone of a configuration, and who leaves it", () => {
   expect(noticeOf({ kind: "configuration", index: index(7), configuration })).toEqual({
     level: "info",
     event: "configuration",
-    detail: "voters n1, n4; until now n1, n2; learners n5",
+    detail: "voters n1, n4; outgoing voters n1, n2; learners n5",
   });
   const simple = { ...configuration, outgoing: [], learners: [] };
   expect(noticeOf({ kind: "configuration", index: index(8), configuration: simple })?.detail).toBe(

@@ -173,7 +173,7 @@ describe("handing over on request", () => {
     });
     expect(refused("n4")).toMatchObject({
       code: "INVALID_CHANGE",
-      detail: expect.stringContaining("no vote"),
+      detail: expect.stringContaining("not a voter"),
     });
     expect(refused("n1")).toMatchObject({ kind: "transferred", leader: "n1" });
     cluster.cut.add(id("n3"));

@@ -9,7 +9,7 @@ import { Cluster, PATIENT_MS } from "./machines.ts";
 beforeEach((context) => requires(context, "patience"));
 
 const LOST =
-  /^\S*n1 was wiped or replaced after n2 first connected to n1 \(.*incarnation\): start a node with a new ID .*member replace OLD NEW`\.$/;
+  /^\S*n1 was wiped or replaced after n2 first connected to n1 \(.*incarnation has changed\): start a node with a new ID .*member replace OLD NEW`\.$/;
 
 let cluster: Cluster;
 let member: Transport | undefined;

@@ -325,7 +325,7 @@ it("a snapshot that is due waits for room on the disk, and a backup does not", a
   await expect(keeper.backup()).rejects.toThrow(NoRoom);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(said).toHaveLength(2);
-  expect(said[0]).toContain("it takes 1,024 MiB, and 512 MiB are free");
+  expect(said[0]).toContain("the copy needs 1,024 MiB, and 512 MiB are free");
   isFull = false;
   await vi.advanceTimersByTimeAsync(60_000);
   await due;

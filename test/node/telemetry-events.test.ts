@@ -50,7 +50,7 @@ describe("what happens to a node is told in a sentence", () => {
     ],
     [
       { kind: "configuration", index: index(9), configuration },
-      ["configuration", "n1 knows the voters n1, n2; the learners n4 (entry 9)"],
+      ["configuration", "n1 now has the voters n1, n2; the learners n4 (entry 9)"],
     ],
     [
       {

@@ -113,7 +113,7 @@ describe("a backup", { timeout: 180_000 }, () => {
       /state does not match its manifest: .*digest does not match/,
     );
     const moved = withHeader((json) => json.replace(`"chain":${meta.chain}`, `"chain":${meta.chain + 1}`));
-    expect((await refusal(moved)).message).toMatch(/another position/);
+    expect((await refusal(moved)).message).toMatch(/log position does not match/);
     const nobody = withHeader((json) =>
       json.replace(/"voters":\[[^\]]*\]/, '"voters":[]').replace(/"members":\[[^\]]*\]/, '"members":[]'),
     );
@@ -148,7 +148,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await refusal(packed.subarray(0, packed.length >> 1))).code).toBe("truncated");
     expect((await refusal(flip(Buffer.from(packed), packed.length >> 1))).code).toBe("damaged");
     for (const inside of [bytes.subarray(0, -1), bytes.subarray(0, bytes.length >> 1)]) {
-      expect((await refusal(gzipSync(inside))).message).toMatch(/cut short \(it has \d+ of \d+ bytes\)/);
+      expect((await refusal(gzipSync(inside))).message).toMatch(/truncated \(it has \d+ of \d+ bytes\)/);
     }
     const longer = gzipSync(Buffer.concat([bytes, Buffer.from("x")]));
     expect((await refusal(longer)).message).toMatch(/1 bytes more than it should/);

@@ -95,7 +95,7 @@ describe("the parts of a data directory, checked against each other", () => {
     [
       "a state older than the log without a snapshot between",
       found(10, 20, 4),
-      /holds the entries up to 4, the log begins after 10, and no snapshot/,
+      /holds the entries up to 4, but the log begins after 10, and no snapshot/,
     ],
     [
       "a state older than the log with too old a snapshot",
@@ -120,7 +120,7 @@ describe("the parts of a data directory, checked against each other", () => {
     [
       "a state of another history at the base",
       { ...found(12, 20, 0), state: { ...at(12), chain: 1 } },
-      /another history/,
+      /a different history/,
     ],
     [
       "a snapshot of another history",

@@ -129,7 +129,7 @@ describe("a scan of state.db", () => {
     const { answers, index } = await state.query([SUM, { kind: "get", key: "k0000007" }]);
     expect(answers).toMatchObject(
       [
-        { kind: "tooMuch", detail: /more counters/ },
+        { kind: "tooMuch", detail: /could not scan all matching counters/ },
         { kind: "get", row: { value: 1n } },
       ].map((one) => ("detail" in one ? { ...one, detail: expect.stringMatching(one.detail) } : one)),
     );

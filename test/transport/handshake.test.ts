@@ -59,11 +59,11 @@ describe("the handshake, from the outside", () => {
     ["wrongNode", { to: "n3" }, /This is node n2/],
     ["wrongNode", { toIncarnation: incarnationOf("before") }, /another|not the one that n1 knows/],
     ["incarnation", { fromIncarnation: incarnationOf("other") }, /was wiped or replaced/],
-    ["malformed", { from: "N 1" }, /understood/],
-    ["malformed", { nonce: 5 }, /understood/],
-    ["malformed", { fromIncarnation: "1234" }, /understood/],
-    ["malformed", { keepaliveMs: 0 }, /understood/],
-    ["malformed", { min: 2, max: 1 }, /understood/],
+    ["malformed", { from: "N 1" }, /could not be parsed/],
+    ["malformed", { nonce: 5 }, /could not be parsed/],
+    ["malformed", { fromIncarnation: "1234" }, /could not be parsed/],
+    ["malformed", { keepaliveMs: 0 }, /could not be parsed/],
+    ["malformed", { min: 2, max: 1 }, /could not be parsed/],
   ])("refuses with %s: %o", async (refusal, changes, detail) => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });

@@ -53,14 +53,14 @@ describe("a member that is asked", () => {
   it.each<[string, Record<string, unknown>, RegExp]>([
     ["version", { min: 7, max: 9 }, /versions 2 to 4, and n9 7 to 9/],
     ["cluster", { clusterId: "cluster-b" }, /cluster cluster-a, and n9 wants to join cluster-b/],
-    ["malformed", { id: "N 9" }, /understood/],
-    ["malformed", { incarnation: 5 }, /understood/],
-    ["malformed", { ask: "voter" }, /understood/],
-    ["malformed", { nonce: undefined }, /understood/],
-    ["malformed", { clusterId: 5 }, /understood/],
-    ["malformed", { min: 0 }, /understood/],
+    ["malformed", { id: "N 9" }, /could not be parsed/],
+    ["malformed", { incarnation: 5 }, /could not be parsed/],
+    ["malformed", { ask: "voter" }, /could not be parsed/],
+    ["malformed", { nonce: undefined }, /could not be parsed/],
+    ["malformed", { clusterId: 5 }, /could not be parsed/],
+    ["malformed", { min: 0 }, /could not be parsed/],
     ["malformed", { peer: "there" }, /"there" is not host:port/],
-    ["malformed", { peer: 5 }, /understood/],
+    ["malformed", { peer: 5 }, /could not be parsed/],
     ["malformed", { api: "javascript:alert(1)" }, /not a URL/],
     ["malformed", { api: `http://${"x".repeat(2100)}` }, /not a URL/],
   ])("refuses with %s: %o, and asks nobody", async (code, changes, detail) => {
@@ -135,7 +135,7 @@ describe("a member that is asked", () => {
     );
     expect(await ask([slow.address])).toMatchObject({
       kind: "later",
-      detail: expect.stringMatching(/not decided/),
+      detail: expect.stringMatching(/not processed/),
     });
     gate.open();
   });
@@ -248,7 +248,7 @@ describe("an answer", () => {
     await until(() => endless.hellos.length === 1);
     endless.peers[0]?.socket.write(Buffer.from([0, 4, 0, 1]));
     expect(await asking).toMatchObject({
-      detail: expect.stringMatching(/262145 bytes where 262144 are allowed/),
+      detail: expect.stringMatching(/262145 bytes exceeds the limit of 262144/),
     });
   });
 
