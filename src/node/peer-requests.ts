@@ -3,7 +3,7 @@
 import type { NodeId } from "../raft/index.ts";
 import type { Responder } from "../transport/index.ts";
 import { hasKind, isPeerMessage, type PeerMessage, UNSUPPORTED } from "./peer-messages.ts";
-import { decodeWrite, respondToWrite } from "./peer-writes.ts";
+import { decodeWrite, refuseUnknownZone, respondToWrite } from "./peer-writes.ts";
 import type { LocalService } from "./service.ts";
 
 type ConnectionListener = (peer: NodeId, isUp: boolean) => void;
@@ -25,6 +25,8 @@ export class PeerRequests {
       case "write": {
         const write = decodeWrite(body);
         if (write === undefined) return responder.end(UNSUPPORTED);
+        const refusal = refuseUnknownZone(write.bundle);
+        if (refusal !== undefined) return respondToWrite(responder, refusal);
         return this.#service.writeForwarded(write, (result) => respondToWrite(responder, result));
       }
       default:

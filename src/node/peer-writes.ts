@@ -6,7 +6,7 @@
 import { ERRORS } from "../base/index.ts";
 import type { Bundle } from "../counter/index.ts";
 import { term } from "../raft/index.ts";
-import type { BundleResult, NodeRefusal } from "../service/index.ts";
+import { type BundleResult, isTimeZone, type NodeRefusal } from "../service/index.ts";
 import type { Responder, Transport } from "../transport/index.ts";
 import type { Forward, NodeEvent, Origin } from "./decide/events.ts";
 
@@ -41,6 +41,17 @@ export function decodeWrite(
   if (periods === undefined) return { bundle, origin };
   const areNames = Array.isArray(periods) && periods.every((per) => typeof per === "string");
   return areNames ? { bundle: { ...bundle, periods }, origin } : undefined;
+}
+
+/**
+ * Refuses a bundle that uses a time zone which this node does not know. The sender has validated the zone, but may have
+ * newer time zone data. The leader could not name the period when it proposes the entry.
+ */
+export function refuseUnknownZone({ periods = [] }: Bundle): NodeRefusal | undefined {
+  const zone = periods.map((per) => per.split(" ")[1] ?? "").find((name) => !isTimeZone(name));
+  if (zone === undefined) return undefined;
+  const detail = `the leader does not know the time zone ${JSON.stringify(zone)}; upgrade its Node.js. Nothing was applied.`;
+  return { kind: "failed", code: "UPGRADE_PENDING", detail, retryAfterMs: 1_000 };
 }
 
 export function respondToWrite(responder: Pick<Responder, "end">, result: BundleResult): void {
