@@ -23,7 +23,7 @@ export interface CheckOptions extends EntryOptions {
   readonly add?: boolean | undefined;
   /** Which of several rows with the same key to import. */
   readonly duplicates?: "first" | "last" | undefined;
-  /** What to do with rows that look like totals. */
+  /** Whether rows that look like totals are left out or imported. */
   readonly totals?: "skip" | "keep" | undefined;
 }
 

@@ -7,7 +7,7 @@ import { words } from "./columns.ts";
 export interface ExpiryOptions {
   /** The time zone of timestamps that have none. */
   readonly zone?: string | undefined;
-  /** What a plain number means. */
+  /** The meaning of a plain number in the expiry column. */
   readonly expiresFormat?: "ttl" | "ttl-ms" | "unix" | "unix-ms" | undefined;
 }
 

@@ -13,7 +13,7 @@ export interface Start {
   readonly dataLine: number;
 }
 
-/** What people and programs write in place of a missing number. */
+/** Matches the placeholders that people and programs write for a missing number. */
 const PLACEHOLDER =
   /^(?:n\/?a|n\.a\.|k\.a\.|null|nil|none|nan|undefined|unknown|missing|tbd|\\N|[-\u2013\u2014?.]+|#[a-z/0]{3,}[!?]?)$/i;
 /** Matches a cell that has a digit before any letter, such as `$40` or `12 pcs`. */

@@ -1,4 +1,4 @@
-/** What the readers of tables and of JSON have in common: their options, and the rows that they yield. */
+/** The options and row types that the table reader and the JSON reader share. */
 
 import type { Format } from "../formats.ts";
 
@@ -33,7 +33,7 @@ export type Row = DataRow | OtherRow;
 export interface Layout {
   /** The name of the format for messages, such as `CSV with semicolons`. */
   readonly name: string;
-  /** What {@link DataRow.line} counts. */
+  /** The unit of {@link DataRow.line}. */
   readonly unit: "Line" | "Item";
   /** Who wrote the file. Tables may have total rows, JSON has none, and `export` is a table with the header of an export. */
   readonly origin: "table" | "export" | "json";

@@ -35,7 +35,7 @@ export interface Sending {
    * interrupted import can resume.
    */
   readonly marker: string;
-  /** What messages call the position of an entry in the file. */
+  /** The word for an entry's position in messages: "Line" or "Item". */
   readonly unit: string;
   /** Called with the number of entries that are done. */
   readonly onDone: (entries: number) => void;

@@ -1,4 +1,4 @@
-/** What the page may do with its current token, so that it offers only those actions. The nodes still check each request. */
+/** The permissions of the page's token, so that the page offers only allowed actions. The nodes still check each request. */
 
 import { useMemo } from "preact/hooks";
 import type { Rights } from "../../client/index.ts";
