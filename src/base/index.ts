@@ -36,11 +36,16 @@ export {
   DATABASES_VERSION,
   FIRST_VERSION,
   FORWARDING_VERSION,
+  type IdentityFormat,
+  isKnownFormat,
   METERING_VERSION,
+  NEWEST_FORMATS,
   NEWEST_VERSION,
+  type PayloadFormat,
   SCRIPTS_VERSION,
   TENANTS_VERSION,
   TIMED_VERSION,
   TOKEN_LIMITS_VERSION,
+  versionFormats,
 } from "./versions.ts";
 export { visible } from "./visible.ts";

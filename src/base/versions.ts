@@ -6,8 +6,11 @@
  * |---|---|---|
  * | 2 | 0.1.0 | |
  * | 3 | 0.2.0 | `min` applies only to decrements and `max` only to increments; entries have a time; TTLs and holds; settings; encrypted links |
- * | 4 | 0.3.0 (unreleased) | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
+ * | 4 | 0.3.0 | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
+ * | 5 | 0.4.0 (unreleased) | forwarded writes carry the version of the access rules |
  */
+
+import { defined } from "./assert.ts";
 
 /** The cluster version that is assumed if a configuration has no version field. */
 export const FIRST_VERSION = 2;
@@ -26,4 +29,35 @@ export const METERING_VERSION = 4;
 /** The first cluster version with the `increment` permission and the rate limits of tokens. */
 export const TOKEN_LIMITS_VERSION = 4;
 /** The newest cluster version that this program supports. */
-export const NEWEST_VERSION = 4;
+export const NEWEST_VERSION = 5;
+
+/** The formats that the nodes of a cluster version write. */
+const FORMATS = {
+  2: { payload: 1, identity: 1 },
+  3: { payload: 2, identity: 2 },
+  4: { payload: 3, identity: 3 },
+  5: { payload: 4, identity: 4 },
+} as const;
+
+type Formats = (typeof FORMATS)[keyof typeof FORMATS];
+/** The format of a log entry's payload, which selects the rules of the state machine. */
+export type PayloadFormat = Formats["payload"];
+/** The format of identity.json. Each cluster version has its own, so a release that is too old refuses the directory. */
+export type IdentityFormat = Formats["identity"];
+
+/** Does not compile until `FORMATS` has a row for the newest version. */
+export const NEWEST_FORMATS: Formats = FORMATS[NEWEST_VERSION];
+
+/** @param clusterVersion - from `FIRST_VERSION` to `NEWEST_VERSION`. */
+export function versionFormats(clusterVersion: number): Formats {
+  const rows: Readonly<Record<number, Formats>> = FORMATS;
+  return defined(rows[clusterVersion], "versions: the cluster version is supported");
+}
+
+/** Whether this program can read the payload or identity format. */
+export function isKnownFormat<Kind extends keyof Formats>(
+  kind: Kind,
+  format: unknown,
+): format is Formats[Kind] {
+  return Object.values(FORMATS).some((formats) => formats[kind] === format);
+}

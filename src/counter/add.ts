@@ -139,7 +139,7 @@ export function tryAdd(transaction: Transaction, add: Add, base: number): Change
   if (period === undefined && add.per !== undefined) return CLOCK_SKEW;
   const counter = transaction.writeSet.at(period === undefined ? add.key : keyInPeriod(add.key, period));
   const result = addTo(transaction, { counter, period }, add, base);
-  if (add.expiry?.holds !== true || transaction.format !== 3 || "code" in result) return result;
+  if (add.expiry?.holds !== true || transaction.format < 3 || "code" in result) return result;
   return withHold(transaction, counter, add.once ?? "", result);
 }
 
@@ -191,9 +191,7 @@ function requestedExpiry(transaction: Transaction, { expiry }: Add, period: Peri
 
 /** A timestamp in the past would discard the add and bypass its limits. Redis's INCREX (`strict`) allows one. */
 function isRefusedAsPast({ format, totals }: Transaction, { strict, expiry }: Add): boolean {
-  return (
-    format === 3 && strict !== true && expiry !== undefined && "at" in expiry && expiry.at <= totals.time
-  );
+  return format >= 3 && strict !== true && expiry !== undefined && "at" in expiry && expiry.at <= totals.time;
 }
 
 /** The result of a saturating add also has the amount that was added. */
@@ -246,7 +244,7 @@ function limitsInForce(
   format: Transaction["format"],
 ): Record<"min" | "max", bigint | undefined> {
   if (strict === true) return { min: min ?? INT64_MIN, max: max ?? INT64_MAX };
-  if (format === undefined) return { min, max };
+  if (format === 1) return { min, max };
   return { min: by <= 0n ? min : undefined, max: by >= 0n ? max : undefined };
 }
 
@@ -294,7 +292,7 @@ export function limitReached(
   const sum = digits(value + by);
   const detail = `The counter is at ${digits(value)}; adding ${digits(by)} would bring it to ${sum}, ${passed}.`;
   const code = "LIMIT_REACHED";
-  if (transaction.format === undefined) return { code, detail };
+  if (transaction.format === 1) return { code, detail };
   // Report when counting restarts from 0: when the counter expires or the next period begins, whichever comes first.
   // An event with its own timestamp stays in its period, so waiting does not help.
   const at = add.at === undefined ? Math.min(expiry ?? NEVER, period?.until ?? NEVER) : NEVER;

@@ -3,11 +3,17 @@
  * can change without a new cluster version.
  */
 
-import { FIRST_VERSION, METERING_VERSION, TENANTS_VERSION, TIMED_VERSION } from "../base/index.ts";
+import {
+  assertNever,
+  FIRST_VERSION,
+  METERING_VERSION,
+  TENANTS_VERSION,
+  TIMED_VERSION,
+} from "../base/index.ts";
 import { addVersion } from "./add.ts";
-import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
+import { encodingProblem, LIST_MAX } from "./codec.ts";
 import { isolationProblem } from "./tenants.ts";
-import type { Batch, Change, Command, List, ListedOperation, Operation } from "./types.ts";
+import type { Batch, Command, List, ListedOperation, Operation } from "./types.ts";
 import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from "./validate.ts";
 
 /**
@@ -94,8 +100,13 @@ function textProblem(operation: Operation): string | undefined {
     case "resolveHold":
     case "resizeHold":
       return badKey(operation) ?? badId(operation.id);
-    default:
+    case "set":
+    case "delete":
+    case "expire":
+    case "read":
       return badKey(operation);
+    default:
+      return assertNever(operation);
   }
 }
 
@@ -123,18 +134,40 @@ export function commandVersion({ operation, tenant }: Command): number {
   return tenant === undefined ? version : Math.max(version, TENANTS_VERSION);
 }
 
-/** The oldest cluster version whose nodes all understand the operation. */
+/**
+ * The oldest cluster version whose nodes all understand the operation. The switch has no fallback, so a new kind of
+ * operation does not compile until it has a version.
+ */
 export function requiredVersion(operation: Operation): number {
-  if (operation.kind === "read" || operation.kind === "setting") return TIMED_VERSION;
-  let version = operation.kind === "list" ? TIMED_VERSION : FIRST_VERSION;
-  for (const change of distinctChanges(operation)) version = Math.max(version, changeVersion(change));
-  return version;
+  switch (operation.kind) {
+    case "add":
+      return addVersion(operation);
+    case "set":
+      return operation.expiry === undefined && operation.keepExpiry === undefined
+        ? FIRST_VERSION
+        : TIMED_VERSION;
+    case "delete":
+    case "openSession":
+      return FIRST_VERSION;
+    case "expire":
+    case "read":
+    case "setting":
+      return TIMED_VERSION;
+    case "resolveHold":
+      return (operation.by ?? operation.per) === undefined ? TIMED_VERSION : METERING_VERSION;
+    case "resizeHold":
+      return METERING_VERSION;
+    case "batch":
+      return newestRequired(operation.changes, FIRST_VERSION);
+    case "list":
+      return newestRequired(operation.operations, TIMED_VERSION);
+    default:
+      return assertNever(operation);
+  }
 }
 
-function changeVersion(change: Change): number {
-  if (change.kind === "add") return addVersion(change);
-  if (change.kind === "resizeHold") return METERING_VERSION;
-  if (change.kind === "resolveHold" && (change.by ?? change.per) !== undefined) return METERING_VERSION;
-  const isPlainSet = change.kind === "set" && change.expiry === undefined && change.keepExpiry === undefined;
-  return isPlainSet || change.kind === "delete" ? FIRST_VERSION : TIMED_VERSION;
+function newestRequired(parts: readonly Operation[], least: number): number {
+  let version = least;
+  for (const part of parts) version = Math.max(version, requiredVersion(part));
+  return version;
 }

@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the payloads of log entries, as MessagePack arrays.
  *
- *     payload   [format, elapsed, [item ...], time?, periods?]        format 1, 2 or 3: see `Payload`
- *               [3, elapsed, [item ...], time, periods?, tags, size]  with forwarded bundles: see bundle-tags.ts
+ *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 4: see `Payload`
+ *               [format, elapsed, [item ...], time, periods?, tags, size]   with forwarded bundles: see bundle-tags.ts
  *     periods   [per, name, until, per, name, until, ...]
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
@@ -37,7 +37,14 @@
  * The ranges that the decoder accepts are therefore replicated state. Never widen or narrow them within a format.
  */
 
-import { assertNever, defined, plainFault, TIMED_VERSION } from "../base/index.ts";
+import {
+  assertNever,
+  defined,
+  isKnownFormat,
+  NEWEST_FORMATS,
+  plainFault,
+  versionFormats,
+} from "../base/index.ts";
 import { type BundleTag, TAGGED_FIELDS, writeTags } from "./bundle-tags.ts";
 import { hasPer, periodsNeeded } from "./period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "./period-codec.ts";
@@ -74,10 +81,8 @@ import { WireWriter } from "./wire-writer.ts";
 /** A value that is being decoded. Assigning its optional fields is much faster than spreading them. */
 type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
 
-/** The payload formats. Formats 2 and 3 have the same encoding, and differ only in the rules for applying commands. */
+/** The payload format without a time. The later formats share one encoding, and differ in the rules for applying commands. */
 const FORMAT = 1;
-const TIMED_FORMAT = 2;
-const NEWEST_FORMAT = 3;
 
 const RUN = 0;
 const COMMAND = 1;
@@ -141,8 +146,8 @@ const scratch = new WireWriter();
 
 /** The format of new entries in a cluster of this version; undefined for format 1. */
 export function payloadFormat(clusterVersion: number): Payload["format"] {
-  if (clusterVersion < TIMED_VERSION) return undefined;
-  return clusterVersion === TIMED_VERSION ? TIMED_FORMAT : NEWEST_FORMAT;
+  const { payload } = versionFormats(clusterVersion);
+  return payload === FORMAT ? undefined : payload;
 }
 
 /**
@@ -183,11 +188,11 @@ export function encodePayloadWith(
  */
 export function decodePayload(bytes: Uint8Array): DecodedPayload {
   const [format, elapsed, items, at, named] = wire.unpackArray(bytes);
-  if (format !== FORMAT && format !== TIMED_FORMAT && format !== NEWEST_FORMAT) {
+  if (!isKnownFormat("payload", format)) {
     // Print the format only if it is a number: printing a deeply nested array would exhaust the stack.
     const shown = typeof format === "number" ? `${format}` : "that is no number";
     throw new MalformedBytes(
-      `payload format ${shown} is not known; this program knows ${FORMAT} to ${NEWEST_FORMAT}`,
+      `payload format ${shown} is not known; this program knows ${FORMAT} to ${NEWEST_FORMATS.payload}`,
     );
   }
   const periods = format === FORMAT ? undefined : wire.decodeOptional(named, decodePeriods);

@@ -7,7 +7,7 @@
  * that the commands on one key keep their order and get increasing revisions.
  */
 
-import { assert, defined } from "../base/index.ts";
+import { assert, assertNever, defined } from "../base/index.ts";
 import { isPlain, optionBytes } from "./add.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
 import { distinctChanges } from "./codec.ts";
@@ -219,11 +219,21 @@ function keyBytes({ key }: { readonly key: string }): number {
 }
 
 function changeBytes(change: Change): number {
-  if (change.kind === "add") return keyBytes(change) + optionBytes(change);
-  if (change.kind !== "resolveHold" && change.kind !== "resizeHold") return keyBytes(change);
-  const { id, per, resolved = [] } = change;
-  // The change may need two periods in the log entry: the current and the previous one.
-  return (
-    keyBytes(change) + utf8Bytes(id) + (per === undefined ? 0 : 2 * perBytes(per)) + resolvedBytes(resolved)
-  );
+  switch (change.kind) {
+    case "add":
+      return keyBytes(change) + optionBytes(change);
+    case "set":
+    case "delete":
+    case "expire":
+      return keyBytes(change);
+    case "resolveHold":
+    case "resizeHold": {
+      const { id, per, resolved = [] } = change;
+      // The change may need two periods in the log entry: the current and the previous one.
+      const periodBytes = (per === undefined ? 0 : 2 * perBytes(per)) + resolvedBytes(resolved);
+      return keyBytes(change) + utf8Bytes(id) + periodBytes;
+    }
+    default:
+      return assertNever(change);
+  }
 }

@@ -177,7 +177,7 @@ export function performInSession(
 }
 
 function isFull({ format, limits }: Transaction, session: OpenSessionRow): boolean {
-  return format === 3 && sessionBytes(session) >= limits.sessionBytesMax;
+  return format >= 3 && sessionBytes(session) >= limits.sessionBytesMax;
 }
 
 function liveSession(transaction: Transaction, id: number): OpenSessionRow | undefined {

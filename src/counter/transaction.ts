@@ -1,6 +1,6 @@
 /** The working state while one log entry is applied: its time, the totals, and the counters changed so far. */
 
-import { assert } from "../base/index.ts";
+import { assert, type PayloadFormat } from "../base/index.ts";
 import type {
   Limits,
   MetLimit,
@@ -17,7 +17,7 @@ import { WriteSet } from "./write-set.ts";
 export interface Transaction {
   readonly table: WorkingSet;
   readonly limits: Limits;
-  readonly format: Payload["format"];
+  readonly format: PayloadFormat;
   readonly periods: Payload["periods"];
   /** The log time of this entry: the sum of `Payload.elapsed` over all entries up to and including this one, ms. */
   readonly now: number;
@@ -28,18 +28,15 @@ export interface Transaction {
 
 export function beginTransaction(
   table: WorkingSet,
-  { format, elapsed, time = 0, periods }: Omit<Payload, "items">,
+  { format: timedFormat, elapsed, time = 0, periods }: Omit<Payload, "items">,
   limits: Limits,
 ): Transaction {
+  const format = timedFormat ?? 1;
   assert(Number.isSafeInteger(elapsed) && elapsed >= 0, "apply: log time does not run backwards");
   const before = table.totals();
   const now = before.logTime + elapsed;
   const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
-  const writeSet = new WriteSet(
-    table,
-    totals,
-    format === undefined ? Number.POSITIVE_INFINITY : limits.idsRemoved,
-  );
+  const writeSet = new WriteSet(table, totals, format === 1 ? Number.POSITIVE_INFINITY : limits.idsRemoved);
   return { table, limits, format, periods, now, totals, writeSet, sessions: new Map() };
 }
 

@@ -1,6 +1,12 @@
 /** Commands, outcomes, and the rows that the state machine stores. */
 
-import { assert, type ErrorCode, type Hash52, IDEMPOTENCY_WINDOW_MS } from "../base/index.ts";
+import {
+  assert,
+  type ErrorCode,
+  type Hash52,
+  IDEMPOTENCY_WINDOW_MS,
+  type PayloadFormat,
+} from "../base/index.ts";
 
 /**
  * When a counter or a hold (a temporary add) expires, on the cluster's clock (`Totals.time`): at a timestamp (ms since
@@ -224,10 +230,10 @@ export interface Command {
 export interface Payload {
   /**
    * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
-   * and `max` both apply to every add, whatever its sign. Format 3 enforces `Limits.sessionBytesMax`, refuses an add
-   * whose expiry has passed, reports `Changed.hold`, and reports the limit of a batch that resets last.
+   * and `max` both apply to every add, whatever its sign. Formats from 3 on enforce `Limits.sessionBytesMax`, refuse an add
+   * whose expiry has passed, report `Changed.hold`, and report the limit of a batch that resets last.
    */
-  readonly format?: 2 | 3 | undefined;
+  readonly format?: Exclude<PayloadFormat, 1> | undefined;
   /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
   readonly elapsed: number;
   /**

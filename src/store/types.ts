@@ -1,5 +1,6 @@
 /** The interface between the node and its store. `openStore` returns a `NodeStore`. */
 
+import type { IdentityFormat } from "../base/index.ts";
 import type {
   CounterChange,
   CounterRow,
@@ -37,11 +38,7 @@ export interface KnownMember {
  * survive a rewrite.
  */
 export interface Identity {
-  /**
-   * The format of identity.json: 1 for cluster version 2, 2 for cluster version 3, and so on. A release that is too old
-   * for the cluster therefore refuses to open the directory.
-   */
-  readonly format: 1 | 2 | 3;
+  readonly format: IdentityFormat;
   readonly clusterId: string;
   readonly id: NodeId;
   /** The random id of this data directory: 32 hex digits, generated when the directory was initialised. */

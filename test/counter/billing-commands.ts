@@ -170,7 +170,7 @@ function historyIn(period: fc.Arbitrary<PeriodChoice>): fc.Arbitrary<(Payload & 
         const entry = { elapsed, time, periods: leaderPeriods(time) };
         return index < upgradeAt
           ? { ...entry, format: 2, items: items.filter(fitsSecondFormat) }
-          : { ...entry, format: 3, items };
+          : { ...entry, format: index < 2 * upgradeAt ? 3 : 4, items };
       });
     });
 }

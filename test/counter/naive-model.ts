@@ -239,7 +239,7 @@ export class NaiveModel {
     const [first] = refusals;
     if (first === undefined) return { kind: "done", results, replayed: false };
     Object.assign(this, before);
-    if (this.#format !== 3 || first.limit?.expiry === undefined) return first;
+    if ((this.#format ?? 1) < 3 || first.limit?.expiry === undefined) return first;
     const resetTime = ({ limit }: Refusal): number => (limit ? (limit.expiry?.at ?? Infinity) : -Infinity);
     const longest = refusals.reduce((best, one) => (resetTime(one) > resetTime(best) ? one : best));
     this.#note("batches that reported a later limit than their first", longest !== first);
@@ -270,7 +270,7 @@ export class NaiveModel {
   }
 
   #heldAfter(change: Change): Pick<Changed, "hold"> {
-    if (this.#format !== 3 || (change.kind !== "add" && change.kind !== "resizeHold")) return {};
+    if ((this.#format ?? 1) < 3 || (change.kind !== "add" && change.kind !== "resizeHold")) return {};
     const id = change.kind === "resizeHold" ? change.id : change.expiry?.holds && change.once;
     const held = id === undefined ? undefined : this.#hold(change.key, id);
     if (held?.hold === undefined) return {};
@@ -520,7 +520,7 @@ export class NaiveModel {
 
   /** Before format 3, an expiry in the past is accepted, and deletes the counter. */
   #hasPassed(expiry: Expiry | undefined): boolean {
-    return this.#format === 3 && expiry !== undefined && "at" in expiry && expiry.at <= this.time;
+    return (this.#format ?? 1) >= 3 && expiry !== undefined && "at" in expiry && expiry.at <= this.time;
   }
 
   #unchanged(key: string): Changed {

@@ -107,7 +107,7 @@ describe("the decoder", () => {
         if (bytes.includes(Buffer.alloc(1_000, 0x91))) continue;
         const ours = decoded(current, bytes);
         // The release does not know format 3.
-        if ((ours as current.Payload).format === 3) continue;
+        if (((ours as current.Payload).format ?? 1) >= 3) continue;
         expect(renamed(ours), hex(bytes)).toStrictEqual(decoded(released, bytes));
         if (ours !== "refused") accepted++;
       }

@@ -30,10 +30,13 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
   let checkout: ReturnType<typeof checkOutRelease> | undefined;
   afterAll(() => checkout?.remove());
 
-  function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
+  async function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
     requires(context, "history");
-    checkout ??= checkOutRelease(commit);
-    return import(join(checkout.folder, "src/counter/index.ts"));
+    checkout ??= checkOutRelease(commit, ["test/counter"]);
+    const released = await import(join(checkout.folder, "src/counter/index.ts"));
+    // From 0.3.0 on, the table in memory belongs to the tests.
+    if ("MemoryTable" in released) return released;
+    return { ...released, ...(await import(join(checkout.folder, "test/counter/memory-table.ts"))) };
   }
 
   function passesGate(item: current.Item): boolean {

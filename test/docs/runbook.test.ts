@@ -266,7 +266,7 @@ function damageLog(machine: string): void {
 
 /** What `npm start` prints. */
 const LAUNCHED = `Starting 3 nodes in ./data; this can take a while on a busy machine.
-raftally 0.3.0: created a cluster of 3 in ./data
+raftally 0.4.0: created a cluster of 3 in ./data
 
   node  role      url                      pid
   n1    follower  http://127.0.0.1:4000  13530

@@ -144,7 +144,7 @@ describe("a data directory that is not this node's", { timeout: PATIENT_MS }, ()
     // Of a newer version.
     const path = join(cluster.site("n2").directory, "identity.json");
     const text = readFileSync(path, "utf8");
-    writeFileSync(path, JSON.stringify({ ...JSON.parse(text), format: 4 }));
+    writeFileSync(path, JSON.stringify({ ...JSON.parse(text), format: 99 }));
     expect((await refusal(await cluster.start("n2"))).message).toMatch(/newer version/);
     await cluster.crash("n2");
 

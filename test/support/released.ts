@@ -12,13 +12,17 @@ export interface Release {
 
 export const FIRST_RELEASE: Release = { commit: "de31cc2", clusterVersion: 2 };
 export const SECOND_RELEASE: Release = { commit: "d00d9b88", clusterVersion: 3 };
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE];
+export const THIRD_RELEASE: Release = { commit: "39982b0e", clusterVersion: 4 };
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE];
 
 /**
  * The sources of the release, with the packages of this clone. To be removed by `remove`.
  * @throws {Error} if this clone does not contain the release.
  */
-export function checkOutRelease(commit: string = FIRST_RELEASE.commit): {
+export function checkOutRelease(
+  commit: string = FIRST_RELEASE.commit,
+  extraPaths: readonly string[] = [],
+): {
   readonly folder: string;
   remove(): void;
 } {
@@ -26,7 +30,7 @@ export function checkOutRelease(commit: string = FIRST_RELEASE.commit): {
   const folder = mkdtempSync(join(tmpdir(), "raftally-released-"));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   try {
-    const wanted = ["bin", "src", "package.json", "tsconfig.base.json"];
+    const wanted = ["bin", "src", "package.json", "tsconfig.base.json", ...extraPaths];
     const archive = execFileSync("git", ["archive", commit, ...wanted], { cwd: root, maxBuffer: 1e9 });
     execFileSync("tar", ["-x", "-C", folder], { input: archive });
     symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));

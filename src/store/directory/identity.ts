@@ -4,7 +4,14 @@
 
 import { randomBytes } from "node:crypto";
 import { dirname, join, resolve } from "node:path";
-import { defined, encodingOf, parseJson, TIMED_VERSION } from "../../base/index.ts";
+import {
+  defined,
+  encodingOf,
+  isKnownFormat,
+  NEWEST_FORMATS,
+  parseJson,
+  versionFormats,
+} from "../../base/index.ts";
 import {
   index,
   isNodeId,
@@ -154,7 +161,7 @@ export class IdentityFile {
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
   recordClusterVersion(version: number): Promise<Identity> {
-    const format = version > TIMED_VERSION ? 3 : 2;
+    const format = versionFormats(version).identity;
     return this.#serial.run(async () => {
       if (this.#identity.format < format) await this.#replace({ ...this.#identity, format });
       return this.#identity;
@@ -407,13 +414,13 @@ export function decodeIdentity(bytes: Uint8Array, path: string): Identity | Join
   if (typeof value !== "object" || value === null) throw damaged(path, "it is not an object");
   const fields = value as Record<string, unknown>;
   const format = fields["format"];
-  if (typeof format === "number" && format > 3) {
+  if (typeof format === "number" && format > NEWEST_FORMATS.identity) {
     throw new IdentityError(
       "newerFormat",
-      `${path} has format ${format} and this version of Raftally reads formats 1 to 3, so start the newer version.`,
+      `${path} has format ${format} and this version of Raftally reads formats 1 to ${NEWEST_FORMATS.identity}, so start the newer version.`,
     );
   }
-  if (format !== 1 && format !== 2 && format !== 3) throw wrongField(path, "format");
+  if (!isKnownFormat("identity", format)) throw wrongField(path, "format");
   return fields["joining"] === true
     ? decodeJoining(fields, path)
     : decodeMemberOfCluster({ ...fields, format }, path);

@@ -1,0 +1,23 @@
+import { describe, expect, it } from "vitest";
+import { FIRST_VERSION, isKnownFormat, NEWEST_VERSION, versionFormats } from "../../src/base/index.ts";
+
+describe("the formats of a cluster version", () => {
+  it.each([
+    [2, { payload: 1, identity: 1 }],
+    [3, { payload: 2, identity: 2 }],
+    [4, { payload: 3, identity: 3 }],
+  ])("stay as they were released for version %i", (version, formats) => {
+    expect(versionFormats(version)).toEqual(formats);
+  });
+
+  it("include an identity format that every earlier release refuses", () => {
+    for (let version = FIRST_VERSION; version < NEWEST_VERSION; version++)
+      expect(versionFormats(version + 1).identity).toBeGreaterThan(versionFormats(version).identity);
+  });
+
+  it("are known up to the newest version, and no further", () => {
+    const { identity } = versionFormats(NEWEST_VERSION);
+    const known = [0, 1, identity, identity + 1, "1"].map((format) => isKnownFormat("identity", format));
+    expect(known).toEqual([false, true, true, false, false]);
+  });
+});
