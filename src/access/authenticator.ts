@@ -1,10 +1,13 @@
 /**
  * Identifies clients by their tokens. The authenticator caches the token list that is stored in the node's state, and
  * refreshes the cache while requests arrive.
+ *
+ * The cache may be outdated by any amount, for example after a pause or a restart. Its time limits only make that rare.
+ * Revocations rely on `Caller.accessVersion` and on `confirm`.
  */
 
 import { assert, type RateLimit } from "../base/index.ts";
-import type { NodeRefusal, NodeService } from "../service/index.ts";
+import type { AccessVersion, NodeRefusal, NodeService } from "../service/index.ts";
 import { IdempotencyKeyCounts } from "./idempotency-key-counts.ts";
 import { COUNT_ANY_KEY, EVERYTHING, PERMISSIONS, type Permissions, unmet } from "./permissions.ts";
 import { type RefusalCounts, Refusals } from "./refusals.ts";
@@ -22,6 +25,8 @@ export interface Caller {
   readonly tenant?: string | undefined;
   /** The token's own rate limit. */
   readonly rateLimit?: RateLimit | undefined;
+  /** The caller's writes and linearizable reads must carry this version. */
+  readonly accessVersion?: AccessVersion;
 }
 
 /**
@@ -37,17 +42,14 @@ export function validCaller(caller: Identified): Caller | undefined {
 }
 
 /**
- * How fresh the token list must be. `latest`: this node's own state is enough, as for stale reads. `current`: the list must include
- * every change that the cluster made more than a second ago.
+ * How fresh the token list must be. `latest`: this node's own state is enough, as for stale reads. `current`: the node must
+ * have had contact with a leader within the last second.
  */
 export type Freshness = "latest" | "current";
 
 /** A token cache older than this many ms is refreshed in the background. Requests keep using the cache meanwhile. */
 const FRESH_MS = 250;
-/**
- * If the token cache is older than this many ms, requests wait for a refresh, because a revoked token must be refused
- * within a second.
- */
+/** If the token cache is older than this many ms, requests wait for a refresh. */
 const STALE_MS = 750;
 /**
  * The token cache may lag behind the cluster by this many ms. If it lags more, as during a network partition, a request
@@ -73,7 +75,9 @@ export class Authenticator {
    */
   #derived: ReadonlyMap<string, Caller>;
   #list: AccessList = { anyone: undefined, tokens: new Map() };
-  #anonymous: Caller = makeCaller({}, this.#list);
+  /** The log index at which `#list` was read. */
+  #version = 0;
+  #anonymous: Caller = makeCaller({}, this.#list, this.#version);
   /** The cache of verified tokens, keyed by the token's text. */
   #verified: Map<string, VerifiedToken> = new Map();
   /** The number of settings changes that the node had applied (`settingsChanged`) when the token list was read. */
@@ -88,6 +92,8 @@ export class Authenticator {
    * share its result.
    */
   #nextQuery: Promise<NodeRefusal | undefined> | undefined;
+  /** Like `#nextQuery`, for callers that are known to be valid. They do not wait for `QUERY_INTERVAL_MS`. */
+  #nextConfirmation: Promise<NodeRefusal | undefined> | undefined;
   readonly #uses: Map<string, LastUse> = new Map();
   readonly #others: () => Promise<readonly TokenUses[]>;
 
@@ -114,6 +120,11 @@ export class Authenticator {
   /** Whether access control is off, so that every client has all permissions. */
   get isOpen(): boolean {
     return this.#list.anyone === undefined;
+  }
+
+  /** Whether the node has a cluster secret, and therefore accepts an operator token. */
+  get hasSecret(): boolean {
+    return this.#derived.size > 0;
   }
 
   /**
@@ -168,6 +179,24 @@ export class Authenticator {
     return this.#lookUp(token) ?? this.#anonymous;
   }
 
+  /**
+   * Identifies a client by rules that include every change that was acknowledged before this call, which needs a
+   * majority. The caller has no `accessVersion`, so a request is authorized at most twice however often the rules change.
+   * Calls that are made together resolve in their order.
+   */
+  async confirm(token: string | undefined): Promise<Identified> {
+    const query = async (): Promise<NodeRefusal | undefined> => {
+      await new Promise((resolve) => setImmediate(resolve));
+      this.#nextConfirmation = undefined;
+      return await this.#read("linearizable");
+    };
+    this.#nextConfirmation ??= query();
+    const refusal = await this.#nextConfirmation;
+    if (refusal !== undefined) return unconfirmed(refusal);
+    const caller = this.#lookUp(token) ?? this.#unknownCaller();
+    return caller === "unknown" ? caller : { ...caller, accessVersion: undefined };
+  }
+
   #identify(
     token: string | undefined,
     freshness: Freshness,
@@ -205,7 +234,7 @@ export class Authenticator {
 
   #findByHash(hash: string): Caller | undefined {
     const token = this.#list.tokens.get(hash);
-    return token === undefined ? undefined : makeCaller(token, this.#list);
+    return token === undefined ? undefined : makeCaller(token, this.#list, this.#version);
   }
 
   /** Handles a token that is not in the cache, by querying the cluster if access control is on. */
@@ -218,7 +247,7 @@ export class Authenticator {
    * While access control is off, a client with an unknown token counts as anonymous: the token may be meant for a proxy
    * in front of the node.
    */
-  #unknownCaller(): Identified {
+  #unknownCaller(): Caller | "unknown" {
     return this.isOpen ? this.#anonymous : "unknown";
   }
 
@@ -262,12 +291,24 @@ export class Authenticator {
     const result = await this.#service.read({ kind: "settings" }, consistency);
     if (result.kind === "failed") return result;
     assert(result.answer.kind === "settings", "access: a settings query returns settings");
-    this.#list = accessOf(result.answer.settings);
-    this.#anonymous = makeCaller({}, this.#list);
-    this.#verified = new Map();
+    // Concurrent reads may finish in any order.
+    if (result.index >= this.#version) {
+      this.#list = accessOf(result.answer.settings);
+      this.#version = result.index;
+      this.#anonymous = makeCaller({}, this.#list, this.#version);
+      this.#verified = new Map();
+    }
     if (consistency === "linearizable") this.#completeMs = Math.max(this.#completeMs, beganMs);
     return undefined;
   }
+}
+
+/** Converts a timeout of the read of the token list into an error that clients expect from a write. */
+export function unconfirmed(refusal: NodeRefusal): NodeRefusal {
+  if (refusal.code !== "READ_TIMEOUT") return refusal;
+  const detail =
+    "this node could not confirm with a leader that its tokens and permissions are up to date; retry, or ask another node";
+  return { ...refusal, code: "NO_LEADER", detail };
 }
 
 /** When a token was last used in this thread. The object is mutated, because every request updates it. */
@@ -326,6 +367,7 @@ const INCREMENT_TENANT = "increment-only";
 function makeCaller(
   { name, may = {}, expiresMs = Number.POSITIVE_INFINITY, tenant, rateLimit }: Holder,
   { anyone }: AccessList,
+  accessVersion: number,
 ): Caller {
   const permissions = anyone === undefined ? EVERYTHING : mergePermissions(may, anyone);
   const { increment = [] } = name === undefined ? permissions : may;
@@ -337,6 +379,7 @@ function makeCaller(
     expiresMs,
     tenant: tenant ?? (onlyIncrements ? INCREMENT_TENANT : undefined),
     rateLimit,
+    accessVersion,
   };
 }
 

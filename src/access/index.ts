@@ -16,6 +16,7 @@ export {
   type Caller,
   type Identified,
   type TokenUses,
+  unconfirmed,
   validCaller,
 } from "./authenticator.ts";
 export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts.ts";
@@ -34,7 +35,6 @@ export {
 } from "./permissions.ts";
 export type { RefusalCounts } from "./refusals.ts";
 export {
-  ACCESS_SETTING,
   type AccessList,
   accessOf,
   encodePermissions,
@@ -43,6 +43,5 @@ export {
   memberToken,
   newToken,
   operatorToken,
-  TOKEN_SETTING,
   tokenNameProblem,
 } from "./tokens.ts";

@@ -2,18 +2,8 @@
 
 import { createHash, createHmac, randomBytes } from "node:crypto";
 import { isRateLimit, type RateLimit } from "../base/index.ts";
+import { ACCESS_SETTING, TOKEN_SETTING } from "../counter/index.ts";
 import { PERMISSIONS, type Permissions } from "./permissions.ts";
-
-/**
- * The prefix of the cluster settings that store tokens: the token `shop` is stored as `token:shop`. The setting holds a
- * hash of the token, never the token itself.
- */
-export const TOKEN_SETTING = "token:";
-/**
- * The name of the setting that holds the permissions of anonymous clients. Without this setting, anonymous clients have
- * all permissions.
- */
-export const ACCESS_SETTING = "access";
 
 export interface Token {
   readonly name: string;

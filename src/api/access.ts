@@ -11,7 +11,7 @@ import {
   refusalText,
   unmet,
 } from "../access/index.ts";
-import type { ErrorCode } from "../base/index.ts";
+import { defined, type ErrorCode } from "../base/index.ts";
 import { isRelayed } from "../legacy-forwarding/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
 import { type ApiContext, type ApiHandler, Call, type Route, type RoutePermission } from "./call.ts";
@@ -68,7 +68,7 @@ export class AccessGate {
   /** Wraps the route's handler with the check of the route's permission. */
   guard(route: Route): ApiHandler {
     const need = route.permission;
-    const isAudited = route.method !== "GET" && (need === "operate" || need === "operator");
+    const isAudited = route.method !== "GET" && isForOperators(route);
     const handler = isAudited ? this.#withAuditLog(route.handler) : route.handler;
     if (need === "nothing") return handler;
     return (context) => {
@@ -91,7 +91,7 @@ export class AccessGate {
     // A stream may start on a possibly outdated token list, because the caller is checked again while the stream is
     // open.
     if (stream) return this.#identifyWatcher(context, target, token);
-    return this.#authenticator.identify(token, target.includes("consistency=stale") ? "latest" : "current");
+    return this.#authenticator.identify(token, isStale(target) ? "latest" : "current");
   }
 
   /**
@@ -107,9 +107,17 @@ export class AccessGate {
     const untilMs = performance.now() + (isResumed ? STARTUP_WAIT_MS : 0);
     for (;;) {
       const caller = await this.#authenticator.identify(token, "latest");
-      if (caller === "unknown" || !("kind" in caller) || performance.now() >= untilMs) return caller;
+      if (caller !== "unknown" && !("kind" in caller))
+        return isResumed && !isStale(target) ? await this.#confirmWatcher(token, caller) : caller;
+      if (caller === "unknown" || performance.now() >= untilMs) return caller;
       await sleep(STREAM_RECHECK_MS);
     }
+  }
+
+  /** A resumed stream starts without a read that could check the caller's access version. It needs no majority, either. */
+  async #confirmWatcher(token: string | undefined, cached: Caller): Promise<Identified> {
+    const caller = cached.accessVersion === undefined ? cached : await this.#authenticator.confirm(token);
+    return caller !== "unknown" && "kind" in caller ? cached : caller;
   }
 
   #admit(context: ApiContext, request: Routed, caller: Identified): Response | Promise<Response> {
@@ -121,14 +129,24 @@ export class AccessGate {
 
   #serve(
     context: ApiContext,
-    { route: { permission: need, stream }, handler, token }: Routed,
+    request: Routed,
     caller: Exclude<Identified, "unknown">,
   ): Response | Promise<Response> {
+    const { route, handler, token } = request;
+    const { permission: need, stream } = route;
     if ("kind" in caller) {
       // The node cannot identify the caller at the moment. Operator routes fail right here. Other routes fail later, in
       // `requirePermissions`, so that they can report the error in their own format.
-      if (need === "operate" || need === "operator") throw toProblemError(caller);
-    } else checkRoutePermission(caller, need);
+      if (isForOperators(route)) throw toProblemError(caller);
+    } else {
+      checkRoutePermission(caller, need);
+      const { accessVersion } = caller;
+      const confirm = (): Promise<Identified> => this.#authenticator.confirm(token);
+      // Membership changes carry no access version, and operators' requests are too rare for the extra read to matter.
+      if (accessVersion !== undefined && isForOperators(route) && route.skipsConfirmation !== true)
+        return confirm().then((confirmed) => this.#serve(context, request, requireKnownToken(confirmed)));
+      context.set("authorization", { accessVersion, confirm });
+    }
     if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
       context.set("caller", caller);
     const outgoing = context.env?.outgoing;
@@ -200,6 +218,28 @@ interface OpenStream {
   readonly context: ApiContext;
   readonly token: string | undefined;
   readonly caller: Exclude<Identified, "unknown">;
+}
+
+function isForOperators({ permission }: Route): boolean {
+  return permission === "operate" || permission === "operator";
+}
+
+function isStale(target: string): boolean {
+  return target.includes("consistency=stale");
+}
+
+/**
+ * Identifies the caller of a request again, by rules that are newer than the request.
+ * @throws {ProblemError} TOKEN_REQUIRED.
+ */
+export async function confirmCaller({ authorization }: Call): Promise<Caller | NodeRefusal> {
+  return requireKnownToken(await defined(authorization, "access: the request was admitted").confirm());
+}
+
+/** @throws {ProblemError} TOKEN_REQUIRED. */
+function requireKnownToken(caller: Identified): Caller | NodeRefusal {
+  if (caller === "unknown") throw unknownTokenError();
+  return caller;
 }
 
 export function toProblemError({ code, detail, retryAfterMs }: NodeRefusal): ProblemError {

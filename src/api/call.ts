@@ -6,6 +6,7 @@ import type { HttpBindings } from "@hono/node-server";
 import type { Context, Hono } from "hono";
 import type { Identified, Permission } from "../access/index.ts";
 import { encodingOf } from "../base/index.ts";
+import type { AccessVersion } from "../service/index.ts";
 import { LaneRequest } from "./fast-lane.ts";
 import { ProblemError } from "./problem.ts";
 import { originForm } from "./target.ts";
@@ -15,9 +16,18 @@ import { whyNotUtf8 } from "./unreadable.ts";
  * Hono's environment. `Bindings` holds Node's request and response objects, which in-process calls (`app.request`) do
  * not have.
  */
-export type ApiEnv = { Bindings: Partial<HttpBindings>; Variables: { caller?: KnownCaller } };
+export type ApiEnv = {
+  Bindings: Partial<HttpBindings>;
+  Variables: { caller?: KnownCaller; authorization?: Authorization };
+};
 /** The identified caller, or the reason why the node cannot determine the caller's permissions. */
 type KnownCaller = Exclude<Identified, "unknown">;
+/** The rules by which a request was admitted. */
+interface Authorization {
+  readonly accessVersion: AccessVersion;
+  /** Identifies the caller again (see `Authenticator.confirm`). */
+  confirm(): Promise<Identified>;
+}
 /** The Hono application. `serveApi` serves it over HTTP, and `app.request` calls it in-process. */
 export type Api = Hono<ApiEnv>;
 export type ApiContext = Context<ApiEnv>;
@@ -52,6 +62,8 @@ export class Call {
   readonly target: string;
   /** Undefined for an anonymous caller who has all permissions. */
   readonly caller: KnownCaller | undefined;
+  /** Undefined on a public route, and if the node cannot identify the caller. */
+  readonly authorization: Authorization | undefined;
   readonly #request: Request;
   readonly #incoming: IncomingMessage | undefined;
   #body: Buffer | undefined;
@@ -63,6 +75,7 @@ export class Call {
     this.#incoming = env?.incoming;
     this.target = targetOf(this.#request, env);
     this.caller = context.get("caller");
+    this.authorization = context.get("authorization");
   }
 
   get method(): string {
@@ -326,6 +339,8 @@ export interface Route {
   readonly handler: ApiHandler;
   /** Set for event streams. The caller's permission is checked again while the stream is open. */
   readonly stream?: true;
+  /** Set for routes of operators that work without a majority. The other such routes first confirm their caller. */
+  readonly skipsConfirmation?: true;
   /** Set for GET routes that do not accept HEAD. */
   readonly noHead?: true;
   /** Set for routes without a rate limit, such as health checks. */

@@ -2,15 +2,22 @@
  * Gets requests to the leader. A follower either redirects the client, or lets its `NodeService` forward the request
  * over the peer connection and builds the response itself.
  *
- * The leader trusts what a peer forwards and never sees the client's token. A request is therefore forwarded only after
- * its caller has been authorized against a current token list.
+ * The leader never sees the client's token. It checks only that the rules which authorized a write are still in force, and
+ * a leader of an older release trusts the follower. A request is therefore forwarded only after its caller has been
+ * authorized against a current token list.
  */
 
-import type { Authenticator, Caller } from "../access/index.ts";
+import { type Authenticator, type Caller, unconfirmed } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
 import { HttpForwarder, usesLegacyForwarding } from "../legacy-forwarding/index.ts";
-import type { LeaderOptions, NodeRefusal, NodeService, Redirect } from "../service/index.ts";
-import { parseBearer, unknownTokenError } from "./access.ts";
+import {
+  isAccessChanged,
+  type LeaderOptions,
+  type NodeRefusal,
+  type NodeService,
+  type Redirect,
+} from "../service/index.ts";
+import { confirmCaller, parseBearer, unknownTokenError } from "./access.ts";
 import type { Call } from "./call.ts";
 import { prefers } from "./prefer.ts";
 import { problemResponse } from "./problem.ts";
@@ -24,7 +31,7 @@ interface LeaderResult {
 interface LeaderRequest<T extends LeaderResult> {
   readonly call: Call;
   /**
-   * Repeats the route's permission checks before the request is forwarded.
+   * Repeats the route's permission checks before the request is forwarded, and after the access rules have changed.
    * @throws {ProblemError} if `caller` lacks a permission.
    */
   authorize(caller: Caller): void;
@@ -127,10 +134,11 @@ export class LeaderRouter {
    */
   async #redirect<T extends LeaderResult>(request: LeaderRequest<T>): Promise<Response> {
     const { call } = request;
-    const result =
+    let result =
       call.caller !== undefined && "kind" in call.caller
         ? this.#redirectOrRefuse(call.caller)
         : await request.submit({ forward: false });
+    if (isAccessChanged(result)) result = await resubmit(request, { forward: false });
     if (!isRedirect(result)) return request.respond(result);
     const scheme = call.header(SCHEME);
     const keepsScheme = scheme === undefined || result.url.startsWith(`${scheme}:`);
@@ -148,12 +156,13 @@ export class LeaderRouter {
     if ("kind" in caller) {
       // Over HTTP the token is forwarded with the request, so the leader can identify the caller.
       const result = usesLegacyForwarding(this.#service) ? this.#redirectOrRefuse(caller) : caller;
-      return isRedirect(result) ? result : request.respond(staleTokensRefusal(result));
+      return isRedirect(result) ? result : request.respond(unconfirmed(result));
     }
     request.authorize(caller);
     const { id, cluster } = this.#service;
     const before = cluster.view.leader;
-    const result = await request.submit({ forward: true });
+    let result: T | Redirect | NodeRefusal = await request.submit({ forward: true });
+    if (isAccessChanged(result)) result = await resubmit(request, { forward: true });
     if (isRedirect(result)) return result;
     const response = request.respond(result);
     // The leader from before the request is preferred, because the request itself may have transferred the leadership.
@@ -190,12 +199,15 @@ function needsForwarding(call: Call): boolean {
   return call.header("authorization") !== undefined && !prefers(prefer, "redirect");
 }
 
-/** Converts a timeout of the read of the token list into an error that clients expect from a write. */
-function staleTokensRefusal(refusal: NodeRefusal): NodeRefusal {
-  if (refusal.code !== "READ_TIMEOUT") return refusal;
-  const detail =
-    "this node could not confirm with a leader that its tokens and permissions are up to date; retry, or ask another node";
-  return { ...refusal, code: "NO_LEADER", detail };
+/** Authorizes and submits a request again, after the leader has refused it because the access rules have changed. */
+async function resubmit<T extends LeaderResult>(
+  request: LeaderRequest<T>,
+  options: LeaderOptions,
+): Promise<T | Redirect | NodeRefusal> {
+  const caller = await confirmCaller(request.call);
+  if ("kind" in caller) return caller;
+  request.authorize(caller);
+  return await request.submit(options);
 }
 
 function isRedirect<T extends LeaderResult>(result: T | Redirect): result is Redirect {

@@ -1,10 +1,10 @@
 /** The parameters and steps that all reads share. */
 
-import { needsOfQuery } from "../access/index.ts";
+import { type Need, needsOfQuery } from "../access/index.ts";
 import { assert, type ErrorCode } from "../base/index.ts";
 import { KEY_BYTES_MAX } from "../counter/index.ts";
-import type { Consistency, NodeService, ReadResult } from "../service/index.ts";
-import { requirePermissions } from "./access.ts";
+import { type Consistency, isAccessChanged, type NodeService, type ReadResult } from "../service/index.ts";
+import { confirmCaller, requirePermissions } from "./access.ts";
 import type { Call } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import { choice, limitedText, wholeNumber } from "./request/query.ts";
@@ -59,6 +59,11 @@ export interface Freshness {
   readonly minIndex?: number | undefined;
 }
 
+export interface CallerRead extends Freshness {
+  /** The permissions that the caller needs. The default is to need `read` for all that the query returns. */
+  readonly needs?: () => readonly Need[];
+}
+
 export const LINEARIZABLE: Freshness = { consistency: "linearizable" };
 
 export type StateQuery = Parameters<NodeService["read"]>[0];
@@ -82,27 +87,39 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
   call: Call,
   service: NodeService,
   query: StateQuery & { readonly kind: Kind },
-  { consistency, minIndex }: Freshness,
+  { consistency, minIndex, needs = () => needsOfQuery(query) }: CallerRead,
 ): Promise<StateRead<Kind>> {
-  requirePermissions(call, () => needsOfQuery(query));
-  return await readState<Kind>(service, query, { consistency, minIndex });
+  requirePermissions(call, needs);
+  let result = await service.read(query, consistency, minIndex, call.authorization?.accessVersion);
+  if (isAccessChanged(result)) {
+    requirePermissions({ caller: await confirmCaller(call) }, needs);
+    result = await service.read(query, consistency, minIndex);
+  }
+  return toStateRead<Kind>(result, query.kind, consistency);
 }
 
 /**
- * Reads without checking permissions. Use this only if the permissions were already checked, or if the client does not
- * see the result.
+ * Reads without checking permissions. Use this only for a caller that has been confirmed (see `AccessGate`), or if the
+ * client does not see the result.
  */
 export async function readState<Kind extends StateQuery["kind"]>(
   service: NodeService,
   query: StateQuery & { readonly kind: Kind },
   { consistency, minIndex }: Freshness,
 ): Promise<StateRead<Kind>> {
-  const result = await service.read(query, consistency, minIndex);
+  return toStateRead<Kind>(await service.read(query, consistency, minIndex), query.kind, consistency);
+}
+
+/** @throws {ProblemError} QUERY_TOO_LARGE, or the error with which the node has refused the read. */
+function toStateRead<Kind extends StateQuery["kind"]>(
+  result: ReadResult,
+  kind: Kind,
+  consistency: Consistency,
+): StateRead<Kind> {
   if (result.kind === "failed") {
     throw new ProblemError(result.code, result.detail, { retryAfterMs: result.retryAfterMs });
   }
   const { index, term, ageMs } = result;
-  const { kind }: { readonly kind: Kind } = query;
   const answer: QueryAnswer = result.answer;
   if (hasKind(answer, "tooMuch")) {
     throw new ProblemError(answer.busy === true ? "OVERLOADED" : "QUERY_TOO_LARGE", answer.detail);

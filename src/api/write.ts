@@ -56,7 +56,8 @@ export function performWrite(
     authorize,
     submit: ({ forward }) => {
       const owned = withTenant(command, authorized?.tenant);
-      return forward ? service.forward(owned) : service.write(owned);
+      const accessVersion = (authorized ?? call.authorization)?.accessVersion;
+      return forward ? service.forward(owned, accessVersion) : service.write(owned, accessVersion);
     },
     respond: (result) => {
       if (result.kind === "applied")

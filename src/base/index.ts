@@ -33,6 +33,7 @@ export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
 export { ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, IDEMPOTENCY_WINDOW_MS } from "./timing.ts";
 export {
+  ACCESS_GUARD_VERSION,
   DATABASES_VERSION,
   FIRST_VERSION,
   FORWARDING_VERSION,

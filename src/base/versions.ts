@@ -28,6 +28,8 @@ export const TENANTS_VERSION = 4;
 export const METERING_VERSION = 4;
 /** The first cluster version with the `increment` permission and the rate limits of tokens. */
 export const TOKEN_LIMITS_VERSION = 4;
+/** The first cluster version in which every forwarded write carries the version of the rules that authorized it. */
+export const ACCESS_GUARD_VERSION = 5;
 /** The newest cluster version that this program supports. */
 export const NEWEST_VERSION = 5;
 

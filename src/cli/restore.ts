@@ -2,9 +2,9 @@
 
 import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
-import { TOKEN_SETTING } from "../access/index.ts";
 import { defined } from "../base/index.ts";
 import { type Json, printExact } from "../client/index.ts";
+import { TOKEN_SETTING } from "../counter/index.ts";
 import {
   describeFailure,
   EntryFailure,

@@ -21,6 +21,8 @@ export interface Bundle extends Omit<Combined, "items"> {
   readonly forward?: true;
   /** If set, `data` holds scripts for the leader to run, and never enters the log. Their effects become one item. */
   readonly isScript?: true;
+  /** The version of the access rules that authorized the commands. The leader checks it, and it does not enter the log. */
+  readonly accessVersion?: number | undefined;
 }
 
 const scratch = new WireWriter();

@@ -45,6 +45,7 @@
  * format; tests pin the current one.
  */
 
+export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
 export { isPlain } from "./add.ts";
 export {
   commandProblem,

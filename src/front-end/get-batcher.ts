@@ -1,7 +1,7 @@
 /** Batches the single-counter reads that arrive in one turn of the event loop into one query. */
 
 import { assert } from "../base/index.ts";
-import type { ReadResult } from "../service/index.ts";
+import type { AccessVersion, ReadResult } from "../service/index.ts";
 
 /** The maximum number of counters in one query. */
 const KEYS_MAX = 256;
@@ -12,15 +12,20 @@ interface PendingGet {
   readonly reject: (error: Error) => void;
 }
 
-type RunQuery = (query: {
-  readonly kind: "getMany";
-  readonly keys: readonly string[];
-}) => Promise<ReadResult>;
+type RunQuery = (
+  query: {
+    readonly kind: "getMany";
+    readonly keys: readonly string[];
+  },
+  accessVersion: AccessVersion,
+) => Promise<ReadResult>;
 
 export class GetBatcher {
   readonly #runQuery: RunQuery;
   readonly #defer: (send: () => void) => void;
   #pending: PendingGet[] = [];
+  /** The access version that all pending reads share. */
+  #accessVersion: AccessVersion;
 
   /** @param defer - schedules a function to run after all reads of the current event loop turn have arrived. */
   constructor(runQuery: RunQuery, defer: (send: () => void) => void) {
@@ -28,7 +33,9 @@ export class GetBatcher {
     this.#defer = defer;
   }
 
-  read(key: string): Promise<ReadResult> {
+  read(key: string, accessVersion?: AccessVersion): Promise<ReadResult> {
+    if (accessVersion !== this.#accessVersion) this.#send();
+    this.#accessVersion = accessVersion;
     return new Promise((resolve, reject) => {
       if (this.#pending.length === 0) this.#defer(() => this.#send());
       this.#pending.push({ key, resolve, reject });
@@ -40,7 +47,7 @@ export class GetBatcher {
     const gets = this.#pending;
     if (gets.length === 0) return;
     this.#pending = [];
-    this.#runQuery({ kind: "getMany", keys: gets.map(({ key }) => key) }).then(
+    this.#runQuery({ kind: "getMany", keys: gets.map(({ key }) => key) }, this.#accessVersion).then(
       (result) => resolveAll(gets, result),
       (error: Error) => {
         for (const { reject } of gets) reject(error);

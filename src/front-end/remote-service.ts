@@ -79,13 +79,16 @@ function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
   // state, and the API's watch streams rely on that to get a consistent result from several reads.
   const withNextMessage = (send: () => void): void => node.beforeFlush(send);
   const gets = {
-    linearizable: new GetBatcher((query) => node.call("read", query, "linearizable"), withNextMessage),
+    linearizable: new GetBatcher(
+      (query, access) => node.call("read", query, "linearizable", 0, access),
+      withNextMessage,
+    ),
     stale: new GetBatcher((query) => node.call("read", query, "stale"), withNextMessage),
   };
-  return (query, consistency, minIndex = 0) =>
+  return (query, consistency, minIndex = 0, accessVersion = undefined) =>
     query.kind === "get" && query.per === undefined && minIndex === 0
-      ? gets[consistency].read(query.key)
-      : node.call("read", query, consistency, minIndex);
+      ? gets[consistency].read(query.key, accessVersion)
+      : node.call("read", query, consistency, minIndex, accessVersion);
 }
 
 function remoteTelemetry(

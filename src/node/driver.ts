@@ -96,6 +96,8 @@ const LATE_TICKS = 2;
  * down.
  */
 const EARLY_MS = 1;
+/** The process counts as having been paused if its tick timer is overdue by more than this many ms. */
+const PAUSE_MS = 100;
 
 export class NodeDriver {
   readonly #options: DriverOptions;
@@ -132,6 +134,7 @@ export class NodeDriver {
   /** When the next ticks must be passed to the reducer. */
   #untilMs = 0;
   #firesMs = 0;
+  #steppedMs = performance.now();
   #drainScheduled = false;
   #closed = false;
   /** When this node learnt that it was removed. */
@@ -245,6 +248,9 @@ export class NodeDriver {
   #step(event: NodeEvent): void {
     if (this.#closed) return;
     const nowMs = performance.now();
+    if (nowMs - Math.max(this.#untilMs, this.#steppedMs) > PAUSE_MS)
+      this.#reducer.step({ kind: "resumed" }, nowMs);
+    this.#steppedMs = nowMs;
     this.#reducer.step(event, nowMs);
     if (!isRoutine(event)) {
       this.#workedMs = nowMs;
@@ -291,7 +297,10 @@ export class NodeDriver {
       this.#telemetry.sent(message);
       this.#transport.send(message.to, { kind: "raft", message });
     }
-    for (const forward of effects.forward) sendWrite(this.#transport, forward, (event) => this.feed(event));
+    for (const forward of effects.forward) {
+      const linkVersion = this.#reachable.get(forward.to);
+      sendWrite(this.#transport, { ...forward, linkVersion }, (event) => this.feed(event));
+    }
     // Respond before handing work to the state worker, because clients are waiting.
     this.#respond(effects.responses);
     if (restore !== undefined) this.#restore(restore);

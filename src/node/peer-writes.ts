@@ -3,7 +3,7 @@
  * response holds its packed outcomes (outcome-columns.ts). Neither node decodes them on its main thread.
  */
 
-import { ERRORS } from "../base/index.ts";
+import { ACCESS_GUARD_VERSION, ERRORS } from "../base/index.ts";
 import type { Bundle } from "../counter/index.ts";
 import { term } from "../raft/index.ts";
 import { type BundleResult, isTimeZone, type NodeRefusal } from "../service/index.ts";
@@ -15,27 +15,42 @@ type Fields = Readonly<Record<string, unknown>>;
 /** Sends a bundle to the leader. A lost request needs no handling here, because the reducer resends it or consults the log. */
 export function sendWrite(
   transport: Pick<Transport, "request">,
-  { to, origin, bundle: { data, items, commands, bytes, periods, isScript } }: Forward,
+  { to, origin, bundle, linkVersion }: Forward & { readonly linkVersion?: number | undefined },
   feed: (event: NodeEvent) => void,
 ): void {
+  const { data, items, commands, bytes, periods, isScript, accessVersion } = bundle;
   const { seq } = origin;
   const onResponse = (body: unknown): void => {
     const result = decodeResult(body);
     if (result !== undefined) feed({ kind: "forwardResult", seq, result });
   };
   const request = { kind: "write", ...origin, data, items, commands, bytes, periods, isScript };
-  transport.request(to, request, onResponse, () => undefined);
+  // The link's version decides, because this node may not know yet that the cluster has been upgraded.
+  const isLeaderOld = linkVersion !== undefined && linkVersion < ACCESS_GUARD_VERSION;
+  transport.request(to, isLeaderOld ? request : { ...request, accessVersion }, onResponse, () => undefined);
 }
 
 /** Returns undefined if the request is malformed. */
 export function decodeWrite(
   request: Fields,
 ): { readonly bundle: Bundle; readonly origin: Origin } | undefined {
-  const { sender, seq, data, items, commands, bytes, periods, isScript, term: inTerm } = request;
+  const {
+    sender,
+    seq,
+    data,
+    items,
+    commands,
+    bytes,
+    periods,
+    isScript,
+    accessVersion,
+    term: inTerm,
+  } = request;
   if (!isCount(inTerm) || !isCount(sender) || !isCount(seq) || !(data instanceof Uint8Array))
     return undefined;
   if (!isCount(items) || !isCount(commands) || !isCount(bytes)) return undefined;
-  const bundle = { data, items, commands, bytes };
+  if (accessVersion !== undefined && !isCount(accessVersion)) return undefined;
+  const bundle = { data, items, commands, bytes, accessVersion };
   const origin = { term: term(inTerm), sender, seq };
   if (isScript === true) return { bundle: { ...bundle, isScript }, origin };
   if (periods === undefined) return { bundle, origin };
@@ -64,9 +79,11 @@ export function respondToWrite(responder: Pick<Responder, "end">, result: Bundle
 
 /** Returns undefined if the response is not a result that this version knows. */
 function decodeResult(body: unknown): BundleResult | undefined {
-  const { kind, records, text, index, term, note, code, detail, retryAfterMs } = Object(body) as Fields;
+  const { kind, records, text, index, term, note, code, detail, retryAfterMs, isAccessChanged } = Object(
+    body,
+  ) as Fields;
   if (kind === "failed" && isCode(code) && typeof detail === "string" && isCount(retryAfterMs))
-    return { kind, code, detail, retryAfterMs };
+    return { kind, code, detail, retryAfterMs, ...(isAccessChanged === true ? { isAccessChanged } : {}) };
   if (kind !== "applied" || !isCount(index) || !isCount(term)) return undefined;
   if (!(records instanceof Uint8Array && text instanceof Uint8Array)) return undefined;
   const characters = Buffer.from(text.buffer, text.byteOffset, text.length).toString("utf16le");

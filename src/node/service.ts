@@ -7,6 +7,7 @@
 import type { Bundle, Command, RepeatedCommand } from "../counter/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type {
+  AccessVersion,
   BackupResult,
   BundleResult,
   Check,
@@ -114,16 +115,16 @@ export class LocalService implements NodeService, NodeView {
     this.telemetry = new Telemetry(this.id, this);
   }
 
-  write(command: Command): Promise<WriteResult> {
-    return this.#writers.write(command);
+  write(command: Command, accessVersion?: AccessVersion): Promise<WriteResult> {
+    return this.#writers.write(command, accessVersion);
   }
 
-  forward(command: Command): Promise<WriteResult> {
-    return this.#writers.forward(command);
+  forward(command: Command, accessVersion?: AccessVersion): Promise<WriteResult> {
+    return this.#writers.forward(command, accessVersion);
   }
 
-  writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
-    return this.#writers.writeNow(commands);
+  writeNow(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult> {
+    return this.#writers.writeNow(commands, accessVersion);
   }
 
   /** Submits a batch of writes that a front-end thread has collected. Calls `callback` exactly once. */
@@ -161,7 +162,12 @@ export class LocalService implements NodeService, NodeView {
     return this.scriptCache.flush();
   }
 
-  read(query: Query, consistency: Consistency, minIndex: number = 0): Promise<ReadResult> {
+  read(
+    query: Query,
+    consistency: Consistency,
+    minIndex: number = 0,
+    accessVersion?: AccessVersion,
+  ): Promise<ReadResult> {
     // A new node that has not caught up may not have the cluster's access settings yet. Do not serve the node's empty
     // settings, because they would allow every client to do everything.
     if (query.kind === "settings" && consistency === "stale" && this.#lacksSettings()) {
@@ -170,7 +176,7 @@ export class LocalService implements NodeService, NodeView {
       if (this.#starting?.state === "forming") return this.read(query, "linearizable", minIndex);
       return Promise.resolve(CATCHING_UP);
     }
-    return this.#request((id) => ({ kind: "read", id, query, consistency, minIndex }));
+    return this.#request((id) => ({ kind: "read", id, query, consistency, minIndex, accessVersion }));
   }
 
   changeMembership(request: MembershipRequest, options?: LeaderOptions): Promise<MembershipResult> {

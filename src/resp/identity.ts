@@ -21,7 +21,7 @@ const NOT_YET = "CLUSTERDOWN This node cannot verify the token right now";
 const NO_PASSWORD =
   "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
-type Access = Pick<Authenticator, "identify" | "find" | "refusals" | "idempotencyKeys">;
+type Access = Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
 
 export class Identity {
   readonly #access: Access;
@@ -96,12 +96,12 @@ export class Identity {
   /**
    * Returns the client's restrictions, or undefined if the client has all permissions, or a refusal if the node cannot
    * verify the token now. The result is a promise only if the node has to be queried.
-   *
-   * This check needs a current token list, because it is the only check of the client's token: the leader does not
-   * check the writes that a follower forwards.
+   * @param isConfirmed - whether to use rules that are newer than this call (see `Authenticator.confirm`).
    */
-  restrictions(): Restricted | Promise<Restricted> {
-    const caller = this.#access.identify(this.#token, "current");
+  restrictions(isConfirmed: boolean = false): Restricted | Promise<Restricted> {
+    const caller = isConfirmed
+      ? this.#access.confirm(this.#token)
+      : this.#access.identify(this.#token, "current");
     return caller instanceof Promise
       ? caller.then((known) => this.#restrictionsOf(known))
       : this.#restrictionsOf(caller);

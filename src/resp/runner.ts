@@ -30,7 +30,9 @@ import {
   withTenant,
 } from "../counter/index.ts";
 import {
+  type AccessVersion,
   checkClusterVersion,
+  isAccessChanged,
   type NodeRefusal,
   type NodeService,
   type ReadResult,
@@ -60,6 +62,9 @@ const TENANTS_NEED_UPGRADE = `UPGRADEPENDING The idempotency keys of a tenant ne
 
 /** Thrown for an operation that must not enter the log, for example because it is too large. Nothing was changed. */
 export class Inadmissible extends CommandError {}
+
+/** Thrown if the access rules have changed since the client's permissions were checked. Nothing was changed. */
+class AccessChanged extends Error {}
 
 /**
  * The result of a `list` operation: the outcome of each operation in the list, and the cluster's time when the list
@@ -119,28 +124,59 @@ export class Runner {
    */
   async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
-      const restrictions = this.restrictions();
-      const own = restrictions instanceof Promise ? await restrictions : restrictions;
-      return own === undefined ? await this.#runAll(given) : await this.#runAllowed(given, own);
+      return await this.authorized((own) =>
+        own === undefined ? this.#runAll(given) : this.#runAllowed(given, own),
+      );
     } catch (refusal) {
       return errorReplies(given, refusal);
     }
   }
 
   /**
+   * Calls `action` with the client's restrictions. If the node refuses the action's request because the access rules have
+   * changed, `action` is called once more, with the new restrictions. The action may therefore have only one write.
+   * @throws {CommandError}
+   */
+  async authorized<T>(action: (restrictions: Restrictions | undefined) => Promise<T>): Promise<T> {
+    try {
+      const restrictions = this.#restrictions(false);
+      return await action(restrictions instanceof Promise ? await restrictions : restrictions);
+    } catch (error) {
+      if (!(error instanceof AccessChanged)) throw error;
+      return await action(await this.#restrictions(true));
+    }
+  }
+
+  /** Like {@link authorized}. @throws {CommandError} if the client lacks one of the permissions in `needs`. */
+  #permitted<T>(needs: () => readonly Need[], action: () => Promise<T>): Promise<T> {
+    return this.authorized((restrictions) => {
+      requireNeeds(restrictions, needs);
+      return action();
+    });
+  }
+
+  /** The version of the rules by which the client's permissions were last checked. */
+  get #accessVersion(): AccessVersion {
+    return this.#identity.caller?.accessVersion;
+  }
+
+  /**
    * Returns the client's restrictions, and retries while the node cannot verify the token.
    * @throws {CommandError}
    */
-  restrictions(): Restrictions | undefined | Promise<Restrictions | undefined> {
-    const own = this.#identity.restrictions();
-    return own instanceof Promise || isFailed(own) ? this.#restrictionsLater(own) : own;
+  #restrictions(isConfirmed: boolean): Restrictions | undefined | Promise<Restrictions | undefined> {
+    const own = this.#identity.restrictions(isConfirmed);
+    return own instanceof Promise || isFailed(own) ? this.#restrictionsLater(own, isConfirmed) : own;
   }
 
-  async #restrictionsLater(first: Restricted | Promise<Restricted>): Promise<Restrictions | undefined> {
+  async #restrictionsLater(
+    first: Restricted | Promise<Restricted>,
+    isConfirmed: boolean,
+  ): Promise<Restrictions | undefined> {
     let next = (): typeof first => first;
     const { restrictions } = await this.#withRetries(async () => {
       const own = await next();
-      next = () => this.#identity.restrictions();
+      next = () => this.#identity.restrictions(isConfirmed);
       return isFailed(own) ? own : { kind: "known", restrictions: own };
     });
     return restrictions;
@@ -177,9 +213,9 @@ export class Runner {
     } catch (refusal) {
       if (!(refusal instanceof Inadmissible) || plans.length === 1) return errorReplies(plans, refusal);
       // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
-      // gets the error, and commands that are too large together still run.
+      // gets the error, and commands that are too large together still run. Each half is authorized on its own.
       const half = plans.length >> 1;
-      return [...(await this.#run(plans.slice(0, half))), ...(await this.#run(plans.slice(half)))];
+      return [...(await this.run(plans.slice(0, half))), ...(await this.run(plans.slice(half)))];
     }
   }
 
@@ -213,8 +249,10 @@ export class Runner {
   ): Promise<ListDone | undefined> {
     if (operations.every(isRead)) return await this.#readWatched(operations, watched);
     const list = { kind: "list", operations, ...(watched.length === 0 ? {} : { watched }) } as const;
-    await this.permit(() => needsOfOperation(list));
-    const outcome = await this.#write({ operation: list });
+    const outcome = await this.#permitted(
+      () => needsOfOperation(list),
+      () => this.#write({ operation: list }),
+    );
     return outcome.kind === "refused" && outcome.code === "REVISION_MISMATCH"
       ? undefined
       : listResult(outcome);
@@ -237,9 +275,11 @@ export class Runner {
    * Reads counters from one consistent state.
    * @throws {CommandError}
    */
-  async readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
-    await this.permit(() => needsOfQuery({ kind: "getMany", keys }));
-    return await this.#readCounters(keys);
+  readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
+    return this.#permitted(
+      () => needsOfQuery({ kind: "getMany", keys }),
+      () => this.#readCounters(keys),
+    );
   }
 
   async #readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
@@ -325,7 +365,7 @@ export class Runner {
   async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
       const commands = plans.map(toAddCommand);
-      const result = await this.#withRetries(() => this.#service.writeNow(commands));
+      const result = await this.#withRetries(() => this.#service.writeNow(commands, this.#accessVersion));
       // Nothing was applied. The HTTP API of an older leader takes the increments only as a `list` operation.
       if (result.kind === "redirect") return await this.#runExpanded(plans);
       return plans.map((plan, at) => {
@@ -358,7 +398,7 @@ export class Runner {
     const result = await this.#withRetries(async (): Promise<WritesResult> => {
       const isSupported = cluster.view.clusterVersion >= required;
       const refusal = isSupported ? undefined : await checkClusterVersion(cluster, required, 0);
-      return refusal ?? (await this.#service.writeNow(commands));
+      return refusal ?? (await this.#service.writeNow(commands, this.#accessVersion));
     });
     if (result.kind === "redirect") return undefined;
     return result.tickets.map((ticket) => outcomeOf(result.outcomes, ticket));
@@ -378,20 +418,21 @@ export class Runner {
    * Runs a linearizable query with the client's permissions.
    * @throws {CommandError}
    */
-  async read(query: Query): Promise<QueryAnswer> {
-    await this.permit(() => needsOfQuery(query));
-    return await this.#query(query);
+  read(query: Query): Promise<QueryAnswer> {
+    return this.#permitted(
+      () => needsOfQuery(query),
+      () => this.#query(query),
+    );
   }
 
   /** @throws {CommandError} if the client lacks one of the permissions in `needs`. */
   async permit(needs: () => readonly Need[]): Promise<void> {
-    const problem = (await this.restrictions())?.checkNeeds(needs());
-    if (problem !== undefined) throw new CommandError(problem);
+    requireNeeds(await this.#restrictions(false), needs);
   }
 
   async #query(query: Query): Promise<QueryAnswer> {
     const { answer } = await this.#withRetries(async (): Promise<ReadResult> => {
-      const result = await this.#service.read(query, "linearizable");
+      const result = await this.#service.read(query, "linearizable", 0, this.#accessVersion);
       // `busy` means that the queue of the worker thread for scans is full. Report that as OVERLOADED, so that
       // `#withRetries` tries again.
       if (result.kind === "answer" && result.answer.kind === "tooMuch" && result.answer.busy === true)
@@ -417,6 +458,7 @@ export class Runner {
     for (;;) {
       const result = await attempt();
       if (!isRefusal(result)) return result;
+      if (isAccessChanged(result)) throw new AccessChanged();
       if (!TRANSIENT.has(result.code) || performance.now() >= untilMs) throw toCommandError(result);
       if (result.code === "NO_LEADER") await this.#leadership.nextRetry();
       else await sleep(OVERLOAD_RETRY_MS);
@@ -425,6 +467,12 @@ export class Runner {
       if (this.#isGone()) throw toCommandError(result);
     }
   }
+}
+
+/** @throws {CommandError} */
+function requireNeeds(restrictions: Restrictions | undefined, needs: () => readonly Need[]): void {
+  const problem = restrictions?.checkNeeds(needs());
+  if (problem !== undefined) throw new CommandError(problem);
 }
 
 function readOutcome(row: CounterRow): Outcome {

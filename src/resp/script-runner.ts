@@ -99,7 +99,7 @@ export class ScriptRunner {
   /** Returns the replies to the first calls. A job that is too large has no effect, and is retried with its first half. */
   async #submitOrSplit(plans: readonly Runnable[]): Promise<readonly string[]> {
     try {
-      return await this.#submit(plans);
+      return await this.#runner.authorized((restrictions) => this.#submit(plans, restrictions));
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
       if (refusal instanceof Inadmissible && plans.length > 1)
@@ -108,8 +108,10 @@ export class ScriptRunner {
     }
   }
 
-  async #submit(plans: readonly Runnable[]): Promise<readonly string[]> {
-    const restrictions = await this.#runner.restrictions();
+  async #submit(
+    plans: readonly Runnable[],
+    restrictions: Restrictions | undefined,
+  ): Promise<readonly string[]> {
     const { protocol, database } = defined(plans[0], "resp: a job has at least one call");
     const sources: Record<string, string> = {};
     for (const { call, text } of plans) sources[call.sha] = text;

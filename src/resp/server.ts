@@ -30,7 +30,7 @@ export interface RedisOptions {
   /** How long a client may take to authenticate if authentication is required, in ms; 10 s by default. */
   readonly authTimeoutMs?: number;
   readonly rateLimit: RateLimitOptions;
-  readonly access: Pick<Authenticator, "identify" | "find" | "refusals" | "idempotencyKeys">;
+  readonly access: Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
   /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
   readonly onError: (failure: Error) => void;

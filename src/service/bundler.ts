@@ -15,7 +15,7 @@ import {
   unpackOutcomes,
 } from "../counter/index.ts";
 import { BatchingDelay } from "./batching-delay.ts";
-import type { BundleResult, NodeRefusal, WriteResult, WritesResult } from "./types.ts";
+import type { AccessVersion, BundleResult, NodeRefusal, WriteResult, WritesResult } from "./types.ts";
 
 /**
  * The maximum number of commands in a bundle (batch of writes). A full bundle is sent without a batching delay and
@@ -40,6 +40,7 @@ type ResultCallback = (result: UnpackedResult) => void;
 
 interface PendingBundle {
   readonly combined: Combined;
+  readonly accessVersion: AccessVersion;
   readonly callbacks: readonly ResultCallback[];
 }
 
@@ -62,6 +63,8 @@ export class Bundler {
   readonly #submit: SubmitBundle;
   readonly #combiner = new Combiner();
   #callbacks: ResultCallback[] = [];
+  /** The access version that all commands in `#combiner` share. */
+  #accessVersion: AccessVersion;
   /** Full bundles that have not been submitted yet, oldest first. */
   readonly #full: PendingBundle[] = [];
   readonly #delay = new BatchingDelay();
@@ -78,7 +81,8 @@ export class Bundler {
     this.#submit = submit;
   }
 
-  write(command: Command): Promise<WriteResult> {
+  write(command: Command, accessVersion?: AccessVersion): Promise<WriteResult> {
+    this.#useAccessVersion(accessVersion);
     return new Promise((resolve) => {
       try {
         const ticket = this.#combiner.add(command);
@@ -90,7 +94,8 @@ export class Bundler {
   }
 
   /** Submits commands that must share a bundle. They may be merged with other callers' writes. */
-  writeAll(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
+  writeAll(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult> {
+    this.#useAccessVersion(accessVersion);
     return new Promise((resolve) => {
       try {
         const tickets = this.#combiner.addAll(commands);
@@ -108,6 +113,16 @@ export class Bundler {
     });
   }
 
+  /** Another version starts a new bundle, because the leader refuses an outdated bundle as a whole. */
+  #useAccessVersion(accessVersion: AccessVersion): void {
+    if (accessVersion === this.#accessVersion) return;
+    if (!this.#combiner.isEmpty) {
+      this.#full.push(this.#closeBundle());
+      this.#scheduleCheck();
+    }
+    this.#accessVersion = accessVersion;
+  }
+
   /** @param size - the size of the bundle that is being filled, which is compared with `COMMANDS_MAX`. */
   #enqueue(callback: ResultCallback, size: number): void {
     this.#callbacks.push(callback);
@@ -118,7 +133,7 @@ export class Bundler {
   #closeBundle(): PendingBundle {
     const callbacks = this.#callbacks;
     this.#callbacks = [];
-    return { combined: this.#combiner.take(), callbacks };
+    return { combined: this.#combiner.take(), accessVersion: this.#accessVersion, callbacks };
   }
 
   /**
@@ -157,8 +172,8 @@ export class Bundler {
     this.#check();
   }
 
-  async #send({ combined, callbacks }: PendingBundle, isFull: boolean): Promise<void> {
-    const bundle = encodeBundle(combined);
+  async #send({ combined, accessVersion, callbacks }: PendingBundle, isFull: boolean): Promise<void> {
+    const bundle = { ...encodeBundle(combined), accessVersion };
     this.#delay.sent(isFull ? 0 : bundle.commands, performance.now());
     this.#inFlight += 1;
     this.#latestSize = bundle.commands;

@@ -62,6 +62,7 @@ export { threadUse } from "./thread-use.ts";
 export { findZone, isTimeZone, likelyZones } from "./time-zones.ts";
 export { trustOnly } from "./trust.ts";
 export type {
+  AccessVersion,
   Backup,
   BackupResult,
   BundleResult,
@@ -98,6 +99,6 @@ export type {
   WriteResult,
   WritesResult,
 } from "./types.ts";
-export { FORWARDED_METHODS } from "./types.ts";
+export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
 export { createWriters } from "./writers.ts";

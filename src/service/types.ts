@@ -28,17 +28,17 @@ export interface NodeService {
    * Resolves at the latest after the write timeout (5 s by default). A command that needs a later cluster version is refused
    * (`withUpgradeGate`).
    */
-  write(command: Command): Promise<WriteResult>;
+  write(command: Command, accessVersion?: AccessVersion): Promise<WriteResult>;
   /**
    * Like `write`, but a follower forwards the command to the leader. The node retries through a change of leader, and the
    * command counts at most once. The result is a redirect only while the cluster has a member of an older release.
    */
-  forward(command: Command): Promise<WriteResult>;
+  forward(command: Command, accessVersion?: AccessVersion): Promise<WriteResult>;
   /**
    * Like `forward`, for commands that share a log entry and whose caller waits for a leader itself. The call fails at once
    * with NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
    */
-  writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult>;
+  writeNow(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult>;
   /**
    * Runs Redis scripts at the leader, atomically and at most once. Like `writeNow`, the call fails at once while no leader
    * is known, and the caller must check that the cluster has `SCRIPTS_VERSION`.
@@ -55,7 +55,12 @@ export interface NodeService {
    * @param minIndex - the read waits until this log index has been applied. A client that passes the `index` from a
    * write's result can read its own write from any node.
    */
-  read(query: Query, consistency: Consistency, minIndex?: number): Promise<ReadResult>;
+  read(
+    query: Query,
+    consistency: Consistency,
+    minIndex?: number,
+    accessVersion?: AccessVersion,
+  ): Promise<ReadResult>;
   /** Resolves when the change has taken effect, or at the latest after the write timeout. */
   changeMembership(request: MembershipRequest, options?: LeaderOptions): Promise<MembershipResult>;
   /** A dry run: reports the effect of the change without making it. */
@@ -112,6 +117,13 @@ export const FORWARDED_METHODS = [
 export type ForwardedMethods = Pick<NodeService, (typeof FORWARDED_METHODS)[number]>;
 
 /**
+ * The version of the access rules that authorized a request: the log index at which the rules were read. The node
+ * refuses a write or a linearizable read with `isAccessChanged` if the rules have become stricter since. Undefined skips
+ * that check, for a request that does not depend on the rules, or whose rules were read linearizably after it began.
+ */
+export type AccessVersion = number | undefined;
+
+/**
  * A request failed in the node itself, for example for lack of a leader. Refusals by the state machine are reported in
  * an `Outcome` instead.
  */
@@ -131,6 +143,12 @@ export interface NodeRefusal {
   >;
   readonly detail: string;
   readonly retryAfterMs: number;
+  /** The request had no effect, and must be authorized again (see {@link AccessVersion}). */
+  readonly isAccessChanged?: true;
+}
+
+export function isAccessChanged(result: { readonly kind: string }): boolean {
+  return result.kind === "failed" && "isAccessChanged" in result;
 }
 
 export interface LeaderOptions {

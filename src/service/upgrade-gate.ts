@@ -3,7 +3,7 @@
 import { FIRST_VERSION } from "../base/index.ts";
 import { type Command, commandVersion } from "../counter/index.ts";
 import type { ClusterView, ClusterWatch } from "./cluster-view.ts";
-import type { NodeService, WriteResult } from "./types.ts";
+import type { AccessVersion, NodeService, WriteResult } from "./types.ts";
 
 type NotApplied = Exclude<WriteResult, { readonly kind: "applied" }>;
 
@@ -21,17 +21,21 @@ const UPGRADE_MS = 1_000;
 export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write"]): NodeService["write"] {
   /** The highest cluster version that this node has seen committed. A cluster's version is never lowered. */
   let version: number = FIRST_VERSION;
-  const checkAndWrite = async (command: Command, required: number): Promise<WriteResult> => {
+  const checkAndWrite = async (
+    command: Command,
+    required: number,
+    access: AccessVersion,
+  ): Promise<WriteResult> => {
     const refusal = await checkClusterVersion(cluster, required, ELECTION_MS);
     if (refusal !== undefined) return refusal;
     version = Math.max(version, required);
-    return write(command);
+    return write(command, access);
   };
   // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
   // writes.
-  return (command) => {
+  return (command, access) => {
     const required = commandVersion(command);
-    return required <= version ? write(command) : checkAndWrite(command, required);
+    return required <= version ? write(command, access) : checkAndWrite(command, required, access);
   };
 }
 

@@ -16,8 +16,8 @@ export function createWriters(
   const forwarding = bundler({ forward: true });
   const failFast = bundler({ forward: true, failFast: true });
   return {
-    write: withUpgradeGate(cluster, (command) => redirecting.write(command)),
-    forward: withUpgradeGate(cluster, (command) => forwarding.write(command)),
-    writeNow: (commands) => failFast.writeAll(commands),
+    write: withUpgradeGate(cluster, (command, access) => redirecting.write(command, access)),
+    forward: withUpgradeGate(cluster, (command, access) => forwarding.write(command, access)),
+    writeNow: (commands, access) => failFast.writeAll(commands, access),
   };
 }

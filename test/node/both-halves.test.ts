@@ -1,8 +1,8 @@
 /** What a node concludes from a majority of others while a configuration is joint: it takes one of each half (§6). */
 
 import { describe, expect, it } from "vitest";
+import { Contact } from "../../src/node/decide/contact.ts";
 import { DigestWatch } from "../../src/node/decide/divergence.ts";
-import { Contact } from "../../src/node/decide/read-queue.ts";
 import { type Configuration, index, type NodeId, nodeId } from "../../src/raft/index.ts";
 import { hasQuorum } from "../sim/checkers/configurations.ts";
 

@@ -209,7 +209,11 @@ export class Cluster {
     member.reducer.step(event, this.nowMs);
   }
 
-  write(member: Member, command: Command, options: Pick<Bundle, "forward" | "failFast"> = {}): number {
+  write(
+    member: Member,
+    command: Command,
+    options: Pick<Bundle, "forward" | "failFast" | "accessVersion"> = {},
+  ): number {
     const id = member.nextRequest();
     const combiner = new Combiner();
     const ticket = combiner.add(command);

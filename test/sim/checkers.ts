@@ -32,6 +32,7 @@ import type { Reference } from "./checkers/reference.ts";
 import { refusalsAreHonest } from "./checkers/refusals-are-honest.ts";
 import { removedStayRemoved } from "./checkers/removed-stay-removed.ts";
 import { requestsEndOnce } from "./checkers/requests-end-once.ts";
+import { revocationsHold } from "./checkers/revocations-hold.ts";
 import { snapshotsAreWorthIt } from "./checkers/snapshots-are-worth-it.ts";
 import { staleReadsGoForward } from "./checkers/stale-reads-go-forward.ts";
 import { stalledLeaderYields } from "./checkers/stalled-leader-yields.ts";
@@ -98,6 +99,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     forwardingIsBounded(profile.node),
     forwardedWritesSurvive(profile.node, now),
     answersAreTrue(reference),
+    revocationsHold(reference, (event) => coverage.count(event)),
     requestsEndOnce(profile, now),
     logTime(now),
     endsInTime(watched),

@@ -8,6 +8,7 @@ import { BILLING_CASES } from "../counter/naive-model.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
 import type { Watcher } from "./checkers/reference.ts";
+import { REVOCATION_EVENTS } from "./checkers/revocations-hold.ts";
 import { FORWARDING_EVENTS } from "./forwarding-coverage.ts";
 import type { Attempt } from "./hooks.ts";
 import type { Observer } from "./observer.ts";
@@ -147,6 +148,7 @@ export type Counted = (
   | typeof CLUSTER_EVENTS
   | typeof STATE_EVENTS
   | typeof FORWARDING_EVENTS
+  | typeof REVOCATION_EVENTS
   | typeof BILLING_CASES
 )[number];
 
@@ -155,6 +157,7 @@ const COUNTED: readonly Counted[] = [
   ...CLUSTER_EVENTS,
   ...STATE_EVENTS,
   ...FORWARDING_EVENTS,
+  ...REVOCATION_EVENTS,
   ...BILLING_CASES,
 ];
 

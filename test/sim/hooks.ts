@@ -3,7 +3,7 @@
 import type { Command } from "../../src/counter/index.ts";
 import type { Effects, NodeEvent, Response } from "../../src/node/index.ts";
 import type { Entry, Message } from "../../src/raft/index.ts";
-import type { WriteResult } from "../../src/service/index.ts";
+import type { AccessVersion, WriteResult } from "../../src/service/index.ts";
 
 /** Asks a follower to forward a write. While no leader is known, the write either waits or fails at once. */
 export type Forwarding = "wait" | "failFast";
@@ -16,6 +16,7 @@ export type Request =
       readonly id: number;
       readonly command: Command;
       readonly forwarding?: Forwarding | undefined;
+      readonly accessVersion?: AccessVersion;
     };
 
 /** What a client is told. */

@@ -106,6 +106,8 @@ export interface Profile {
   readonly billing: number;
   /** Whether two thirds of the clients belong to tenants. */
   readonly tenants: boolean;
+  /** Mean ms between two changes of the access rules (revocations.ts); 0 for never. */
+  readonly revokeEveryMs: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -171,6 +173,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     ...NO_FORWARDING,
     billing: 0,
     tenants: false,
+    revokeEveryMs: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -251,6 +254,12 @@ export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
   return { ...profile, billing: prng.pick([0.2, 0.6]), tenants: prng.chance(0.6) };
 }
 
+/** On some seeds that forward writes, an operator revokes tokens. */
+export function withDrawnRevocations(prng: Prng, profile: Profile): Profile {
+  if (profile.forward === 0 || !prng.chance(0.4)) return profile;
+  return { ...profile, revokeEveryMs: prng.pick([60, 400]) };
+}
+
 function drawLength(prng: Prng): RunLength {
   const dice = prng.real();
   if (dice < 0.03) return "long";
@@ -294,7 +303,10 @@ function drawLinks(
   };
 }
 
-type Timed = Exclude<Extract<keyof Profile, `${string}EveryMs`>, keyof typeof NO_FORWARDING>;
+type Timed = Exclude<
+  Extract<keyof Profile, `${string}EveryMs`>,
+  keyof typeof NO_FORWARDING | "revokeEveryMs"
+>;
 
 /** The feature, and the bounds of the mean interval, ms. */
 const EVERY: Readonly<Record<Timed, readonly [Feature, number, number]>> = {

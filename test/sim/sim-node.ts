@@ -7,7 +7,6 @@ import { defined, type Prng } from "../../src/base/index.ts";
 import {
   type Bundle,
   Combiner,
-  type Command,
   commandVersion,
   encodeBundle,
   type Item,
@@ -23,7 +22,7 @@ import {
   type Response,
 } from "../../src/node/index.ts";
 import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
-import { type BundleResult, resultOf, unpackResult } from "../../src/service/index.ts";
+import { type AccessVersion, type BundleResult, resultOf, unpackResult } from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import type { StateDigest } from "../../src/store/index.ts";
 import type { EventQueue } from "./event-queue.ts";
@@ -68,6 +67,8 @@ interface SimNodeOptions {
   readonly state: StateSettings;
   /** The speed of its clock; 1 is exact. */
   readonly clockRate: number;
+  /** Whether the reducer is notified after a pause, as the driver does after a long one. */
+  readonly reportsPauses?: boolean;
   readonly perils: Perils;
   /** Another version of the core to run. */
   readonly core?: typeof NodeReducer | undefined;
@@ -124,8 +125,9 @@ export class SimNode {
   #combiner = new Combiner();
   /** In the bundle that is being gathered. */
   #gathered: BundledWrite[] = [];
-  /** The option that all writes in `#gathered` share. */
+  /** The options that all writes in `#gathered` share. */
   #forwarding: Forwarding | undefined;
+  #accessVersion: AccessVersion;
   /** Sends the response to each pending bundle that a follower has forwarded, by request id. */
   readonly #responders: Map<number, (result: BundleResult) => void> = new Map();
   readonly #bundles: Map<
@@ -269,6 +271,7 @@ export class SimNode {
     this.#pausedMs += this.clock.ms - this.#pausedSince;
     const ticks = Math.min(this.#missedTicks, this.reducer?.catchUpTicks ?? 0);
     this.#missedTicks = 0;
+    if (this.#options.reportsPauses === true) this.feed({ kind: "resumed" });
     // The driver, too, reads arrived messages before it counts a tick.
     for (const happen of waited) happen();
     for (let tick = 0; tick < ticks; tick++) this.feed(TICK);
@@ -304,7 +307,7 @@ export class SimNode {
       const attempt: Attempt = { event, askedMs: this.clock.ms, pausedMs: this.#pausedMs };
       this.#waiting.set(id, { attempt, respond });
       this.#options.observer.asked(this, attempt);
-      if (event.kind === "write") this.#gather(id, event.command, event.forwarding);
+      if (event.kind === "write") this.#gather(id, event);
       else this.#step(event);
     });
   }
@@ -325,8 +328,12 @@ export class SimNode {
   }
 
   /** Like the bundler of `src/node`. */
-  #gather(id: number, command: Command, forwarding: Forwarding | undefined): void {
-    if (forwarding !== this.#forwarding) this.#sendBundle();
+  #gather(
+    id: number,
+    { command, forwarding, accessVersion }: Attempt["event"] & { readonly kind: "write" },
+  ): void {
+    if (forwarding !== this.#forwarding || accessVersion !== this.#accessVersion) this.#sendBundle();
+    this.#accessVersion = accessVersion;
     this.#forwarding = forwarding;
     this.#gathered.push({ id, ticket: this.#combiner.add(command) });
     if (this.#gathered.length === BUNDLE_COMMANDS_MAX) this.#sendBundle();
@@ -342,7 +349,11 @@ export class SimNode {
     this.#bundles.set(first.id, { writes: this.#gathered, items: combined.items });
     this.#gathered = [];
     const options = this.#forwarding === undefined ? {} : BUNDLE_OPTIONS[this.#forwarding];
-    this.#step({ kind: "write", id: first.id, bundle: { ...encodeBundle(combined), ...options } });
+    this.#step({
+      kind: "write",
+      id: first.id,
+      bundle: { ...encodeBundle(combined), ...options, accessVersion: this.#accessVersion },
+    });
   }
 
   feed(event: NodeEvent): void {

@@ -30,8 +30,10 @@ import {
   withDrawnBilling,
   withDrawnCache,
   withDrawnForwarding,
+  withDrawnRevocations,
 } from "./profile.ts";
 import { RequestConnections } from "./request-connections.ts";
+import { Revocations } from "./revocations.ts";
 import { Roster } from "./roster.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
@@ -178,7 +180,8 @@ export class World {
     const drawn = withDrawnCache(this.#stream("cache"), drawProfile(this.#stream("profile"), length));
     const onDisks = onDrawnDisks(this.#stream("disks"), drawn);
     const forwarding = withDrawnForwarding(this.#stream("forwarding"), onDisks);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), forwarding), ...profile };
+    const revoking = withDrawnRevocations(this.#stream("revocations"), forwarding);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), revoking), ...profile };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, node: { ...drawn.node, ...whole.node } };
   }
@@ -256,6 +259,7 @@ export class World {
       clockRate: profile.drift
         ? CLOCK_RATES.low + stream(`clock ${id} ${incarnation}`).real() * (CLOCK_RATES.high - CLOCK_RATES.low)
         : 1,
+      reportsPauses: profile.revokeEveryMs > 0,
       perils: this.#nemesis.perils,
       send: (from, sent) => {
         const message = this.#network.carry(sent);
@@ -295,11 +299,15 @@ export class World {
     this.#clients.start();
     if (this.#forwards) this.#connections.start();
     this.#pipelines.start();
+    const shared = { queue: this.#queue, profile: this.profile, roster: this.#roster };
+    const revocations = new Revocations({ ...shared, prng: this.#stream("token clients") });
+    revocations.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
+    revocations.stop();
     this.#roster.keep();
     this.#tryMajority();
     this.#nemesis.heal();
@@ -327,7 +335,7 @@ export class World {
   }
 
   get #forwards(): boolean {
-    return this.profile.forward > 0 || this.profile.pipelines > 0;
+    return this.profile.forward > 0 || this.profile.pipelines > 0 || this.profile.revokeEveryMs > 0;
   }
 
   /** Heals only a majority, which must then serve and agree. */

@@ -48,6 +48,7 @@ export const LONG: readonly string[] = [
   "test/resp/*clients.test.ts",
   // Tests that start a cluster of processes for each case.
   "test/dashboard/{counter-page,counters-deployed}.test.ts",
+  "test/e2e/revocation.test.ts",
   "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
   "test/docs/{migrate-from-redis,runbook}.test.ts",
   "test/cli/{access,cluster,doctor,export-holds,https,import,import-kinds,request,scheduled-backups,serve,serve-log}.test.ts",

@@ -2,6 +2,7 @@
 
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
+import { checkRoutePermission, confirmCaller, toProblemError } from "../access.ts";
 import {
   BACKUP_SETTING,
   LAST_BACKUP_SETTING,
@@ -33,7 +34,8 @@ const takeBackup = route({
   description:
     "The node that receives the request returns a consistent copy of its data. The node keeps serving " +
     "requests during the download. `raftally backup` downloads and verifies the file, and `raftally " +
-    "restore` creates a new cluster from it.",
+    "restore` creates a new cluster from it. If a majority of the nodes is down, only the operator token gets a " +
+    "backup, unless the node has no cluster secret.",
   help: "download a backup of all counters;\nPUT /v1/backup/last records a backup, and GET /v1/backup/status shows the record",
   responses: {
     200: {
@@ -52,11 +54,18 @@ const takeBackup = route({
   errors: ["NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED"],
   curl: { options: "-O -J", target: "/v1/backup" },
   noHead: true,
-  async handle({ call }, { service, writeBackup, onError }) {
+  skipsConfirmation: true,
+  async handle({ call }, { service, authenticator, writeBackup, onError }) {
     // HEAD is refused, because the node would copy its state for nothing.
     if (call.method !== "GET") {
       const detail = `${call.method} is not allowed for /v1/backup; allowed: GET, PUT`;
       return problemResponse("METHOD_NOT_ALLOWED", { detail, allow: "GET, PUT" }, call.requestId());
+    }
+    if (call.authorization?.accessVersion !== undefined) {
+      const caller = await confirmCaller(call);
+      if (!("kind" in caller)) checkRoutePermission(caller, "operate");
+      // A node without a secret has no operator token, with which the data could be rescued after a majority is lost.
+      else if (authenticator.hasSecret) throw toProblemError(caller);
     }
     const result = await service.backup();
     if (result.kind === "failed") return problemResponse(result.code, result, call.requestId());
@@ -180,6 +189,7 @@ const backupStatus = route({
   method: "GET",
   path: "/v1/backup/status",
   permission: "operate",
+  skipsConfirmation: true,
   id: "backupStatus",
   tag: "Cluster",
   summary: "Read the record of the last backup and the due time of the next backup",

@@ -6,11 +6,10 @@
 import { z } from "zod";
 import { needsOfOperation } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
-import { requirePermissions } from "../access.ts";
 import { type BadgeStyle, drawBadge } from "../badge.ts";
 import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
-import { LINEARIZABLE, READ_ERRORS, readState } from "../read.ts";
+import { type CallerRead, LINEARIZABLE, READ_ERRORS, readAsCaller } from "../read.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
@@ -96,8 +95,8 @@ export const hitBadge = route({
     if (call.method === "HEAD" || isPrefetch(call)) {
       // HEAD requests and prefetches read the counter without incrementing it. They need only the permission to
       // increment it, because an increment reveals the value anyway.
-      requirePermissions(call, () => needsOfOperation(add));
-      const { answer } = await readState(node.service, { kind: "get", key }, LINEARIZABLE);
+      const read: CallerRead = { ...LINEARIZABLE, needs: () => needsOfOperation(add) };
+      const { answer } = await readAsCaller(call, node.service, { kind: "get", key }, read);
       return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, style);
     }
     const done: WriteResponder["done"] = (_, outcome) =>

@@ -147,6 +147,7 @@ const readControl = route({
   method: "GET",
   path: "/v1/control",
   permission: "operate",
+  skipsConfirmation: true,
   id: "readControl",
   tag: "Pages",
   summary: "Read the settings of the dashboard's operator controls",

@@ -2,7 +2,6 @@
 
 import { z } from "zod";
 import {
-  ACCESS_SETTING,
   type AccessList,
   accessOf,
   encodePermissions,
@@ -10,7 +9,6 @@ import {
   hashOfToken,
   newToken,
   type Permissions,
-  TOKEN_SETTING,
   tokenNameProblem,
 } from "../../access/index.ts";
 import {
@@ -19,7 +17,7 @@ import {
   TENANTS_VERSION,
   TOKEN_LIMITS_VERSION,
 } from "../../base/index.ts";
-import { KEY_BYTES_MAX, tenantProblem } from "../../counter/index.ts";
+import { ACCESS_SETTING, KEY_BYTES_MAX, TOKEN_SETTING, tenantProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../call.ts";
 import { requireClusterVersion } from "../cluster-version.ts";
@@ -256,7 +254,9 @@ const revokeToken = route({
   id: "revokeToken",
   tag: "Access",
   summary: "Revoke an API token",
-  description: "Every node that is in contact with the leader starts rejecting the token within one second.",
+  description:
+    "Every node refuses the writes and linearizable reads that the token starts after this response. Stale reads " +
+    "and open streams are refused within one second at every node that is in contact with the leader.",
   help: false,
   param: {
     parameters: [

@@ -1,11 +1,13 @@
 /** The route that streams changes of counters. */
 
 import { z } from "zod";
+import type { Need } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import { requirePermissions } from "../access.ts";
+import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
-import { FRESHNESS, type Freshness, PREFIX, READ_ERRORS, readState, type StateRead } from "../read.ts";
+import { type CallerRead, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, type StateRead } from "../read.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { perNode, route } from "../route.ts";
@@ -92,9 +94,10 @@ export const watchCounters = route({
     const { service, limits } = node;
     const hub = watchHub(node);
     const filter = parseFilter(given);
-    requirePermissions(call, () => [
+    const needs = (): readonly Need[] => [
       { permission: "read", start: filter.kind === "key" ? filter.key : filter.prefix },
-    ]);
+    ];
+    requirePermissions(call, needs);
     const after = parseResumeRevision(lastEventId, given.after);
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
     const whenFull = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
@@ -104,7 +107,8 @@ export const watchCounters = route({
       forget();
       freeSlot();
     };
-    const begin = after === undefined ? openEvent(service, filter, given) : undefined;
+    const begin =
+      after === undefined ? openEvent({ call, service, how: { ...given, needs } }, filter) : undefined;
     const first = await begin?.catch((error: unknown) => {
       leave();
       throw error;
@@ -119,16 +123,21 @@ export const watchCounters = route({
   },
 });
 
+interface Reader {
+  readonly call: Call;
+  readonly service: NodeService;
+  readonly how: CallerRead;
+}
+
 /**
  * Builds the `open` event, which contains the starting revision. If a single counter is watched, the event also has
  * that counter's value.
  */
 async function openEvent(
-  service: NodeService,
+  reader: Reader,
   filter: WatchFilter,
-  freshness: Freshness,
 ): Promise<{ readonly revision: number; readonly text: string }> {
-  const { read, row } = await readStart(service, filter, freshness);
+  const { read, row } = await readStart(reader, filter);
   const { revision } = read.answer;
   const counter = filter.kind === "key" ? `,"value":${row?.value ?? 0n},"exists":${row !== undefined}` : "";
   const data = `{"revision":${revision},"index":${read.index},"term":${read.term}${counter}}`;
@@ -145,21 +154,18 @@ interface WatchedCounter {
   readonly row: StateRead<"get">["answer"]["row"];
 }
 
-async function readStart(
-  service: NodeService,
-  filter: WatchFilter,
-  freshness: Freshness,
-): Promise<WatchedCounter> {
+async function readStart({ call, service, how }: Reader, filter: WatchFilter): Promise<WatchedCounter> {
   // Asking for the changes after an impossibly high revision returns only the current revision.
   const latest = { kind: "changes", after: Number.MAX_SAFE_INTEGER, limit: 1 } as const;
-  if (filter.kind === "prefix") return { read: await readState(service, latest, freshness), row: undefined };
+  if (filter.kind === "prefix")
+    return { read: await readAsCaller(call, service, latest, how), row: undefined };
   const get = { kind: "get", key: filter.key } as const;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     // Two reads that are issued together see the same state, unless the leader changes between them. Comparing their
     // log indexes detects that case.
     const both = await Promise.all([
-      readState(service, latest, freshness),
-      readState(service, get, freshness),
+      readAsCaller(call, service, latest, how),
+      readAsCaller(call, service, get, how),
     ]);
     const [read, { index, answer }] = both;
     if (index === read.index) return { read, row: answer.row };

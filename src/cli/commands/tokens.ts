@@ -252,8 +252,8 @@ async function collectTokens({
 }
 
 /**
- * Every node picks up a change to the tokens or access settings within this time. `token revoke` and the `access`
- * commands wait this long before they report success.
+ * Stale reads, open streams and nodes of older releases follow a change of the access rules within this time. `token
+ * revoke` and the `access` commands wait this long before they report success.
  */
 const PROPAGATION_MS = 1_000;
 
@@ -261,7 +261,9 @@ const tokenRevoke = command({
   name: "token revoke",
   aliases: ["token rm", "token delete", "token remove"],
   summary: "revoke an API token",
-  about: ["Deletes the token permanently. All nodes stop accepting it within one second."],
+  about: [
+    "Deletes the token permanently. Every node refuses its writes and linearizable reads from then on.",
+  ],
   positionals: ["NAME"],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },
   defaults: TOKEN_DEFAULTS,

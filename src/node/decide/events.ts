@@ -14,6 +14,7 @@ import type {
   TraceEvent,
 } from "../../raft/index.ts";
 import type {
+  AccessVersion,
   BundleResult,
   Consistency,
   MembershipRequest,
@@ -55,6 +56,8 @@ export interface ScriptWrite {
 export type NodeEvent =
   /** One tick of the election clock passed. */
   | { readonly kind: "tick" }
+  /** The process has not run for a while, so the messages that follow may be old. */
+  | { readonly kind: "resumed" }
   /** `origin` is set if a follower has forwarded the bundle. The response then goes back to that follower. */
   | { readonly kind: "write"; readonly id: RequestId; readonly bundle: Bundle; readonly origin?: Origin }
   | { readonly kind: "scriptWrite"; readonly id: RequestId; readonly write: ScriptWrite }
@@ -70,6 +73,7 @@ export type NodeEvent =
       readonly consistency: Consistency;
       /** The read waits until this log index has been applied. The default is 0. */
       readonly minIndex?: number;
+      readonly accessVersion?: AccessVersion;
     }
   | { readonly kind: "receive"; readonly message: Message }
   | { readonly kind: "digest"; readonly from: NodeId; readonly digest: StateDigest }

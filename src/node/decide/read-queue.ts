@@ -7,17 +7,11 @@
 
 import { assert } from "../../base/index.ts";
 import { findResolved, keyInPeriod } from "../../counter/index.ts";
-import {
-  type Configuration,
-  isQuorum,
-  type NodeId,
-  type Raft,
-  type ReadId,
-  type Ready,
-} from "../../raft/index.ts";
-import type { NodeRefusal, PeriodAt, ReadResult } from "../../service/index.ts";
+import type { Raft, ReadId, Ready } from "../../raft/index.ts";
+import type { AccessVersion, NodeRefusal, PeriodAt, ReadResult } from "../../service/index.ts";
 import type { Query, QueryAnswers } from "../../store/index.ts";
 import type { RequestId, Response } from "./events.ts";
+import { ACCESS_CHANGED } from "./refusals.ts";
 
 interface WaitingRead {
   readonly id: RequestId;
@@ -34,6 +28,7 @@ interface WaitingRead {
   /** The maximum age of the state that serves the read; 0 for a linearizable read. */
   ageMs: number | undefined;
   readonly isStale: boolean;
+  readonly accessVersion?: AccessVersion;
   hasResponse: boolean;
 }
 
@@ -43,6 +38,7 @@ interface NewRead {
   readonly nowMs: number;
   /** The log index that must be applied first; 0 if any state will do. */
   readonly minIndex: number;
+  readonly accessVersion?: AccessVersion;
 }
 
 /** Queries that may run now. `ticket` is a number that the state machine returns with their results. */
@@ -57,6 +53,8 @@ interface NodeState {
   readonly ageMs: () => number | undefined;
   /** Returns the cluster time, if the node knows it. */
   readonly time: () => number | undefined;
+  /** Returns whether the state that serves the reads may have stricter access rules than this version. */
+  readonly isOutdated: (version: AccessVersion) => boolean;
 }
 
 const TIME_UNKNOWN: NodeRefusal = {
@@ -118,7 +116,7 @@ export class ReadQueue {
     return responses;
   }
 
-  addLinearizable({ id, query, nowMs, minIndex }: NewRead): void {
+  addLinearizable({ id, query, nowMs, minIndex, accessVersion }: NewRead): void {
     this.#size += requestCount(query);
     this.#waiting.push({
       id,
@@ -127,6 +125,7 @@ export class ReadQueue {
       minIndex,
       ageMs: 0,
       isStale: false,
+      accessVersion,
       hasResponse: false,
     });
   }
@@ -150,12 +149,12 @@ export class ReadQueue {
 
   /**
    * Starts one attempt to get a read index for all waiting reads.
-   * @returns the attempt's ID, or undefined if no read is waiting.
+   * @returns the attempt's ID, or undefined if no read is waiting and the attempt is not forced.
    */
-  beginAttempt(): ReadId | undefined {
+  beginAttempt(isForced: boolean): ReadId | undefined {
     const open = this.#stillOpen(this.#waiting);
     this.#waiting = [];
-    if (open.length === 0) return undefined;
+    if (open.length === 0 && !isForced) return undefined;
     const id = ++this.#attempts;
     this.#awaitingIndex.set(id, open);
     return id;
@@ -193,7 +192,10 @@ export class ReadQueue {
       for (const { index, reads } of this.#confirmed) if (index <= handedOut) this.#ready.push(...reads);
       this.#confirmed = this.#confirmed.filter(({ index }) => index > handedOut);
     }
-    for (const read of this.#ready) this.#findPeriod(read, node);
+    for (const read of this.#ready) {
+      if (node.isOutdated(read.accessVersion)) this.#respond(read, ACCESS_CHANGED);
+      else this.#findPeriod(read, node);
+    }
     const open = this.#stillOpen(this.#ready);
     this.#ready = [];
     if (open.length === 0) return NO_TICKETS;
@@ -329,70 +331,4 @@ function timedOut(readMs: number): NodeRefusal {
     detail: `The read could not be confirmed and answered within ${readMs} ms. Retry, or read with consistency=stale.`,
     retryAfterMs: 500,
   };
-}
-
-/**
- * `Contact` remembers at most this many commit indexes that are not applied yet. Remembering more would only make the
- * age that stale reads report more precise.
- */
-const AWAITED_MAX = 64;
-
-/**
- * Tracks contact with other nodes, to compute an upper limit for the age of this node's state. Stale reads report that
- * age.
- */
-export class Contact {
-  readonly #contactMs: Map<NodeId, number> = new Map();
-  /** The commit indexes that the leader has reported and this node has not applied yet, oldest first. */
-  #awaited: { readonly commit: number; readonly atMs: number }[] = [];
-  /** This node has applied everything that was committed at this timestamp. */
-  #freshMs: number | undefined;
-  #leaderCommit = 0;
-
-  /** The highest commit index that a leader has reported. */
-  get leaderCommit(): number {
-    return this.#leaderCommit;
-  }
-
-  recordContact(peer: NodeId, nowMs: number): void {
-    this.#contactMs.set(peer, nowMs);
-  }
-
-  /** Records that the leader has committed up to `commit`, while this node has applied up to `applied`. */
-  leaderCommitted(commit: number, nowMs: number, applied: number): void {
-    this.#leaderCommit = Math.max(this.#leaderCommit, commit);
-    if (commit <= applied) {
-      this.#freshMs = nowMs;
-      this.#awaited = [];
-      return;
-    }
-    // When the list is full, replace its newest element. The oldest commit indexes are applied first, so they are the
-    // next to update `#freshMs`.
-    if (this.#awaited.length === AWAITED_MAX) this.#awaited.pop();
-    this.#awaited.push({ commit, atMs: nowMs });
-  }
-
-  applied(applied: number): void {
-    while (this.#awaited[0] !== undefined && this.#awaited[0].commit <= applied) {
-      this.#freshMs = this.#awaited.shift()?.atMs;
-    }
-  }
-
-  /**
-   * Returns the maximum age of this node's state in ms: the state includes everything that was committed that long ago.
-   * On the leader, this is the time since the last contact with a quorum. Undefined before the first contact.
-   */
-  ageMs(
-    nowMs: number,
-    state: { leads: boolean; self: NodeId; configuration: Configuration },
-  ): number | undefined {
-    if (!state.leads) return this.#freshMs === undefined ? undefined : nowMs - this.#freshMs;
-    const timestamps = [...this.#contactMs.values(), nowMs].sort((a, b) => b - a);
-    for (const timestamp of timestamps) {
-      const inContactSince = (id: NodeId): boolean =>
-        id === state.self || (this.#contactMs.get(id) ?? Number.NEGATIVE_INFINITY) >= timestamp;
-      if (isQuorum(state.configuration, inContactSince)) return nowMs - timestamp;
-    }
-    return undefined;
-  }
 }

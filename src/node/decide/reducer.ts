@@ -22,17 +22,33 @@ import {
   type Term,
   versionOf,
 } from "../../raft/index.ts";
-import type { MembershipRequest, NodeRefusal, PeriodAt, PlanResult } from "../../service/index.ts";
+import type {
+  AccessVersion,
+  MembershipRequest,
+  NodeRefusal,
+  PeriodAt,
+  PlanResult,
+} from "../../service/index.ts";
 import type { PackedApplied, StateDigest } from "../../store/index.ts";
 import { AcceptedOrigins } from "./accepted-origins.ts";
+import { AccessChanges } from "./access-changes.ts";
 import { ApplyQueue } from "./apply-queue.ts";
 import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
+import { Contact } from "./contact.ts";
 import { DivergenceCheck } from "./divergence.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
-import { Contact, ReadQueue } from "./read-queue.ts";
-import { diverged, noLeader, overloaded, stopping, unknown } from "./refusals.ts";
+import { ReadQueue } from "./read-queue.ts";
+import {
+  ACCESS_CHANGED,
+  ACCESS_UNAPPLIED,
+  diverged,
+  noLeader,
+  overloaded,
+  stopping,
+  unknown,
+} from "./refusals.ts";
 import { Versions } from "./versions.ts";
 import { type NewBundle, WriteQueue } from "./write-queue.ts";
 
@@ -78,6 +94,7 @@ export class NodeReducer {
   readonly #writes: WriteQueue;
   readonly #accepted = new AcceptedOrigins();
   readonly #reads: ReadQueue;
+  readonly #access: AccessChanges;
   readonly #contact = new Contact();
   readonly #divergence: DivergenceCheck;
   readonly #versions: Versions;
@@ -118,6 +135,7 @@ export class NodeReducer {
     });
     this.#writes = new WriteQueue(options.periodAt, options.senderId);
     this.#reads = new ReadQueue(options.periodAt);
+    this.#access = new AccessChanges(this.#raft, options.raft.applied);
     this.#divergence = new DivergenceCheck(options.raft.self);
     this.#applies = new ApplyQueue(options.raft.applied);
     this.#snapshots = new SnapshotTrigger(options.settings, options.raft.snapshot?.index ?? 0);
@@ -138,6 +156,8 @@ export class NodeReducer {
         this.#clusterChanges.tick(nowMs);
         this.#mayRequestReadIndex = true;
         return;
+      case "resumed":
+        return this.#contact.resumed();
       case "write":
         return this.#write(event, nowMs);
       case "scriptWrite":
@@ -199,7 +219,7 @@ export class NodeReducer {
    */
   drain(nowMs: number): Effects {
     this.#routeWaitingWrites(nowMs);
-    this.#requestReadIndex();
+    this.#requestReadIndex(nowMs);
     this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
     const proposed = this.#propose(nowMs);
     const ready = this.#raft.ready(
@@ -214,6 +234,7 @@ export class NodeReducer {
     const queries = this.#reads.takeQueries(this.#applies.handedOut, {
       ageMs: () => this.ageMs(nowMs),
       time: () => this.knownTime(nowMs),
+      isOutdated: (version) => this.#access.isOutdatedInState(version),
     });
     const trace: NodeTrace[] = [...this.#trace, ...this.#clusterChanges.takeTrace(), ...ready.trace];
     this.#trace = [];
@@ -318,6 +339,11 @@ export class NodeReducer {
   /** False if this node's state has diverged, or is still empty because the node has just begun to join. */
   get mayTakeSnapshot(): boolean {
     return !this.#divergence.diverged && this.#raft.mayTakeSnapshot;
+  }
+
+  /** Whether a write that was authorized with these rules must be authorized again. Only a leader may rely on it. */
+  isAccessOutdated(version: AccessVersion): boolean {
+    return this.#access.isOutdatedInLog(version);
   }
 
   plan(request: MembershipRequest): PlanResult {
@@ -457,12 +483,15 @@ export class NodeReducer {
   }
 
   #read(event: NodeEvent & { kind: "read" }, nowMs: number): void {
-    const { id, query, minIndex = 0 } = event;
+    const { id, query, minIndex = 0, accessVersion } = event;
     if (this.#divergence.diverged) return this.#reads.refuse(id, query, diverged(this.alarm));
     if (this.#reads.size >= this.#settings.pendingReadsMax)
       return this.#reads.refuse(id, query, overloaded("reads"));
-    const read = { id, query, nowMs, minIndex };
+    const read = { id, query, nowMs, minIndex, accessVersion };
     if (event.consistency === "linearizable") return this.#reads.addLinearizable(read);
+    // The front end needs the settings to identify callers, even for requests that read no counter.
+    if (query.kind !== "settings" && this.#access.isBehindOwnLog)
+      return this.#reads.refuse(id, query, ACCESS_UNAPPLIED);
     this.#reads.addStale(read);
   }
 
@@ -492,6 +521,9 @@ export class NodeReducer {
     if (leader === undefined)
       return this.#writes.respondToWaiting(NO_LEADER, ({ bundle }) => bundle.failFast === true);
     if (leader !== this.#self) return this.#sendToLeader(leader, nowMs);
+    this.#writes.respondToWaiting(ACCESS_CHANGED, ({ bundle }) =>
+      this.isAccessOutdated(bundle.accessVersion),
+    );
     // This leader is stopping, and there is no successor to redirect the writes to.
     if (this.#stopping && !this.#hasSuccessor) this.#writes.respondToWaiting(stopping());
   }
@@ -512,10 +544,12 @@ export class NodeReducer {
   }
 
   /** Starts one attempt to get a read index for all waiting reads. */
-  #requestReadIndex(): void {
+  #requestReadIndex(nowMs: number): void {
     if (!this.#mayRequestReadIndex || this.#leader === undefined) return;
-    const id = this.#reads.beginAttempt();
-    if (id !== undefined) this.#raft.step({ kind: "read", id });
+    const id = this.#reads.beginAttempt(this.#contact.needsProbe);
+    if (id === undefined) return;
+    this.#contact.readIndexRequested(id, nowMs);
+    this.#raft.step({ kind: "read", id });
   }
 
   /** Proposes the waiting writes as one entry, once the previous entry is on this node's disk. */
@@ -581,14 +615,18 @@ export class NodeReducer {
   #handOut(ready: Ready, nowMs: number): Effects["apply"] {
     for (const read of ready.reads) this.#reads.confirm(read);
     for (const id of ready.readsFailed) this.#reads.fail(id);
+    for (const read of ready.reads) this.#contact.readIndexConfirmed(read.id, read.index, this.#raft.applied);
+    for (const id of ready.readsFailed) this.#contact.readIndexFailed(id);
     if (ready.readsFailed.length > 0) this.#mayRequestReadIndex = false;
     if (ready.restore !== undefined) {
       this.#writes.restored(ready.restore);
       this.#snapshots.restored(ready.restore.index);
+      this.#access.restore(ready.restore.index);
       this.#applies.beginRestore(ready.restore.index, nowMs);
     }
     this.#snapshots.handedOut(ready.apply);
     if (ready.apply.length === 0) return undefined;
+    this.#access.handOut(ready.apply);
     this.#writes.findForwarded(ready.apply);
     this.#applies.handOut(ready.apply, nowMs);
     return {

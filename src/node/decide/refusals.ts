@@ -70,3 +70,20 @@ export const NOTHING_YET: NodeRefusal = {
   detail: "This node is still joining and has no data yet. Ask another node, or wait until it catches up.",
   retryAfterMs: 1_000,
 };
+
+/** A front end authorizes the request again instead of passing this refusal to its client. */
+export const ACCESS_CHANGED: NodeRefusal = {
+  kind: "failed",
+  code: "OVERLOADED",
+  detail: "The access rules have changed since the request was authorized. Nothing was applied; retry.",
+  retryAfterMs: 0,
+  isAccessChanged: true,
+};
+
+export const ACCESS_UNAPPLIED: NodeRefusal = {
+  kind: "failed",
+  code: "NO_LEADER",
+  detail:
+    "This node has restarted, and needs a leader to apply a change of the access rules in its log. Ask another node.",
+  retryAfterMs: 500,
+};

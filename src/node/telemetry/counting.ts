@@ -1,7 +1,7 @@
 /** Turns the responses that a node sends into counts of writes, reads and changes. */
 
 import { countOutcomes } from "../../counter/index.ts";
-import { COUNTS, type CountName, type Counts, type Tally } from "../../service/index.ts";
+import { COUNTS, type CountName, type Counts, isAccessChanged, type Tally } from "../../service/index.ts";
 import type { Response } from "../decide/events.ts";
 
 export type MutableCounts = Record<CountName, number>;
@@ -23,6 +23,8 @@ export function toTally(counts: Counts, revisionAtStart: number): Tally {
 }
 
 export function countResponse(counts: MutableCounts, response: Response): void {
+  // The front end submits the request again, or refuses it for lack of a permission.
+  if (isAccessChanged(response.result)) return;
   if (response.kind === "write") countWrite(counts, response);
   else if (response.kind === "read")
     counts[response.result.kind === "answer" ? "readsDone" : "readsRefused"] += response.reads;

@@ -64,6 +64,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   disconnectEveryMs: { disconnectEveryMs: 0 },
   billing: { billing: 0 },
   tenants: { tenants: false },
+  revokeEveryMs: { revokeEveryMs: 0 },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },

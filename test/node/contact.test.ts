@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Contact } from "../../src/node/decide/read-queue.ts";
+import { Contact } from "../../src/node/decide/contact.ts";
 import { nodeId } from "../../src/raft/index.ts";
 
 const IDS = ["n1", "n2", "n3"].map(nodeId) as [

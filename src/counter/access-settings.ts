@@ -1,0 +1,53 @@
+/** The cluster settings that hold the access rules, and how to find a change of these rules in the log. */
+
+import { decodePayload } from "./codec.ts";
+import type { Operation } from "./types.ts";
+import { MalformedBytes } from "./wire.ts";
+
+/**
+ * The prefix of the cluster settings that store tokens: the token `shop` is stored as `token:shop`. The setting holds a
+ * hash of the token, never the token itself.
+ */
+export const TOKEN_SETTING = "token:";
+/**
+ * The name of the setting that holds the permissions of anonymous clients. Without this setting, anonymous clients have
+ * all permissions.
+ */
+export const ACCESS_SETTING = "access";
+
+/** The tag of a setting operation, and the MessagePack type bytes of arrays with 2 to 4 elements (see codec.ts). */
+const SETTING_TAG = 13;
+const SHORT_ARRAY = { min: 0x92, max: 0x94 } as const;
+
+/** Whether the payload of a log entry may take a permission away. Creating a token does not. */
+export function mayRestrictAccess(payload: Uint8Array): boolean {
+  if (!mayContainSetting(payload)) return false;
+  try {
+    const { items } = decodePayload(payload);
+    return items.some((item) => item.kind === "command" && mayRestrict(item.command.operation));
+  } catch (error) {
+    // The state machine reports an entry that cannot be decoded.
+    if (error instanceof MalformedBytes) return true;
+    throw error;
+  }
+}
+
+function mayRestrict(operation: Operation): boolean {
+  if (operation.kind !== "setting") return false;
+  const { name, ifAbsent } = operation;
+  return name === ACCESS_SETTING || (name.startsWith(TOKEN_SETTING) && ifAbsent !== true);
+}
+
+/**
+ * Searches for the first bytes of an item with a setting, `[kind, [13`. The main thread checks every entry, and cannot
+ * afford to decode them.
+ */
+function mayContainSetting(payload: Uint8Array): boolean {
+  const isArray = (at: number): boolean => {
+    const byte = payload[at] ?? 0;
+    return byte >= SHORT_ARRAY.min && byte <= SHORT_ARRAY.max;
+  };
+  for (let at = payload.indexOf(SETTING_TAG); at !== -1; at = payload.indexOf(SETTING_TAG, at + 1))
+    if (isArray(at - 1) && isArray(at - 3)) return true;
+  return false;
+}

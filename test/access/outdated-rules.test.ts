@@ -1,0 +1,191 @@
+/** The HTTP API and the Redis port of a front end that has missed a change of the access rules. */
+
+import { describe, expect, it, onTestFinished } from "vitest";
+import { RedisConnection } from "../../chaos/index.ts";
+import { Authenticator, hashOfToken, operatorToken } from "../../src/access/index.ts";
+import { createApi } from "../../src/api/index.ts";
+import type { Command, RepeatedCommand } from "../../src/counter/index.ts";
+import { ACCESS_CHANGED, noLeader } from "../../src/node/decide/refusals.ts";
+import type { AccessVersion, Consistency, ReadResult } from "../../src/service/index.ts";
+import type { Query } from "../../src/store/index.ts";
+import { MemoryService } from "../api/memory-service.ts";
+import { serveMemory } from "../resp/service.ts";
+
+const OPERATOR = operatorToken("a secret of the cluster");
+const ALL = { read: [""], write: [""], operate: [""] };
+
+/** Refuses outdated requests as the reducer does. Its stale reads and its status never show a change of the rules. */
+class OutdatedNode extends MemoryService {
+  #changedAt = 0;
+  #staleSettings: ReadResult | undefined;
+
+  async set(name: string, value: object | undefined): Promise<void> {
+    await this.write({ operation: { kind: "setting", name, value: value && JSON.stringify(value) } });
+  }
+
+  async changeUnnoticed(name: string, value: object | undefined): Promise<void> {
+    this.#staleSettings ??= await this.read({ kind: "settings" }, "stale");
+    this.about = { settingsChanged: this.status().settingsChanged };
+    await this.set(name, value);
+    this.#changedAt = this.index;
+  }
+
+  #isOutdated(version: AccessVersion): boolean {
+    return version !== undefined && version < this.#changedAt;
+  }
+
+  override async write(command: Command, version?: AccessVersion) {
+    return this.#isOutdated(version) ? ACCESS_CHANGED : super.write(command);
+  }
+
+  override forward(command: Command, version?: AccessVersion) {
+    return this.write(command, version);
+  }
+
+  override async writeNow(commands: readonly RepeatedCommand[], version?: AccessVersion) {
+    return this.#isOutdated(version) ? ACCESS_CHANGED : super.writeNow(commands);
+  }
+
+  override async read(query: Query, consistency: Consistency, minIndex?: number, version?: AccessVersion) {
+    if (consistency === "linearizable" && this.#isOutdated(version)) return ACCESS_CHANGED;
+    const stale = consistency === "stale" && query.kind === "settings" ? this.#staleSettings : undefined;
+    return stale ?? super.read(query, consistency, minIndex);
+  }
+}
+
+async function startNode(anyone: object | undefined): Promise<OutdatedNode> {
+  const node = new OutdatedNode();
+  if (anyone !== undefined) await node.set("access", { may: anyone });
+  for (const name of ["revoked", "kept"])
+    await node.set(`token:${name}`, { hash: hashOfToken(name), may: ALL });
+  return node;
+}
+
+function serveHttp(node: OutdatedNode, operators: readonly string[] = [OPERATOR]) {
+  const access = new Authenticator(node, operators);
+  const api = createApi(node, { access, badges: true, onFatal: () => undefined });
+  return async (token: string | undefined, request: string, body?: object, headers: object = {}) => {
+    const [method = "", path = ""] = request.split(" ");
+    const authorization = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+    const all = { "Content-Type": "application/json", ...authorization, ...headers };
+    return await api.request(path, {
+      method,
+      headers: all,
+      body: body === undefined ? null : JSON.stringify(body),
+    });
+  };
+}
+
+const REQUESTS: readonly (readonly [request: string, body?: object | undefined, headers?: object])[] = [
+  ["POST /v1/counters/a/increment"],
+  ["POST /v1/counters/a/increment", undefined, { Prefer: "redirect" }],
+  ["PUT /v1/counters/a", { value: 1 }],
+  ["POST /v1/sessions"],
+  ["GET /v1/counters/a"],
+  ["GET /v1/counters"],
+  ["GET /v1/sum"],
+  ["GET /v1/watch"],
+  ["GET /v1/watch?after=0"],
+  ["HEAD /hit/a.svg"],
+  ["GET /v1/backup"],
+  ["POST /v1/cluster/transfer"],
+  ["DELETE /v1/cluster/members/n2"],
+];
+
+const TOKEN_REQUESTS: typeof REQUESTS = [
+  ["GET /v1/tokens"],
+  ["POST /v1/tokens", { name: "successor", may: { read: [""] } }],
+  ["DELETE /v1/tokens/kept"],
+];
+
+describe("over HTTP", () => {
+  it.for([...REQUESTS, ...TOKEN_REQUESTS])(
+    "a revoked token is refused: %s %o %o",
+    async ([request, body, headers]) => {
+      const node = await startNode({});
+      await node.changeUnnoticed("token:revoked", undefined);
+      const { index } = node;
+      expect((await serveHttp(node)("revoked", request, body, headers)).status).toBe(401);
+      expect([node.index, node.changes, node.transfers]).toEqual([index, [], []]);
+    },
+  );
+
+  it.for(REQUESTS)(
+    "an anonymous client is refused once tokens are required: %s %o %o",
+    async ([request, body, headers]) => {
+      const node = await startNode(undefined);
+      await node.changeUnnoticed("access", { may: {} });
+      const { index } = node;
+      expect((await serveHttp(node)(undefined, request, body, headers)).status).toBe(401);
+      expect([node.index, node.changes, node.transfers]).toEqual([index, [], []]);
+    },
+  );
+
+  it("the writes of another token count once each, in their order", async () => {
+    const node = await startNode({});
+    const send = serveHttp(node);
+    await node.changeUnnoticed("token:revoked", undefined);
+    const writes = [1, 2, 3].map((at) =>
+      send("kept", "POST /v1/counters/a/increment", undefined, { "Idempotency-Key": `${at}` }),
+    );
+    const bodies = await Promise.all(writes.map(async (response) => (await response).json()));
+    expect(bodies).toMatchObject([{ value: 1 }, { value: 2 }, { value: 3 }]);
+  });
+
+  it.each([
+    ["the operator token", OPERATOR, [OPERATOR], "OVERLOADED"],
+    ["a token at a node without a secret", "kept", [], "OVERLOADED"],
+    ["no other token", "kept", [OPERATOR], "NO_LEADER"],
+  ])("a backup without a majority is for %s", async (_, token, operators, code) => {
+    const node = await startNode({});
+    const send = serveHttp(node, operators);
+    await send(token, "GET /v1/counters/a");
+    node.refuseReads = noLeader(0);
+    // This refusal shows that the request has reached the backup.
+    node.backupResult = { kind: "failed", code: "OVERLOADED", detail: "", retryAfterMs: 0 };
+    expect(await (await send(token, "GET /v1/backup")).json()).toMatchObject({ code });
+  });
+});
+
+describe("on the Redis port", () => {
+  /** Returns a function that sends commands in one packet. Errors are reduced to their code. */
+  async function connect(node: OutdatedNode) {
+    const server = await serveMemory({ service: node });
+    const client = new RedisConnection(server.port);
+    onTestFinished(async () => {
+      client.socket.destroy();
+      await server.close(0);
+    });
+    return async (...commands: readonly string[]): Promise<readonly string[]> => {
+      client.send(...commands.map((command) => command.split(" ")));
+      const replies: string[] = [];
+      for (const _ of commands) replies.push((await client.reply()).replace(/^(-\w+) .*/s, "$1").trim());
+      return replies;
+    };
+  }
+
+  it.each([
+    ["INCR a"],
+    ["SET a 1"],
+    ["GET a"],
+    ["MGET a b"],
+    ["KEYS *"],
+    ["WATCH a"],
+    ["MULTI", "INCR a", "EXEC"],
+  ])("a revoked token is refused: %s", async (...commands) => {
+    const node = await startNode({});
+    const send = await connect(node);
+    await send("AUTH revoked");
+    await node.changeUnnoticed("token:revoked", undefined);
+    const { index } = node;
+    expect((await send(...commands)).at(-1)).toBe("-NOAUTH");
+    expect(node.index).toBe(index);
+  });
+
+  it("a pipeline keeps its order, and loses only the commands that the new rules refuse", async () => {
+    const node = await startNode({ write: [""] });
+    const send = await connect(node);
+    await node.changeUnnoticed("access", { may: { write: ["a"] } });
+    expect(await send("INCR a", "INCR b", "SET a 5", "INCR a")).toEqual([":1", "-NOAUTH", "+OK", ":6"]);
+  });
+});

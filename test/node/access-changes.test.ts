@@ -1,0 +1,72 @@
+import { describe, expect, it } from "vitest";
+import { AccessChanges } from "../../src/node/decide/access-changes.ts";
+import type { Entry, EntryBody } from "../../src/raft/index.ts";
+import { setting } from "../counter/commands.ts";
+import { command, entry, PLAIN, payload } from "../sim/fakes.ts";
+
+const ADD = payload([command(PLAIN)]);
+const REVOCATION = payload([command({ operation: setting("token:shop", undefined) })]);
+
+/** Returns `log` followed by entries of `term`. */
+function append(log: readonly Entry[], term: number, ...bodies: readonly EntryBody[]): Entry[] {
+  const all = [...log];
+  for (const body of bodies) all.push(entry(all.at(-1), term, body));
+  return all;
+}
+
+function start(applied: number, ...bodies: readonly EntryBody[]) {
+  const log = { entries: append([], 1, ...bodies), entry: (at: number) => log.entries[at - 1] };
+  return { log, changes: new AccessChanges(log, applied) };
+}
+
+describe("the changes of access in a log", () => {
+  it("outdate a write before they are applied, and a read only afterwards", () => {
+    const { log, changes } = start(0, ADD, REVOCATION, ADD);
+    expect([1, 2, undefined].map((version) => changes.isOutdatedInLog(version))).toEqual([
+      true,
+      false,
+      false,
+    ]);
+    log.entries = append(log.entries, 1, ADD);
+    expect([changes.isOutdatedInLog(1), changes.isOutdatedInState(1)]).toEqual([true, false]);
+    changes.handOut(log.entries);
+    expect([changes.isOutdatedInLog(1), changes.isOutdatedInState(1)]).toEqual([true, true]);
+    expect([changes.isOutdatedInLog(2), changes.isOutdatedInState(2)]).toEqual([false, false]);
+  });
+
+  it("are found in entries that replace searched ones", () => {
+    const { log, changes } = start(0, ADD, ADD, ADD);
+    expect(changes.isOutdatedInLog(1)).toBe(false);
+    log.entries = append(log.entries.slice(0, 1), 2, REVOCATION, ADD);
+    expect(changes.isOutdatedInLog(1)).toBe(true);
+  });
+
+  it("may be anywhere in a stored state or a snapshot", () => {
+    const { changes } = start(2, ADD, ADD);
+    expect([changes.isOutdatedInState(1), changes.isOutdatedInState(2)]).toEqual([true, false]);
+    changes.restore(9);
+    expect([changes.isOutdatedInState(8), changes.isOutdatedInState(9)]).toEqual([true, false]);
+  });
+});
+
+describe("a node is behind its own log", () => {
+  it("until it applies the revocation that it started with", () => {
+    const { log, changes } = start(0, ADD, REVOCATION);
+    changes.handOut(log.entries.slice(0, 1));
+    expect(changes.isBehindOwnLog).toBe(true);
+    changes.handOut(log.entries.slice(1));
+    expect(changes.isBehindOwnLog).toBe(false);
+  });
+
+  it("until a leader replaces that revocation", () => {
+    const { log, changes } = start(0, ADD, REVOCATION);
+    log.entries = append(log.entries.slice(0, 1), 2, ADD);
+    expect(changes.isBehindOwnLog).toBe(false);
+  });
+
+  it("not because of increments, or of a revocation that arrives after the start", () => {
+    const { log, changes } = start(1, REVOCATION, ADD);
+    log.entries = append(log.entries, 1, REVOCATION);
+    expect(changes.isBehindOwnLog).toBe(false);
+  });
+});

@@ -1,0 +1,128 @@
+import { describe, expect, it } from "vitest";
+import { defined } from "../../src/base/index.ts";
+import type { Command } from "../../src/counter/index.ts";
+import { setting } from "../counter/commands.ts";
+import { add, Cluster, type Member } from "./cluster.ts";
+
+const REVOKE: Command = { operation: setting("token:shop", undefined) };
+const GET = { kind: "get", key: "a" } as const;
+const REFUSED = { kind: "failed", isAccessChanged: true };
+
+/** A cluster that n1 leads, and the version of its access rules. */
+function start(): { cluster: Cluster; leader: Member; follower: Member; accessVersion: number } {
+  const cluster = new Cluster(3);
+  const [leader, follower] = [cluster.at(1), cluster.at(2)];
+  cluster.elect(leader);
+  return { cluster, leader, follower, accessVersion: leader.position.index };
+}
+
+function commit(cluster: Cluster, leader: Member, command: Command): void {
+  cluster.write(leader, command);
+  cluster.tick(2);
+}
+
+describe("a write with an access version", () => {
+  it.each([
+    ["a revocation", REVOKE.operation],
+    ["a new rule for anonymous clients", setting("access", "{}")],
+  ])("is refused after %s, and keeps its idempotency key", (_, operation) => {
+    const { cluster, leader, accessVersion } = start();
+    commit(cluster, leader, { operation });
+    const refused = cluster.write(leader, add("a", "once"), { accessVersion });
+    cluster.settle();
+    expect(leader.answer(refused)).toMatchObject(REFUSED);
+    const retry = cluster.write(leader, add("a", "once"), { accessVersion: leader.position.index });
+    cluster.settle();
+    expect(leader.answer(retry)).toMatchObject({ outcome: { replayed: false, results: [{ value: 1n }] } });
+  });
+
+  it("is applied after a new token and after other settings", () => {
+    const { cluster, leader, accessVersion } = start();
+    commit(cluster, leader, {
+      operation: { kind: "setting", name: "token:new", value: "{}", ifAbsent: true },
+    });
+    commit(cluster, leader, { operation: setting("backup", "{}") });
+    const id = cluster.write(leader, add("a"), { accessVersion });
+    cluster.settle();
+    expect(leader.answer(id)).toMatchObject({ kind: "applied" });
+  });
+
+  it("is refused by a new leader that has not applied the revocation", () => {
+    const { cluster, leader, follower, accessVersion } = start();
+    follower.holdMachine = true;
+    const revocation = cluster.write(leader, REVOKE);
+    while (leader.reducer.status().committed === accessVersion)
+      for (const member of [follower, leader]) cluster.act(member);
+    cluster.cut.add(leader.id);
+    cluster.settle();
+    expect(leader.answer(revocation)).toMatchObject({ kind: "applied" });
+    cluster.step(follower, { kind: "unreachable", peer: leader.id });
+    cluster.step(cluster.at(3), { kind: "unreachable", peer: leader.id });
+    cluster.elect(follower);
+    const id = cluster.write(follower, add("a"), { accessVersion });
+    cluster.settle();
+    expect(follower.position.index).toBe(accessVersion);
+    expect(follower.answer(id)).toMatchObject(REFUSED);
+  });
+});
+
+describe("a read with an access version", () => {
+  it("is refused if it is linearizable, even at a follower that has missed the revocation", () => {
+    const { cluster, leader, follower, accessVersion } = start();
+    cluster.cut.add(follower.id);
+    commit(cluster, leader, REVOKE);
+    const [linearizable, stale] = [follower.nextRequest(), follower.nextRequest()];
+    cluster.step(follower, { kind: "read", id: stale, query: GET, consistency: "stale", accessVersion });
+    cluster.cut.clear();
+    cluster.step(follower, {
+      kind: "read",
+      id: linearizable,
+      query: GET,
+      consistency: "linearizable",
+      accessVersion,
+    });
+    cluster.tick(10);
+    expect(follower.answer(linearizable)).toMatchObject(REFUSED);
+    expect(follower.answer(stale)).toMatchObject({ kind: "answer" });
+  });
+});
+
+describe("the age of the state after a pause", () => {
+  const PAUSE_MS = 30_000;
+
+  it("counts no heartbeat that has waited in a follower's socket", () => {
+    const { cluster, leader, follower } = start();
+    cluster.tick(5);
+    const heartbeat = leader.sent.findLast(({ kind, to }) => kind === "heartbeat" && to === follower.id);
+    cluster.nowMs += PAUSE_MS;
+    cluster.step(follower, { kind: "resumed" });
+    cluster.step(follower, {
+      kind: "receive",
+      message: defined(heartbeat, "test: the leader sends heartbeats"),
+    });
+    expect(follower.reducer.ageMs(cluster.nowMs)).toBeGreaterThanOrEqual(PAUSE_MS);
+    cluster.settle();
+    expect(follower.reducer.ageMs(cluster.nowMs)).toBe(0);
+  });
+
+  it("counts no response that has waited in a leader's socket", () => {
+    const { cluster, leader, follower } = start();
+    const response = follower.sent.findLast(({ kind }) => kind === "appendResponse");
+    cluster.nowMs += PAUSE_MS;
+    cluster.step(leader, { kind: "resumed" });
+    cluster.step(leader, { kind: "receive", message: defined(response, "test: the follower has responded") });
+    expect(leader.reducer.ageMs(cluster.nowMs)).toBeGreaterThanOrEqual(PAUSE_MS);
+    cluster.tick(5);
+    expect(leader.reducer.ageMs(cluster.nowMs)).toBeLessThan(100);
+  });
+
+  it("recovers even if the first request for a read index is lost", () => {
+    const { cluster, follower } = start();
+    cluster.cut.add(follower.id);
+    cluster.step(follower, { kind: "resumed" });
+    cluster.settle();
+    cluster.cut.clear();
+    cluster.tick(100);
+    expect(follower.reducer.ageMs(cluster.nowMs)).toBeLessThan(100);
+  });
+});
