@@ -85,6 +85,8 @@ it("a follower that was paused refuses a token that was revoked meanwhile", LONG
 
 it("nodes that were all killed refuse a token that they had refused before", LONG, async () => {
   const { cluster, token } = await start();
+  // A backup flushes the state, which then has the token but not its revocation.
+  expect(await statusOf(send(cluster, "n1", token, "GET /v1/backup"))).toBe(200);
   await operator(cluster).revokeToken("leaked");
   for (const id of NODES)
     await until(
