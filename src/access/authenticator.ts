@@ -361,7 +361,7 @@ interface Holder {
  * The default tenant of clients that may only increment. These clients are untrusted, and must not be able to occupy or
  * replay the idempotency keys of applications.
  */
-const INCREMENT_TENANT = "increment-only";
+export const INCREMENT_TENANT = "increment-only";
 
 /** Builds a caller who has the permissions of the token plus the permissions of anonymous clients. */
 function makeCaller(

@@ -7,6 +7,7 @@
  * | permissions.ts | what a permission allows, and which permissions a command or query needs |
  * | tokens.ts | creates tokens, and encodes them as settings |
  * | authenticator.ts | identifies the client of a request |
+ * | fairness.ts | names the client for the fair queues of scripts and scans |
  * | idempotency-key-counts.ts | counts the new idempotency keys of each token |
  * | refusals.ts | counts refusals for the log |
  */
@@ -19,6 +20,7 @@ export {
   unconfirmed,
   validCaller,
 } from "./authenticator.ts";
+export { fairnessKey } from "./fairness.ts";
 export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts.ts";
 export {
   EVERYTHING,

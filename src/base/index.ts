@@ -9,6 +9,7 @@ export { type CertificateProblem, certificateProblem, certificateReason } from "
 export { sumCounts } from "./counts.ts";
 export { durationMs, isAmbiguousDuration } from "./duration.ts";
 export { ERRORS, type ErrorCode, type ErrorInfo, type ErrorOutcome } from "./errors.ts";
+export { FairQueue } from "./fair-queue.ts";
 export { compileGlob, GLOB_BYTES_MAX, type Glob } from "./glob.ts";
 export { crc32c, digestAdd, digestRemove, HASH_MODULUS, type Hash52, hash52 } from "./hash.ts";
 export {

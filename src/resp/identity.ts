@@ -4,6 +4,7 @@ import {
   type Authenticator,
   type Caller,
   EVERYTHING,
+  fairnessKey,
   type Identified,
   type Need,
   needsOfListed,
@@ -25,13 +26,15 @@ type Access = Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" |
 
 export class Identity {
   readonly #access: Access;
+  readonly #address: string | undefined;
   #token: string | undefined;
   #needsAuth = false;
   #caller: Caller | undefined;
   #tokenHolder: Caller | undefined;
 
-  constructor(authenticator: Access) {
+  constructor(authenticator: Access, address?: string) {
     this.#access = authenticator;
+    this.#address = address;
   }
 
   /**
@@ -58,6 +61,11 @@ export class Identity {
   /** The client as {@link restrictions} last identified it. */
   get caller(): Caller | undefined {
     return this.#caller;
+  }
+
+  /** The name of {@link caller} in fair queues. */
+  get fairnessKey(): string {
+    return fairnessKey(this.#caller, this.#address);
   }
 
   /** Counts the idempotency key of an applied command for the client's token. */

@@ -65,7 +65,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const serve = (socket: Socket): void => {
     accepted += 1;
     const address = socket.remoteAddress ?? "";
-    const identity = new Identity(options.access);
+    const identity = new Identity(options.access, socket.remoteAddress);
     const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
     const info = (sections: readonly string[]): Promise<string> => {
       errors.report();
