@@ -3,6 +3,8 @@
  * lua-redis-wasm that differ from Redis's, and installs the loop that compiles, caches and runs scripts.
  */
 
+import { WIDE_INTEGERS } from "./wide-integers.ts";
+
 export const REPLY_BYTES_MAX = 500_000;
 export const REPLY_DEPTH_MAX = 100;
 
@@ -106,38 +108,15 @@ api.REPL_NONE, api.REPL_AOF, api.REPL_SLAVE, api.REPL_REPLICA, api.REPL_ALL = 0,
 api.REDIS_VERSION, api.REDIS_VERSION_NUM = '7.0.0', 0x070000`;
 
 /**
- * WebAssembly has a 32-bit `long`, so the original `string.format` would clamp a timestamp in `%d`. The replacement formats
- * large integers as floats, or in two halves.
- */
-const FORMAT = `
-function string.format(pattern, ...)
-  local args, i = {...}, 0
-  pattern = gsub(pattern, '%%([-+ #0]*)(%d*)%.?%d*(.)', function(flags, width, kind)
-    if kind == '%' then return end
-    i = i + 1
-    local n = match(kind, '[diuxX]') and tonumber(args[i] or '')
-    if not n or n >= 0 and n < 2^31 then return end
-    n = n >= -2^63 and n < 2^64 and math.modf(n) or -2^63
-    if kind ~= 'x' and kind ~= 'X' then
-      args[i] = n == 0 and 0 or n
-      return '%' .. flags .. width .. '.0f'
-    end
-    local digits = match(format('%' .. kind .. '%08' .. kind, math.floor(n / 2^32) % 2^32, n % 2^32), '^0*(.+)')
-    args[i] = match(flags, '0') and string.rep('0', (tonumber(width) or 0) - #digits) .. digits or digits
-    return '%' .. flags .. width .. 's'
-  end)
-  return (format(pattern, unpack(args, 1, select('#', ...))))
-end`;
-
-/**
  * The globals and libraries are read-only. The globals in `own` belong to one script. They include `cjson`, which has settings.
- * As in Redis, `pcall` returns the text of an error table.
+ * As in Redis, `pcall` returns the text of an error table. It hides the driver's line numbers.
  */
 const GLOBALS = `
 local newJson, collect = cjson.new, collectgarbage
 cjson = nil
 local function caught(ok, ...)
   if not ok and type((...)) == 'table' and type((...).err) == 'string' then return false, (...).err end
+  if not ok and type((...)) == 'string' then return false, (gsub(..., '^driver:%d+: ', '')) end
   return ok, ...
 end
 function _G.pcall(...) return caught(pcall(...)) end
@@ -207,8 +186,9 @@ export const INSTALL = "return loadstring(ARGV[2], '=driver')()";
 export const DRIVER: string = `
 local secret, host, type, rawget, pcall = ARGV[1], redis.pcall, type, rawget, pcall
 local format, gsub, match, concat = string.format, string.gsub, string.match, table.concat
+local tonumber, changed = tonumber, {_G, redis, string, math, struct, cmsgpack}
 local globals, own, protocol, resp = tostring(_G), {}
-for _, t in ipairs({_G, redis, string}) do host(secret, 'unlock', tostring(t)) end
-${REPLIES}${REDIS}${FORMAT}${GLOBALS}${MAIN}
-for _, t in ipairs({_G, redis, string}) do host(secret, 'lock', tostring(t)) end
+for _, t in ipairs(changed) do host(secret, 'unlock', tostring(t)) end
+${REPLIES}${REDIS}${WIDE_INTEGERS}${GLOBALS}${MAIN}
+for _, t in ipairs(changed) do host(secret, 'lock', tostring(t)) end
 return 1`;
