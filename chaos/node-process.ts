@@ -11,6 +11,8 @@ const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=32"];
 export interface Launch {
   /** Runs instead of `bin/raftally.js`, with the same arguments. */
   readonly program?: string;
+  /** The executable of Node.js; by default that of this process. */
+  readonly runtime?: string;
   /** Additional flags of Node.js. */
   readonly node?: readonly string[];
   /**
@@ -55,8 +57,8 @@ export class NodeProcess {
    * @param log the file to which its output is appended.
    */
   constructor(args: readonly string[], launch: Launch, log: string) {
-    const { program = EXECUTABLE, node = [], under = [], env = {} } = launch;
-    const [command = "", ...rest] = [...under, process.execPath, ...NODE_FLAGS, ...node, program, ...args];
+    const { runtime = process.execPath, program = EXECUTABLE, node = [], under = [], env = {} } = launch;
+    const [command = "", ...rest] = [...under, runtime, ...NODE_FLAGS, ...node, program, ...args];
     const child = spawn(command, rest, {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...env },

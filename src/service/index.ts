@@ -58,7 +58,7 @@ export {
   type Traffic,
 } from "./telemetry.ts";
 export { TextCache } from "./text-cache.ts";
-export { threadUse } from "./thread-use.ts";
+export { threadCpuUsage, threadUse } from "./thread-use.ts";
 export { findZone, isTimeZone, likelyZones } from "./time-zones.ts";
 export { trustOnly } from "./trust.ts";
 export type {

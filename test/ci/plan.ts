@@ -12,11 +12,14 @@ import { readDurations } from "./durations.ts";
 /** The number of parts in the rotation. More parts make each run shorter. */
 export const PARTS = 8;
 
-/** The long test files of every run: the simulator, crashes, the upgrade from the first release, and the installed packages. */
+/**
+ * The long test files of every run: the simulator, crashes, the upgrade from the first release, the oldest Node.js, and
+ * the installed packages.
+ */
 export const ALWAYS_FILES: readonly string[] = [
   "test/sim/seeds-1-to-250.test.ts",
   "test/store/*crash.test.ts",
-  "test/e2e/upgrade.test.ts",
+  "test/e2e/{oldest-node,upgrade}.test.ts",
   "test/{cli,client}/package.test.ts",
 ];
 

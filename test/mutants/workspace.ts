@@ -2,7 +2,7 @@
 
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { type Mutant, plant, type Sources, sourcesOf } from "./catalogue.ts";
 
 /** What tests and simulator need of the repository; vitest reads every project that tsconfig.json names. */
@@ -19,8 +19,9 @@ export class Workspace {
   /** @param from the repository, or another copy of it. */
   constructor(from: string, packages: string) {
     this.path = mkdtempSync(join(tmpdir(), "raftally-mutant-"));
+    const filter = (path: string): boolean => basename(path) !== "node_modules";
     for (const part of [...FOLDERS, ...FILES])
-      cpSync(join(from, part), join(this.path, part), { recursive: true });
+      cpSync(join(from, part), join(this.path, part), { recursive: true, filter });
     symlinkSync(packages, join(this.path, "node_modules"));
     // Some tests read the releases from the history.
     symlinkSync(join(from, ".git"), join(this.path, ".git"));

@@ -153,13 +153,34 @@ it("does not count a pause against the time budget", async () => {
   expect(calls).toBeGreaterThan(3);
 });
 
+it("enforces the time budget on a Node.js that cannot measure a thread", async () => {
+  const measure = Object.getOwnPropertyDescriptor(process, "threadCpuUsage");
+  Reflect.deleteProperty(process, "threadCpuUsage");
+  onTestFinished(() => void Object.defineProperty(process, "threadCpuUsage", measure ?? {}));
+  expect(await reply(INCR)).toBe(":6\r\n");
+  expect(await reply("string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')")).toMatch(/250 ms/);
+});
+
+it("draws random numbers between limits beyond 32 bits", async () => {
+  const source = `local seen = {}
+    for _ = 1, 200 do seen[math.random(2^40, 2^40 + 2) - 2^40] = 1 end
+    return {seen[-1] or 0, seen[0], seen[1], seen[2], seen[3] or 0}`;
+  expect(await reply(source)).toBe("*5\r\n:0\r\n:1\r\n:1\r\n:1\r\n:0\r\n");
+});
+
+it("uses the lowest 32 bits of a seed, so that timestamps are different seeds", async () => {
+  const draw = (seed: string) => reply(`math.randomseed(${seed}) return math.random(1e9)`);
+  expect(await draw("2^40 + 1")).toBe(await draw("1"));
+  expect(await draw("2^40 + 2")).not.toBe(await draw("1"));
+});
+
 it("lets no state leak to the next script", async () => {
   stopClock();
   const probe = `return {cjson.encode(1/3), tostring(rawget(_G, 'x')), tostring(redis.x), #KEYS, true, #_G.ARGV,
     loadstring('return #ARGV')()}`;
   const meddle = `cjson.encode_number_precision(2) KEYS[1] = 1 redis.setresp(3) loadstring('ARGV[1] = 1')()
     math.randomseed(1)
-    for _, t in ipairs({_G, redis, string, math, getmetatable('')}) do assert(not pcall(rawset, t, 'x', 1)) end
+    for _, t in ipairs({_G, redis, string, math, struct, cmsgpack, getmetatable('')}) do assert(not pcall(rawset, t, 'x', 1)) end
     return 1`;
   const random = "return math.random(1e9)";
   const { jobs } = await run([job([probe, meddle, probe, meddle, random, meddle, random])]);

@@ -51,6 +51,7 @@ export type Capability =
   | "limits"
   | "django-redis"
   | "rack-attack"
+  | "oldest-node"
   | "npm-limiters"
   | "conda-limiters"
   | "redis-rb"
@@ -66,6 +67,9 @@ export const CHROMIUM: string = "/usr/bin/chromium";
 
 /** The Python of the conda environment that `.ci/run --all` creates. */
 export const CONDA_PYTHON: string = join(import.meta.dirname, "../../.build/conda/bin/python");
+
+/** The oldest supported Node.js. It has a folder of its own, so that it does not replace the project's. */
+export const OLDEST_NODE: string = join(import.meta.dirname, "../e2e/oldest-node/node_modules/.bin/node");
 
 export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
   root: { lack: "root", package: undefined, probe: () => (isRoot() ? "present" : "refused") },
@@ -131,6 +135,11 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     lack: "Rack::Attack",
     package: "ruby-rack-attack",
     probe: () => probeModule("/usr/bin/ruby", ["-e", "gem 'rack-attack'"]),
+  },
+  "oldest-node": {
+    lack: "the Node.js that `npm ci --prefix test/e2e/oldest-node` installs",
+    package: undefined,
+    probe: () => (existsSync(OLDEST_NODE) ? "present" : "refused"),
   },
   "npm-limiters": {
     lack: "the rate limiters that `npm ci --prefix test/resp/limiters` installs",

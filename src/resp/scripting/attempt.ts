@@ -1,7 +1,7 @@
 /** One attempt at a round: turns its jobs into tasks for the interpreter, and collects their results. */
 
 import { ScratchView } from "../../counter/index.ts";
-import type { GroupResult, JobResult, ScriptRound } from "../../service/index.ts";
+import { type GroupResult, type JobResult, type ScriptRound, threadCpuUsage } from "../../service/index.ts";
 import { error } from "../replies.ts";
 import { callCommand, FAILURES_MAX, type JobContext } from "./calls.ts";
 import type { LuaResult, LuaTask } from "./interpreter.ts";
@@ -32,7 +32,7 @@ export class Attempt {
   /** The position in the round of the latest script that has begun. */
   position = -1;
   /** The thread's CPU time when that script began. */
-  cpuAtStart: NodeJS.CpuUsage = process.threadCpuUsage();
+  cpuAtStart: NodeJS.CpuUsage = threadCpuUsage();
   readonly #round: ScriptRound;
   readonly #cutoff: Cutoff | undefined;
   #view: ScratchView | undefined;
@@ -79,7 +79,7 @@ export class Attempt {
     let bytes = 0;
     view.begin();
     for (const call of request.calls) {
-      this.cpuAtStart = process.threadCpuUsage();
+      this.cpuAtStart = threadCpuUsage();
       this.position++;
       const cutoff = this.position === this.#cutoff?.scripts ? this.#cutoff : undefined;
       const reply =

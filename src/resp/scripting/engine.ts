@@ -5,7 +5,12 @@
  * script therefore leaves nothing behind, neither in the counters nor in the interpreter.
  */
 
-import type { GroupResult, ScriptEngine, ScriptRound } from "../../service/index.ts";
+import {
+  type GroupResult,
+  type ScriptEngine,
+  type ScriptRound,
+  threadCpuUsage,
+} from "../../service/index.ts";
 import { Attempt, type Cutoff } from "./attempt.ts";
 import { REPLY_BYTES_MAX, REPLY_DEPTH_MAX } from "./driver.ts";
 import { failRound } from "./failed-round.ts";
@@ -43,7 +48,7 @@ export class LuaScriptEngine implements ScriptEngine {
       const interruption = await this.#interpreter.run(attempt.tasks(), isSupervised ? undefined : timeoutMs);
       if (interruption === undefined) return attempt.results;
       const { position, missing } = attempt;
-      const { user, system } = process.threadCpuUsage(attempt.cpuAtStart);
+      const { user, system } = threadCpuUsage(attempt.cpuAtStart);
       const hasBegun = position >= 0 && position !== cutoff?.scripts;
       if (interruption === "time" && (!hasBegun || user + system < CPU_MS * 1_000)) {
         // The machine was busy, or the process was paused.
