@@ -12,6 +12,7 @@ const value = z
   });
 const code = z.string().regex(/^[A-Z][A-Z0-9_]*$/, "must be a code such as LIMIT_REACHED");
 const key = z.string().min(1);
+const script = z.exactOptional(z.enum(["declared", "undeclared"]));
 
 const operation = z.discriminatedUnion("f", [
   z.strictObject({
@@ -20,9 +21,10 @@ const operation = z.discriminatedUnion("f", [
     by: value,
     min: z.exactOptional(value),
     max: z.exactOptional(value),
+    script,
   }),
   z.strictObject({ f: z.literal("set"), key, value }),
-  z.strictObject({ f: z.literal("read"), key, stale: z.exactOptional(z.literal(true)) }),
+  z.strictObject({ f: z.literal("read"), key, stale: z.exactOptional(z.literal(true)), script }),
 ]) satisfies z.ZodType<Operation>;
 
 const step = { i: count, t: count, p: count, op: operation, id: z.exactOptional(z.string().min(1)) };

@@ -35,6 +35,9 @@ interface End extends Step {
 /** Decimal text, because a value may exceed the range of exact numbers. */
 type Value = string;
 
+/** Marks an operation that is sent as a Lua script, and says whether the script declares its keys. */
+type ScriptKeys = "declared" | "undeclared";
+
 export type Operation =
   /** `key += by`. With a bound, the counter refuses a result outside `min` to `max` with LIMIT_REACHED. */
   | {
@@ -43,10 +46,11 @@ export type Operation =
       readonly by: Value;
       readonly min?: Value;
       readonly max?: Value;
+      readonly script?: ScriptKeys;
     }
   | { readonly f: "set"; readonly key: string; readonly value: Value }
   /** The value of one counter; 0 if it was never written. A `stale` read may return any earlier value. */
-  | { readonly f: "read"; readonly key: string; readonly stale?: true };
+  | { readonly f: "read"; readonly key: string; readonly stale?: true; readonly script?: ScriptKeys };
 
 export interface Invoke extends Step {
   readonly type: "invoke";

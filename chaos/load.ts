@@ -7,6 +7,7 @@ import type { Operation } from "./history.ts";
 import type { Answer, HistoryRecorder, RecordedProcess } from "./history-recorder.ts";
 import { Random } from "./random.ts";
 import { RedisCaller } from "./redis-caller.ts";
+import { sometimesScripted } from "./redis-scripts.ts";
 import { Samples } from "./samples.ts";
 import type { Target } from "./target.ts";
 import { Wire } from "./wire.ts";
@@ -24,6 +25,8 @@ export interface LoadResult {
   readonly failedReads: number;
   /** Writes that were sent again later and got the same answer. */
   readonly repeated: number;
+  /** Writes and reads that were sent as Lua scripts, and succeeded. */
+  readonly scripts: number;
   /** Writes acknowledged in client sessions, and how many of them were answered from an earlier attempt. */
   readonly inSessions: number;
   readonly replayedInSessions: number;
@@ -43,7 +46,7 @@ export interface LoadOptions {
   readonly readers?: "one" | "any";
   /** Records the history. */
   readonly recorder?: HistoryRecorder;
-  /** Whether to use other operations besides increments by 1 and reads. */
+  /** Whether to use other operations besides increments by 1 and reads, including Lua scripts. */
   readonly mixed?: boolean;
   /** The average pause of a client after each answer, ms. */
   readonly restMs?: number;
@@ -115,6 +118,7 @@ export class Load {
   #reads = 0;
   #failedReads = 0;
   #repeated = 0;
+  #scripts = 0;
   #inSessions = 0;
   #replayedInSessions = 0;
 
@@ -197,7 +201,11 @@ export class Load {
     const { mixed, restMs } = this.#options;
     while (!this.#stopping) {
       if (mixed && role === "write" && this.#random.chance(REPEATED)) await this.#repeat(worker);
-      const wish = this.#wish(role);
+      const { op, isUnit } = this.#wish(role);
+      const wish = {
+        op: mixed && worker.redis !== undefined ? sometimesScripted(op, this.#random) : op,
+        isUnit,
+      };
       if (wish.op.f === "read") await this.#read(worker, wish, role);
       else await this.#write(worker, wish);
       if (restMs > 0) await sleep(restMs * this.#random.between(0.5, 1.5));
@@ -222,6 +230,7 @@ export class Load {
     try {
       const answer = await this.#asked(worker, op, id);
       call?.ok(answer);
+      if ("script" in op) this.#scripts++;
       this.samples.written(began);
       if (promised !== undefined) {
         promised.acknowledged++;
@@ -326,9 +335,10 @@ export class Load {
       const reading =
         worker.redis === undefined
           ? await worker.client().get(op.key, { timeoutMs, consistency })
-          : await worker.redis.get(op.key, timeoutMs);
+          : await worker.redis.get(op, timeoutMs);
       call?.ok(answerOf(reading ?? NEVER_WRITTEN, worker.wire.answeredBy));
       this.#reads++;
+      if ("script" in op) this.#scripts++;
       this.samples.read();
       if (promised === undefined) return;
       const value = Number(reading?.value ?? 0n);
@@ -362,6 +372,7 @@ export class Load {
       reads: this.#reads,
       failedReads: this.#failedReads,
       repeated: this.#repeated,
+      scripts: this.#scripts,
       inSessions: this.#inSessions,
       replayedInSessions: this.#replayedInSessions,
       longestStallMs: this.samples.longestStallMs,

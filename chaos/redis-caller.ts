@@ -1,6 +1,6 @@
 /**
  * One client of the load that speaks to Redis, with the guarantees of the other ones: adds are `INCREX … IDMP`, which counts once
- * however often it is sent. It goes from node to node until one answers.
+ * however often it is sent, or a Lua script that does the same. It goes from node to node until one answers.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -8,6 +8,7 @@ import { OutcomeUnknown, Refused, Unavailable } from "../src/client/index.ts";
 import type { Operation } from "./history.ts";
 import type { Answer } from "./history-recorder.ts";
 import { RedisConnection } from "./redis-connection.ts";
+import { AddScripts, readScript } from "./redis-scripts.ts";
 import type { Target } from "./target.ts";
 import type { Wire } from "./wire.ts";
 
@@ -18,6 +19,8 @@ const PAUSE_MS = 20;
 
 /** No answer, and the errors of a cluster in trouble. */
 const MAY_PASS = /^$|^-(?:CLUSTERDOWN|UNKNOWNOUTCOME) /;
+/** A script may also time out in the leader's queue, or reach a new cluster before its version is raised. */
+const SCRIPT_MAY_PASS = /^-(?:OVERLOADED|UPGRADEPENDING) /;
 
 interface Asks {
   /** The place of the node that it asks first. */
@@ -35,6 +38,7 @@ export class RedisCaller {
   readonly #target: Target;
   readonly #wire: Wire;
   readonly #asks: Asks["asks"];
+  readonly #scripts = new AddScripts();
   #at: number;
   #connection: RedisConnection | undefined;
 
@@ -46,13 +50,17 @@ export class RedisCaller {
   }
 
   /** @throws {RaftallyError} as the product's own client. */
-  async add({ key, by, min, max }: Operation & { readonly f: "add" }, id: string): Promise<Answer> {
+  async add(op: Operation & { readonly f: "add" }, id: string): Promise<Answer> {
+    const { key, by, min, max, script } = op;
     const bounds = [
       ...(min === undefined ? [] : ["LBOUND", min]),
       ...(max === undefined ? [] : ["UBOUND", max]),
     ];
     const request = ["INCREX", key, "BYINT", by, ...bounds, "IDMP", "chaos", id];
-    const heard = await this.#ask(request, WRITE_MS);
+    const heard = await this.#ask(
+      () => (script === undefined ? request : this.#scripts.request(op, id)),
+      WRITE_MS,
+    );
     if ("isUnknown" in heard) {
       if (heard.isUnknown) throw new OutcomeUnknown(id, heard.detail, []);
       throw new Unavailable("UNREACHABLE", heard.detail, []);
@@ -63,23 +71,28 @@ export class RedisCaller {
   }
 
   /** @throws {Unavailable} */
-  async get(key: string, timeoutMs: number): Promise<Told> {
-    const heard = await this.#ask(["GET", key], timeoutMs);
+  async get(op: Operation & { readonly f: "read" }, timeoutMs: number): Promise<Told> {
+    const heard = await this.#ask(
+      () => (op.script === undefined ? ["GET", op.key] : readScript(op)),
+      timeoutMs,
+    );
     if ("isUnknown" in heard) throw new Unavailable("UNREACHABLE", heard.detail, []);
     return { value: BigInt(heard.values[0] ?? 0), revision: 0, index: 0, term: 0 };
   }
 
-  async #ask(request: readonly string[], timeoutMs: number): Promise<Heard> {
+  async #ask(nextRequest: () => readonly string[], timeoutMs: number): Promise<Heard> {
     const untilMs = performance.now() + timeoutMs;
     let isUnknown = false;
     for (;;) {
       this.#wire.onAttempt();
+      const request = nextRequest();
       const reply = await this.#attempt(
         request,
         Math.min(ATTEMPT_MS, Math.max(1, untilMs - performance.now())),
       );
       if (!reply.startsWith("-") && reply !== "") return { values: valuesIn(reply) };
-      if (!MAY_PASS.test(reply)) throw new Refused("UNEXPECTED_ANSWER", reply.trim(), []);
+      const mayPass = MAY_PASS.test(reply) || (request[0]?.startsWith("EVAL") && SCRIPT_MAY_PASS.test(reply));
+      if (!mayPass) throw new Refused("UNEXPECTED_ANSWER", reply.trim(), []);
       // Whatever an attempt says, an earlier one may still count.
       isUnknown ||= reply === "" || reply.startsWith("-UNKNOWNOUTCOME");
       if (performance.now() >= untilMs) return { isUnknown, detail: reply.trim() };
@@ -97,7 +110,7 @@ export class RedisCaller {
     const cut = setTimeout(() => socket.destroy(), timeoutMs);
     const reply = await this.#connection.ask(...request);
     clearTimeout(cut);
-    const isLost = request[0] !== "GET" && this.#wire.losesAnswer();
+    const isLost = request[0] !== "GET" && request[0] !== "EVAL_RO" && this.#wire.losesAnswer();
     if (!reply.startsWith("-") && reply !== "" && !isLost) return reply;
     this.close();
     if (this.#asks === "any") this.#at++;

@@ -62,7 +62,7 @@ function inWords({ checker, valid, detail }: Verdict): string {
 }
 
 function lacks(
-  { scenario, seconds, faults, reigns }: Played,
+  { scenario, seconds, faults, reigns, result }: Played,
   traffic: { operations: number; all: number },
 ): string[] {
   const found: string[] = [...faults.doubts];
@@ -71,6 +71,7 @@ function lacks(
   if (rate < OPERATIONS_PER_SECOND_MIN)
     found.push(`${rate.toFixed(0)} operations a second, and ${OPERATIONS_PER_SECOND_MIN} are needed`);
   if (operations < all * SHARE_DONE_MIN) found.push(`only ${operations} of ${all} operations were done`);
+  if (result.scripts === 0) found.push("no Lua script was answered");
   for (const [kind, needed] of Object.entries(scenario.needs)) {
     const { effective = 0 } = faults.counts.get(kind) ?? {};
     if (effective < needed)

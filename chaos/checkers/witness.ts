@@ -5,7 +5,7 @@
  *
  * The rules (see docs/internals/testing/checkers.md):
  *
- * - A revision is one change: one counter, one value, one write.
+ * - A revision is one change: one counter, one value, one write. Lua scripts that ran together share their change.
  * - An index has one term. Terms and revisions never fall as indexes rise.
  * - An operation that began after an answer has a later position than that answer.
  * - A read shows exactly the changes up to its index.
@@ -270,18 +270,27 @@ class Supply {
    * Whether unknown writes can fill a gap. If all of them add the same amount, each is used once, the earliest for the
    * first gap. Otherwise each gap is checked alone. If one of the writes is a set, any gap can be filled.
    */
-  fills({ missing, least, most, to }: Gap): boolean {
+  fills(gap: Gap): boolean {
+    const { missing, least, most, to } = gap;
     if (missing === 0n && least === 0) return true;
-    if (this.#only !== undefined) return this.#fillsWith(this.#only, { missing, least, most, to });
+    if (this.#only !== undefined) return this.#fillsWith(this.#only, gap);
     const begun = this.#unknown.filter(({ invoked }) => invoked < to.deadline);
     if (begun.length < least || most === 0) return false;
     return this.#hasSets ? begun.length > 0 : isSumOfSome(missing, begun.map(byOf));
   }
 
-  #fillsWith(by: bigint, { missing, least, most, to }: Omit<Gap, "from">): boolean {
+  #fillsWith(by: bigint, { from, missing, least, most, to }: Gap): boolean {
     if (by === 0n || missing % by !== 0n) return false;
     const times = missing / by;
-    if (times < BigInt(least) || times > BigInt(most)) return false;
+    const isScriptInGap = (call: Call): boolean => {
+      if (!("script" in call.op) || call.invoked >= to.deadline) return false;
+      if (!isAnswered(call)) return true;
+      const position = (BigInt(call.outcome.value) - from) / by;
+      return position >= 1n && position <= times;
+    };
+    // All scripts in the gap may share one revision.
+    const shared = times > most && most > 0 ? Math.max(0, this.#unknown.filter(isScriptInGap).length - 1) : 0;
+    if (times < BigInt(least) || times > BigInt(most + shared)) return false;
     if (times > BigInt(this.#unknown.length - this.#used)) return false;
     this.#used += Number(times);
     return (this.#unknown[this.#used - 1]?.invoked ?? -1) < to.deadline;

@@ -60,6 +60,7 @@ function played({ needs = {}, wrong = [], reigns = [], about = "a test" }: Chang
         reads: 0,
         failedReads: 0,
         repeated: 0,
+        scripts: 1,
         inSessions: 0,
         replayedInSessions: 0,
         longestStallMs: 0,
@@ -93,6 +94,13 @@ describe("a play", () => {
     const result = judged(played());
     expect(result.outcome).toBe("invalid");
     expect(result.lacking).toEqual(["21 operations a second, and 50 are needed"]);
+  });
+
+  it("proves nothing without a script", () => {
+    traffic(100);
+    faults.once("kill", ["n1"], { effective: true });
+    const run = played();
+    expect(judged({ ...run, result: { ...run.result, scripts: 0 } }).outcome).toBe("invalid");
   });
 
   it("proves nothing when most operations were not done", () => {

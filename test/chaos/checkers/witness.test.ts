@@ -3,6 +3,8 @@ import { checkWitness } from "../../../chaos/checkers/witness.ts";
 import { type Cases, expectVerdict } from "./case.ts";
 import { add, ok, READ, STALE, set, unknown } from "./told.ts";
 
+const SCRIPT = { ...add(1), script: "declared" } as const;
+
 describe("the witness", () => {
   const at = (
     revision: number,
@@ -34,6 +36,14 @@ describe("the witness", () => {
     "accepts what writes without a position have made, each once": {
       calls: [ok(add(1), [0, 1], 1), ok(add(1), [2, 3], 2, at(2, 5)), ok(add(1), [4, 5], 4, at(4, 6))],
       detail: /k came to 4 .* 1 is missing/,
+      offenders: [4],
+    },
+    "accepts scripts that share a revision": {
+      calls: [ok(SCRIPT, [0, 2], 1), ok(SCRIPT, [1, 3], 2), ok(READ, [4, 5], 2, at(1, 4))],
+    },
+    "rejects a script that shares its revision with another write": {
+      calls: [ok(SCRIPT, [0, 2], 1), ok(add(1), [1, 3], 2), ok(READ, [4, 5], 2, at(1, 4))],
+      detail: /k came to 2 .* 2 is missing/,
       offenders: [4],
     },
     "rejects two values of one revision": {
