@@ -25,6 +25,7 @@ export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts
 export {
   EVERYTHING,
   INCREMENT_MAX,
+  mayReadStatus,
   type Need,
   needsOfListed,
   needsOfOperation,

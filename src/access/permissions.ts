@@ -65,6 +65,14 @@ function covers(prefixes: readonly string[], start: string): boolean {
   return false;
 }
 
+/** Whether a caller may see the status and the metrics of a node, which include totals of all counters. */
+export function mayReadStatus(caller: {
+  readonly permissions: Permissions;
+  readonly token: string | undefined;
+}): boolean {
+  return caller.permissions === EVERYTHING || caller.token !== undefined;
+}
+
 const VERBS: Readonly<Record<Exclude<Permission, "operate">, string>> = {
   read: "read",
   increment: `add 1 to ${INCREMENT_MAX} per request, with no option except per and zone, to`,

@@ -7,6 +7,7 @@ import {
   type Caller,
   EVERYTHING,
   type Identified,
+  mayReadStatus,
   type Need,
   refusalText,
   unmet,
@@ -280,10 +281,6 @@ export function parseBearer(header: string | undefined): string | undefined {
   if (header.startsWith("Bearer ") && header[7] !== " " && !header.endsWith(" "))
     return header.slice("Bearer ".length);
   return BEARER.exec(header)?.[1];
-}
-
-function mayReadStatus({ permissions, token }: Caller): boolean {
-  return permissions === EVERYTHING || token !== undefined;
 }
 
 /** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */

@@ -82,6 +82,11 @@ export class Call {
     return this.#request.method;
   }
 
+  /** The client's IP address. Undefined for an in-process call. */
+  get address(): string | undefined {
+    return this.#incoming?.socket.remoteAddress;
+  }
+
   /**
    * A signal that aborts when the client disconnects before the response is complete. Creating the signal is expensive,
    * so use it only for long responses.

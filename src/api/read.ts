@@ -1,6 +1,6 @@
 /** The parameters and steps that all reads share. */
 
-import { type Need, needsOfQuery } from "../access/index.ts";
+import { fairnessKey, type Need, needsOfQuery } from "../access/index.ts";
 import { assert, type ErrorCode } from "../base/index.ts";
 import { KEY_BYTES_MAX } from "../counter/index.ts";
 import { type Consistency, isAccessChanged, type NodeService, type ReadResult } from "../service/index.ts";
@@ -90,12 +90,20 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
   { consistency, minIndex, needs = () => needsOfQuery(query) }: CallerRead,
 ): Promise<StateRead<Kind>> {
   requirePermissions(call, needs);
-  let result = await service.read(query, consistency, minIndex, call.authorization?.accessVersion);
+  const named = withCaller(query, call);
+  let result = await service.read(named, consistency, minIndex, call.authorization?.accessVersion);
   if (isAccessChanged(result)) {
     requirePermissions({ caller: await confirmCaller(call) }, needs);
-    result = await service.read(query, consistency, minIndex);
+    result = await service.read(named, consistency, minIndex);
   }
   return toStateRead<Kind>(result, query.kind, consistency);
+}
+
+/** Names the caller, so that a scan waits for the caller's turn. The frequent reads of one counter are never scans. */
+function withCaller<Query extends StateQuery>(query: Query, call: Call): Query {
+  const { caller } = call;
+  if (query.kind === "get" || (caller !== undefined && "kind" in caller)) return query;
+  return { ...query, caller: fairnessKey(caller, call.address) };
 }
 
 /**

@@ -6,6 +6,7 @@ import {
   EVERYTHING,
   fairnessKey,
   type Identified,
+  mayReadStatus,
   type Need,
   needsOfListed,
   refusalText,
@@ -96,6 +97,12 @@ export class Identity {
         caller.token === undefined && Object.values(caller.permissions).every(({ length }) => length === 0);
   }
 
+  /** Whether the client may see the node's status and totals. Needs no leader. */
+  async mayReadStatus(): Promise<boolean> {
+    const caller = await this.#access.identify(this.#token, "latest");
+    return caller !== "unknown" && !("kind" in caller) && mayReadStatus(caller);
+  }
+
   /** Counts a command that is refused because of {@link needsAuth}. */
   countRefusal(): void {
     this.#access.refusals.count("withoutToken");
@@ -113,6 +120,14 @@ export class Identity {
     return caller instanceof Promise
       ? caller.then((known) => this.#restrictionsOf(known))
       : this.#restrictionsOf(caller);
+  }
+
+  /** Returns the client's restrictions by this node's own token list, which needs no leader. */
+  async latestRestrictions(): Promise<Restrictions | NodeRefusal> {
+    const caller = await this.#access.identify(this.#token, "latest");
+    return caller !== "unknown" && "kind" in caller
+      ? caller
+      : new Restrictions(caller, this.#access.refusals);
   }
 
   #restrictionsOf(caller: Identified): Restricted {
@@ -171,11 +186,14 @@ export class Restrictions {
   /**
    * Returns the permissions that apply to the commands inside a script. `increment` is not among them, because a
    * loop would add any amount with one command.
-   * @throws {CommandError} if the client's token is no longer valid.
+   * @throws {CommandError} if the client's token is no longer valid, or if the client may use no key in a script.
    */
   scriptCaller(): Pick<Caller, "permissions" | "token"> {
     if (this.#caller === "unknown") throw new CommandError(this.#refuseAnonymous());
     const { increment: _, ...permissions } = this.#caller.permissions;
+    const mayRead = unmet(permissions, [{ permission: "read", start: undefined }]) === undefined;
+    const problem = mayRead ? undefined : this.checkNeeds([{ permission: "count", start: undefined }]);
+    if (problem !== undefined) throw new CommandError(problem);
     return { permissions, token: this.#caller.token };
   }
 

@@ -13,6 +13,26 @@ export interface PortUse {
 }
 
 type Section = readonly (readonly [name: string, value: string | number])[];
+type Sections = Readonly<Record<string, Section>>;
+
+/** The fields that clients check when they connect. They are the same on every node, and reveal nothing. */
+const PUBLIC = {
+  Server: [
+    ["redis_version", REDIS_VERSION],
+    ["redis_mode", "standalone"],
+  ],
+  Persistence: [
+    ["loading", 0],
+    ["aof_enabled", 1],
+  ],
+  Replication: [["role", "master"]],
+  Cluster: [["cluster_enabled", 0]],
+} as const satisfies Sections;
+
+/** `INFO` for a client that may not see the node's status. */
+export function publicInfoText(requested: readonly string[]): string {
+  return formatSections(PUBLIC, requested);
+}
 
 export async function infoText(
   service: NodeService,
@@ -21,11 +41,10 @@ export async function infoText(
 ): Promise<string> {
   const status = await service.status();
   const total = [...use.commands.values()].reduce((sum, count) => sum + count, 0);
-  const sections: Readonly<Record<string, Section>> = {
+  const sections: Sections = {
     Server: [
-      ["redis_version", REDIS_VERSION],
+      ...PUBLIC.Server,
       ["raftally_version", service.version],
-      ["redis_mode", "standalone"],
       ["process_id", process.pid],
       ["run_id", status.incarnation.padEnd(40, "0")],
       ["uptime_in_seconds", Math.floor(status.uptimeMs / 1_000)],
@@ -39,17 +58,14 @@ export async function infoText(
       ["used_memory", process.memoryUsage.rss()],
       ["maxmemory", 0],
     ],
-    Persistence: [
-      ["loading", 0],
-      ["aof_enabled", 1],
-    ],
+    Persistence: PUBLIC.Persistence,
     Stats: [
       ["total_connections_received", use.connectionsAccepted],
       ["total_commands_processed", total],
       ["total_error_replies", use.errors.total],
     ],
     Replication: [
-      ["role", "master"],
+      ...PUBLIC.Replication,
       ["connected_slaves", Math.max(0, status.configuration.members.length - 1)],
       ["raftally_node", service.id],
       ["raftally_role", status.role],
@@ -61,9 +77,13 @@ export async function infoText(
       `${kind}_${command}`,
       `count=${count}`,
     ]),
-    Cluster: [["cluster_enabled", 0]],
+    Cluster: PUBLIC.Cluster,
     Keyspace: keyspaceSection(await use.keyspace.sizes(status.counters), status.ends),
   };
+  return formatSections(sections, requested);
+}
+
+function formatSections(sections: Sections, requested: readonly string[]): string {
   const wanted = new Set(requested.map((name) => name.toLowerCase()));
   const isAll = wanted.size === 0 || ["all", "default", "everything"].some((name) => wanted.has(name));
   return Object.entries(sections)

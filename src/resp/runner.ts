@@ -97,12 +97,15 @@ export class Runner {
   readonly #forwardOverHttp: ForwardOverHttp;
   readonly #isGone: () => boolean;
   readonly #leadership: Leadership;
-  readonly #identity: Pick<Identity, "restrictions" | "caller" | "countKey">;
+  readonly #identity: Pick<
+    Identity,
+    "restrictions" | "caller" | "countKey" | "fairnessKey" | "latestRestrictions"
+  >;
 
   /** @param isGone - returns whether the client has disconnected. */
   constructor(
     { service, forwardOverHttp, leadership }: RunnerParts,
-    identity: Pick<Identity, "restrictions" | "caller" | "countKey">,
+    identity: Pick<Identity, "restrictions" | "caller" | "countKey" | "fairnessKey" | "latestRestrictions">,
     isGone: () => boolean = () => false,
   ) {
     this.#service = service;
@@ -421,8 +424,20 @@ export class Runner {
   read(query: Query): Promise<QueryAnswer> {
     return this.#permitted(
       () => needsOfQuery(query),
-      () => this.#query(query),
+      () => {
+        const named = { ...query, caller: this.#identity.fairnessKey };
+        return this.#query(named);
+      },
     );
+  }
+
+  /**
+   * Needs no leader, because clients load their scripts when they connect. Each job checks the permissions again.
+   * @throws {CommandError} if the client may use no key in a script.
+   */
+  async permitScripts(): Promise<void> {
+    const latest = await this.#identity.latestRestrictions();
+    (isFailed(latest) ? await this.#restrictions(false) : latest)?.scriptCaller();
   }
 
   /** @throws {CommandError} if the client lacks one of the permissions in `needs`. */

@@ -99,7 +99,11 @@ function load(text: string, session: Session): Plan {
   const sha = hashScript(text, session);
   if (isBuiltIn(sha)) return bulk(sha);
   if (session.isInTransaction) throw new CommandError(NOT_IN_MULTI);
-  return { kind: "ask", ask: () => session.scripts.load(sha, text) };
+  return ifPermitted(session, () => session.scripts.load(sha, text));
+}
+
+function ifPermitted({ runner }: Session, ask: () => Promise<string>): Plan {
+  return { kind: "ask", ask: () => runner.permitScripts().then(ask) };
 }
 
 function exists(args: readonly string[], session: Session): Plan {
@@ -109,5 +113,5 @@ function exists(args: readonly string[], session: Session): Plan {
     array(hashes.map((sha) => integer(isBuiltIn(sha) || found?.has(sha) ? 1 : 0)));
   // Only the built-in scripts exist for a transaction.
   if (others.size === 0 || session.isInTransaction) return reply();
-  return { kind: "ask", ask: async () => reply(await session.scripts.texts.find(others)) };
+  return ifPermitted(session, async () => reply(await session.scripts.texts.find(others)));
 }

@@ -41,6 +41,12 @@ export class ScriptRunner {
    */
   async run(queue: readonly Plan[]): Promise<readonly string[]> {
     const plans = leadingScripts(queue);
+    try {
+      await this.#runner.permitScripts();
+    } catch (refusal) {
+      if (!(refusal instanceof CommandError)) throw refusal;
+      return plans.map(() => error(refusal.message));
+    }
     const resolved = await this.#resolve(plans);
     const runnable = resolved.filter((plan) => plan !== undefined);
     const results = runnable.length === 0 ? [] : await this.#submitOrSplit(runnable);

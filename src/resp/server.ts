@@ -9,7 +9,7 @@ import { findCommand } from "./commands.ts";
 import { AUTH_TIMEOUT_MS, Connection } from "./connection.ts";
 import { ErrorStats } from "./error-stats.ts";
 import { Identity } from "./identity.ts";
-import { infoText, type PortUse } from "./info.ts";
+import { infoText, type PortUse, publicInfoText } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
 import { RateLimiter, type RateLimitOptions } from "./rate-limit.ts";
@@ -67,9 +67,10 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const address = socket.remoteAddress ?? "";
     const identity = new Identity(options.access, socket.remoteAddress);
     const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
-    const info = (sections: readonly string[]): Promise<string> => {
+    const info = async (sections: readonly string[]): Promise<string> => {
+      if (!(await identity.mayReadStatus())) return publicInfoText(sections);
       errors.report();
-      return infoText(service, { ...use(), errors, keyspace }, sections);
+      return await infoText(service, { ...use(), errors, keyspace }, sections);
     };
     const scripts = new ScriptRunner(texts, runner, (name, message) =>
       errors.countInScript(name, message, describeClient(session, address)),

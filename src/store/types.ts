@@ -119,7 +119,12 @@ export type Query =
  * A query that may have to read every counter. It runs in a separate thread, so that it blocks neither applies nor
  * other reads. The query sees one consistent state, which includes every apply requested earlier.
  */
-export type ScanQuery =
+export type ScanQuery = Scan & {
+  /** The client's `fairnessKey`. Scans without a caller, which the node runs for itself, share one turn. */
+  readonly caller?: string;
+};
+
+type Scan =
   | {
       readonly kind: "scan";
       readonly prefix: string;

@@ -198,6 +198,7 @@ describe("a sum", () => {
     });
     expect(bench.service.reads.at(-1)?.query).toEqual({
       kind: "sum",
+      caller: "address unknown",
       prefix: "items:",
       depth: 1,
       limit: 1_000,

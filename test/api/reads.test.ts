@@ -161,7 +161,10 @@ describe("listing counters", () => {
     const response = await get(bench, "/v1/counters?consistency=stale");
     expect(await response.text()).toBe('{"counters":[],"index":0,"term":3,"ageMs":42}');
     expect(bench.service.reads.filter(({ query }) => query.kind !== "settings")).toEqual([
-      { query: { kind: "list", prefix: "", after: undefined, limit: 100 }, consistency: "stale" },
+      {
+        query: { kind: "list", prefix: "", after: undefined, limit: 100, caller: "address unknown" },
+        consistency: "stale",
+      },
     ]);
   });
 });

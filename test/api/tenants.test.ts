@@ -128,3 +128,15 @@ it("uses the tenant of a caller who is identified only when the request is forwa
   expect(await isReplayed(acme, "k")).toBe(true);
   expect(identify).toHaveBeenCalledTimes(2);
 });
+
+it.for(["/v1/sum", "/v1/top?per=day", "/v1/counters?match=*a", "/v1/query?expression=a*"])(
+  "queues the scan of %s under the caller's tenant, or else its token",
+  async (path) => {
+    const callers = [];
+    for (const headers of [await createToken("a", "acme"), await createToken("b")]) {
+      await get(bench, path, headers);
+      callers.push(bench.service.reads.at(-1)?.query);
+    }
+    expect(callers).toMatchObject([{ caller: "tenant acme" }, { caller: "token b" }]);
+  },
+);

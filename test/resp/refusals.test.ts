@@ -33,7 +33,7 @@ describe("the Redis port", () => {
     } = await serveRestricted({ anonymous: EVERYTHING });
     const replies = await exchange(
       port,
-      lines(`EVAL "return redis.pcall('ZADD','z',1,'m').err" 0`, "INFO refusals"),
+      lines(`EVAL "return redis.pcall('ZADD','z',1,'m').err" 0`, "AUTH reader", "INFO refusals"),
     );
     expect(replies).toContain("only integer counters are stored, not sorted sets");
     expect(service.status().redisRefusals).toMatchObject([
@@ -50,7 +50,7 @@ describe("the Redis port", () => {
     const refused = ["HSET h f 1", "HSET h f 2", "hunter2", "SET s text", "SELECT 99", "EVAL x -1"];
     const counting = ["DECRBY a 5", "GET a", "INCR a", "INCR a", "INCR a"];
     await exchange(port, lines("CLIENT SETNAME shop", ...counting, ...ignored, ...refused));
-    const info = await exchange(port, lines("INFO all"));
+    const info = await exchange(port, lines("AUTH reader", "INFO all"));
     const client = '"shop" at 127.0.0.1';
     expect(service.status().redisRefusals).toMatchObject([
       { kind: "unsupported_command", command: "hset", count: 2, client },

@@ -150,6 +150,18 @@ describe("a scan of state.db", () => {
     for (const one of all) if (!refused.includes(one)) expect(totalOf(one)).toBe(2_000n);
   });
 
+  it("is neither refused nor delayed by the scans with which another caller has filled the queue", async () => {
+    const state = await open();
+    await state.apply([new LogMaker(4).adds("k", 0, 10)], false);
+    const served: string[] = [];
+    const sum = async (caller: string): Promise<void> => {
+      if (totalOf(await state.query([{ ...SUM, caller }])) === 10n) served.push(caller);
+    };
+    await Promise.all([..."a".repeat(50), "b", "b"].map(sum));
+    // One scan was running, and 32 were waiting.
+    expect(served.join("")).toBe(`abab${"a".repeat(29)}`);
+  });
+
   it("fails the state for good when it meets damage", async () => {
     const log = new LogMaker(5);
     const failures: Error[] = [];

@@ -1,8 +1,9 @@
 /**
- * Queues scans (queries that may read every counter) and runs them in order in the scan thread. That thread is started
- * by the first scan. The queue has a maximum length, and no scan runs while state.db is being replaced.
+ * Queues scans (queries that may read every counter) and runs them in the scan thread, with the callers taking turns. That
+ * thread is started by the first scan. The queue has a maximum length, and no scan runs while state.db is being replaced.
  */
 
+import { FairQueue } from "../../base/index.ts";
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
@@ -10,7 +11,7 @@ import type { ScanRows } from "./state-protocol.ts";
 
 /** The default time limit for one scan. */
 const SCAN_MS = 2_000;
-/** The maximum number of queued scans. */
+/** The maximum number of queued scans. In a full queue, a scan displaces one of the caller who has the most. */
 const WAITING_MAX = 32;
 /** A scan that has been queued for longer than this is refused, because its client has already given up. */
 const WAIT_MS_MAX = 3_000;
@@ -44,7 +45,7 @@ interface WaitingScan {
 export class ScanQueue {
   readonly #options: ScanQueueOptions;
   readonly #stop = new SharedArrayBuffer(4);
-  readonly #queue: WaitingScan[] = [];
+  readonly #queue = new FairQueue<WaitingScan>();
   #worker: WorkerClient<ScanCalls> | undefined;
   /** Resolves when the running scans have finished. Undefined while no scan is running. */
   #round: Promise<void> | undefined;
@@ -62,10 +63,15 @@ export class ScanQueue {
    */
   run(query: ScanQuery, prepare: () => WaitingScan["ready"]): Promise<ScanResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#queue.length >= WAITING_MAX)
-      return Promise.resolve(refused("Too many queries that scan all counters are waiting on this node."));
+    const { caller = "" } = query;
+    if (this.#queue.size >= WAITING_MAX) {
+      const refusal = refused("Too many queries that scan all counters are waiting on this node.");
+      const evicted = this.#queue.evictFor(caller);
+      if (evicted === undefined) return Promise.resolve(refusal);
+      evicted.resolve(refusal);
+    }
     return new Promise((resolve, reject) => {
-      this.#queue.push({ query, ready: prepare(), sinceMs: performance.now(), resolve, reject });
+      this.#queue.push(caller, { query, ready: prepare(), sinceMs: performance.now(), resolve, reject });
       this.#work();
     });
   }
@@ -87,14 +93,14 @@ export class ScanQueue {
   async close(why: Error): Promise<void> {
     this.#failure ??= why;
     Atomics.store(new Int32Array(this.#stop), 0, 1);
-    for (const { reject } of this.#queue.splice(0)) reject(this.#failure);
+    for (const { reject } of this.#queue.drain()) reject(this.#failure);
     await this.#round;
     // Ignore errors from closing: the scan thread only reads state.db, so no data can be lost.
     await this.#worker?.close().catch(() => undefined);
   }
 
   #work(): void {
-    if (this.#round !== undefined || this.#isPaused || this.#queue.length === 0) return;
+    if (this.#round !== undefined || this.#isPaused || this.#queue.size === 0) return;
     this.#round = this.#runAll().finally(() => {
       this.#round = undefined;
       this.#work();
@@ -143,7 +149,7 @@ export class ScanQueue {
   #fail(failure: Error): void {
     const isFirst = this.#failure === undefined;
     this.#failure ??= failure;
-    for (const { reject } of this.#queue.splice(0)) reject(this.#failure);
+    for (const { reject } of this.#queue.drain()) reject(this.#failure);
     if (isFirst) this.#options.onFailure(failure);
   }
 }

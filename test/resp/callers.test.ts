@@ -1,0 +1,89 @@
+/** What clients with few permissions get from scripts and INFO, and under which name their scans wait. */
+
+import { createHash } from "node:crypto";
+import { Redis } from "ioredis";
+import { createClient } from "redis";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { hashOfToken, type Permissions } from "../../src/access/index.ts";
+import { serveRestricted, setSetting } from "./restricted.ts";
+
+const TEXT = "return 1";
+const SHA = createHash("sha1").update(TEXT).digest("hex");
+const SCRIPT_COMMANDS = [
+  ["SCRIPT", "LOAD", TEXT],
+  ["SCRIPT", "EXISTS", SHA],
+  ["EVAL", TEXT, "0"],
+  ["EVAL_RO", TEXT, "0"],
+  ["EVALSHA", SHA, "0"],
+  ["EVALSHA_RO", SHA, "0"],
+];
+const INCREMENT: Permissions = { increment: [""] };
+
+it.for([
+  { token: undefined, code: "-NOAUTH" },
+  { token: INCREMENT, code: "-NOPERM" },
+  { token: { operate: [""] }, code: "-NOPERM" },
+])("refuses all scripts of a client that may use no key in one: $token", async ({ token, code }) => {
+  const { service, connect } = await serveRestricted({ anonymous: INCREMENT });
+  const client = connect();
+  if (token !== undefined) {
+    await setSetting(service, "token:t", { hash: hashOfToken("t"), may: token });
+    await client.ask("AUTH", "t");
+  }
+  const calls = (["runScripts", "storeScripts", "findScripts"] as const).map((name) =>
+    vi.spyOn(service, name),
+  );
+  for (const command of SCRIPT_COMMANDS) expect((await client.ask(...command)).split(" ")[0]).toBe(code);
+  expect(calls.flatMap(({ mock }) => mock.calls)).toEqual([]);
+  expect(await client.ask("INCR", "a")).toBe(":1\r\n");
+});
+
+it.for(["read", "count", "write"])(
+  "runs the scripts of a client that may %s some key",
+  async (permission) => {
+    const client = (await serveRestricted({ anonymous: { [permission]: ["a"] } })).connect();
+    const replies = [];
+    for (const command of SCRIPT_COMMANDS) replies.push(await client.ask(...command));
+    expect(replies).toEqual([`$40\r\n${SHA}\r\n`, "*1\r\n:1\r\n", ...Array(4).fill(":1\r\n")]);
+  },
+);
+
+it("shows totals in INFO only to a client with a token", async () => {
+  const client = (await serveRestricted({ anonymous: { read: ["a"], count: ["a"] } })).connect();
+  await client.ask("INCR", "a");
+  const fields = (await client.ask("INFO", "everything")).match(/^\w+(?=:)/gm);
+  expect(fields).toEqual([
+    "redis_version",
+    "redis_mode",
+    "loading",
+    "aof_enabled",
+    "role",
+    "cluster_enabled",
+  ]);
+  expect(await client.ask("INFO", "keyspace")).toBe("$0\r\n\r\n");
+  expect(await client.ask("DBSIZE")).toMatch(/^-NOAUTH/);
+  client.send(["AUTH", "reader"], ["INFO"]);
+  await client.reply();
+  expect(await client.reply()).toMatch(/total_commands_processed:\d+.*db0:keys=\d+/s);
+});
+
+it("lets client libraries connect without a token", async () => {
+  const { server } = await serveRestricted({ anonymous: INCREMENT });
+  const ioredis = new Redis(server.port, "127.0.0.1", { enableReadyCheck: true });
+  onTestFinished(() => ioredis.disconnect());
+  const nodeRedis = await createClient({ url: `redis://127.0.0.1:${server.port}` }).connect();
+  onTestFinished(() => nodeRedis.destroy());
+  expect([await ioredis.incr("a"), await nodeRedis.incr("a")]).toEqual([1, 2]);
+});
+
+it("names the caller of a scan", async () => {
+  const { service, connect } = await serveRestricted({ anonymous: { read: [""] } });
+  await setSetting(service, "token:t", { hash: hashOfToken("t"), may: {}, tenant: "acme" });
+  const client = connect();
+  for (const token of [undefined, "reader", "t"]) {
+    if (token !== undefined) await client.ask("AUTH", token);
+    await client.ask("KEYS", "*a");
+  }
+  const callers = service.reads.flatMap(({ query }) => (query.kind === "scan" ? [query.caller] : []));
+  expect(callers).toEqual(["address 127.0.0.1", "token reader", "tenant acme"]);
+});
