@@ -22,6 +22,9 @@ const MAY_PASS = /^$|^-(?:CLUSTERDOWN|UNKNOWNOUTCOME) /;
 /** A script may also time out in the leader's queue, or reach a new cluster before its version is raised. */
 const SCRIPT_MAY_PASS = /^-(?:OVERLOADED|UPGRADEPENDING) /;
 
+/** Stands for the reply of a node that accepts no connections, because it is down or cut off. */
+const NOT_SENT = "-CLUSTERDOWN No connection, nothing was sent";
+
 interface Asks {
   /** The place of the node that it asks first. */
   readonly first: number;
@@ -106,10 +109,11 @@ export class RedisCaller {
     const node = nodes[this.#at % nodes.length];
     const host = new URL(node?.url ?? "").hostname;
     this.#connection ??= new RedisConnection(node?.redisPort ?? 0, host);
-    const { socket } = this.#connection;
-    const cut = setTimeout(() => socket.destroy(), timeoutMs);
-    const reply = await this.#connection.ask(...request);
+    const connection = this.#connection;
+    const cut = setTimeout(() => connection.socket.destroy(), timeoutMs);
+    const received = await connection.ask(...request);
     clearTimeout(cut);
+    const reply = connection.hasConnected ? received : NOT_SENT;
     const isLost = request[0] !== "GET" && request[0] !== "EVAL_RO" && this.#wire.losesAnswer();
     if (!reply.startsWith("-") && reply !== "" && !isLost) return reply;
     this.close();

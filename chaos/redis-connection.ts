@@ -4,12 +4,17 @@ import { connect, type Socket } from "node:net";
 
 export class RedisConnection {
   readonly socket: Socket;
+  /** False until the connection is established. A request on a refused connection was never sent. */
+  hasConnected = false;
   #received = "";
   #wake: (() => void) | undefined;
   #isClosed = false;
 
   constructor(port: number, host: string = "127.0.0.1") {
     this.socket = connect({ host, port, noDelay: true });
+    this.socket.once("connect", () => {
+      this.hasConnected = true;
+    });
     this.socket.on("data", (chunk: Buffer) => {
       this.#received += chunk.toString("latin1");
       this.#wake?.();

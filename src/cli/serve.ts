@@ -313,6 +313,10 @@ class Server {
           else log.error({ err, requestId }, "a request failed unexpectedly");
         },
         onLeftOut: (counters) => log.warn({ counters }, EXPORT_LIMIT_WARNING),
+        onRedisCutOff: (isCutOff) => {
+          if (isCutOff) log.warn({}, "closed the Redis port until there is a leader");
+          else log.info({}, "reopening the Redis port, because there is a leader");
+        },
         onNoRedis: (error) => {
           if (this.#values.listenRedis !== undefined) throw error;
           log.warn(

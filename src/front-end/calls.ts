@@ -82,6 +82,7 @@ export interface NodeCalls extends ForwardedMethods {
   readonly metrics: (withCounters: boolean) => Promise<string>;
   readonly droppedLogLines: () => number;
   readonly logOmittedCounters: (counters: number) => void;
+  readonly logRedisCutOff: (isCutOff: boolean) => void;
   readonly logRequest: (request: AnsweredRequest) => void;
   readonly logOperation: (request: OperatorRequest) => void;
   readonly logRefusals: (counts: RefusalCounts) => void;

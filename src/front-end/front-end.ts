@@ -36,6 +36,8 @@ interface FrontEndHooks {
   readonly onLeftOut: NonNullable<ApiOptions["onLeftOut"]>;
   /** The Redis port could not be opened. The hook may throw to abort the start. */
   readonly onNoRedis?: (error: ListenError) => void;
+  /** The Redis port has closed because the node has no leader, or reopens because the node has one again. */
+  readonly onRedisCutOff?: (isCutOff: boolean) => void;
   readonly droppedLogLines: () => number;
   /** Called for every completed request. Setting this hook has a small cost per request. */
   readonly onRequest?: NonNullable<ApiOptions["onRequest"]>;
@@ -300,6 +302,7 @@ function nodeHandlers(
     logRequest: (request) => hooks.onRequest?.(request),
     logOperation: (request) => hooks.onOperated?.(request),
     logRefusals: (counts) => hooks.onRefused?.(counts),
+    logRedisCutOff: (isCutOff) => hooks.onRedisCutOff?.(isCutOff),
     reportError: hooks.onError,
     reportViolation: ({ message, stack }) => {
       const violation = new InvariantViolation(message);

@@ -88,6 +88,9 @@ node.serve<FrontEndCalls>({
       access,
       token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
       rateLimit: { limit: rateLimit, limits },
+      onCutOff: (isCutOff: boolean) => {
+        if (settings.threadIndex === 0) node.notify("logRedisCutOff", isCutOff);
+      },
       onError: (error: Error) => node.notify("reportError", toCloneableError(error)),
     };
     return await portOrFailure(

@@ -1,7 +1,7 @@
-/** Waits for a leader, and reads the cluster's clock. All connections of one thread share this state. */
+/** Tracks whether the node has a leader, and reads the cluster's clock. All connections of one thread share this state. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { NodeService } from "../service/index.ts";
+import type { ClusterView, NodeService } from "../service/index.ts";
 
 /**
  * The offset between this node's clock and the cluster's clock is cached for this many ms. The offset changes too often
@@ -16,6 +16,7 @@ export class Leadership {
   readonly #service: Pick<NodeService, "cluster" | "status">;
   #clock: { readonly aheadMs: Promise<number>; readonly readMs: number } | undefined;
   #retry: Promise<void> | undefined;
+  #isCutOff = false;
 
   constructor(service: Pick<NodeService, "cluster" | "status">) {
     this.#service = service;
@@ -24,6 +25,40 @@ export class Leadership {
   /** Whether any command is waiting for a leader to be elected. */
   get isAwaited(): boolean {
     return this.#retry !== undefined;
+  }
+
+  /** Whether the node has had no leader for so long that commands no longer wait for one. Needs {@link watch}. */
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
+  /**
+   * Reports each change of {@link isCutOff}. A starting node has no leader either, so its time runs from this call.
+   * @returns a function that stops watching.
+   */
+  watch(cutOffMs: number, onChange: (isCutOff: boolean) => void): () => void {
+    const { cluster } = this.#service;
+    let timer: NodeJS.Timeout | undefined;
+    const set = (isCutOff: boolean): void => {
+      if (isCutOff === this.#isCutOff) return;
+      this.#isCutOff = isCutOff;
+      onChange(isCutOff);
+    };
+    const update = ({ leader }: ClusterView): void => {
+      if (leader === undefined) {
+        timer ??= setTimeout(() => set(true), cutOffMs).unref();
+        return;
+      }
+      clearTimeout(timer);
+      timer = undefined;
+      set(false);
+    };
+    update(cluster.view);
+    const unsubscribe = cluster.subscribe(update);
+    return () => {
+      unsubscribe();
+      clearTimeout(timer);
+    };
   }
 
   /** Resolves when the commands that wait for a leader should be retried. All of those commands share one timer. */

@@ -471,6 +471,7 @@ export class Runner {
   ): Promise<R> {
     const untilMs = performance.now() + HOLD_MS;
     for (;;) {
+      if (this.#leadership.isCutOff) throw toCommandError({ kind: "failed", code: "NO_LEADER", detail: "" });
       const result = await attempt();
       if (!isRefusal(result)) return result;
       if (isAccessChanged(result)) throw new AccessChanged();

@@ -1,8 +1,7 @@
 /** The server for Redis clients. */
 
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import { createServer, type Socket } from "node:net";
 import type { Authenticator } from "../access/index.ts";
-import { ListenError } from "../base/index.ts";
 import { lazyRedisForwarder } from "../legacy-forwarding/index.ts";
 import { type Certificate, type NodeService, SecurePort } from "../service/index.ts";
 import { findCommand } from "./commands.ts";
@@ -12,6 +11,7 @@ import { Identity } from "./identity.ts";
 import { infoText, type PortUse, publicInfoText } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
+import { Listener, type ListenerOptions } from "./listener.ts";
 import { RateLimiter, type RateLimitOptions } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
@@ -19,10 +19,7 @@ import { ScriptRunner } from "./script-runner.ts";
 import { ScriptTexts } from "./script-texts.ts";
 import { Session } from "./session.ts";
 
-export interface RedisOptions {
-  readonly host: string;
-  readonly port: number;
-  readonly reusePort?: boolean;
+export interface RedisOptions extends ListenerOptions {
   /** If set, the port accepts TLS connections. With `only`, it refuses unencrypted connections. */
   readonly tls?: { readonly certificate: Certificate; readonly only: boolean } | undefined;
   /** The timeout for a write that is forwarded over HTTP, ms. */
@@ -33,7 +30,10 @@ export interface RedisOptions {
   readonly access: Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
   /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
-  readonly onError: (failure: Error) => void;
+  /** The node counts as cut off after this many ms without a leader; 5 s by default. */
+  readonly cutOffMs?: number;
+  /** Called when the port closes because the node is cut off, and when the node has a leader again. */
+  readonly onCutOff?: (isCutOff: boolean) => void;
 }
 
 export interface RedisServer {
@@ -45,8 +45,10 @@ export interface RedisServer {
   close(graceMs: number): Promise<void>;
 }
 
-/** The listen backlog, the same as for HTTP. */
-const BACKLOG = 4_096;
+/** Longer than an election, and than the 3 s for which a command waits for a leader, ms. */
+const CUT_OFF_MS = 5_000;
+/** The time that the clients of a cut-off node get to read their replies, in addition to the write timeout, ms. */
+const CUT_OFF_GRACE_MS = 5_000;
 
 /** The timeout for a TLS handshake, ms. */
 const HANDSHAKE_MS = 10_000;
@@ -102,32 +104,53 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const settings = { noDelay: true, keepAlive: true, allowHalfOpen: true };
   const server = createServer(settings, secure?.accept ?? serve);
   if (secure !== undefined) server.on("connection", (socket) => closeIfSilent(socket, options));
-  await new Promise<void>((resolve, reject) => {
-    const { host, port, reusePort = false } = options;
-    const refuse = (cause: Error): void => reject(new ListenError({ host, port }, cause));
-    server.once("error", refuse);
-    server.listen({ host, port, reusePort, backlog: BACKLOG }, () => {
-      server.off("error", refuse);
-      server.on("error", options.onError);
-      resolve();
-    });
-  });
+  const listener = await Listener.open(server, options);
   return {
-    port: (server.address() as AddressInfo).port,
+    port: listener.port,
     use,
     renew: (certificate) => secure?.renew(certificate),
-    close: (graceMs) =>
-      new Promise((resolve) => {
-        const cut = setTimeout(() => {
-          for (const socket of open.keys()) socket.destroy();
-        }, graceMs);
-        server.close(() => {
-          clearTimeout(cut);
-          resolve();
-        });
-        for (const connection of open.values()) connection.end();
-        secure?.dropWaiting();
-      }),
+    close: serveWhileLed({ listener, leadership: parts.leadership, open, secure }, options),
+  };
+}
+
+interface Port {
+  readonly listener: Listener;
+  readonly leadership: Leadership;
+  readonly open: ReadonlyMap<Socket, Connection>;
+  readonly secure: SecurePort | undefined;
+}
+
+/**
+ * Keeps the port closed while the node is cut off. Redis clients stay with a node for as long as their connection is
+ * open, and try another address only if a connection is refused.
+ * @returns the function that closes the port permanently.
+ */
+function serveWhileLed(
+  { listener, leadership, open, secure }: Port,
+  { cutOffMs = CUT_OFF_MS, writeMs, onCutOff }: RedisOptions,
+): RedisServer["close"] {
+  const close = (graceMs: number): Promise<void> =>
+    new Promise((resolve) => {
+      // The port may reopen during the grace period, so only the present connections are destroyed.
+      const sockets = [...open.keys()];
+      const cut = setTimeout(() => {
+        for (const socket of sockets) socket.destroy();
+      }, graceMs);
+      listener.close(() => {
+        clearTimeout(cut);
+        resolve();
+      });
+      for (const connection of open.values()) connection.end();
+      secure?.dropWaiting();
+    });
+  const stopWatching = leadership.watch(cutOffMs, (isCutOff) => {
+    if (isCutOff) void close(writeMs + CUT_OFF_GRACE_MS);
+    else listener.reopen();
+    onCutOff?.(isCutOff);
+  });
+  return (graceMs) => {
+    stopWatching();
+    return close(graceMs);
   };
 }
 
