@@ -4,6 +4,7 @@
  * bodies.
  */
 
+import { TIMESTAMP_MS_MAX } from "../base/index.ts";
 import { type Changed, type CounterRow, eachResult, type Outcome } from "../counter/index.ts";
 import type { ResponseBody } from "../schemas/index.ts";
 import type {
@@ -48,11 +49,11 @@ let cachedDate = "1970-01-01T";
 const TWO_DIGITS: readonly string[] = Array.from({ length: 100 }, (_, n) => String(n).padStart(2, "0"));
 
 /**
- * Formats Unix time in ms as an RFC 3339 timestamp. The result equals that of `Date.toISOString`, which is too slow to
- * call for every response with a TTL.
+ * Formats Unix time in ms as an RFC 3339 timestamp. Up to `TIMESTAMP_MS_MAX`, the result equals that of `Date.toISOString`,
+ * which is too slow to call for every response with a TTL.
  */
 export function formatTimestamp(ms: number): string {
-  const whole = Math.trunc(ms);
+  const whole = Math.min(Math.trunc(ms), TIMESTAMP_MS_MAX);
   const day = Math.floor(whole / DAY_MS);
   if (day !== cachedDay) {
     cachedDate = new Date(whole).toISOString().slice(0, -"00:00:00.000Z".length);

@@ -32,6 +32,7 @@ export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
+export { TIMESTAMP_MS_MAX } from "./timestamps.ts";
 export { ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, IDEMPOTENCY_WINDOW_MS } from "./timing.ts";
 export {
   ACCESS_GUARD_VERSION,

@@ -1,6 +1,6 @@
 /** Formats counters as CSV, TSV, JSON Lines or JSON. */
 
-import { TABLE_HEAD, tableRow } from "../base/index.ts";
+import { TABLE_HEAD, TIMESTAMP_MS_MAX, tableRow } from "../base/index.ts";
 
 export interface ExportedCounter {
   readonly key: string;
@@ -46,7 +46,7 @@ export async function* formatLines(
 }
 
 function formatExpiry(expiresAt: number | undefined): string | undefined {
-  return expiresAt === undefined ? undefined : new Date(expiresAt).toISOString();
+  return expiresAt === undefined ? undefined : new Date(Math.min(expiresAt, TIMESTAMP_MS_MAX)).toISOString();
 }
 
 /** Builds the JSON by hand, because JSON.stringify does not support bigint. */

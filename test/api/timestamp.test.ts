@@ -46,8 +46,16 @@ describe("a moment", () => {
 });
 
 describe("formatTimestamp", () => {
+  it.each([253_402_300_799_999, 253_402_300_800_000, 4e15, 8.64e15])(
+    "formats %d as the last time that RFC 3339 can express",
+    (ms) => {
+      expect(formatTimestamp(ms)).toBe("9999-12-31T23:59:59.999Z");
+      expect(parseTimestamp(formatTimestamp(ms))).toBe(253_402_300_799_999);
+    },
+  );
+
   it("agrees with Date, whichever timestamp was formatted before", () => {
-    const start = fc.integer({ min: -99_999_990, max: 99_999_990 }).map((day) => day * 86_400_000);
+    const start = fc.integer({ min: -99_999_990, max: 2_932_890 }).map((day) => day * 86_400_000);
     const offset = fc.oneof(fc.integer({ min: -1e8, max: 1e8 }), fc.constantFrom(-1, -0.5, 0, 0.5));
     fc.assert(
       fc.property(fc.oneof(start, fc.constant(0)), fc.array(offset), (midnight, offsets) => {

@@ -5,6 +5,7 @@ import { type ExpiryOptions, parseExpiry } from "../../src/cli/import/expiries.t
 import { cases } from "../support/cases.ts";
 
 const RUNS = { seed: 39_118, numRuns: cases(1_000) };
+const LAST = Date.parse("9999-12-31T23:59:59.999Z");
 const instant = fc.integer({ min: Date.UTC(2002, 0), max: Date.UTC(2200, 0) });
 
 /** Returns Unix ms for a timestamp, the text of a duration, `never`, or why the cell is invalid. */
@@ -79,10 +80,19 @@ describe("a timestamp", () => {
     ["05/06/2031", "could start with the day or with the month"],
     ["2031-05-06 07:08 CST", "is not a timestamp or a duration"],
     ["20310506", "could be a TTL or a Unix time"],
-    ["9999-12-31T23:59:59-05:00", "is too far in the future"],
+    ["9999-12-31T23:59:59-05:00", LAST],
+    ["+010000-01-01T00:00:00.000Z", LAST],
+    ["+128781-06-07T08:09:10.000Z", LAST],
+    ["12345-06-07 08:09:10", LAST],
+    ["+012345-02-30T00:00:00.000Z", "is not a valid date and time"],
+    ["999999-01-01T00:00:00Z", "is not a valid date and time"],
     ["infinity", "never"],
   ])("%s gives %s", (text, wanted) => {
     expect(read(text, { zone: "UTC" })).toBe(wanted);
+  });
+
+  it("in Unix ms is refused if the format says seconds", () => {
+    expect(read("1935000000000", { expiresFormat: "unix" })).toBe("is too far in the future");
   });
 });
 

@@ -211,17 +211,24 @@ it("reports every key that it cannot import", async (context) => {
   const { redis, run, counters } = await migration(context);
   await redis.set(Buffer.from([0x61, 0xff]), 1);
   await redis.mset("tab\t", 2, "k".repeat(511), 3, "huge", "9223372036854775808", "\ufffd", 4);
-  await redis.multi().rpush("list", 1).set("far", 5, "PXAT", 9e15).exec();
+  await redis.rpush("list", 1);
   const { skipped } = JSON.parse((await run(REDIS, "--yes --json --key-prefix p:")).out);
   expect(skipped.toSorted()).toEqual([
     "a\\xff: the key is not valid UTF-8",
-    "far: expires after the year 9999",
     "huge: no integer",
     expect.stringMatching(/^k+: the key .*512/),
     "list: a list",
     expect.stringMatching(/^tab.*control characters/),
   ]);
   expect(await counters()).toEqual({ "p:\ufffd": 4 });
+});
+
+it("imports a key that expires after the year 9999, and finds no difference afterwards", async (context) => {
+  const { redis, client, run } = await migration(context);
+  await redis.set("far", 5, "PXAT", 9e15);
+  expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ created: 1, skipped: [] });
+  expect(await client.get("far")).toMatchObject({ value: 5n, expiresAt: "9999-12-31T23:59:59.999Z" });
+  expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ created: 0, updated: 0 });
 });
 
 it("says that counters have changed if the cluster refuses a later batch", async (context) => {

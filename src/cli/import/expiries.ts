@@ -1,6 +1,6 @@
 /** Parses the expiry of a row: a timestamp as databases and spreadsheets write it, a duration, or a plain number. */
 
-import { durationMs, isAmbiguousDuration } from "../../base/index.ts";
+import { durationMs, isAmbiguousDuration, TIMESTAMP_MS_MAX } from "../../base/index.ts";
 import { findZone } from "../../service/index.ts";
 import { words } from "./columns.ts";
 
@@ -22,13 +22,13 @@ export type ParsedExpiry =
 const DAY_MS = 86_400_000;
 /** The longest duration that the API accepts: 100 years. */
 const DURATION_MS_MAX = 36_525 * DAY_MS;
-const TIMESTAMP_MS_MAX = Date.UTC(10_000, 0, 1) - 1;
 /** Longer texts are rejected without being parsed. */
 const EXPIRY_CHARACTERS_MAX = 64;
 
 const NEVER = /^(?:null|\\N|none|never|infinity)$/i;
 const NUMBER = /^-?[0-9]+(?:\.[0-9]+)?$/;
-const YEAR_FIRST = /^(?<year>[0-9]{4})([-/])(?<month>[0-9]{1,2})\2(?<day>[0-9]{1,2})(?![0-9])/;
+/** Releases up to 0.3.0 export a year after 9999 as `+012345`. PostgreSQL writes it as `12345`. */
+const YEAR_FIRST = /^(?<year>\+?[0-9]{5,6}|[0-9]{4})([-/])(?<month>[0-9]{1,2})\2(?<day>[0-9]{1,2})(?![0-9])/;
 /** A date with points always starts with the day. */
 const DAY_FIRST = /^(?<day>[0-9]{1,2})\.(?<month>[0-9]{1,2})\.(?<year>[0-9]{4})/;
 const TIME =
@@ -91,15 +91,17 @@ function parseTimestamp(date: RegExpExecArray, rest: string, { zone }: ExpiryOpt
     );
   if (zone === undefined)
     return invalid("has no time zone", "--zone with the file's time zone, such as UTC or Europe/Berlin");
+  // `findZone` computes with `Date`, whose range ends in the year 275760.
+  if (local > TIMESTAMP_MS_MAX + DAY_MS) return timestamp(local);
   const clocks = findZone(zone);
   const at = clocks.firstReached(local);
   const later = local - clocks.offset(local + DAY_MS);
   const isClockChange = clocks.localTime(at) !== local || (later !== at && clocks.localTime(later) === local);
-  return isClockChange ? { kind: "timestamp", at, isClockChange } : timestamp(at);
+  return isClockChange && at <= TIMESTAMP_MS_MAX ? { kind: "timestamp", at, isClockChange } : timestamp(at);
 }
 
 function timestamp(at: number): ParsedExpiry {
-  return at > TIMESTAMP_MS_MAX ? OUT_OF_RANGE : { kind: "timestamp", at };
+  return { kind: "timestamp", at: Math.min(at, TIMESTAMP_MS_MAX) };
 }
 
 /** Unix time has had ten digits since 2001. As a TTL, this many seconds would be more than 31 years. */
@@ -115,8 +117,11 @@ function parseNumber(number: number, column: string, { expiresFormat }: ExpiryOp
       "could mean that the counter has expired or never expires",
       "leave the cell empty for no expiry",
     );
-  if (expiresFormat === "unix" || expiresFormat === "unix-ms")
-    return timestamp(Math.round(number * (expiresFormat === "unix" ? 1_000 : 1)));
+  if (expiresFormat === "unix" || expiresFormat === "unix-ms") {
+    const at = Math.round(number * (expiresFormat === "unix" ? 1_000 : 1));
+    // A number beyond the year 9999 is most likely in a smaller unit.
+    return at > TIMESTAMP_MS_MAX ? OUT_OF_RANGE : timestamp(at);
+  }
   if (expiresFormat !== undefined) return duration(number * (expiresFormat === "ttl" ? 1_000 : 1));
   const unitMs = ttlUnitMs(column);
   if (unitMs !== undefined && number * unitMs < TEN_DIGITS * 1_000) return duration(number * unitMs);

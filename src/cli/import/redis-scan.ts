@@ -2,7 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import type { Redis } from "ioredis";
-import { visible } from "../../base/index.ts";
+import { TIMESTAMP_MS_MAX, visible } from "../../base/index.ts";
 import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
 import { RedisLookup } from "./redis-lookup.ts";
 
@@ -10,8 +10,6 @@ import { RedisLookup } from "./redis-lookup.ts";
 const PAGE_SIZE = 1_000;
 /** The number of hashes that are read concurrently. Each holds a page of fields in memory. */
 const HASHES_MAX = 50;
-/** The HTTP API takes timestamps with a four-digit year. */
-const EXPIRY_MS_MAX = Date.UTC(10_000, 0) - 1;
 /** PTTL and HPTTL return this for a key or field that does not exist, and -1 for one without a TTL. */
 const TTL_MISSING = -2;
 const INTEGER = /^-?(?:0|[1-9][0-9]{0,18})$/;
@@ -168,8 +166,8 @@ export class RedisScan {
     const value = INTEGER.test(text) ? BigInt(text) : undefined;
     if (value === undefined || value < INT64_MIN || value > INT64_MAX) return this.#skip(label, NOT_INTEGER);
     const running = ttls.filter((ms) => ms >= 0);
-    const expiresAt = running.length === 0 ? undefined : readAt + Math.min(...running);
-    if ((expiresAt ?? 0) > EXPIRY_MS_MAX) return this.#skip(label, "expires after the year 9999");
+    const expiresAt =
+      running.length === 0 ? undefined : Math.min(readAt + Math.min(...running), TIMESTAMP_MS_MAX);
     return [{ key, value, expiresAt }];
   }
 
