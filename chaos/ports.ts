@@ -6,7 +6,8 @@
 import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
 
-const FROM = 10_000;
+/** `fetch` and browsers refuse to connect to some ports, of which 10080 is the highest ("bad port" in the Fetch standard). */
+const FROM = 10_081;
 const TO = 30_000;
 
 /** In a local cluster, the peer port of a node is its client port plus this. */

@@ -3,6 +3,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { onTestFinished } from "vitest";
+import { freePorts } from "../../chaos/ports.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 
 export type Answer = (incoming: IncomingMessage, outgoing: ServerResponse) => void;
@@ -52,9 +53,8 @@ export async function fake(...answers: readonly Answer[]): Promise<FakePeer> {
 }
 
 export async function deadUrl(): Promise<string> {
-  const gone = await fake();
-  await gone.close();
-  return gone.url;
+  const [port] = await freePorts(1);
+  return `http://127.0.0.1:${port}`;
 }
 
 export const hangUp: Answer = (incoming) => void incoming.socket.destroy();

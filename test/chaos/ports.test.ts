@@ -1,7 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import { expect, it } from "vitest";
-import { freePorts } from "../../chaos/index.ts";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { freePortRange, freePorts } from "../../chaos/index.ts";
 
 it("gives out no port that another process was given, also while nobody listens there", async () => {
   const [port = 0] = await freePorts(1);
@@ -21,4 +21,22 @@ it("gives out no port that another process was given, also while nobody listens 
   expect(left).toBe(0);
   expect(other).toBeGreaterThanOrEqual(10_000);
   expect(other).not.toBe(port);
+});
+
+it("gives out no port that fetch refuses", async () => {
+  const refusal = (port: number): Promise<unknown> =>
+    fetch(`http://127.0.0.1:${port}/`, {
+      dispatcher: {
+        dispatch: () => {
+          throw new Error("allowed");
+        },
+      } as never,
+    }).catch((error: Error) => (error.cause as Error).message);
+  expect(await refusal(10_080)).toBe("bad port");
+  // The lowest ports come first, in steps of one.
+  let step = 0;
+  const random = vi.spyOn(Math, "random").mockImplementation(() => (step++ + 0.5) / 20_000);
+  onTestFinished(() => random.mockRestore());
+  const ports = [await freePortRange(1), ...(await freePorts(100))];
+  for (const port of ports) expect(await refusal(port), String(port)).toBe("allowed");
 });

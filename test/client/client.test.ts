@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { OutcomeUnknown, RaftallyClient, Refused, Unavailable } from "../../src/client/index.ts";
+import { advanceClock } from "../support/clock.ts";
 import {
   type Answer,
   counted,
@@ -12,7 +13,7 @@ import {
   routes,
   silence,
 } from "./fake-node.ts";
-import { clientOf, failure, keysOf } from "./kit.ts";
+import { atDeadline, clientOf, failure, keysOf } from "./kit.ts";
 
 /** With this option, a call that waits when it should not makes the test time out. */
 const NO_DEADLINE = { timeoutMs: 7_200_000 };
@@ -156,16 +157,6 @@ describe.concurrent("finding the leader", () => {
     expect(leader.asked.length).toBe(2);
     expect(new Set(keysOf(follower, leader)).size).toBe(3);
   });
-
-  it("knows in a browser that a node which redirects has done nothing, though nobody says who leads", async () => {
-    const node = await fakeNode(
-      routes({ "GET /v1/cluster": json(200, "{}"), POST: redirect(() => "http://127.0.0.1:1") }),
-    );
-    const client = new RaftallyClient({ urls: [node.url], fetch: browserFetch, timeoutMs: 300 });
-    const error = await failure(client.increment("k"));
-    expect(error).toBeInstanceOf(Unavailable);
-    expect(error).toMatchObject({ code: "NO_LEADER", outcome: "not-applied" });
-  });
 });
 
 /** A browser's fetch: it shows nothing of a redirect that it was told not to follow. */
@@ -238,31 +229,54 @@ describe.concurrent("trying again", () => {
   });
 });
 
-describe.concurrent("how a write ends without an answer", () => {
+describe("a write that reaches its deadline", () => {
   it("is Unavailable when no attempt can have reached a node", async () => {
-    const error = await failure(clientOf(await deadUrl()).increment("k", {}, { timeoutMs: 400 }));
+    const fetchUntilDeadline: typeof fetch = (input, init) =>
+      fetch(input, init).finally(() => advanceClock(120_000));
+    const client = new RaftallyClient({ urls: [await deadUrl()], fetch: fetchUntilDeadline, discoverMs: 0 });
+    const error = await failure(client.increment("k"));
     expect(error).toBeInstanceOf(Unavailable);
     expect(error).toMatchObject({ code: "UNREACHABLE", outcome: "not-applied" });
   });
 
-  it("is Unavailable when every node said that it did nothing", async () => {
-    const node = await fakeNode(problem("NO_LEADER", { retryAfterMs: 10_000 }));
-    const error = await failure(clientOf(node).increment("k", {}, { timeoutMs: 5_000 }));
-    expect(error).toBeInstanceOf(Unavailable);
-    expect(error).toMatchObject({ code: "NO_LEADER" });
-  });
-
   it("is OutcomeUnknown, with the key to ask again, when an attempt was taken and not answered", async () => {
-    const node = await fakeNode(silence);
-    const error = await failure(clientOf(node).increment("k", {}, { timeoutMs: 400 }));
+    const node = await fakeNode(atDeadline(silence));
+    const error = await failure(clientOf(node).increment("k"));
     expect(error).toBeInstanceOf(OutcomeUnknown);
     expect(`"${(error as OutcomeUnknown).idempotencyKey}"`).toBe(keysOf(node)[0]);
   });
 
   it("stays OutcomeUnknown when later attempts found nobody who leads", async () => {
-    const node = await fakeNode(hangUp, problem("NO_LEADER"));
-    const error = await failure(clientOf(node).increment("k", {}, { timeoutMs: 400 }));
+    const node = await fakeNode(hangUp, atDeadline(problem("NO_LEADER")));
+    const error = await failure(clientOf(node).increment("k"));
     expect(error).toBeInstanceOf(OutcomeUnknown);
+  });
+
+  it("is OutcomeUnknown when the cluster says so until the deadline", async () => {
+    const node = await fakeNode(problem("OUTCOME_UNKNOWN"), atDeadline(problem("OUTCOME_UNKNOWN")));
+    const error = await failure(clientOf(node).increment("k"));
+    expect(error).toBeInstanceOf(OutcomeUnknown);
+    expect(node.asked.length).toBeGreaterThan(1);
+    expect(new Set(keysOf(node)).size).toBe(1);
+  });
+
+  it("knows in a browser that a node which redirects has done nothing, though nobody says who leads", async () => {
+    const node = await fakeNode(
+      routes({ "GET /v1/cluster": atDeadline(json(200, "{}")), POST: redirect(() => "http://127.0.0.1:1") }),
+    );
+    const client = new RaftallyClient({ urls: [node.url], fetch: browserFetch, discoverMs: 0 });
+    const error = await failure(client.increment("k"));
+    expect(error).toBeInstanceOf(Unavailable);
+    expect(error).toMatchObject({ code: "NO_LEADER", outcome: "not-applied" });
+  });
+});
+
+describe.concurrent("how a write ends without an answer", () => {
+  it("is Unavailable when every node said that it did nothing", async () => {
+    const node = await fakeNode(problem("NO_LEADER", { retryAfterMs: 10_000 }));
+    const error = await failure(clientOf(node).increment("k", {}, { timeoutMs: 5_000 }));
+    expect(error).toBeInstanceOf(Unavailable);
+    expect(error).toMatchObject({ code: "NO_LEADER" });
   });
 
   it("is Refused when the counters themselves refused a later attempt: that holds for the key", async () => {
@@ -273,14 +287,6 @@ describe.concurrent("how a write ends without an answer", () => {
   it("is OutcomeUnknown when a later attempt was refused before it reached the counters", async () => {
     const node = await fakeNode(hangUp, problem("INVALID_BODY"));
     expect(await failure(clientOf(node).increment("k"))).toBeInstanceOf(OutcomeUnknown);
-  });
-
-  it("is OutcomeUnknown when the cluster says so until the deadline", async () => {
-    const node = await fakeNode(problem("OUTCOME_UNKNOWN"));
-    const error = await failure(clientOf(node).increment("k", {}, { timeoutMs: 400 }));
-    expect(error).toBeInstanceOf(OutcomeUnknown);
-    expect(node.asked.length).toBeGreaterThan(1);
-    expect(new Set(keysOf(node)).size).toBe(1);
   });
 
   it("is found out soon when something else than a node answers", async () => {

@@ -9,9 +9,10 @@ import {
   Refused,
   Unavailable,
 } from "../../src/client/index.ts";
+import { advanceClock } from "../support/clock.ts";
 import { arrived, batchNode, INT64_MAX, INT64_MIN, patientClient, sent, turns } from "./batch-node.ts";
 import { hangUp, json, problem } from "./fake-node.ts";
-import { failure, keysOf } from "./kit.ts";
+import { atDeadline, failure, keysOf } from "./kit.ts";
 
 const PATIENT = { timeout: 60_000 };
 const POLL = { timeout: 20_000, interval: 1 };
@@ -199,25 +200,44 @@ describe("when no node can serve", PATIENT, () => {
     const [first, second] = [counting.increment("k"), arrived(node, 2).then(() => counting.increment("k"))];
     await arrived(node, 2);
     await turns();
-    const now = performance.now.bind(performance);
-    const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + 60_000);
-    onTestFinished(() => clock.mockRestore());
+    advanceClock(60_000);
     node.release("all");
     expect(await first).toMatchObject({ value: 1n });
     expect(await second).toMatchObject({ value: 2n });
   });
 
   it("requests that had to wait for those before them end with them, not one after the other", async () => {
-    const node = await batchNode({ instead: () => problem("NO_LEADER") });
-    const counting = patientClient(node).combining({ timeoutMs: 1_000, maxKeys: 1, maxInFlight: 1 });
-    // One after the other, these would take 300 s, and the test would time out.
+    const refuse = atDeadline(problem("NO_LEADER"));
+    const node = await batchNode({ instead: () => refuse });
+    const counting = patientClient(node).combining({ maxKeys: 1, maxInFlight: 1 });
     const keys = Array.from({ length: 300 }, (_, at) => `k${at}`);
-    const [, ...errors] = await Promise.all(keys.map((key) => failure(counting.increment(key))));
+    const [first, ...errors] = await Promise.all(keys.map((key) => failure(counting.increment(key))));
+    expect(first).toMatchObject({ name: "Unavailable", code: "NO_LEADER" });
     for (const error of errors) {
       expect(error).toBeInstanceOf(Unavailable);
       expect(String(error)).toContain("behind requests that no node could serve");
     }
+    expect(sent(node)).toEqual(["k0 1"]);
     expect(counting.pending).toBe(0);
+  });
+
+  it("a waiting request that was made later and has time left is still sent", async () => {
+    const node = await batchNode({
+      instead: () => problem("NO_LEADER", { retryAfterMs: 60_000 }),
+      hold: true,
+    });
+    const counting = patientClient(node).combining({ maxKeys: 1, maxInFlight: 1 });
+    const early = ["first", "early"].map((key) => failure(counting.increment(key)));
+    await arrived(node, 1);
+    advanceClock(60_000);
+    const late = failure(counting.increment("late"));
+    node.release("all");
+    expect(await Promise.all([...early, late])).toMatchObject([
+      { code: "NO_LEADER" },
+      { code: "UNREACHABLE" },
+      { code: "NO_LEADER" },
+    ]);
+    expect(sent(node)).toEqual(["first 1", "late 1"]);
   });
 });
 

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
 import { type CombiningFailure, OutcomeUnknown } from "../../src/client/index.ts";
 import { CAPABILITIES, requires } from "../support/capability.ts";
+import { advanceClock } from "../support/clock.ts";
 import { until } from "../support/until.ts";
 import { INT64_MAX, INT64_MIN } from "./batch-node.ts";
 import { failure } from "./kit.ts";
@@ -96,11 +97,12 @@ describe.each(["keys", "sessions"] as const)("combining by %s", { timeout: PATIE
 describe("a request of which nobody knows what came of it", { timeout: PATIENT_MS }, () => {
   it("is found out with its key and its sums, and has counted once", async () => {
     const loses: typeof fetch = async (input, init) => {
-      await fetch(input, init);
+      // The deadline passes once the write has been applied.
+      if ((await fetch(input, init)).ok) advanceClock(120_000);
       throw new TypeError("the answer got lost");
     };
     const lost: CombiningFailure[] = [];
-    const client = cluster.client(0, { fetch: loses, timeoutMs: 1_500, discoverMs: 0 });
+    const client = cluster.client(0, { fetch: loses, timeoutMs: 60_000, discoverMs: 0 });
     const counting = client.combining({ onFailure: (failed) => lost.push(failed) });
     const keys = ["found:out", "found:too", "found:out"];
     const errors = await Promise.all(keys.map((key) => failure(counting.increment(key, 2n ** 60n))));

@@ -2,6 +2,7 @@
 
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { freePorts } from "../../chaos/ports.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { atFileEnd } from "../support/file-end.ts";
 
@@ -56,11 +57,10 @@ export async function fakeNode(...answers: readonly Answer[]): Promise<FakeNode>
   return node;
 }
 
-/** A URL on which nothing listens. */
+/** A URL on which nothing listens. Its port is reserved, because the system gives a closed server's port to the next one. */
 export async function deadUrl(): Promise<string> {
-  const node = await fakeNode();
-  await node.close();
-  return node.url;
+  const [port] = await freePorts(1);
+  return `http://127.0.0.1:${port}`;
 }
 
 async function readBody(request: IncomingMessage): Promise<string> {

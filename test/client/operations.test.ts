@@ -284,7 +284,7 @@ describe.concurrent("a backup", () => {
     const wrong = await fakeNode(problem("STATE_DIVERGED", { retryAfterMs: 60_000 }));
     const node = await fakeNode(file("onetwo"));
     expect((await clientOf(wrong, node).backup()).bytes).toBe(6);
-    const error = await failure(clientOf(wrong).backup({ timeoutMs: 500 }));
+    const error = await failure(clientOf(wrong).backup({ timeoutMs: 30_000 }));
     expect(error).toMatchObject({ name: "Unavailable", code: "STATE_DIVERGED" });
   });
 
@@ -312,7 +312,7 @@ describe.concurrent("a backup", () => {
 
   it("is not guessed when a header is missing", async () => {
     const node = await fakeNode(file("onetwo", { "raftally-backup-digest": "x" }));
-    const error = await failure(clientOf(node).backup({ timeoutMs: 500 }));
+    const error = await failure(clientOf(node).backup());
     expect(String(error)).toContain("the header raftally-backup-digest is not a whole number");
   });
 });
