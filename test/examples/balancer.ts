@@ -8,13 +8,15 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { freePortRange } from "../../chaos/index.ts";
+import { freePortRange, REDIS_PORT_OFFSET, RedisConnection } from "../../chaos/index.ts";
 import { until } from "../support/until.ts";
 
 const FOLDER = fileURLToPath(new URL("../../examples/load-balancer/", import.meta.url));
 /** The address on which the examples listen, and their first node. */
 const FRONT = "127.0.0.1:8080";
 const FIRST_NODE = "127.0.0.1:4000";
+const REDIS_FRONT = "127.0.0.1:6380";
+const FIRST_REDIS_NODE = "127.0.0.1:4300";
 
 export type Program = "nginx" | "haproxy";
 
@@ -23,32 +25,54 @@ const LISTS = /(?:^ +server n?[\d.]+[^\n{]*\n)+|(?:^ +location = \/leader\/\d+ [
 /** HAProxy's internal socket. Its name is valid for the whole machine, so each process needs its own. */
 const OWN_SOCKET = "abns@raftally-once";
 
+/** The address on which a balancer listens, and the nodes behind it, each as host:port. */
+interface Route {
+  readonly front: string;
+  readonly nodes: readonly string[];
+}
+
 /**
  * Replaces the addresses in an example. Its lists of nodes get one line for each node, and nothing else changes.
+ * @param redis the addresses for Redis clients. Without them, the example's own stay.
  * @throws {Error} if the example does not have the expected form.
  */
-export function configuration(file: string, front: string, nodes: readonly string[]): string {
+export function configuration(file: string, front: string, nodes: readonly string[], redis?: Route): string {
   const text = readFileSync(join(FOLDER, file), "utf8");
-  if (text.split(FRONT).length !== 2) throw new Error(`${file} listens once, on ${FRONT}`);
+  if (text.split(FRONT).length > 2) throw new Error(`${file} listens at most once on ${FRONT}`);
   let lists = 0;
   const served = text.replace(LISTS, (list) => {
     const [first = ""] = list.split("\n");
-    if (!first.includes(FIRST_NODE)) throw new Error(`${file} lists ${FIRST_NODE} first`);
+    const [example, own] = first.includes(FIRST_REDIS_NODE)
+      ? [FIRST_REDIS_NODE, redis?.nodes]
+      : [FIRST_NODE, nodes];
+    if (!first.includes(example)) throw new Error(`${file} lists ${example} first`);
     lists++;
-    const lines = nodes.map((node, at) =>
-      first.replace(FIRST_NODE, node).replace(/ n1 |\/1 /, (name) => name.replace("1", String(at + 1))),
+    const lines = own?.map((node, at) =>
+      first.replace(example, node).replace(/ n1 |\/1 |\/n1$/g, (name) => name.replace("1", String(at + 1))),
     );
-    return `${lines.join("\n")}\n`;
+    return lines === undefined ? list : `${lines.join("\n")}\n`;
   });
   if (lists === 0) throw new Error(`${file} lists no nodes`);
   const ownSocket = front === FRONT ? OWN_SOCKET : `${OWN_SOCKET}-${front}`;
-  return served.replace(FRONT, front).replaceAll(OWN_SOCKET, ownSocket);
+  return served
+    .replace(FRONT, front)
+    .replace(REDIS_FRONT, redis?.front ?? REDIS_FRONT)
+    .replaceAll(OWN_SOCKET, ownSocket);
 }
 
 type Edit = (text: string) => string;
 
+interface Example {
+  readonly file: string;
+  readonly program: Program;
+  /** The Redis ports of the nodes, as host:port. Only a test of Redis clients sets them. */
+  readonly redisNodes?: readonly string[];
+}
+
 export class Balancer {
   readonly url: string;
+  readonly redisPort: number;
+  readonly #redisNodes: readonly string[] | undefined;
   readonly #file: string;
   readonly #program: Program;
   readonly #directory: string;
@@ -57,11 +81,13 @@ export class Balancer {
   #said = "";
 
   private constructor(
-    { file, program }: { readonly file: string; readonly program: Program },
+    { file, program, redisNodes }: Example,
     front: string,
     { nodes, edit }: { readonly nodes: readonly string[]; readonly edit: Edit },
   ) {
     this.url = `http://${front}`;
+    this.redisPort = Number(new URL(this.url).port) + REDIS_PORT_OFFSET;
+    this.#redisNodes = redisNodes;
     this.#file = file;
     this.#program = program;
     this.#edit = edit;
@@ -84,7 +110,7 @@ export class Balancer {
    * @param edit changes the text of the configuration.
    */
   static async start(
-    example: { readonly file: string; readonly program: Program },
+    example: Example,
     nodes: readonly string[],
     edit: Edit = (text) => text,
   ): Promise<Balancer> {
@@ -107,10 +133,15 @@ export class Balancer {
   }
 
   #write(nodes: readonly string[]): void {
-    writeFileSync(this.#path, this.#edit(configuration(this.#file, new URL(this.url).host, nodes)));
+    const redis = { front: `127.0.0.1:${this.redisPort}`, nodes: this.#redisNodes ?? nodes };
+    writeFileSync(this.#path, this.#edit(configuration(this.#file, new URL(this.url).host, nodes, redis)));
   }
 
   async #answers(): Promise<boolean> {
+    if (this.#redisNodes !== undefined) {
+      const connection = new RedisConnection(this.redisPort);
+      return (await connection.ask("PING").finally(() => connection.socket.destroy())) === "+PONG\r\n";
+    }
     const answer = await fetch(`${this.url}/readyz`).catch(() => undefined);
     await answer?.body?.cancel();
     return answer?.status === 200;

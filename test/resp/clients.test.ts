@@ -3,9 +3,7 @@
  * line, and counts from there on until it is ended. It prints a line for each attempt: "counted", or "failed" and why.
  */
 
-import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { join } from "node:path";
-import { createInterface } from "node:readline";
+import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Cluster, RedisConnection } from "../../chaos/index.ts";
@@ -13,6 +11,7 @@ import { type Capability, requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { balance, type TcpBalancer } from "./balancer.ts";
 import { findRoles, makeLeader, startWithDeadUrls } from "./cluster.ts";
+import { Running } from "./running-client.ts";
 
 interface Client {
   readonly command: readonly [program: string, file: string];
@@ -50,36 +49,6 @@ const CLIENTS: readonly Client[] = [
 
 const typedOf = (name: string): string =>
   `6 16 10 9 9 1,2 100 50 10,10,11 12,12,13 1 1 nil ${name}:b,${name}:c,${name}:d`;
-
-/** A program that runs until it is ended, or has never begun. */
-class Running {
-  readonly lines: string[] = [];
-  readonly #child: ChildProcess;
-  readonly #ended: Promise<void>;
-  hasEnded = false;
-
-  constructor([program, file]: Client["command"], port: number) {
-    this.#child = spawn(program, [file, String(port)], { cwd: join(import.meta.dirname, "clients") });
-    this.#ended = new Promise((resolve) => {
-      const end = (): void => {
-        this.hasEnded = true;
-        resolve();
-      };
-      this.#child.once("error", end).once("close", end);
-    });
-    for (const input of [this.#child.stdout, this.#child.stderr])
-      if (input !== null) createInterface({ input }).on("line", (line) => this.lines.push(line));
-  }
-
-  count(word: string): number {
-    return this.lines.filter((line) => line.startsWith(word)).length;
-  }
-
-  async end(): Promise<void> {
-    this.#child.kill();
-    await this.#ended;
-  }
-}
 
 let cluster: Cluster;
 let balancer: TcpBalancer;

@@ -42,6 +42,7 @@ export type Capability =
   | "curl"
   | "wrk"
   | "nginx"
+  | "nginx-stream"
   | "haproxy"
   | "nutcracker"
   | "promtool"
@@ -99,6 +100,11 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
   },
   curl: { lack: "curl", package: "curl", probe: () => probeCommand("curl", ["--version"]) },
   nginx: { lack: "nginx", package: "nginx", probe: () => probeCommand("nginx", ["-v"]) },
+  "nginx-stream": {
+    lack: "the stream module of nginx",
+    package: "libnginx-mod-stream",
+    probe: () => (existsSync("/usr/lib/nginx/modules/ngx_stream_module.so") ? "present" : "absent"),
+  },
   haproxy: { lack: "HAProxy", package: "haproxy", probe: () => probeCommand("haproxy", ["-v"]) },
   nutcracker: { lack: "twemproxy", package: "nutcracker", probe: () => probeCommand("nutcracker", ["-V"]) },
   promtool: {

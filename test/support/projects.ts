@@ -41,7 +41,7 @@ export const LONG: readonly string[] = [
   "test/dashboard/access.test.ts",
   "test/dashboard/operations.test.ts",
   "test/e2e/{billing-upgrade,mixed-versions,oldest-node,upgrade}.test.ts",
-  "test/examples/{kubernetes-life,load-balancer,sharding,systemd,systemd-life}.test.ts",
+  "test/examples/{kubernetes-life,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",
   "test/store/differential-long.test.ts",
