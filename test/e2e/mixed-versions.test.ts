@@ -5,7 +5,7 @@ import { type Cluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { startLoad } from "../resp/load.ts";
 import { requires } from "../support/capability.ts";
-import { FIRST_RELEASE, SECOND_RELEASE } from "../support/released.ts";
+import { FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";
 import {
   expectEqualStates,
@@ -75,15 +75,15 @@ async function useEverything(cluster: Cluster, round: string): Promise<void> {
   await expectEqualStates(cluster);
 }
 
-it(
-  "keeps TTLs, the Redis port and tokens working throughout an upgrade from version 3",
+it.for([SECOND_RELEASE, THIRD_RELEASE])(
+  "keeps TTLs, the Redis port and tokens working throughout an upgrade from version $clusterVersion",
   LONG,
-  async (context) => {
+  async (release, context) => {
     requires(context, "history", "patience");
-    const program = programOf(SECOND_RELEASE);
+    const program = programOf(release);
     const programs = new Map(NODES.map((id) => [id, program]));
     const cluster = await startMixed(programs);
-    await untilVersion(cluster, 3);
+    await untilVersion(cluster, release.clusterVersion);
     await operator(cluster).setAccess({});
     const upgrade = async (id: string): Promise<void> => {
       expect(await cluster.terminate(id)).toBe(0);
@@ -96,7 +96,7 @@ it(
         await makeLeader(cluster, leader);
         await useEverything(cluster, `${id}-led-by-${leader}`);
       }
-      await untilVersion(cluster, 3);
+      await untilVersion(cluster, release.clusterVersion);
     }
     await upgrade("n3");
     await untilVersion(cluster, NEWEST_VERSION);
@@ -127,6 +127,26 @@ it("forwards Redis writes to an older leader once and in order", LONG, async (co
   await untilVersion(cluster, NEWEST_VERSION);
   await load.advance();
   await load.stop();
+  expect(cluster.crashes).toEqual([]);
+});
+
+it("rises to the version of its oldest member, one release at a time", LONG, async (context) => {
+  requires(context, "history", "patience");
+  const third = programOf(THIRD_RELEASE);
+  const programs = new Map([
+    ["n2", third],
+    ["n3", programOf(SECOND_RELEASE)],
+  ]);
+  const cluster = await startMixed(programs);
+  await makeLeader(cluster, "n1");
+  await untilVersion(cluster, SECOND_RELEASE.clusterVersion);
+  await cluster.terminate("n3");
+  programs.set("n3", third);
+  await cluster.startNode("n3");
+  await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
+  await useEverything(cluster, "version-4");
+  for (const id of NODES) expect(await redis(cluster, id, ["EVAL", "return 1", "0"])).toEqual([":1\r\n"]);
+  await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
   expect(cluster.crashes).toEqual([]);
 });
 

@@ -18,6 +18,21 @@ const KINDS: readonly Kind[] = [
   { depth: 20, command: (key, by) => ["INCREX", key, "BYINT", by, "IDMP", key, by] },
 ];
 
+const SCRIPT = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
+const SCRIPT_KINDS: readonly Kind[] = [1, 20].map((depth) => ({
+  depth,
+  command: (key, by) => ["EVAL", SCRIPT, "1", key, by],
+}));
+
+interface LoadOptions {
+  readonly mayDisconnect?: boolean;
+  /** The start of each key; `load` by default. */
+  readonly prefix?: string;
+  readonly token?: string;
+  /** Adds connections that increment with a Lua script. */
+  readonly withScripts?: boolean;
+}
+
 export interface Load {
   /** Resolves when each connection has completed several more pipelines. Rejects after a wrong reply. */
   advance(): Promise<void>;
@@ -27,15 +42,17 @@ export interface Load {
 
 export function startLoad(
   ports: readonly number[],
-  { mayDisconnect }: { readonly mayDisconnect?: boolean } = {},
+  { mayDisconnect, prefix = "load", token, withScripts }: LoadOptions = {},
 ): Load {
+  const kinds = withScripts ? [...KINDS, ...SCRIPT_KINDS] : KINDS;
   const writers = ports.flatMap((port) =>
-    KINDS.map((kind, at) => ({ ...kind, port, key: `load:${port}:${at}`, value: 0, pipelines: 0 })),
+    kinds.map((kind, at) => ({ ...kind, port, key: `${prefix}:${port}:${at}`, value: 0, pipelines: 0 })),
   );
   let isStopped = false;
   const write = async (writer: (typeof writers)[number]): Promise<void> => {
     const { port, key, depth, command } = writer;
     const client = new RedisConnection(port);
+    if (token !== undefined) expect(await client.ask("AUTH", token)).toBe("+OK\r\n");
     for (; !isStopped; writer.pipelines++) {
       const amounts = Array.from({ length: depth }, (_, at) => writer.pipelines * depth + at + 1);
       client.send(...amounts.map((by) => command(key, String(by))));

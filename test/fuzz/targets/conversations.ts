@@ -211,7 +211,7 @@ function attack(end: Duplex, { first, rest, isClear }: Attack): void {
 /** Whether the node continues in TLS after this answer. */
 function isEncryptedAfter(answer: Uint8Array): boolean {
   const { kind, version } = parse(answer.subarray(32));
-  return kind === "encryption" || (kind === "welcome" && (version === 3 || version === 4));
+  return kind === "encryption" || (kind === "welcome" && typeof version === "number" && version >= 3);
 }
 
 /** The node's end of a connection, and the other one. In memory that is quicker, but encryption needs sockets. */

@@ -1,0 +1,181 @@
+/** A cluster of the third release is upgraded node by node, while every node forwards HTTP writes, Redis writes and scripts. */
+
+import { expect, it, onTestFinished } from "vitest";
+import { type Cluster, RedisConnection } from "../../chaos/index.ts";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { type Load, startLoad } from "../resp/load.ts";
+import { requires } from "../support/capability.ts";
+import { THIRD_RELEASE } from "../support/released.ts";
+import { until } from "../support/until.ts";
+import { startClientLoad } from "./client-load.ts";
+import {
+  expectEqualStates,
+  makeLeader,
+  NODES,
+  operator,
+  programOf,
+  startMixed,
+  untilVersion,
+} from "./mixed-cluster.ts";
+
+function increment(url: string, key: string, token?: string): Promise<Response> {
+  const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
+  return fetch(`${url}/v1/counters/${key}/increment`, { method: "POST", redirect: "manual", headers });
+}
+
+/** Increments at one node without an idempotency key. A follower forwards these requests, because they have a token. */
+function startHttpLoad(url: string, key: string, token: string): Load {
+  let value = 0;
+  let isStopped = false;
+  const finished = (async () => {
+    for (; !isStopped; value++)
+      expect(await (await increment(url, key, token)).json(), key).toMatchObject({ value: value + 1 });
+  })();
+  finished.catch(() => {
+    isStopped = true;
+  });
+  return {
+    async advance() {
+      const goal = value + 10;
+      await until(() => isStopped || value >= goal, `${key} makes progress`);
+      if (isStopped) await finished;
+    },
+    async stop() {
+      isStopped = true;
+      await finished;
+      return new Map([[key, value]]);
+    },
+  };
+}
+
+/** The HTTP and Redis connections to each node. Each reply must have exactly the expected value. */
+class NodeLoads {
+  /** The last acknowledged value of each key of the stopped loads. */
+  readonly acknowledged = new Map<string, number>();
+  readonly #running = new Map<string, readonly [http: Load, redis: Load]>();
+  readonly #cluster: Cluster;
+  readonly #token: string;
+  #started = 0;
+
+  constructor(cluster: Cluster, token: string) {
+    this.#cluster = cluster;
+    this.#token = token;
+    onTestFinished(() => {
+      for (const load of [...this.#running.values()].flat()) load.stop().catch(() => undefined);
+    });
+  }
+
+  start(id: string): void {
+    const { url, redisPort } = this.#cluster.node(id);
+    const prefix = `nodes:${this.#started++}`;
+    this.#running.set(id, [
+      startHttpLoad(url, `${prefix}:http`, this.#token),
+      startLoad([redisPort], { prefix, token: this.#token, withScripts: true, mayDisconnect: true }),
+    ]);
+  }
+
+  async advance(): Promise<void> {
+    await Promise.all([...this.#running.values()].flat().map((load) => load.advance()));
+  }
+
+  /** @param meanwhile - runs while the node still has its Redis load. A stopping node answers all that it applies. */
+  async stop(id: string, meanwhile?: () => Promise<void>): Promise<void> {
+    const [http, redis] = this.#running.get(id) ?? [];
+    for (const [key, value] of (await http?.stop()) ?? []) this.acknowledged.set(key, value);
+    await meanwhile?.();
+    for (const [key, value] of (await redis?.stop()) ?? []) this.acknowledged.set(key, value);
+    this.#running.delete(id);
+  }
+}
+
+/** Changes the access rules under load, and checks that every node enforces them. */
+async function expectTokensEnforced(cluster: Cluster, name: string): Promise<void> {
+  const { token } = await operator(cluster).createToken(name, { count: ["probe"] });
+  const untilStatus = async (status: number): Promise<void> => {
+    for (const url of cluster.urls) {
+      const has = async (): Promise<boolean> => {
+        const response = await increment(url, "probe", token);
+        await response.text();
+        return response.status === status;
+      };
+      await until(has, `${url} responds with ${status}`);
+    }
+  };
+  await untilStatus(200);
+  await operator(cluster).revokeToken(name);
+  await untilStatus(401);
+  for (const { url, redisPort } of cluster.nodes) {
+    expect(await (await increment(url, "probe")).json()).toMatchObject({ code: "TOKEN_REQUIRED" });
+    const anonymous = new RedisConnection(redisPort);
+    expect(await anonymous.ask("INCR", "probe")).toMatch(/^-NOAUTH /);
+    anonymous.socket.destroy();
+  }
+}
+
+it("counts each write and script once, under old and new leaders, and then locks the release out", {
+  timeout: 600_000,
+}, async (context) => {
+  requires(context, "history");
+  const program = programOf(THIRD_RELEASE);
+  const programs = new Map(NODES.map((id) => [id, program]));
+  // On a busy machine, the load could exceed the default timeouts.
+  const cluster = await startMixed(programs, ["--election-timeout", "3s", "--write-timeout", "30s"]);
+  await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
+  const prefixes = ["load:", "nodes:"];
+  const { token } = await operator(cluster).createToken("app", {
+    count: prefixes,
+    read: prefixes,
+    write: prefixes,
+  });
+  await operator(cluster).setAccess({});
+  await expectTokensEnforced(cluster, "released");
+
+  const clients = startClientLoad(cluster, token);
+  const loads = new NodeLoads(cluster, token);
+  for (const id of NODES) loads.start(id);
+  const advance = (): Promise<unknown> => Promise.all([clients.advance(), loads.advance()]);
+  const replace = async (id: string, by: "old" | "new"): Promise<void> => {
+    await advance();
+    await loads.stop(id, async () => expect(await cluster.terminate(id)).toBe(0));
+    if (by === "old") programs.set(id, program);
+    else programs.delete(id);
+    await cluster.startNode(id);
+    loads.start(id);
+  };
+  const leadWithEach = async (upgraded: string): Promise<void> => {
+    for (const leader of [upgraded, "n3"]) {
+      await makeLeader(cluster, leader);
+      await expectTokensEnforced(cluster, `${upgraded}-led-by-${leader}`);
+      await advance();
+      await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
+    }
+  };
+
+  await replace("n1", "new");
+  await leadWithEach("n1");
+  // The release still opens the directory of a node that has led with the new program.
+  await replace("n1", "old");
+  await replace("n1", "new");
+  await replace("n2", "new");
+  await leadWithEach("n2");
+  await replace("n3", "new");
+  await untilVersion(cluster, NEWEST_VERSION);
+  await expectTokensEnforced(cluster, "upgraded");
+  await advance();
+
+  for (const id of NODES) await loads.stop(id);
+  await clients.stop();
+  await expectEqualStates(cluster);
+  expect(cluster.crashes).toEqual([]);
+
+  for (const id of NODES) {
+    await cluster.terminate(id);
+    programs.set(id, program);
+    await expect(cluster.startNode(id)).rejects.toThrow(/start the newer version/);
+    programs.delete(id);
+    await cluster.startNode(id);
+  }
+  const reader = operator(cluster);
+  for (const [key, value] of loads.acknowledged)
+    expect((await reader.get(key))?.value, key).toBe(BigInt(value));
+});
