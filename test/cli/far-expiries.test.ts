@@ -24,7 +24,8 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 async function run(...argv: readonly string[]): Promise<void> {
-  expect(await raftally([...argv, "--url", cluster.node("n1").url])).toMatchObject({ exitCode: 0 });
+  const { exitCode, error } = await raftally([...argv, "--url", cluster.node("n1").url]);
+  expect(exitCode, error).toBe(0);
 }
 
 async function expectCounters(prefix: string): Promise<void> {
@@ -47,7 +48,7 @@ it.each(FORMATS)("are exported and imported as %s", async (format) => {
   const file = join(cluster.directory, `new.${format}`);
   await run("export", file, "--prefix", "c:");
   expect(readFileSync(file, "utf8").split(LAST)).toHaveLength(3);
-  await run("import", file, "--key-prefix", `${format}:`);
+  await run("import", file, "--yes", "--key-prefix", `${format}:`);
   await expectCounters(`${format}:`);
 });
 
@@ -59,6 +60,6 @@ it.each(FORMATS)("are imported from %s with the six-digit years of releases up t
     file,
     text.replace(LAST, "+128781-10-30T18:51:40.000Z").replace(LAST, "+010000-01-01T04:59:59.000Z"),
   );
-  await run("import", file, "--key-prefix", `old-${format}:`);
+  await run("import", file, "--yes", "--key-prefix", `old-${format}:`);
   await expectCounters(`old-${format}:`);
 });

@@ -7,6 +7,8 @@ import { until } from "../support/until.ts";
 interface Kind {
   /** The number of commands in each pipeline. */
   readonly depth: number;
+  /** Whether a busy machine may refuse the command. A refused command must not count. */
+  readonly mayOverload?: true;
   /** @param by - the amount, which differs for each command of a connection. */
   readonly command: (key: string, by: string) => readonly string[];
 }
@@ -21,6 +23,7 @@ const KINDS: readonly Kind[] = [
 const SCRIPT = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
 const SCRIPT_KINDS: readonly Kind[] = [1, 20].map((depth) => ({
   depth,
+  mayOverload: true,
   command: (key, by) => ["EVAL", SCRIPT, "1", key, by],
 }));
 
@@ -46,7 +49,7 @@ export function startLoad(
 ): Load {
   const kinds = withScripts ? [...KINDS, ...SCRIPT_KINDS] : KINDS;
   const writers = ports.flatMap((port) =>
-    kinds.map((kind, at) => ({ ...kind, port, key: `${prefix}:${port}:${at}`, value: 0, pipelines: 0 })),
+    kinds.map((kind, at) => ({ ...kind, port, key: `${prefix}:${port}:${at}`, value: 0, pipelines: 0, counted: 0 })),
   );
   let isStopped = false;
   const write = async (writer: (typeof writers)[number]): Promise<void> => {
@@ -59,6 +62,8 @@ export function startLoad(
       for (const by of amounts) {
         const reply = await client.reply();
         if (reply === "" && mayDisconnect) return;
+        if (writer.mayOverload && reply.startsWith("-OVERLOADED ")) continue;
+        writer.counted += 1;
         writer.value += by;
         // INCREX replies with an array that starts with the value.
         expect(reply.replace("*2\r\n", "").split("\r\n")[0], key).toBe(`:${writer.value}`);
@@ -72,9 +77,9 @@ export function startLoad(
   });
   return {
     advance: async () => {
-      const goals = writers.map((writer) => ({ writer, goal: writer.pipelines + 5 }));
+      const goals = writers.map((writer) => ({ writer, goal: writer.counted + 5 * writer.depth }));
       await until(
-        () => isStopped || goals.every(({ writer, goal }) => writer.pipelines >= goal),
+        () => isStopped || goals.every(({ writer, goal }) => writer.counted >= goal),
         "all connections make progress",
       );
       if (isStopped) await finished;
