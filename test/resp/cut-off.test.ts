@@ -77,15 +77,17 @@ it("closes idle connections and refuses new ones, each time until there is a lea
 
 it("answers every pending command before it closes, and lets none of them wait for a leader", async () => {
   const { node, server, client, cutOff } = await start();
-  const { promise, resolve } = Promise.withResolvers<void>();
-  node.delay = promise;
+  let respond = (): void => undefined;
+  node.delay = new Promise((resolve) => {
+    respond = resolve;
+  });
   const busy = client();
   // DBSIZE ends a batch, so that each INCR is a write of its own.
   const later = Array.from({ length: 200 }, (_, at) => (at % 2 === 0 ? ["DBSIZE"] : ["INCR", "a"]));
   busy.send(["INCR", "a"], ...later);
   await until(() => server.use().commands.get("incr") === 101, "all commands have arrived");
   await cutOff();
-  resolve();
+  respond();
   expect(await busy.reply()).toBe(":1\r\n");
   for (const _ of later) expect(await busy.reply()).toMatch(/^-CLUSTERDOWN /);
   expect(await busy.reply()).toBe("");
