@@ -322,13 +322,16 @@ function failed(response: HttpResponse): Verdict<never> {
   const { code, detail, position, limit, prefixes, retryAfterMs } = problem;
   const info = ERRORS[code];
   const unknown = problem.outcome === "unknown";
-  if (!unknown && !info.retry) return { kind: "refused", code, detail, position, limit, prefixes };
+  // A node sends 408 on a connection that has stayed unused. `fetch` opens such connections in advance, and may send a
+  // valid request on one at that moment.
+  const retryable = info.retry || response.status === 408;
+  if (!unknown && !retryable) return { kind: "refused", code, detail, position, limit, prefixes };
   return {
     kind: "retry",
     code,
     detail,
     unknown,
-    retryable: info.retry,
+    retryable,
     retryAfterMs: retryAfterMs ?? retryAfterHeaderMs(response.headers),
   };
 }

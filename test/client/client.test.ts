@@ -229,6 +229,16 @@ describe.concurrent("trying again", () => {
   });
 });
 
+describe("a request that meets the node's timeout for an unused connection", () => {
+  it("is sent again, although any other malformed request is refused", async () => {
+    const body = JSON.stringify({ code: "MALFORMED_REQUEST", outcome: "not-applied", status: 408 });
+    const node = await fakeNode(json(408, body), counted("1"), problem("MALFORMED_REQUEST"));
+    const client = clientOf(node);
+    expect(await client.increment("k")).toMatchObject({ value: 1n });
+    expect(await failure(client.increment("k"))).toMatchObject({ name: "Refused", code: "MALFORMED_REQUEST" });
+  });
+});
+
 describe("a write that reaches its deadline", () => {
   it("is Unavailable when no attempt can have reached a node", async () => {
     const fetchUntilDeadline: typeof fetch = (input, init) =>
