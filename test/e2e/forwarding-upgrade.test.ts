@@ -18,9 +18,12 @@ import {
   untilVersion,
 } from "./mixed-cluster.ts";
 
-function increment(url: string, key: string, token?: string): Promise<Response> {
+async function increment(url: string, key: string, token?: string): Promise<Response> {
   const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-  return fetch(`${url}/v1/counters/${key}/increment`, { method: "POST", redirect: "manual", headers });
+  const init = { method: "POST", redirect: "manual", headers } as const;
+  const response = await fetch(`${url}/v1/counters/${key}/increment`, init);
+  // `fetch` may pick an unused connection just as the node times it out. The node does not read that request.
+  return response.status === 408 ? await increment(url, key, token) : response;
 }
 
 /** Increments at one node without an idempotency key. A follower forwards these requests, because they have a token. */
