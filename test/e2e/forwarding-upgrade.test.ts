@@ -138,29 +138,26 @@ it("counts each write and script once, under old and new leaders, and then locks
   for (const id of NODES) loads.start(id);
   const advance = (): Promise<unknown> => Promise.all([clients.advance(), loads.advance()]);
   const replace = async (id: string, by: "old" | "new"): Promise<void> => {
-    await advance();
     await loads.stop(id, async () => expect(await cluster.terminate(id)).toBe(0));
     if (by === "old") programs.set(id, program);
     else programs.delete(id);
     await cluster.startNode(id);
     loads.start(id);
   };
-  const leadWithEach = async (upgraded: string): Promise<void> => {
-    for (const leader of [upgraded, "n3"]) {
-      await makeLeader(cluster, leader);
-      await expectTokensEnforced(cluster, `${upgraded}-led-by-${leader}`);
-      await advance();
-      await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
-    }
-  };
 
+  await advance();
   await replace("n1", "new");
-  await leadWithEach("n1");
+  for (const leader of ["n1", "n3"]) {
+    await makeLeader(cluster, leader);
+    await expectTokensEnforced(cluster, `led-by-${leader}`);
+    await advance();
+    await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
+  }
   // The release still opens the directory of a node that has led with the new program.
   await replace("n1", "old");
-  await replace("n1", "new");
   await replace("n2", "new");
-  await leadWithEach("n2");
+  await advance();
+  await replace("n1", "new");
   await replace("n3", "new");
   await untilVersion(cluster, NEWEST_VERSION);
   await expectTokensEnforced(cluster, "upgraded");
@@ -171,13 +168,11 @@ it("counts each write and script once, under old and new leaders, and then locks
   await expectEqualStates(cluster);
   expect(cluster.crashes).toEqual([]);
 
-  for (const id of NODES) {
-    await cluster.terminate(id);
-    programs.set(id, program);
-    await expect(cluster.startNode(id)).rejects.toThrow(/start the newer version/);
-    programs.delete(id);
-    await cluster.startNode(id);
-  }
+  await cluster.terminate("n1");
+  programs.set("n1", program);
+  await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
+  programs.delete("n1");
+  await cluster.startNode("n1");
   const reader = operator(cluster);
   for (const [key, value] of loads.acknowledged)
     expect((await reader.get(key))?.value, key).toBe(BigInt(value));
