@@ -235,7 +235,10 @@ describe("a request that meets the node's timeout for an unused connection", () 
     const node = await fakeNode(json(408, body), counted("1"), problem("MALFORMED_REQUEST"));
     const client = clientOf(node);
     expect(await client.increment("k")).toMatchObject({ value: 1n });
-    expect(await failure(client.increment("k"))).toMatchObject({ name: "Refused", code: "MALFORMED_REQUEST" });
+    expect(await failure(client.increment("k"))).toMatchObject({
+      name: "Refused",
+      code: "MALFORMED_REQUEST",
+    });
   });
 });
 

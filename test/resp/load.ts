@@ -49,7 +49,14 @@ export function startLoad(
 ): Load {
   const kinds = withScripts ? [...KINDS, ...SCRIPT_KINDS] : KINDS;
   const writers = ports.flatMap((port) =>
-    kinds.map((kind, at) => ({ ...kind, port, key: `${prefix}:${port}:${at}`, value: 0, pipelines: 0, counted: 0 })),
+    kinds.map((kind, at) => ({
+      ...kind,
+      port,
+      key: `${prefix}:${port}:${at}`,
+      value: 0,
+      pipelines: 0,
+      counted: 0,
+    })),
   );
   let isStopped = false;
   const write = async (writer: (typeof writers)[number]): Promise<void> => {
