@@ -21,7 +21,7 @@ const KINDS: readonly Kind[] = [
 ];
 
 const SCRIPT = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
-const SCRIPT_KINDS: readonly Kind[] = [1, 20].map((depth) => ({
+const SCRIPT_KINDS: readonly Kind[] = [1, 4].map((depth) => ({
   depth,
   mayOverload: true,
   command: (key, by) => ["EVAL", SCRIPT, "1", key, by],
@@ -32,7 +32,7 @@ interface LoadOptions {
   /** The start of each key; `load` by default. */
   readonly prefix?: string;
   readonly token?: string;
-  /** Adds connections that increment with a Lua script. */
+  /** Adds connections that increment with a Lua script. The pipelines are then short, to leave CPU time for scripts. */
   readonly withScripts?: boolean;
 }
 
@@ -47,7 +47,9 @@ export function startLoad(
   ports: readonly number[],
   { mayDisconnect, prefix = "load", token, withScripts }: LoadOptions = {},
 ): Load {
-  const kinds = withScripts ? [...KINDS, ...SCRIPT_KINDS] : KINDS;
+  const kinds = withScripts
+    ? [...KINDS, ...SCRIPT_KINDS].map((kind) => ({ ...kind, depth: Math.min(kind.depth, 4) }))
+    : KINDS;
   const writers = ports.flatMap((port) =>
     kinds.map((kind, at) => ({
       ...kind,
