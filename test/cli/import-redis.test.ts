@@ -226,9 +226,9 @@ it("reports every key that it cannot import", async (context) => {
 it("imports a key that expires after the year 9999, and finds no difference afterwards", async (context) => {
   const { redis, client, run } = await migration(context);
   await redis.set("far", 5, "PXAT", 9e15);
-  expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ created: 1, skipped: [] });
+  expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ written: 1, skipped: [] });
   expect(await client.get("far")).toMatchObject({ value: 5n, expiresAt: "9999-12-31T23:59:59.999Z" });
-  expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ created: 0, updated: 0 });
+  expect(JSON.parse((await run(REDIS, "--yes --json")).out)).toMatchObject({ found: 1, written: 0 });
 });
 
 it("says that counters have changed if the cluster refuses a later batch", async (context) => {
