@@ -244,7 +244,7 @@ export class Load {
       call?.failed(error);
       if (error instanceof OutcomeUnknown) {
         if (promised !== undefined) promised.unknown++;
-      } else if (error instanceof Unavailable) this.#refused++;
+      } else if (isTemporary(error)) this.#refused++;
       else if (!isBoundary(op, error))
         this.#problems.push(`a write of ${op.key} ended with ${String(error)}`);
     }
@@ -261,7 +261,7 @@ export class Load {
         if (error instanceof OutcomeUnknown) unknown = error;
         if (asksAgain && !this.#stopping) continue;
         // Unavailable only says that the last attempt changed nothing. An earlier attempt may still have happened.
-        throw error instanceof Unavailable ? (unknown ?? error) : error;
+        throw isTemporary(error) ? (unknown ?? error) : error;
       }
     }
   }
@@ -317,7 +317,7 @@ export class Load {
       );
     } catch (error) {
       call?.failed(error);
-      if (error instanceof OutcomeUnknown || error instanceof Unavailable) return;
+      if (error instanceof OutcomeUnknown || isTemporary(error)) return;
       this.#problems.push(`the repeat of a write of ${done.op.key} ended with ${String(error)}`);
     }
   }
@@ -438,4 +438,9 @@ function answerOf(
 function isBoundary(op: Operation, error: unknown): boolean {
   const isBounded = op.f === "add" && op.max !== undefined;
   return isBounded && error instanceof RaftallyError && error.code === "LIMIT_REACHED";
+}
+
+/** Whether an attempt changed nothing, because of a fault that may pass. */
+function isTemporary(error: unknown): boolean {
+  return error instanceof Unavailable || (error instanceof RaftallyError && error.code === "DISK_FULL");
 }

@@ -18,7 +18,7 @@ const WRITE_MS = 10_000;
 const PAUSE_MS = 20;
 
 /** No answer, and the errors of a cluster in trouble. */
-const MAY_PASS = /^$|^-(?:CLUSTERDOWN|UNKNOWNOUTCOME) /;
+const MAY_PASS = /^$|^-(?:CLUSTERDOWN|DISKFULL|UNKNOWNOUTCOME) /;
 /** A script may also time out in the leader's queue, or reach a new cluster before its version is raised. */
 const SCRIPT_MAY_PASS = /^-(?:OVERLOADED|UPGRADEPENDING) /;
 

@@ -1,8 +1,9 @@
 /**
- * Fills up disks. A node must exit, report the full disk, and recover completely once there is free space.
+ * Fills up disks. A node must notice that, and recover completely once there is free space.
  *
  * Where root may mount a file system, each node gets a small one with a file that takes up the free space. Elsewhere
- * the shim refuses writes that would make a file longer.
+ * the shim refuses writes that would make a file longer. A node must stay up in the first case. It cannot foresee the
+ * second, so it must exit and report the full disk.
  */
 
 import { spawnSync } from "node:child_process";
@@ -17,8 +18,10 @@ import { Machines } from "./machines.ts";
 import { stagedWith } from "./staged.ts";
 
 const MIB = 1_048_576;
-const SIZE_MIB = 48;
-/** Maximum time until a node has used up the remaining space and exits, ms. */
+const SIZE_MIB = 128;
+/** The space that remains on a small file system. It is below the reserve, and lasts until the next poll. */
+const LEFT_MIB = 16;
+/** Maximum time until a node has noticed the full disk, ms. */
 const PATIENCE_MS = 20_000;
 
 type Victims = "a follower" | "the leader" | "all";
@@ -40,6 +43,8 @@ interface Disks {
   readonly kind: string;
   fill(id: string): void;
   free(id: string): void;
+  /** Whether the node reacts to its full disk as it should, in time. */
+  reacts(cluster: Cluster, id: string): Promise<boolean>;
 }
 
 export async function stageFullDisks(): Promise<Stage> {
@@ -49,6 +54,7 @@ export async function stageFullDisks(): Promise<Stage> {
     kind: "the shim",
     fill: (id) => machines.disk(id).control.limitRoom(200_000),
     free: (id) => machines.disk(id).control.limitRoom(undefined),
+    reacts: endsOfIt,
   };
   return { cluster: machines.staged, run: (act) => fillDisks(machines.cluster, disks, act) };
 }
@@ -73,9 +79,10 @@ async function stageMounted(): Promise<Stage> {
     kind: "a small file system",
     fill: (id) => {
       const { bavail, bsize } = statfsSync(disk(id));
-      writeFileSync(balloon(id), Buffer.alloc(Math.max(0, bavail * bsize - 200_000)));
+      writeFileSync(balloon(id), Buffer.alloc(Math.max(0, bavail * bsize - LEFT_MIB * MIB)));
     },
     free: (id) => rmSync(balloon(id), { force: true }),
+    reacts: reportsLowSpace,
   };
   try {
     const cluster = await Cluster.start({ launch: (id) => ({ data: join(disk(id), "data") }) });
@@ -97,17 +104,31 @@ async function fillDisks(cluster: Cluster, disks: Disks, act: Act): Promise<void
     const hitsLeader = full.includes(leader);
     const fault = faults.begin("disk-full", full, { detail: `${of}, by ${disks.kind}`, hitsLeader });
     for (const id of full) disks.fill(id);
-    const ended = await Promise.all(full.map((id) => endsOfIt(cluster, id)));
+    const reacted = await Promise.all(full.map((id) => disks.reacts(cluster, id)));
     // The other two nodes must continue.
     if (of !== "all") await served(load, 200);
     for (const id of full) disks.free(id);
-    const detail = `${of} (${full.join(" ")}): ${ended.filter(Boolean).length} ended of it`;
+    const detail = `${of} (${full.join(" ")}): ${reacted.filter(Boolean).length} reacted`;
     // Without a majority nothing is written, so the remaining nodes never use up their space.
-    fault.end({ effective: ended.filter(Boolean).length > (full.length - 1) / 2, detail });
+    fault.end({ effective: reacted.filter(Boolean).length > (full.length - 1) / 2, detail });
     say(detail);
     await cluster.startAll();
   }
   await served(load, 200);
+}
+
+/** Whether a node reports in time that its disk is below the reserve. */
+async function reportsLowSpace(cluster: Cluster, id: string): Promise<boolean> {
+  const until = performance.now() + PATIENCE_MS;
+  while (cluster.isRunning(id) && performance.now() < until) {
+    const metrics = await fetch(`${cluster.node(id).url}/metrics`).then(
+      (response) => response.text(),
+      String,
+    );
+    if (/^raftally_disk_level\S* [12]$/m.test(metrics)) return true;
+    await sleep(50);
+  }
+  return false;
 }
 
 /** Whether a node exits with an error in time, and its log names the full disk. */

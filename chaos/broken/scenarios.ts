@@ -62,7 +62,7 @@ export const BROKEN_MACHINES: readonly Scenario[] = [
   {
     name: "disk-full",
     about:
-      "the disk of a follower, of the leader and of all fills up; there is room again, and they come back",
+      "the disk of a follower, of the leader and of all fills up; there is room again, and writes resume",
     harmless: false,
     lacks: needsSmallDisk,
     needs: { "disk-full": FULL_DISKS },

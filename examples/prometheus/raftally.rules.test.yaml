@@ -586,6 +586,12 @@ tests:
         values: '5e9x240'
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4000"}'
         values: '100e9x240'
+      - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '50e9x240'
+      - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '100e9x240'
+      - series: 'raftally_disk_reserve_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '45e9x240'
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallyDiskNearlyFull
@@ -596,6 +602,9 @@ tests:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "The disk of 127.0.0.1:4000 has only 5% free space."
+          - exp_labels: { severity: "warning", instance: "127.0.0.1:4001", job: "raftally" }
+            exp_annotations:
+              summary: "The disk of 127.0.0.1:4001 has only 50% free space."
 
   # RaftallyDiskFull
   - interval: 5s
@@ -604,6 +613,15 @@ tests:
         values: '100e6x240'
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4000"}'
         values: '1e9x240'
+      - series: 'raftally_disk_level{job="raftally", instance="127.0.0.1:4000"}'
+        values: '1x240'
+      # A small disk that has room.
+      - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '200e6x240'
+      - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '250e6x240'
+      - series: 'raftally_disk_level{job="raftally", instance="127.0.0.1:4001"}'
+        values: '0x240'
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyDiskFull
@@ -613,7 +631,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
-              summary: "The disk of 127.0.0.1:4000 is almost full. The node will stop when it cannot write."
+              summary: "The disk of 127.0.0.1:4000 is almost full. Below the reserve, writes that add data are refused."
 
   # RaftallyUnknownOutcomes
   - interval: 5s

@@ -119,18 +119,20 @@ groups:
           summary: "The 99th percentile of the commit time in {{ $labels.job }} is {{ $value | humanizeDuration }}."
 
       - alert: RaftallyDiskNearlyFull
-        expr: raftally_disk_free_bytes / raftally_disk_size_bytes < 0.1
+        expr: >-
+          raftally_disk_free_bytes / raftally_disk_size_bytes < 0.1
+          or raftally_disk_free_bytes / raftally_disk_size_bytes and raftally_disk_free_bytes < 1.25 * raftally_disk_reserve_bytes
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space."
 
       - alert: RaftallyDiskFull
-        expr: raftally_disk_free_bytes < 268435456 or raftally_disk_free_bytes / raftally_disk_size_bytes < 0.02
+        expr: raftally_disk_level > 0 or raftally_disk_free_bytes / raftally_disk_size_bytes < 0.02
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The disk of {{ $labels.instance }} is almost full. The node will stop when it cannot write."
+          summary: "The disk of {{ $labels.instance }} is almost full. Below the reserve, writes that add data are refused."
 
       - alert: RaftallyUnknownOutcomes
         expr: sum by (job) (increase(raftally_writes_total{outcome="unknown"}[5m])) > 0

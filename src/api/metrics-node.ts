@@ -315,6 +315,21 @@ const HEALTH: readonly NodeMetric[] = [
     "The size of the file system that contains the data directory.",
     ({ diskSpace }) => diskSpace?.totalBytes ?? [],
   ),
+  gauge(
+    "disk_reserve_bytes",
+    "The free space below which writes that add data are refused. See --disk-reserve-mb.",
+    ({ diskSpace }) => diskSpace?.reserveBytes ?? [],
+  ),
+  gauge(
+    "disk_reusable_bytes",
+    "The free pages of the state database, and temporary snapshot files. They count as free for up to half of the reserve.",
+    ({ diskSpace }) => diskSpace?.reusableBytes ?? [],
+  ),
+  gauge(
+    "disk_level",
+    "0 if the disk has room, 1 if it is below the reserve, and 2 if it is so full that the node stores no writes.",
+    ({ diskSpace }) => (diskSpace === undefined ? [] : { ok: 0, low: 1, full: 2 }[diskSpace.level]),
+  ),
 ];
 
 /**

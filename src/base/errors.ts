@@ -57,6 +57,7 @@ export type ErrorCode =
   | "IDEMPOTENCY_KEY_REUSED"
   | "IDEMPOTENCY_CAPACITY"
   | "SESSION_EXPIRED"
+  | "DISK_FULL"
   | "NOT_LEADER"
   | "NO_LEADER"
   | "OVERLOADED"
@@ -120,6 +121,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   IDEMPOTENCY_KEY_REUSED: decided(422, "This idempotency key was used for another request."),
   IDEMPOTENCY_CAPACITY: later(503, "There is no room for another idempotency key."),
   SESSION_EXPIRED: refused(410, "This client session has expired or never existed."),
+  DISK_FULL: refused(507, "The cluster has too little disk space for this write."),
   NOT_LEADER: later(307, "This node is not the leader."),
   NO_LEADER: later(503, "No leader is known."),
   OVERLOADED: later(503, "Too many requests are waiting."),

@@ -372,6 +372,8 @@ class Server {
     const { id, clusterId, members, join, autoremoveMs, wantedVoters, data, listenPeer, detours } =
       this.#config;
     const { foundingWait, heartbeatInterval, electionTimeout, writeTimeout, readTimeout } = this.#values;
+    const { diskReserveMb } = this.#values;
+    const diskReserveBytes = diskReserveMb === undefined ? undefined : diskReserveMb * 1_048_576;
     const options: NodeOptions = {
       id,
       clusterId,
@@ -391,7 +393,7 @@ class Server {
           heartbeatTicks: ticks(heartbeatInterval),
           retainedBytesMax: this.#values.catchUpLogMb * 1_048_576,
         },
-        node: { writeMs: writeTimeout, readMs: readTimeout },
+        node: { writeMs: writeTimeout, readMs: readTimeout, diskReserveBytes },
       },
       service,
       onNotice: (notice) => this.#logNotice(notice),

@@ -11,7 +11,7 @@ import {
   TIMED_VERSION,
 } from "../base/index.ts";
 import { addVersion } from "./add.ts";
-import { encodingProblem, LIST_MAX } from "./codec.ts";
+import { distinctChanges, encodingProblem, LIST_MAX } from "./codec.ts";
 import { isolationProblem } from "./tenants.ts";
 import type { Batch, Command, List, ListedOperation, Operation } from "./types.ts";
 import { BATCH_MAX, hasLoneSurrogate, idProblem, keyProblem, utf8Bytes } from "./validate.ts";
@@ -126,6 +126,15 @@ function firstProblem<T>(parts: readonly T[], check: (part: T) => string | undef
     if (problem !== undefined) return problem;
   }
   return undefined;
+}
+
+/**
+ * Whether an operation may create a counter or an ID, and is therefore refused while disk space is low. An increment of
+ * an existing counter counts too, because only the state machine knows which counters exist. Settings and sessions are
+ * limited in number, and a client may need them in order to delete counters.
+ */
+export function addsData(operation: Operation): boolean {
+  return distinctChanges(operation).some(({ kind }) => kind === "add" || kind === "set");
 }
 
 /** The oldest cluster version whose nodes all understand the command. */

@@ -3,8 +3,10 @@
  * log will hold. The leader builds a log entry by concatenating bundles, and only the state machine decodes them.
  */
 
+import { NEWEST_VERSION } from "../base/index.ts";
+import { addsData } from "./admission.ts";
 import type { BundleTag } from "./bundle-tags.ts";
-import { decodePayload, distinctChanges, encodePayloadWith, writeItem } from "./codec.ts";
+import { decodePayload, distinctChanges, encodePayloadWith, payloadFormat, writeItem } from "./codec.ts";
 import type { Combined } from "./combiner.ts";
 import { hasPer } from "./period-choice.ts";
 import type { Payload } from "./types.ts";
@@ -47,6 +49,15 @@ export function joinBundles(
     for (const { data } of bundles) out.raw(data);
   };
   return encodePayloadWith(head, count, writeItems, tags);
+}
+
+/** Counts the items of a bundle that add data (see `addsData`). This decodes the bundle, so it is too slow for every write. */
+export function countGrowingItems(bundle: Bundle): number {
+  // Any periods will do, but without them the release of a hold in the current period would decode as invalid.
+  const periods = new Map(bundle.periods?.map((per) => [per, { name: per, until: 0 }]));
+  const head = { format: payloadFormat(NEWEST_VERSION), elapsed: 0, time: 0, periods };
+  const { items } = decodePayload(joinBundles(head, [bundle]));
+  return items.filter((item) => item.kind !== "command" || addsData(item.command.operation)).length;
 }
 
 /** Whether a bundle may change one of these counters. This decodes the bundle, so it is too slow for every write. */

@@ -48,6 +48,7 @@
 export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
 export { isPlain } from "./add.ts";
 export {
+  addsData,
   commandProblem,
   commandVersion,
   InvalidCommand,
@@ -57,7 +58,7 @@ export {
   requiredVersion,
 } from "./admission.ts";
 export { applyPayload } from "./apply.ts";
-export { type Bundle, encodeBundle, joinBundles, mayChange } from "./bundle.ts";
+export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./bundle.ts";
 export { type BundleTag, readTags } from "./bundle-tags.ts";
 export {
   changesOf,

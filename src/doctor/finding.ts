@@ -47,33 +47,48 @@ export function formatBytes(bytes: number): string {
   return `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
 
-/**
- * A disk is nearly full if the free fraction of its space is below this value, or if fewer than `FREE_BYTES_MIN` bytes
- * are free.
- */
+/** The disk of a node. Only a running node of release 0.4.0 or later reports `reserveBytes` and `level`. */
+export interface DiskReport {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly reserveBytes?: number;
+  /** The value of the metric `raftally_disk_level`. */
+  readonly level?: number;
+}
+
+/** A disk is nearly full if the free fraction of its space is below this value. */
 const FREE_SHARE_MIN = 0.05;
+/** A disk is also nearly full with less free space than this, unless that is over `SMALL_DISK_SHARE` of its size. */
 const FREE_BYTES_MIN = 1024 ** 3;
+const SMALL_DISK_SHARE = 0.2;
+/** A disk is also nearly full if its free space is less than this many times the reserve. */
+const RESERVE_MARGIN = 1.25;
 
 /**
- * Reports a nearly full disk. A disk with over 50 GiB free is never reported, even if that is less than
- * `FREE_SHARE_MIN` of its size.
+ * Reports a disk that is below its reserve or nearly full. Over 50 GiB of free space are enough, even if that is less than
+ * `FREE_SHARE_MIN` of the disk.
  */
-export function diskSpaceFinding(
-  about: string,
-  { freeBytes, totalBytes }: { readonly freeBytes: number; readonly totalBytes: number },
-): readonly Finding[] {
-  const isFull = freeBytes < FREE_BYTES_MIN / 4;
-  const isScarce = freeBytes < FREE_BYTES_MIN || freeBytes < totalBytes * FREE_SHARE_MIN;
-  if (totalBytes <= 0 || !isScarce || freeBytes > 50 * FREE_BYTES_MIN) return [];
+export function diskSpaceFinding(about: string, disk: DiskReport): readonly Finding[] {
+  const { freeBytes, totalBytes, reserveBytes = 0, level = 0 } = disk;
+  const scarceBytes = Math.min(FREE_BYTES_MIN, totalBytes * SMALL_DISK_SHARE);
+  const wantedBytes = Math.max(
+    scarceBytes,
+    Math.min(totalBytes * FREE_SHARE_MIN, 50 * FREE_BYTES_MIN),
+    reserveBytes * RESERVE_MARGIN,
+  );
+  if (totalBytes <= 0 || (level === 0 && freeBytes >= wantedBytes)) return [];
+  const left = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free.`;
+  const reserve = reserveBytes > 0 ? `the reserve of ${formatBytes(reserveBytes)}` : "the reserve";
+  const effect =
+    level > 1 ? "The node stores no more writes." : `Below ${reserve}, writes that add data are refused.`;
+  const state = ["nearly full", "below its reserve"][level] ?? "full";
   return [
     {
-      code: "disk-nearly-full",
-      severity: isFull ? "fault" : "warning",
+      ...(level > 0 ? { code: "disk-below-reserve" } : { code: "disk-nearly-full" }),
+      severity: level > 0 || freeBytes < scarceBytes / 4 ? "fault" : "warning",
       about,
-      what:
-        `The disk of ${about} is nearly full: ${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free. ` +
-        "A node that cannot write its log stops.",
-      todo: "Free some space, or stop the node and move its data directory to a larger disk.",
+      what: `The disk of ${about} is ${state}: ${left} ${effect}`,
+      todo: "Free some space, delete counters, or stop the node and move its data directory to a larger disk.",
       section: "Ask the doctor",
     },
   ];

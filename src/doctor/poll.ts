@@ -8,6 +8,7 @@ import {
   NoResponse,
   type StatusReport,
 } from "../client/index.ts";
+import type { DiskReport } from "./finding.ts";
 
 /** Where to send a request. With `node`, the node at `url` relays the request to that member. */
 export interface Target {
@@ -56,7 +57,7 @@ export interface NodePoll {
   /** The failed readiness checks, as the node describes them. */
   readonly failing: readonly string[];
   readonly snapshot: NodePicture | undefined;
-  readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  readonly diskSpace: DiskReport | undefined;
   /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
   /** The tokens that have recently sent the most new idempotency keys to the node. */
@@ -256,11 +257,14 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
     Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
   const freeBytes = value("disk_free_bytes");
   const totalBytes = value("disk_size_bytes");
+  const [reserveBytes, level] = [value("disk_reserve_bytes"), value("disk_level")];
+  const reserve = Number.isNaN(reserveBytes + level) ? {} : { reserveBytes, level };
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
   return {
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
-    diskSpace: Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes },
+    diskSpace:
+      Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes, ...reserve },
     certificateMs: Number.isNaN(expirySeconds) ? undefined : expirySeconds * 1_000 - Date.now(),
   };
 }

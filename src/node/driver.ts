@@ -318,14 +318,9 @@ export class NodeDriver {
     }
   }
 
-  /**
-   * Tells the store which compacted entries to keep on disk for lagging peers. The size limit for those entries is
-   * capped at the free disk space.
-   */
+  /** Tells the store which compacted entries to keep on disk for lagging peers. */
   #retain(): void {
-    const wanted = this.#reducer.retention;
-    const freeBytes = this.#telemetry.diskSpace?.freeBytes ?? Number.POSITIVE_INFINITY;
-    const retention = wanted && { from: wanted.from, bytesMax: Math.min(wanted.bytesMax, freeBytes) };
+    const { retention } = this.#reducer;
     if (retention?.from === this.#retention?.from && retention?.bytesMax === this.#retention?.bytesMax)
       return;
     this.#retention = retention;
@@ -470,6 +465,8 @@ export class NodeDriver {
       case "clock":
         this.feed({ kind: "clock", from, clockMs: packet.clockMs });
         return this.#replyWithClock(from);
+      case "diskLevel":
+        return this.feed({ kind: "diskLevel", from, level: packet.level });
       case "snapshotOffer":
         return this.#offered(from, packet.offer);
       case "snapshotProgress":
@@ -493,6 +490,7 @@ export class NodeDriver {
    */
   #offered(from: NodeId, offer: SnapshotOffer): void {
     const { leader, committed } = this.#reducer.status();
+    if (!this.#reducer.hasRoomForSnapshot(offer.bytes)) return this.#transfers.refuse(from, offer);
     if (leader === from && offer.meta.index > committed) return this.#transfers.offered(from, offer);
     this.#transfers.refuse(from, offer);
   }
@@ -613,6 +611,7 @@ export class NodeDriver {
 function isRoutine(event: NodeEvent): boolean {
   if (event.kind === "receive")
     return event.message.kind === "heartbeat" || event.message.kind === "heartbeatResponse";
+  if (event.kind === "diskSpace" || event.kind === "diskLevel") return true;
   return event.kind === "tick" || event.kind === "clock" || event.kind === "announce";
 }
 

@@ -3,7 +3,7 @@
 import type { NodeId } from "../raft/index.ts";
 import type { Responder } from "../transport/index.ts";
 import { hasKind, isPeerMessage, type PeerMessage, UNSUPPORTED } from "./peer-messages.ts";
-import { decodeWrite, refuseUnknownZone, respondToWrite } from "./peer-writes.ts";
+import { decodeWrite, refuseUnknownZone, respondToWrite, withKnownCode } from "./peer-writes.ts";
 import type { LocalService } from "./service.ts";
 
 type ConnectionListener = (peer: NodeId, isUp: boolean) => void;
@@ -27,7 +27,9 @@ export class PeerRequests {
         if (write === undefined) return responder.end(UNSUPPORTED);
         const refusal = refuseUnknownZone(write.bundle);
         if (refusal !== undefined) return respondToWrite(responder, refusal);
-        return this.#service.writeForwarded(write, (result) => respondToWrite(responder, result));
+        return this.#service.writeForwarded(write, (result) =>
+          respondToWrite(responder, withKnownCode(result, this.#service.cluster.view.clusterVersion)),
+        );
       }
       default:
         return isPeerMessage(body) ? this.#serve(body, responder) : responder.end(UNSUPPORTED);

@@ -3,7 +3,7 @@
  * response holds its packed outcomes (outcome-columns.ts). Neither node decodes them on its main thread.
  */
 
-import { ACCESS_GUARD_VERSION, ERRORS } from "../base/index.ts";
+import { ACCESS_GUARD_VERSION, DISK_FULL_VERSION, ERRORS } from "../base/index.ts";
 import type { Bundle } from "../counter/index.ts";
 import { term } from "../raft/index.ts";
 import { type BundleResult, isTimeZone, type NodeRefusal } from "../service/index.ts";
@@ -67,6 +67,13 @@ export function refuseUnknownZone({ periods = [] }: Bundle): NodeRefusal | undef
   if (zone === undefined) return undefined;
   const detail = `the leader does not know the time zone ${JSON.stringify(zone)}; upgrade its Node.js. Nothing was applied.`;
   return { kind: "failed", code: "UPGRADE_PENDING", detail, retryAfterMs: 1_000 };
+}
+
+/** An older follower ignores a response whose code it does not know, and would report an unknown outcome instead. */
+export function withKnownCode(result: BundleResult, clusterVersion: number): BundleResult {
+  const isUnknown =
+    result.kind === "failed" && result.code === "DISK_FULL" && clusterVersion < DISK_FULL_VERSION;
+  return isUnknown ? { ...result, code: "OVERLOADED" } : result;
 }
 
 export function respondToWrite(responder: Pick<Responder, "end">, result: BundleResult): void {

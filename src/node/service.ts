@@ -50,6 +50,7 @@ import type { NodeInfo } from "./node-info.ts";
 import { PeerClient } from "./peer-client.ts";
 import { ScriptCache } from "./scripts/cache.ts";
 import { ScriptScheduler } from "./scripts/scheduler.ts";
+import { withSeparateJobs } from "./scripts/separate-jobs.ts";
 import { fromScriptBundle, runToCompletion, toScriptBundle } from "./scripts/submit.ts";
 import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
@@ -90,7 +91,10 @@ export class LocalService implements NodeService, NodeView {
       .map(({ id }) => this.peers.query(id, message)),
   );
   readonly #scripts = new ScriptScheduler({
-    engine: () => this.scriptEngine,
+    engine: () =>
+      this.scriptEngine && this.#running?.reducer.lacksSpace === true
+        ? withSeparateJobs(this.scriptEngine)
+        : this.scriptEngine,
     read: (query, consistency) => this.read(query, consistency),
     leadingTerm: () => this.#running?.reducer.leadingTerm,
     time: () => this.#running?.reducer.knownTime(performance.now()),
@@ -557,8 +561,6 @@ function catchUpCheck(problem: string | undefined): Check {
 
 /** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
 const HANGING_MS = 1_000;
-/** The disk check fails with fewer free bytes than this, because one of the next writes is then likely to fail. */
-const FREE_BYTES_MIN = 4_194_304;
 
 /** The disk that holds the data directory. */
 interface Disk {
@@ -567,7 +569,7 @@ interface Disk {
   readonly diskSpace: DiskSpace | undefined;
 }
 
-/** The readiness check that fails while the disk is stalled or almost out of space. */
+/** The readiness check that fails while the disk is stalled. A node that lacks space stays ready for reads and deletes. */
 export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
   const name = "disk";
   if (writeAgeMs > HANGING_MS) {
@@ -575,8 +577,9 @@ export function diskCheck({ writeAgeMs, diskSpace }: Disk): Check {
     return { name, ok: false, detail: `a write to the log has been waiting for ${seconds} s` };
   }
   if (diskSpace === undefined) return { name, ok: true, detail: "the free disk space is unknown" };
-  const { freeBytes, totalBytes } = diskSpace;
+  const { freeBytes, totalBytes, level } = diskSpace;
   const left = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} are free`;
-  if (freeBytes < FREE_BYTES_MIN) return { name, ok: false, detail: `full: ${left}` };
+  if (level !== "ok")
+    return { name, ok: true, detail: `${level === "low" ? "below the reserve" : "full"}: ${left}` };
   return { name, ok: true, detail: freeBytes < totalBytes / 10 ? `nearly full: ${left}` : left };
 }

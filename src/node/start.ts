@@ -17,6 +17,7 @@ import {
 import type { Packet, Peer, Transport } from "../transport/index.ts";
 import { NODE_SETTINGS } from "./decide/events.ts";
 import { NodeReducer } from "./decide/reducer.ts";
+import { watchDiskSpace } from "./disk-space.ts";
 import { type DriverOptions, NodeDriver } from "./driver.ts";
 import {
   disownedMessage,
@@ -204,6 +205,7 @@ class Start {
       throw new RemovedFromCluster(removedMessage(this.#self));
     }
     const [totals, digests] = await Promise.all([store.totals(), store.digests()]);
+    reducer.step({ kind: "diskSpace", space: await store.measureSpace() }, performance.now());
     this.#transport ??= await this.#listen(this.#peersAtStart(reducer));
     return this.#drive(reducer, { store, transport: this.#transport, totals, digests });
   }
@@ -377,7 +379,7 @@ class Start {
     reducer: NodeReducer,
     parts: Pick<DriverOptions, "store" | "transport" | "totals" | "digests">,
   ): RunningNode {
-    const { join, members, onTrace, onFatal, service, directory } = this.#options;
+    const { join, members, onTrace, onFatal, service } = this.#options;
     const { clusterId, incarnation } = this.#directory.identity;
     const telemetry = this.#telemetry;
     const own = this.#ownMember(reducer);
@@ -400,7 +402,7 @@ class Start {
       onFatal,
     });
     this.#driver = driver;
-    service.run({ ...parts, driver, reducer, clusterId, own, directory, tickMs: TICK_MS });
+    service.run({ ...parts, driver, reducer, clusterId, own, tickMs: TICK_MS });
     this.#joinHandler = new JoinHandler({
       clusterId,
       self: this.#self,
@@ -413,6 +415,7 @@ class Start {
     });
     driver.start();
     for (const [peer, version] of this.#linked) driver.linked(peer, version);
+    watchDiskSpace({ ...parts, driver, reducer });
     this.#peerRequests.watchConnections((peer, isUp) =>
       driver.feed({ kind: "requestConnection", peer, isUp }),
     );

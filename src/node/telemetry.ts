@@ -29,7 +29,6 @@ import type { NodeReducer } from "./decide/reducer.ts";
 import type { NodeNotice } from "./notices.ts";
 import { CommitClock } from "./telemetry/commit-clock.ts";
 import { countResponse, toTally, zeroCounts } from "./telemetry/counting.ts";
-import { DiskSpaceWatch } from "./telemetry/disk-space.ts";
 import {
   type EventContext,
   findReporting,
@@ -71,11 +70,9 @@ const NO_TRAFFIC: Traffic = { log: { appends: 0, entries: 0, bytes: 0 }, peers: 
 
 /** The components of a running node that telemetry reads. */
 export interface TelemetryParts {
-  readonly reducer: Pick<NodeReducer, "status">;
+  readonly reducer: Pick<NodeReducer, "status" | "diskSpace">;
   readonly store: Pick<NodeStore, "recovered" | "diskBytes" | "logWritten">;
   readonly transport: Pick<Transport, "sentToPeers">;
-  /** The data directory. */
-  readonly directory: string;
   /** The length of a tick, in ms. */
   readonly tickMs: number;
   /** The revision of the state at startup. */
@@ -134,7 +131,6 @@ export class Telemetry implements TelemetrySource {
   /** The votes that this node received in `term`, including its own. */
   #ballot: { readonly term: number; readonly from: Set<NodeId> } = { term: 0, from: new Set() };
   #writing: PendingLogWrite[] = [];
-  readonly #space = new DiskSpaceWatch();
 
   constructor(self: NodeId, view: NodeView) {
     this.#self = self;
@@ -154,13 +150,11 @@ export class Telemetry implements TelemetrySource {
     this.#role = raft.role;
     this.#term = raft.term;
     this.#digests = parts.digests.slice(-DIGESTS_SHOWN);
-    this.#space.watch(parts.directory);
     this.report({ kind: "started", last: raft.last, committed: raft.committed });
   }
 
   /** Stops all timers. */
   close(): void {
-    this.#space.close();
     this.#loopDelay.close();
   }
 
@@ -205,7 +199,7 @@ export class Telemetry implements TelemetrySource {
   }
 
   get diskSpace(): DiskSpace | undefined {
-    return this.#space.space;
+    return this.#parts?.reducer.diskSpace;
   }
 
   /** How long the oldest pending log write has been waiting for the disk, in ms; 0 if there is none. */

@@ -14,6 +14,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
 import { assert, defined, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
 import {
+  addsData,
   type Command,
   type CounterRow,
   commandProblem,
@@ -65,6 +66,9 @@ export class Inadmissible extends CommandError {}
 
 /** Thrown if the access rules have changed since the client's permissions were checked. Nothing was changed. */
 class AccessChanged extends Error {}
+
+/** Thrown if the leader has refused a write for lack of disk space. Nothing was changed. */
+class DiskFull extends CommandError {}
 
 /**
  * The result of a `list` operation: the outcome of each operation in the list, and the cluster's time when the list
@@ -214,12 +218,24 @@ export class Runner {
         return this.#replies(plans, [await this.#write({ operation: first })], 0);
       return this.#listReplies(plans, await this.#write({ operation: { kind: "list", operations } }));
     } catch (refusal) {
+      if (refusal instanceof DiskFull) return await this.#runHarmless(plans, refusal);
       if (!(refusal instanceof Inadmissible) || plans.length === 1) return errorReplies(plans, refusal);
       // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
       // gets the error, and commands that are too large together still run. Each half is authorized on its own.
       const half = plans.length >> 1;
       return [...(await this.run(plans.slice(0, half))), ...(await this.run(plans.slice(half)))];
     }
+  }
+
+  /** Refuses the commands of a batch that add data, and runs the others. */
+  async #runHarmless(plans: readonly OperationPlan[], refusal: DiskFull): Promise<readonly string[]> {
+    const harmless = plans.filter(({ operations }) => !operations.some(addsData));
+    // If the disk has no room even for deletes, only the reads remain.
+    const kept =
+      harmless.length < plans.length ? harmless : plans.filter(({ operations }) => operations.every(isRead));
+    const replies = kept.length === 0 || kept.length === plans.length ? [] : await this.run(kept);
+    let at = 0;
+    return plans.map((plan) => (plan === kept[at] ? replies[at++] : undefined) ?? error(refusal.message));
   }
 
   /** Runs commands that have idempotency keys. The commands share a log entry, but each has its own outcome. */
@@ -585,6 +601,7 @@ function listResult(outcome: Outcome): ListDone {
 function toCommandError({ code, detail }: Failure): CommandError {
   if (code === "OUTCOME_UNKNOWN")
     return new CommandError("UNKNOWNOUTCOME The command may or may not have been applied.");
+  if (code === "DISK_FULL") return new DiskFull(`DISKFULL ${detail}`);
   if (code === "NO_LEADER" || code === "SHUTTING_DOWN" || code === "READ_TIMEOUT")
     return new CommandError("CLUSTERDOWN No leader, nothing was changed");
   return new CommandError(`${code.replaceAll("_", "")} ${detail}`);

@@ -48,6 +48,7 @@ export {
   type CountMetric,
   type CountName,
   type Counts,
+  type DiskLevel,
   type DiskSpace,
   type MessageCount,
   type Percentiles,

@@ -141,8 +141,18 @@ export interface Traffic {
   readonly peers: ReadonlyMap<NodeId, number>;
 }
 
-/** The space on the file system of the data directory, as of a few seconds ago. */
+/**
+ * - `low`: the free space is below the reserve. Writes that add data are refused.
+ * - `full`: there is no room for the log to grow. All writes are refused, and a follower stores no more entries.
+ */
+export type DiskLevel = "ok" | "low" | "full";
+
+/** The space on the file system of the data directory, as of the latest poll. */
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** The free pages of state.db and the temporary copies of the state. They count towards the reserve. */
+  readonly reusableBytes: number;
+  readonly reserveBytes: number;
+  readonly level: DiskLevel;
 }

@@ -133,6 +133,7 @@ export interface NodeRefusal {
     ErrorCode,
     | "NO_LEADER"
     | "OVERLOADED"
+    | "DISK_FULL"
     | "SHUTTING_DOWN"
     | "READ_TIMEOUT"
     | "STATE_DIVERGED"

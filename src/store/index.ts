@@ -55,4 +55,5 @@ export type {
   Restored,
   SnapshotManifest,
   StateDigest,
+  StoreSpace,
 } from "./types.ts";

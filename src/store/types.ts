@@ -435,8 +435,33 @@ export interface NodeStore {
   receiveSnapshot(manifest: SnapshotManifest): Promise<IncomingSnapshot>;
   /** Bytes of log segments, state and snapshots on disk. */
   diskBytes(): Promise<number>;
+  /**
+   * Measures the disk. If it is nearly full, the store also gives back the space that it holds only for speed. Never
+   * rejects: the result is undefined if the measurement fails, and the next write detects a failing disk.
+   */
+  measureSpace(): Promise<StoreSpace | undefined>;
   logWritten(): LogWritten;
   close(): Promise<void>;
+}
+
+/** The sizes of state.db, in bytes. */
+export interface StateSpace {
+  /** The pages that are in use. A snapshot is at most this large. */
+  readonly databaseBytes: number;
+  /** The free pages, which SQLite uses before it extends the file. */
+  readonly reusableBytes: number;
+  /** The file grows by this much at the next checkpoint. */
+  readonly owedBytes: number;
+  /** The sizes include the effects of the entries up to this index. */
+  readonly storedIndex: number;
+}
+
+/** A measurement of the data directory and its file system. `reusableBytes` includes temporary snapshot files. */
+export interface StoreSpace extends StateSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  /** The size of the latest snapshot; 0 if there is none. */
+  readonly snapshotBytes: number;
 }
 
 /** The header of a backup: the manifest of its snapshot, plus a summary of the contents. */

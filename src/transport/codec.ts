@@ -9,6 +9,7 @@
  *   [6]                                      the fetch is still making progress
  *   [7, member, wantsVote]                   the sender's desired entry in the configuration
  *   [8, clock]                               the sender's clock in ms since 1970 (version 3 and later)
+ *   [9, isLow, isFull]                       the room on the sender's disk (version 5 and later)
  *
  *   entry          [index, term, chain, 0] | [index, term, chain, 1, data, crc] | [index, term, chain, 2, configuration]
  *   entry id       [index, term]
@@ -86,6 +87,7 @@ const SNAPSHOT_RESULT = 5;
 const SNAPSHOT_PROGRESS = 6;
 const ANNOUNCE = 7;
 const CLOCK = 8;
+const DISK_LEVEL = 9;
 
 const packr = new Packr({ useRecords: false });
 // `copyBuffers` makes msgpackr copy binary data. A decoded log entry stays in memory for a long time, and would
@@ -127,6 +129,8 @@ function encodeContent(content: FrameContent): unknown[] {
       return [DIGEST, content.index, content.digest];
     case "clock":
       return [CLOCK, content.clockMs];
+    case "diskLevel":
+      return [DISK_LEVEL, content.level !== "ok", content.level === "full"];
     case "snapshotOffer": {
       const { meta, bytes, sha256, digest, token } = content.offer;
       return [SNAPSHOT_OFFER, encodeMeta(meta), bytes, sha256, digest, token];
@@ -156,6 +160,10 @@ function decodeContent(value: unknown): FrameContent {
       return { kind: "digest", index: fields.integer("index"), digest: fields.hash("digest") };
     case CLOCK:
       return { kind: "clock", clockMs: fields.integer("clock") };
+    case DISK_LEVEL: {
+      const [isLow, isFull] = [fields.flag("isLow"), fields.flag("isFull")];
+      return { kind: "diskLevel", level: isFull ? "full" : isLow ? "low" : "ok" };
+    }
     case SNAPSHOT_OFFER: {
       const offer = {
         meta: decodeMeta(fields.raw()),

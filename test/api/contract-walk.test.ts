@@ -246,6 +246,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
       [
         "NO_LEADER",
         "OVERLOADED",
+        "DISK_FULL",
         "SHUTTING_DOWN",
         "READ_TIMEOUT",
         "STATE_DIVERGED",

@@ -184,7 +184,10 @@ it("measures how long a node knew no leader, but not how long it looked for its 
 it("counts what goes to the log and to each peer", async () => {
   const { service } = bench;
   service.telemetry.attach({
-    reducer: { status: () => ({ role: "leader", term: 1, last: 9, committed: 9, durable: 9 }) as never },
+    reducer: {
+      status: () => ({ role: "leader", term: 1, last: 9, committed: 9, durable: 9 }) as never,
+      diskSpace: undefined,
+    },
     store: {
       recovered: { entries: [] } as never,
       diskBytes: () => Promise.resolve(0),
@@ -197,7 +200,6 @@ it("counts what goes to the log and to each peer", async () => {
           [nodeId("n3"), 40],
         ]),
     },
-    directory: import.meta.dirname,
     tickMs: 10,
     totals: { revision: 0 },
     digests: [],

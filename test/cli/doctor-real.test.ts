@@ -186,9 +186,11 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect(spawnSync("mount", ["-t", "tmpfs", "-o", "size=64m", "tmpfs", mount]).status).toBe(0);
     try {
       cpSync(copyOfStopped(), mount, { recursive: true });
+      expect((await doctor("--data", mount)).codes).not.toContain("disk-nearly-full");
+      writeFileSync(join(mount, "ballast"), Buffer.alloc(61 * 2 ** 20));
       const ran = await raftally(["doctor", "--data", mount]);
       expect(ran.exitCode).toBe(1);
-      expect(flat(ran.out)).toMatch(/The disk of \S+ is nearly full: 6\d MiB of 64 MiB are free\./);
+      expect(flat(ran.out)).toMatch(/The disk of \S+ is nearly full: \d MiB of 64 MiB are free\./);
     } finally {
       spawnSync("umount", [mount]);
     }

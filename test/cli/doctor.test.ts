@@ -208,6 +208,15 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "The disk of n2 is nearly full: 477 MiB of 18.6 GiB are free.",
     ],
     [
+      "disk-below-reserve",
+      with_("n2", {
+        metrics:
+          "raftally_disk_free_bytes 8e9\nraftally_disk_size_bytes 2e10\nraftally_disk_reserve_bytes 9e9\nraftally_disk_level 1\n",
+      }),
+      {},
+      "The disk of n2 is below its reserve: 7.5 GiB of 18.6 GiB are free.",
+    ],
+    [
       "certificate-ends",
       with_("n2", {
         metrics: `raftally_certificate_expiry_timestamp_seconds ${Math.floor(Date.now() / 1_000) + 300_000}\n`,

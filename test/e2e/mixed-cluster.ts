@@ -8,7 +8,7 @@ import type { RaftallyClient } from "../../src/client/index.ts";
 import { checkOutRelease, type Release } from "../support/released.ts";
 import { until } from "../support/until.ts";
 
-const SECRET = "the secret of a mixed cluster";
+export const SECRET = "the secret of a mixed cluster";
 export const OPERATOR: string = operatorToken(SECRET);
 export const NODES: readonly string[] = ["n1", "n2", "n3"];
 

@@ -1,12 +1,24 @@
 import { expect, it } from "vitest";
 import { diskCheck, LocalService } from "../../src/node/service.ts";
 
-const ROOM = { freeBytes: 50e9, totalBytes: 100e9 };
+const ROOM = {
+  freeBytes: 50e9,
+  totalBytes: 100e9,
+  reusableBytes: 0,
+  reserveBytes: 1e9,
+  level: "ok",
+} as const;
 
 it.each([
   [0, ROOM, true, "50.0 GB of 100 GB are free"],
-  [0, { freeBytes: 9e9, totalBytes: 100e9 }, true, "nearly full: 9.00 GB of 100 GB are free"],
-  [0, { freeBytes: 4e6, totalBytes: 100e9 }, false, "full: 4.00 MB of 100 GB are free"],
+  [0, { ...ROOM, freeBytes: 9e9 }, true, "nearly full: 9.00 GB of 100 GB are free"],
+  [
+    0,
+    { ...ROOM, freeBytes: 4e6, level: "low" as const },
+    true,
+    "below the reserve: 4.00 MB of 100 GB are free",
+  ],
+  [0, { ...ROOM, freeBytes: 4e5, level: "full" as const }, true, "full: 400 kB of 100 GB are free"],
   [0, undefined, true, "the free disk space is unknown"],
   [1_000, ROOM, true, "50.0 GB of 100 GB are free"],
   [2_340, ROOM, false, "a write to the log has been waiting for 2.3 s"],
@@ -28,7 +40,6 @@ function runningNode(ageMs: () => number | undefined) {
       driver: { isClosed: false, feed: (event: unknown) => asked.push(event) },
       store: { recovered: { entries: [] }, diskBytes: async () => 0, logWritten: () => ({}) },
       transport: { sentToPeers: () => new Map() },
-      directory: import.meta.dirname,
       tickMs: 10,
       totals: {},
       digests: [],

@@ -113,14 +113,16 @@ describe("a disk that hangs", () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance", "Date"] });
     live = startingService().telemetry;
     live.attach({
-      reducer: { status: () => ({ role: "leader", term: 1, last: 1, committed: 1, durable: 1 }) as never },
+      reducer: {
+        status: () => ({ role: "leader", term: 1, last: 1, committed: 1, durable: 1 }) as never,
+        diskSpace: undefined,
+      },
       store: {
         recovered: { entries: [] } as never,
         diskBytes: () => Promise.resolve(7),
         logWritten: () => ({ appends: 2, entries: 5, bytes: 640 }),
       },
       transport: { sentToPeers: () => new Map([[nodeId("n2"), 900]]) },
-      directory: import.meta.dirname,
       tickMs: 10,
       totals: { revision: 3 },
       digests: [],

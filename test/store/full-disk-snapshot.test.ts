@@ -43,7 +43,7 @@ async function start(data: string, onNotice: (notice: NodeNotice) => void): Prom
     secret: "",
     version: "1.2.3",
     settings: {
-      node: { snapshotEntries: SNAPSHOT_ENTRIES },
+      node: { snapshotEntries: SNAPSHOT_ENTRIES, diskReserveBytes: 0 },
       raft: { trailingEntriesMax: 0, trailingBytesMax: 0 },
     },
     onNotice,
@@ -76,7 +76,7 @@ describe("a snapshot that does not fit on the disk (T48)", { timeout: 180_000 },
     const node = await start(data, (notice) => notices.push(notice.detail));
     const ballast = join(directory.path, "ballast");
     const { bavail, bsize } = statfsSync(directory.path);
-    writeFileSync(ballast, Buffer.alloc(bavail * bsize - 10_000_000));
+    writeFileSync(ballast, Buffer.alloc(bavail * bsize - 2_000_000));
     for (let acknowledged = 0; acknowledged < 5 * SNAPSHOT_ENTRIES; acknowledged++)
       expect(await write(node, { kind: "add", key: "hits", by: 1n })).toBe(true);
     await expect.poll(() => notices.join("\n")).toContain("the disk has no room for a copy of the state");

@@ -40,7 +40,7 @@ export const LONG: readonly string[] = [
   // Tests with other programs or with older releases.
   "test/dashboard/access.test.ts",
   "test/dashboard/operations.test.ts",
-  "test/e2e/{billing-upgrade,forwarding-upgrade,mixed-versions,oldest-node,upgrade}.test.ts",
+  "test/e2e/{billing-upgrade,forwarding-upgrade,full-disk,mixed-versions,oldest-node,upgrade}.test.ts",
   "test/examples/{kubernetes-life,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",

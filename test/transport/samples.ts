@@ -141,6 +141,13 @@ export const otherPackets: readonly fc.Arbitrary<Packet>[] = [
     { kind: fc.constant("snapshotResult" as const), meta, ok: fc.boolean() },
     { noNullPrototype: true },
   ),
+  fc.record(
+    {
+      kind: fc.constant("diskLevel" as const),
+      level: fc.constantFrom("ok" as const, "low" as const, "full" as const),
+    },
+    { noNullPrototype: true },
+  ),
   fc.record({ kind: fc.constant("snapshotProgress" as const) }, { noNullPrototype: true }),
 ];
 

@@ -225,6 +225,13 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
       "was applied.",
     "session 12 has expired",
   ),
+  DISK_FULL: explain(
+    "The free disk space of the leader, or of a majority of the voters, is below the reserve. The cluster refuses " +
+      "writes that add data, such as increments. Reads, deletes and releases of holds continue until no space is left.",
+    "Delete counters, free some space, or enlarge the disks. Writes resume as soon as there is room. Then retry " +
+      "with the same idempotency key.",
+    "The free disk space of the leader is below the reserve, so writes that add data are refused.",
+  ),
   NOT_LEADER: explain(
     "Only the leader accepts writes, and this node is not the leader. The `Location` header has the URL of " +
       "the same request on the leader.",

@@ -66,6 +66,7 @@ function listErrors(route: RouteDeclaration): readonly ErrorCode[] {
     route.unlimited ? ["INTERNAL"] : ["TOO_MANY_REQUESTS", "INTERNAL"],
     body?.errors,
     method === "GET" ? [] : CHANGE_ERRORS,
+    method === "GET" || route.path.startsWith("/v1/cluster") ? [] : ["DISK_FULL"],
     headers?.errors,
     param?.errors,
     route.errors,

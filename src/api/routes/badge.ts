@@ -82,6 +82,7 @@ export const hitBadge = route({
     ...READ_ERRORS,
     "INVALID_HEADER",
     "NOT_LEADER",
+    "DISK_FULL",
     "OUTCOME_UNKNOWN",
     "COUNTER_OVERFLOW",
     "ROUTE_NOT_FOUND",

@@ -175,6 +175,14 @@ export const SERVE_OPTIONS = {
       "about 100 bytes plus its key. Counters that are not cached are read from disk.",
     read: wholeNumber(1, 2_048),
   }),
+  diskReserveMb: optional("disk-reserve-mb", {
+    env: "RAFTALLY_DISK_RESERVE_MB",
+    placeholder: "MIB",
+    help:
+      "Refuse writes that add data while less than this much disk space is free, in MiB. By default the reserve is " +
+      "twice the size of the database plus 64 MiB.",
+    read: wholeNumber(0, 16_777_216),
+  }),
   catchUpLogMb: defaulted("catch-up-log-mb", 1_024, {
     env: "RAFTALLY_CATCH_UP_LOG_MB",
     placeholder: "MIB",

@@ -17,12 +17,14 @@ import type {
   AccessVersion,
   BundleResult,
   Consistency,
+  DiskLevel,
+  DiskSpace,
   MembershipRequest,
   MembershipResult,
   ReadResult,
   TransferResult,
 } from "../../service/index.ts";
-import type { PackedApplied, Query, QueryAnswers, StateDigest } from "../../store/index.ts";
+import type { PackedApplied, Query, QueryAnswers, StateDigest, StoreSpace } from "../../store/index.ts";
 
 /** Identifies a request within this process. */
 export type RequestId = number;
@@ -79,6 +81,10 @@ export type NodeEvent =
   | { readonly kind: "digest"; readonly from: NodeId; readonly digest: StateDigest }
   /** The current wall clock of a node, in Unix ms. Every node, including this one, reports it once a second. */
   | { readonly kind: "clock"; readonly from: NodeId; readonly clockMs: number }
+  /** A measurement of this node's disk; undefined if it failed. */
+  | { readonly kind: "diskSpace"; readonly space: StoreSpace | undefined }
+  /** A peer reports how much room its disk has. */
+  | { readonly kind: "diskLevel"; readonly from: NodeId; readonly level: DiskLevel }
   /** The log write with this sequence number, and all earlier ones, are durable. */
   | { readonly kind: "persisted"; readonly seq: number }
   /** The oldest pending `apply` or `restore` effect has finished. */
@@ -180,6 +186,8 @@ export type NodeTrace =
   | { readonly kind: "entry"; readonly commands: number; readonly bytes: number }
   /** This leader is removing a member that has been silent for `silentMs`. */
   | { readonly kind: "autoremove"; readonly peer: NodeId; readonly silentMs: number }
+  /** The level of this node's disk has changed. */
+  | ({ readonly kind: "diskLevel" } & DiskSpace)
   | { readonly kind: "alarm"; readonly text: string };
 
 export interface NodeSettings {
@@ -223,6 +231,8 @@ export interface NodeSettings {
   readonly snapshotBytesMax: number;
   /** A snapshot is also due when the log has grown by this many entries. */
   readonly snapshotEntries: number;
+  /** Writes that add data are refused below this many bytes of free disk space. The default is in disk-guard.ts. */
+  readonly diskReserveBytes?: number | undefined;
 }
 
 export const NODE_SETTINGS: NodeSettings = {

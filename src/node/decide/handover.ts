@@ -14,6 +14,8 @@ export interface Fitness {
   readonly mustLeave: boolean;
   /** How long the oldest pending apply has been waiting, in ms. */
   readonly applyWaitMs: number;
+  /** The voters that should lead instead, because this leader lacks the disk space that a majority has. */
+  readonly roomier: readonly NodeId[];
 }
 
 interface HandoverOptions {
@@ -27,7 +29,7 @@ export class Handover {
   readonly #applyStallMs: number;
   readonly #isReachable: (id: NodeId) => boolean;
   readonly #backoff: Backoff;
-  /** Whether this node is transferring leadership because its state machine has stalled. */
+  /** Whether this node is transferring leadership because its state machine has stalled or its disk lacks space. */
   #isAttempting = false;
   #nextAttemptMs = 0;
   /** The successors that this leader has tried in `term`, most recent last. */
@@ -50,10 +52,10 @@ export class Handover {
   }
 
   /**
-   * Starts a leadership transfer if this node is the leader but is stopping, diverged or stalled. Such a node can still
-   * win a later election, and then transfers leadership again.
+   * Starts a leadership transfer if this node is the leader but is stopping, diverged, stalled or short of disk space.
+   * Such a node can still win a later election, and then transfers leadership again.
    */
-  advance({ mustLeave, applyWaitMs }: Fitness, nowMs: number): void {
+  advance({ mustLeave, applyWaitMs, roomier }: Fitness, nowMs: number): void {
     if (this.#raft.transferring) return;
     if (this.#isAttempting) {
       this.#isAttempting = false;
@@ -66,16 +68,19 @@ export class Handover {
     if (mustLeave) this.begin(undefined);
     else if (applyWaitMs >= this.#applyStallMs && nowMs >= this.#nextAttemptMs)
       this.#isAttempting = this.begin(undefined);
+    else if (roomier.length > 0 && nowMs >= this.#nextAttemptMs)
+      this.#isAttempting = this.begin(undefined, roomier);
   }
 
   /**
    * Starts a transfer to `to`, or by default to the best successor. Call it only on a leader.
+   * @param among - limits the choice of the best successor.
    * @returns whether a transfer is in progress.
    */
-  begin(to: NodeId | undefined): boolean {
+  begin(to: NodeId | undefined, among: readonly NodeId[] = this.#raft.configuration.voters): boolean {
     const { term } = this.#raft;
     const tried = this.#tried.term === term ? this.#tried.ids : [];
-    const successor = to ?? this.#chooseSuccessor(tried);
+    const successor = to ?? this.#chooseSuccessor(tried, among);
     if (successor === undefined) return false;
     this.#tried = { term, ids: [...tried.filter((id) => id !== successor), successor] };
     this.#raft.step({ kind: "transfer", to: successor });
@@ -86,9 +91,9 @@ export class Handover {
    * Chooses the next leader among the reachable voters, or among all voters if none is reachable. The voter that was
    * tried least recently is preferred, and the longer log breaks a tie.
    */
-  #chooseSuccessor(tried: readonly NodeId[]): NodeId | undefined {
-    const { progress, configuration } = this.#raft.status();
-    const voters = [...progress].filter(([id]) => configuration.voters.includes(id));
+  #chooseSuccessor(tried: readonly NodeId[], among: readonly NodeId[]): NodeId | undefined {
+    const { progress } = this.#raft.status();
+    const voters = [...progress].filter(([id]) => among.includes(id));
     const reachable = voters.filter(([id]) => this.#isReachable(id));
     const candidates = reachable.length > 0 ? reachable : voters;
     candidates.sort(([a, ofA], [b, ofB]) => tried.indexOf(a) - tried.indexOf(b) || ofB.match - ofA.match);

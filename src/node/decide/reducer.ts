@@ -24,6 +24,7 @@ import {
 } from "../../raft/index.ts";
 import type {
   AccessVersion,
+  DiskSpace,
   MembershipRequest,
   NodeRefusal,
   PeriodAt,
@@ -36,6 +37,7 @@ import { ApplyQueue } from "./apply-queue.ts";
 import { ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import { Contact } from "./contact.ts";
+import { DiskGuard } from "./disk-guard.ts";
 import { DivergenceCheck } from "./divergence.ts";
 import type { Effects, NodeEvent, NodeSettings, NodeTrace, Origin, Response } from "./events.ts";
 import type { Fitness } from "./handover.ts";
@@ -98,6 +100,7 @@ export class NodeReducer {
   readonly #contact = new Contact();
   readonly #divergence: DivergenceCheck;
   readonly #versions: Versions;
+  readonly #disk: DiskGuard;
   readonly #clusterChanges: ClusterChanges;
   /**
    * The sequence number of the log write that contains the latest command entry. The next entry is not proposed until
@@ -137,6 +140,12 @@ export class NodeReducer {
     this.#reads = new ReadQueue(options.periodAt);
     this.#access = new AccessChanges(this.#raft, options.raft.applied);
     this.#divergence = new DivergenceCheck(options.raft.self);
+    this.#disk = new DiskGuard({
+      raft: this.#raft,
+      self: options.raft.self,
+      reserveBytes: options.settings.diskReserveBytes,
+      unstored: options.raft.entries.filter((entry) => entry.index > options.raft.applied),
+    });
     this.#applies = new ApplyQueue(options.raft.applied);
     this.#snapshots = new SnapshotTrigger(options.settings, options.raft.snapshot?.index ?? 0);
   }
@@ -176,6 +185,10 @@ export class NodeReducer {
         return this.#compare(event.from, event.digest);
       case "clock":
         return this.#clock.record(event.from, event.clockMs, nowMs);
+      case "diskSpace":
+        return this.#disk.measured(event.space);
+      case "diskLevel":
+        return this.#disk.reported(event.from, event.level);
       case "persisted":
         return this.#raft.step(event);
       case "applied":
@@ -193,6 +206,7 @@ export class NodeReducer {
       case "unreachable":
         this.#clusterChanges.unlinked(event.peer);
         this.#versions.unlinked(event.peer);
+        this.#disk.reported(event.peer, undefined);
         return this.#raft.step(event);
       case "linked":
         this.#clusterChanges.linked(event.peer);
@@ -222,9 +236,12 @@ export class NodeReducer {
     this.#requestReadIndex(nowMs);
     this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
     const proposed = this.#propose(nowMs);
+    const applyBytesMax = this.#applies.hasRoom(this.#isStateAwaited) ? this.#settings.applyBytesMax : 0;
     const ready = this.#raft.ready(
-      this.#applies.hasRoom(this.#isStateAwaited) ? this.#settings.applyBytesMax : 0,
+      Math.min(applyBytesMax, this.#disk.applyBytesMax(this.#applies.handedOut)),
     );
+    this.#disk.wrote(ready.write);
+    this.#trace.push(...this.#disk.takeTrace());
     if (proposed && ready.write !== undefined) this.#entrySeq = ready.write.seq;
     this.#clusterChanges.sent(ready.send);
     for (const outcome of ready.outcomes) {
@@ -249,7 +266,8 @@ export class NodeReducer {
       queries,
       responses: this.#responses(),
       digests: this.#divergence.takeDigests(),
-      takeSnapshot: this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied),
+      takeSnapshot:
+        this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied, this.#disk.snapshotAfterBytes),
       sendSnapshot: this.#sendableSnapshots(ready.sendSnapshot),
       loadEntries: ready.loadEntries,
       trace,
@@ -305,7 +323,22 @@ export class NodeReducer {
    * before each log write.
    */
   get retention(): LogRetention | undefined {
-    return this.#raft.retention;
+    return this.#disk.limitRetention(this.#raft.retention);
+  }
+
+  /** Undefined while the free space is unknown. */
+  get diskSpace(): DiskSpace | undefined {
+    return this.#disk.space;
+  }
+
+  /** Whether this node, as leader, refuses writes that add data. */
+  get lacksSpace(): boolean {
+    return this.#disk.leaderLevel !== "ok";
+  }
+
+  /** Whether this node's disk has room to receive and install a snapshot of this size. */
+  hasRoomForSnapshot(bytes: number): boolean {
+    return this.#disk.hasRoomForSnapshot(bytes);
   }
 
   /** The latest committed configuration, which cannot be rolled back. */
@@ -425,6 +458,7 @@ export class NodeReducer {
     }
     // Backpressure: drop new entries while the state machine lags. The leader resends them as if they had been lost.
     if (message.kind === "append" && message.entries.length > 0 && this.#isFull) return;
+    if (message.kind === "append" && !this.#disk.acceptEntries(message.entries)) return;
     if (message.kind === "timeoutNow" && !this.#clusterChanges.acceptsLeadership(this.#fitness(nowMs)))
       return;
     this.#raft.step({ kind: "receive", message });
@@ -444,7 +478,7 @@ export class NodeReducer {
 
   #fitness(nowMs: number): Fitness {
     const mustLeave = this.#stopping || this.#divergence.diverged;
-    return { mustLeave, applyWaitMs: this.#applies.waitingMs(nowMs) };
+    return { mustLeave, applyWaitMs: this.#applies.waitingMs(nowMs), roomier: this.#disk.successors };
   }
 
   /**
@@ -568,6 +602,9 @@ export class NodeReducer {
     if (time === undefined && this.#writes.needsTime) return false;
     // Likewise, a follower may know before its leader that the upgrade which allows forwarding is committed.
     if (this.clusterVersion < FORWARDING_VERSION && this.#writes.hasWaitingFromFollower) return false;
+    this.#writes.refuseWaiting(this.#disk.judgeWrites(this.#settings.entryBytesMax));
+    if (!this.#writes.hasUnblocked && (this.#disk.leaderLevel === "full" || !this.#isTimeDue(nowMs)))
+      return false;
     const entry = this.#writes.propose({
       term: this.#raft.term,
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
@@ -740,14 +777,15 @@ class SnapshotTrigger {
 
   /**
    * Returns whether to take a snapshot now. If so, the snapshot counts as in progress until {@link taken} is called.
+   * @param growthMax - lowers the threshold in bytes while disk space is scarce.
    */
-  maybeBegin(applied: number): boolean {
+  maybeBegin(applied: number, growthMax: number): boolean {
     if (this.#underWay) return false;
     const entries = applied - this.#index;
     if (entries <= 0) return false;
     const { snapshotEntries, snapshotBytes, snapshotBytesMax } = this.#settings;
     const growth = Math.max(snapshotBytes, Math.min(this.#size, snapshotBytesMax));
-    if (entries < snapshotEntries && this.#bytes < growth) return false;
+    if (entries < snapshotEntries && this.#bytes < Math.min(growth, growthMax)) return false;
     this.#underWay = true;
     this.#bytes = 0;
     return true;

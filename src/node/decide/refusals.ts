@@ -11,6 +11,15 @@ export function overloaded(what: "writes" | "reads"): NodeRefusal {
   };
 }
 
+/** @param whose - the nodes that lack space, such as "the leader". */
+export function diskFull(level: "low" | "full", whose: string): NodeRefusal {
+  const detail =
+    level === "low"
+      ? `The free disk space of ${whose} is below the reserve, so writes that add data are refused. Nothing was applied; delete counters, or free some space.`
+      : `The disk of ${whose} has no room for this write. Nothing was applied; free some space.`;
+  return { kind: "failed", code: "DISK_FULL", detail, retryAfterMs: 5_000 };
+}
+
 export function noLeader(heldMs: number): NodeRefusal {
   return {
     kind: "failed",

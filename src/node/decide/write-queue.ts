@@ -32,6 +32,7 @@ import type {
   Term,
 } from "../../raft/index.ts";
 import type { BundleResult, PeriodAt } from "../../service/index.ts";
+import type { WriteJudge } from "./disk-guard.ts";
 import type { Forward, Origin, RequestId, Response, ScriptWrite } from "./events.ts";
 import { ForwardedWrites, type Located } from "./forwarded-writes.ts";
 import { KeyLock } from "./key-lock.ts";
@@ -361,6 +362,15 @@ export class WriteQueue {
     const waiting = this.#waiting;
     this.#waiting = waiting.filter((write) => !matches(write));
     for (const write of waiting) if (matches(write)) this.#respond(write, result);
+  }
+
+  /** Refuses each waiting write for which `judge` returns a refusal. */
+  refuseWaiting(judge: WriteJudge): void {
+    this.#waiting = this.#waiting.filter((write) => {
+      const refusal = judge(write);
+      if (refusal !== undefined) this.#respond(write, refusal);
+      return refusal === undefined;
+    });
   }
 
   /** Times out old writes. A write that has not been proposed is refused. A proposed write gets `OUTCOME_UNKNOWN`. */

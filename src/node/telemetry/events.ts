@@ -4,7 +4,7 @@
  */
 
 import type { Configuration, NodeId } from "../../raft/index.ts";
-import type { ClusterEvent, CountName } from "../../service/index.ts";
+import type { ClusterEvent, CountName, DiskSpace } from "../../service/index.ts";
 import type { NodeTrace } from "../decide/events.ts";
 import type { NodeNotice } from "../notices.ts";
 
@@ -112,6 +112,14 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
     log: ({ text }) => ({ level: "error", event: "alarm", detail: text }),
     stream: ({ text }) => streamEvent("alarm", text),
   },
+  diskLevel: {
+    log: (space) => ({
+      level: space.level === "ok" ? "info" : "error",
+      event: "disk",
+      detail: describeDisk(space, "this node"),
+    }),
+    stream: (space, { self }) => streamEvent("disk", describeDisk(space, self)),
+  },
   started: {
     stream: ({ last, committed }, { self, term }) =>
       streamEvent(
@@ -213,6 +221,15 @@ function formatMembers(
   if (outgoing.length > 0) parts.push(`${headings[1]} ${outgoing.join(", ")}`);
   if (learners.length > 0) parts.push(`${headings[2]} ${learners.join(", ")}`);
   return parts.join("; ");
+}
+
+function describeDisk({ level, freeBytes, reserveBytes }: DiskSpace, node: string): string {
+  const state = {
+    ok: "has room again",
+    low: "is below its reserve: as leader it refuses writes that add data. Delete counters, or free some space",
+    full: "is full: it stores no more writes. Free some space",
+  }[level];
+  return `the disk of ${node} (${formatBytes(freeBytes)} free, reserve ${formatBytes(reserveBytes)}) ${state}`;
 }
 
 function formatSeconds(ms: number, decimals: number): string {

@@ -2,6 +2,7 @@
  * Opens the log, state.db and snapshots of a data directory, and checks them against each other.
  */
 
+import { statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { assert, defined } from "../../base/index.ts";
 import type { Totals } from "../../counter/index.ts";
@@ -38,6 +39,7 @@ import type {
   Recovered,
   SnapshotManifest,
   StateDigest,
+  StoreSpace,
 } from "../types.ts";
 import { writeCommitNote } from "./commit-note.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
@@ -61,6 +63,9 @@ interface OpenStoreOptions {
   /** The file system used for the log and the snapshot folder. Tests pass their own. */
   readonly disk?: Disk;
 }
+
+/** With less free space than this, the log does not preallocate, and SQLite's WAL is emptied after each measurement. */
+const TIGHT_BYTES = 33_554_432;
 
 interface StoreParts {
   readonly wal: Wal;
@@ -266,6 +271,26 @@ class OpenStore implements NodeStore {
     const { wal, state, snapshots } = this.#parts;
     const [stateBytes, snapshotBytes] = await Promise.all([state.bytes(), snapshots.bytes()]);
     return wal.bytes + stateBytes + snapshotBytes;
+  }
+
+  async measureSpace(): Promise<StoreSpace | undefined> {
+    const { wal, state, snapshots } = this.#parts;
+    try {
+      // Measure the state first, so that the free space shows at least the entries up to `storedIndex`.
+      const sizes = await state.space();
+      const { bavail, blocks, bsize } = await statfs(this.#lock.directory);
+      const [freeBytes, totalBytes] = [bavail * bsize, blocks * bsize];
+      // Some network and FUSE file systems report no size at all.
+      if (totalBytes === 0) return undefined;
+      const snapshotBytes = snapshots.latest()?.manifest.bytes ?? 0;
+      const temporaryBytes = Math.max(0, (await snapshots.bytes()) - snapshotBytes);
+      wal.preallocates = freeBytes >= TIGHT_BYTES;
+      if (freeBytes < TIGHT_BYTES && freeBytes > sizes.owedBytes) await state.emptyWal();
+      const reusableBytes = sizes.reusableBytes + temporaryBytes;
+      return { ...sizes, reusableBytes, freeBytes, totalBytes, snapshotBytes };
+    } catch {
+      return undefined;
+    }
   }
 
   logWritten(): LogWritten {

@@ -73,6 +73,8 @@ interface PendingWrite {
 }
 
 export class Wal {
+  /** False while disk space is scarce, because preallocation could then fail although the write itself fits. */
+  preallocates: boolean = true;
   readonly #options: WalOptions;
   readonly #shape: LogShape;
   readonly #segmentBytes: number;
@@ -269,7 +271,7 @@ export class Wal {
     const end = current.bytes + append.length;
     if (end <= current.allocated) return append;
     const ahead =
-      append.length <= PREALLOCATE_APPEND_BYTES_MAX
+      this.preallocates && append.length <= PREALLOCATE_APPEND_BYTES_MAX
         ? Math.min(end + PREALLOCATE_BYTES, this.#segmentBytes)
         : end;
     current.allocated = Math.max(end, ahead);

@@ -8,19 +8,16 @@ import type { SnapshotManifest } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { SnapshotCalls } from "./snapshot-worker.ts";
 
-/** The disk space that must stay free while state.db is copied, so that the log and state.db can still grow. */
-const SPARE_BYTES: number = 16 * 2 ** 20;
-
 /**
  * Copies state.db from `source` to the new file `target`, fsyncs the copy, and returns the copy's manifest.
- * @param spareBytes - the disk space that must remain free.
+ * @param spareBytes - the disk space that must remain free. The default depends on the size of the state.
  * @throws {NoRoom} if less space would remain.
  * @throws {CorruptionError} if the rows do not match the state's digest.
  */
 export async function copyState(
   source: string,
   target: string,
-  spareBytes: number = SPARE_BYTES,
+  spareBytes?: number,
 ): Promise<SnapshotManifest> {
   const copied = await inThread(source, (worker) => worker.call("copy", [target, spareBytes]));
   if ("neededBytes" in copied) throw new NoRoom(copied);

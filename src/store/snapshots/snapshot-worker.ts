@@ -17,17 +17,23 @@ export interface SnapshotCalls {
    * Copies state.db to the new, fsynced file `target` and returns the copy's manifest. If the disk is too full, returns
    * the needed and the free space instead.
    */
-  readonly copy: (target: string, spareBytes: number) => SnapshotManifest | Room;
+  readonly copy: (target: string, spareBytes: number | undefined) => SnapshotManifest | Room;
   /** Describes how the snapshot file differs from `manifest`. Returns undefined if the two match. */
   readonly mismatch: (manifest: SnapshotManifest) => string | undefined;
   readonly close: () => void;
 }
 
 /**
+ * The disk space that must stay free while state.db is copied, so that the log and state.db can still grow. A small state
+ * is copied quickly, so it needs only its own size on top of the minimum.
+ */
+const SPARE_BYTES = { min: 2 * 2 ** 20, max: 16 * 2 ** 20 } as const;
+
+/**
  * Copies the state in one read transaction, without its free pages, and returns the copy's
  * manifest.
  */
-function copy(source: string, target: string, spareBytes: number): SnapshotManifest | Room {
+function copy(source: string, target: string, givenSpareBytes: number | undefined): SnapshotManifest | Room {
   rmSync(target, { force: true });
   const state = openToRead(source);
   try {
@@ -35,6 +41,7 @@ function copy(source: string, target: string, spareBytes: number): SnapshotManif
     // the node.
     const count = (pragma: string): number => Number(state.pragma(pragma, { simple: true }));
     const neededBytes = (count("page_count") - count("freelist_count")) * count("page_size");
+    const spareBytes = givenSpareBytes ?? Math.min(SPARE_BYTES.min + neededBytes, SPARE_BYTES.max);
     const { bavail, bsize } = statfsSync(dirname(target));
     const freeBytes = bavail * bsize;
     if (freeBytes < neededBytes + spareBytes) return { neededBytes: neededBytes + spareBytes, freeBytes };

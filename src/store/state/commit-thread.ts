@@ -8,6 +8,7 @@ export type CommitRequest =
   | { readonly kind: "commit"; readonly commit: Commit }
   /** Checkpoints SQLite's WAL if it is too large, even if a reader blocked the previous attempt. */
   | { readonly kind: "checkpoint" }
+  | { readonly kind: "emptyWal" }
   /** Closes state.db until the next request. */
   | { readonly kind: "release" }
   | { readonly kind: "stop" };

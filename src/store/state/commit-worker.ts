@@ -36,6 +36,7 @@ function handle(request: CommitRequest): void {
   }
   opened ??= open();
   const { committer } = opened;
+  if (request.kind === "emptyWal") return void committer.checkpoint("TRUNCATE");
   if (request.kind === "commit") committer.commit(request.commit);
   committer.checkpointIfDue(request.kind === "checkpoint");
 }

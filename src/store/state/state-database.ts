@@ -1,7 +1,7 @@
 /** A node's state machine, stored in SQLite (state.db). This code runs in the apply thread (state-worker.ts). */
 
 import { randomInt } from "node:crypto";
-import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, renameSync, rmSync, statSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Database } from "better-sqlite3";
 import { assert, crc32c, defined } from "../../base/index.ts";
@@ -30,6 +30,7 @@ import type {
   ScanQuery,
   SnapshotManifest,
   StateDigest,
+  StateSpace,
 } from "../types.ts";
 import type { CommitThread } from "./commit-thread.ts";
 import { type Commit, Committer } from "./committer.ts";
@@ -90,6 +91,20 @@ export class StateDatabase {
 
   totals(): Totals {
     return this.#opened.table.totals();
+  }
+
+  space(): StateSpace {
+    const { database } = this.#opened;
+    const count = (pragma: string): number => Number(database.pragma(pragma, { simple: true }));
+    const reusableBytes = count("freelist_count") * count("page_size");
+    const allBytes = databaseBytes(database);
+    const owedBytes = Math.max(0, allBytes - statSync(this.#options.path).size);
+    return {
+      databaseBytes: allBytes - reusableBytes,
+      reusableBytes,
+      owedBytes,
+      storedIndex: this.#committed,
+    };
   }
 
   /** The stored digests, oldest first. */

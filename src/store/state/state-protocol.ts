@@ -9,6 +9,7 @@ import type {
   ScanQuery,
   SnapshotManifest,
   StateDigest,
+  StateSpace,
 } from "../types.ts";
 
 export interface StateWorkerOptions {
@@ -60,6 +61,8 @@ export interface StateCalls {
   readonly prepareScan: (query: ScanQuery) => ScanRows | Promise<undefined>;
   /** Checkpoints SQLite's WAL if it has grown too large. */
   readonly checkpoint: () => Promise<void>;
+  readonly space: () => StateSpace;
+  readonly emptyWal: () => Promise<void>;
   readonly restore: (file: string, manifest: SnapshotManifest) => PackedApplied;
   readonly close: () => void;
 }

@@ -16,6 +16,7 @@ import type {
   QueryAnswers,
   SnapshotManifest,
   StateDigest,
+  StateSpace,
 } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import { isScanQuery } from "./scan.ts";
@@ -195,6 +196,15 @@ export class StateStore {
   /** Resolves when all earlier applies are committed to state.db. */
   commit(): Promise<void> {
     return this.#call("commit", []);
+  }
+
+  space(): Promise<StateSpace> {
+    return this.#call("space", []);
+  }
+
+  /** Checkpoints SQLite's WAL and frees its disk space, unless a snapshot or a scan is reading it. */
+  emptyWal(): Promise<void> {
+    return this.#call("emptyWal", []);
   }
 
   /** The total size of state.db and its side files, in bytes. */

@@ -49,6 +49,8 @@ serveCalls<StateCalls>(
       commit: () => commits.commit(),
       prepareScan: (query) => state.scanRows(query) ?? commits.commitForScan().then(() => undefined),
       checkpoint: () => new Promise((resolve) => writer.send({ kind: "checkpoint" }, resolve)),
+      space: () => state.space(),
+      emptyWal: () => new Promise((resolve) => writer.send({ kind: "emptyWal" }, resolve)),
       restore: (file, manifest) => ({ ...state.restore(file, manifest), outcomes: [] }),
       close: () => {
         state.close();

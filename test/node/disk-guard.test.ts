@@ -1,0 +1,242 @@
+import { describe, expect, it } from "vitest";
+import { Combiner, type Command, encodeBundle, type Operation } from "../../src/counter/index.ts";
+import { term } from "../../src/raft/index.ts";
+import type { StoreSpace } from "../../src/store/index.ts";
+import { add, Cluster, type Member, type Setup } from "./cluster.ts";
+
+const MIB = 1_048_576;
+/** The default reserve is 84 MiB. */
+const SPACE: StoreSpace = {
+  freeBytes: 1_000 * MIB,
+  totalBytes: 2_000 * MIB,
+  databaseBytes: 10 * MIB,
+  reusableBytes: 0,
+  owedBytes: 0,
+  snapshotBytes: 0,
+  storedIndex: 0,
+};
+const FREE = { ok: 1_000 * MIB, low: 50 * MIB, full: 300_000 } as const;
+const DELETE: Command = { operation: { kind: "delete", key: "a" } };
+
+/** Gives a member a measurement, and reports its level to the others. */
+function measure(cluster: Cluster, member: Member, space: Partial<StoreSpace>): void {
+  cluster.step(member, {
+    kind: "diskSpace",
+    space: { ...SPACE, storedIndex: member.position.index, ...space },
+  });
+  const level = member.reducer.diskSpace?.level ?? "ok";
+  for (const peer of cluster.members)
+    if (peer !== member) cluster.step(peer, { kind: "diskLevel", from: member.id, level });
+}
+
+/** n1 is elected before the disks get these levels. */
+function start(levels: readonly (keyof typeof FREE)[], setup: Setup = {}): Cluster {
+  const cluster = new Cluster(levels.length, setup);
+  cluster.elect(cluster.at(1));
+  for (const [at, level] of levels.entries())
+    measure(cluster, cluster.at(at + 1), { freeBytes: FREE[level] });
+  return cluster;
+}
+
+/** Returns "applied", an error code, or undefined if the write has no result. */
+function write(cluster: Cluster, command: Command, member: Member = cluster.at(1)): string | undefined {
+  const id = cluster.write(member, command);
+  cluster.tick(2);
+  const result = member.answer(id);
+  return result?.kind === "failed" ? result.code : result?.kind;
+}
+
+function leaders(cluster: Cluster): readonly string[] {
+  return cluster.members.filter(({ reducer }) => reducer.isLeader).map(({ id }) => id);
+}
+
+describe("the level of a disk", () => {
+  it.each<[string, Partial<StoreSpace>, string]>([
+    ["at the reserve", { freeBytes: 84 * MIB }, "ok"],
+    ["below the reserve", { freeBytes: 84 * MIB - 1 }, "low"],
+    ["with a larger database", { freeBytes: 100 * MIB, databaseBytes: 20 * MIB }, "low"],
+    ["with free pages", { freeBytes: 50 * MIB, reusableBytes: 34 * MIB }, "ok"],
+    ["with free pages but no room for a snapshot", { freeBytes: 41 * MIB, reusableBytes: 500 * MIB }, "low"],
+    ["before a checkpoint", { freeBytes: 90 * MIB, owedBytes: 7 * MIB }, "low"],
+    ["on a small volume", { freeBytes: 36 * MIB, totalBytes: 64 * MIB, databaseBytes: 2 * MIB }, "ok"],
+    ["below the floor", { freeBytes: MIB - 1, reusableBytes: 500 * MIB }, "full"],
+  ])("is right %s", (_title, space, level) => {
+    const cluster = start(["ok"]);
+    measure(cluster, cluster.at(1), space);
+    expect(cluster.at(1).reducer.diskSpace?.level).toBe(level);
+  });
+
+  it("follows a fixed reserve", () => {
+    expect(write(start(["low"], { node: { diskReserveBytes: 40 * MIB } }), add("a"))).toBe("applied");
+    expect(write(start(["ok"], { node: { diskReserveBytes: 1_001 * MIB } }), add("a"))).toBe("DISK_FULL");
+  });
+
+  it("counts the entries since the last poll, until state.db has them", () => {
+    const cluster = start(["ok"]);
+    const space = { freeBytes: 84 * MIB + 5_000, storedIndex: cluster.at(1).position.index };
+    measure(cluster, cluster.at(1), space);
+    const results = Array.from({ length: 20 }, () => write(cluster, add("a")));
+    expect([results[0], results.at(-1)]).toEqual(["applied", "DISK_FULL"]);
+    measure(cluster, cluster.at(1), space);
+    expect(write(cluster, add("a"))).toBe("DISK_FULL");
+    measure(cluster, cluster.at(1), { freeBytes: space.freeBytes });
+    expect(write(cluster, add("a"))).toBe("applied");
+  });
+
+  it("is traced once for each change", () => {
+    const cluster = start(["low"]);
+    cluster.tick(3);
+    measure(cluster, cluster.at(1), {});
+    cluster.tick(3);
+    const traced = cluster.at(1).trace.flatMap((one) => (one.kind === "diskLevel" ? one.level : []));
+    expect(traced).toEqual(["low", "ok"]);
+  });
+});
+
+describe("a leader below the reserve", () => {
+  const set = { kind: "set", key: "a", value: 1n } as const;
+  const release = { kind: "resolveHold", key: "a", id: "h", confirms: false } as const;
+
+  it.each<[Operation, string]>([
+    [add("a").operation, "DISK_FULL"],
+    [set, "DISK_FULL"],
+    [{ kind: "batch", changes: [{ kind: "delete", key: "b" }, set] }, "DISK_FULL"],
+    [{ kind: "list", operations: [{ kind: "read", key: "b" }, set] }, "DISK_FULL"],
+    [DELETE.operation, "applied"],
+    [{ kind: "expire", key: "a", expiry: { afterMs: 1 } }, "applied"],
+    [release, "applied"],
+    [{ ...release, per: "day utc" }, "applied"],
+    [{ kind: "setting", name: "token", value: undefined }, "applied"],
+    [{ kind: "openSession" }, "applied"],
+  ])("refuses only what adds data, before proposing it (%#)", (operation, result) => {
+    const cluster = start(["low", "low", "low"]);
+    expect(write(cluster, { operation })).toBe(result);
+    expect(cluster.at(1).appended).toHaveLength(result === "applied" ? 1 : 0);
+  });
+
+  it.each([
+    [5, [add("b"), DELETE], "failed"],
+    [4, [add("b"), DELETE], "applied"],
+    [4, [add("b")], "failed"],
+  ])("accepts a mixed bundle only from an older follower (%#)", (version, commands, kind) => {
+    const cluster = start(["low", "low", "low"], { version });
+    const combiner = new Combiner();
+    combiner.addAll(commands);
+    const origin = { term: term(1), sender: 7, seq: 1 };
+    cluster.step(cluster.at(1), { kind: "write", id: 99, bundle: encodeBundle(combiner.take()), origin });
+    cluster.tick(2);
+    expect(cluster.at(1).forwardResults.get(99)?.kind).toBe(kind);
+  });
+
+  it.each([
+    ["low", 0],
+    ["full", 1],
+  ] as const)("expires counters unless its disk is full (%s)", (level, left) => {
+    const cluster = start(["ok"]);
+    write(cluster, { operation: { ...set, expiry: { afterMs: 100 } } });
+    measure(cluster, cluster.at(1), { freeBytes: FREE[level] });
+    cluster.tick(30);
+    expect(cluster.at(1).table.totals().counters).toBe(left);
+  });
+
+  it("takes a snapshot as soon as deletes have made the last one too large", () => {
+    const cluster = start(["ok"]);
+    const asked = (space: Partial<StoreSpace>): number => {
+      measure(cluster, cluster.at(1), space);
+      write(cluster, DELETE);
+      return cluster.at(1).snapshotsAsked;
+    };
+    expect(asked({ snapshotBytes: 20 * MIB })).toBe(0);
+    expect(asked({ snapshotBytes: 10 * MIB, freeBytes: FREE.low })).toBe(0);
+    expect(asked({ snapshotBytes: 20 * MIB, freeBytes: FREE.low })).toBe(1);
+  });
+
+  it("compacts its log before the log takes the rest of the disk", () => {
+    const cluster = start(["ok"]);
+    const changes = Array.from(
+      { length: 500 },
+      (_, at) => ({ kind: "delete", key: `${at}`.padEnd(200) }) as const,
+    );
+    for (let left = 6; left > 0; left--) {
+      measure(cluster, cluster.at(1), { freeBytes: 4 * MIB, databaseBytes: 0 });
+      expect(write(cluster, { operation: { kind: "batch", changes } })).toBe("applied");
+    }
+    expect(cluster.at(1).snapshotsAsked).toBe(1);
+  });
+});
+
+describe("a cluster whose disks differ", () => {
+  it.each([
+    [["ok", "low", "ok"], "n1", "applied", "applied"],
+    [["ok", "full", "ok"], "n1", "applied", "applied"],
+    [["ok", "low", "low"], "n1", "DISK_FULL", "applied"],
+    [["ok", "full", "low"], "n1", "DISK_FULL", "applied"],
+    [["ok", "full", "full"], "n1", "DISK_FULL", "DISK_FULL"],
+    [["low", "low", "ok"], "n1", "DISK_FULL", "applied"],
+    [["low", "ok", "ok"], "n2", "applied", "applied"],
+    [["low", "low", "ok", "ok", "ok"], "n3", "applied", "applied"],
+    [["full", "low", "low"], "n2", "DISK_FULL", "applied"],
+    [["full", "full", "full"], "n1", "DISK_FULL", "DISK_FULL"],
+  ] as const)("is led and serves writes as its majority allows: %j", (levels, leader, added, deleted) => {
+    const cluster = start(levels);
+    cluster.tick(20);
+    expect(leaders(cluster)).toEqual([leader]);
+    const member = cluster.at(Number(leader.slice(1)));
+    expect(member.reducer.leadingTerm).toBe(leader === "n1" ? 1 : 2);
+    expect([write(cluster, add("a"), member), write(cluster, DELETE, member)]).toEqual([added, deleted]);
+  });
+
+  it("does not count on the room of a voter that is down", () => {
+    const cluster = start(["ok", "low", "ok"]);
+    cluster.cut.add(cluster.at(3).id);
+    cluster.step(cluster.at(1), { kind: "unreachable", peer: cluster.at(3).id });
+    expect(write(cluster, add("a"))).toBe("DISK_FULL");
+  });
+});
+
+describe("a full follower", () => {
+  it("stores no commands until it has room", () => {
+    const cluster = start(["ok", "full", "ok"]);
+    write(cluster, add("a"));
+    expect(cluster.at(2).appended).toEqual([]);
+    measure(cluster, cluster.at(2), {});
+    cluster.tick(30);
+    expect(cluster.at(2).table.counter("a")?.value).toBe(1n);
+  });
+
+  it("still stores the last entries of a leader that is about as full", () => {
+    const cluster = start(["ok", "ok", "ok"]);
+    const id = cluster.write(cluster.at(1), DELETE);
+    cluster.act(cluster.at(1));
+    for (const member of cluster.members) measure(cluster, member, { freeBytes: 0.9 * MIB });
+    cluster.tick(2);
+    expect(cluster.at(1).answer(id)?.kind).toBe("applied");
+  });
+
+  it("stores the first entry of a term, which linearizable reads wait for", () => {
+    const cluster = start(["full", "full", "full"]);
+    cluster.transfer(cluster.at(1), cluster.at(2).id);
+    cluster.tick(5);
+    const id = cluster.read(cluster.at(3), { kind: "get", key: "a" });
+    cluster.tick(5);
+    expect([leaders(cluster), cluster.at(3).answer(id)?.kind]).toEqual([["n2"], "answer"]);
+  });
+
+  it("applies no entry whose result may not fit", () => {
+    const cluster = start(["ok", "ok", "ok"]);
+    cluster.write(cluster.at(1), add("a"));
+    cluster.act(cluster.at(1));
+    cluster.act(cluster.at(2));
+    measure(cluster, cluster.at(2), { freeBytes: 4_096 });
+    cluster.tick(5);
+    expect(cluster.at(2).table.counter("a")).toBeUndefined();
+    measure(cluster, cluster.at(2), {});
+    cluster.tick(5);
+    expect(cluster.at(2).table.counter("a")?.value).toBe(1n);
+  });
+
+  it("receives a snapshot only if the snapshot fits twice", () => {
+    const { reducer } = start(["ok", "low", "ok"]).at(2);
+    expect([24, 25].map((mib) => reducer.hasRoomForSnapshot(mib * MIB))).toEqual([true, false]);
+  });
+});
