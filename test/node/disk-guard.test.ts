@@ -206,11 +206,10 @@ describe("a full follower", () => {
 
   it("still stores the last entries of a leader that is about as full", () => {
     const cluster = start(["ok", "ok", "ok"]);
-    const id = cluster.write(cluster.at(1), DELETE);
-    cluster.act(cluster.at(1));
-    for (const member of cluster.members) measure(cluster, member, { freeBytes: 0.9 * MIB });
-    cluster.tick(2);
-    expect(cluster.at(1).answer(id)?.kind).toBe("applied");
+    // The reports of the followers have not reached the leader yet.
+    for (const at of [2, 3])
+      cluster.step(cluster.at(at), { kind: "diskSpace", space: { ...SPACE, freeBytes: 0.9 * MIB } });
+    expect(write(cluster, DELETE)).toBe("applied");
   });
 
   it("stores the first entry of a term, which linearizable reads wait for", () => {
