@@ -8,6 +8,12 @@ tests:
   # A healthy cluster of three nodes raises no alert.
   - interval: 5s
     input_series:
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
+        values: '0.02x240'
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
+        values: '-0.4x240'
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4002"}'
+        values: '2x240'
       - series: 'up{job="raftally", instance="127.0.0.1:4000"}'
         values: '1x240'
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4000"}'
@@ -280,6 +286,12 @@ tests:
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyCertificateEnds
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyClusterTimeAhead
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyClockDiffers
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyVersionMix
@@ -776,6 +788,58 @@ tests:
           - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "The certificate of 127.0.0.1:4000 expires in 13d 23h 56m 40s."
+
+  # RaftallyClusterTimeAhead
+  - interval: 5s
+    input_series:
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
+        values: '-28800x240'
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
+        values: '-28800x240'
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4002"}'
+        values: '0x240'
+      - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4003"}'
+        values: '0x240'
+      - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4004"}'
+        values: '-28800x240'
+      - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4005"}'
+        values: '0x240'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RaftallyClusterTimeAhead
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RaftallyClusterTimeAhead
+        exp_alerts:
+          - exp_labels: { severity: "critical", job: "raftally" }
+            exp_annotations:
+              summary: "The cluster time of raftally is 8h 0m 0s ahead of most nodes' clocks."
+
+  # RaftallyClockDiffers
+  - interval: 5s
+    input_series:
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
+        values: '-28800x240'
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
+        values: '-28800x240'
+      - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4002"}'
+        values: '0x240'
+      - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4003"}'
+        values: '0x240'
+      - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4004"}'
+        values: '-28800x240'
+      - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4005"}'
+        values: '0x240'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: RaftallyClockDiffers
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: RaftallyClockDiffers
+        exp_alerts:
+          - exp_labels: { severity: "warning", instance: "127.0.0.1:4004", job: "other" }
+            exp_annotations:
+              summary: "The clock of 127.0.0.1:4004 differs from the cluster time by 8h 0m 0s."
 
   # RaftallyVersionMix
   - interval: 5s

@@ -192,6 +192,20 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
 
+      - alert: RaftallyClusterTimeAhead
+        expr: -quantile by (job) (0.5, raftally_clock_ahead_seconds) > 10
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster time of {{ $labels.job }} is {{ $value | humanizeDuration }} ahead of most nodes' clocks."
+
+      - alert: RaftallyClockDiffers
+        expr: abs(raftally_clock_ahead_seconds) > 10 unless on (job) -quantile by (job) (0.5, raftally_clock_ahead_seconds) > 10
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the cluster time by {{ $value | humanizeDuration }}."
+
       - alert: RaftallyVersionMix
         expr: count by (job) (count by (job, version) (raftally_build_info)) > 1
         for: 1h

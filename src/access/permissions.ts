@@ -128,6 +128,7 @@ function needsOfParts(operation: Operation): readonly Need[] {
     case "openSession":
       return [];
     case "setting":
+    case "resetClock":
       return [{ permission: "operate", start: undefined }];
     case "list": {
       const watched = (operation.watched ?? []).map(({ key }): Need => ({ permission: "read", start: key }));

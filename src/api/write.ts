@@ -70,7 +70,8 @@ export function performWrite(
 
 /** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */
 function authorizeWrite({ command: { operation, idempotency }, responder }: Write, caller: Caller): void {
-  if (operation.kind === "setting") checkRoutePermission(caller, "operator");
+  if (operation.kind === "setting" || operation.kind === "resetClock")
+    checkRoutePermission(caller, "operator");
   requirePermissions({ caller }, () => needsOfOperation(operation), responder.positions);
   if (idempotency?.kind === "session" || operation.kind === "openSession") requireSessionToken({ caller });
 }

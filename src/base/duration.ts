@@ -1,4 +1,4 @@
-/** Parses durations such as "500ms", "5 seconds" and "1m30s". */
+/** Parses durations such as "500ms", "5 seconds" and "1m30s", and formats long ones. */
 
 /** The accepted spellings of each unit (5s, 5sec, 5 seconds), and the length of the unit in ms. */
 const UNITS: readonly (readonly [RegExp, number])[] = [
@@ -32,4 +32,15 @@ const CAPITAL_M = /(?<![Hh] ?[0-9.]+ ?)(?<=[0-9] ?)M(?![A-Za-z]| ?[0-9.]+ ?[Ss])
 /** Whether a valid duration has a capital M that may mean months. {@link durationMs} reads it as minutes. */
 export function isAmbiguousDuration(text: string): boolean {
   return text.includes("M") && !Number.isNaN(durationMs(text)) && CAPITAL_M.test(text);
+}
+
+/** Formats a long duration, rounded down: "4 s", "3 min", "2 h 5 min", "3 d 4 h". */
+export function formatTimeSpan(ms: number): string {
+  const seconds = Math.floor(ms / 1_000);
+  if (seconds < 120) return `${seconds} s`;
+  const minutes = Math.floor(seconds / 60);
+  if (minutes < 60) return `${minutes} min`;
+  const hours = Math.floor(minutes / 60);
+  if (hours < 48) return minutes % 60 === 0 ? `${hours} h` : `${hours} h ${minutes % 60} min`;
+  return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }

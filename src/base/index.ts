@@ -6,8 +6,9 @@
 export { assert, assertNever, defined, InvariantViolation } from "./assert.ts";
 export { addHistograms, Buckets, type Histogram } from "./buckets.ts";
 export { type CertificateProblem, certificateProblem, certificateReason } from "./certificates.ts";
+export { CLUSTER_TIME_OFF_MS, clusterTimeAheadMs } from "./cluster-time.ts";
 export { sumCounts } from "./counts.ts";
-export { durationMs, isAmbiguousDuration } from "./duration.ts";
+export { durationMs, formatTimeSpan, isAmbiguousDuration } from "./duration.ts";
 export { ERRORS, type ErrorCode, type ErrorInfo, type ErrorOutcome } from "./errors.ts";
 export { FairQueue } from "./fair-queue.ts";
 export { compileGlob, GLOB_BYTES_MAX, type Glob } from "./glob.ts";
@@ -36,6 +37,7 @@ export { TIMESTAMP_MS_MAX } from "./timestamps.ts";
 export { ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, IDEMPOTENCY_WINDOW_MS } from "./timing.ts";
 export {
   ACCESS_GUARD_VERSION,
+  CLOCK_RESET_VERSION,
   DATABASES_VERSION,
   DISK_FULL_VERSION,
   FIRST_VERSION,

@@ -1,6 +1,7 @@
 /** The list of all commands, in the order in which the help shows them. They are declared in commands/. */
 
 import type { Command, CommandGroup } from "./command.ts";
+import { CLOCK_COMMANDS, CLOCK_GROUP } from "./commands/clock.ts";
 import { COUNTER_COMMANDS } from "./commands/counters.ts";
 import { DATA_COMMANDS } from "./commands/data.ts";
 import { DATABASES_COMMANDS, DATABASES_GROUP } from "./commands/databases.ts";
@@ -20,6 +21,7 @@ export const COMMANDS: readonly Command[] = [
   ...TOKEN_COMMANDS,
   ...MEMBER_COMMANDS,
   ...DATA_COMMANDS,
+  ...CLOCK_COMMANDS,
   ...DATABASES_COMMANDS,
   ...LOCAL_COMMANDS,
 ];
@@ -29,6 +31,7 @@ export const GROUPS: readonly CommandGroup[] = [
   ACCESS_GROUP,
   LOCAL_GROUP,
   MEMBER_GROUP,
+  CLOCK_GROUP,
   DATABASES_GROUP,
 ];
 

@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
-import { defined } from "../base/index.ts";
+import { CLUSTER_TIME_OFF_MS, defined, formatTimeSpan } from "../base/index.ts";
 import { type Json, printExact } from "../client/index.ts";
 import { TOKEN_SETTING } from "../counter/index.ts";
 import {
@@ -17,12 +17,14 @@ import {
   recoveryOutlook,
   restoreBackup,
 } from "../node/index.ts";
-import { nodeId } from "../service/index.ts";
+import { describeClockReset, nodeId } from "../service/index.ts";
+import { clockResetLines } from "./clock-reset.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT, UsageError } from "./command.ts";
 import type { RECOVER_OPTIONS, RESTORE_OPTIONS } from "./commands/lazy-options.ts";
 import { formatSkipCommand } from "./failing-entry.ts";
 import { StartRefusal, wrap } from "./output.ts";
+import { countOf } from "./plural.ts";
 import { reachableOwnAddress } from "./serve-config.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
 import type { Terminal } from "./terminal.ts";
@@ -32,7 +34,7 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
   const directory = requireDataOption(parsed, "restore");
-  const { id, clusterId, withoutTokens, json } = values;
+  const { id, clusterId, withoutTokens, resetClock, json } = values;
   if (id === undefined)
     throw new UsageError(
       "--id (or RAFTALLY_ID) is required: specify the ID of the new cluster's first node",
@@ -47,7 +49,7 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
   const { peer, api } = reachableOwnAddress(id, values, "restore");
   const withoutSettings = withoutTokens ? TOKEN_SETTING : undefined;
   const restored = await preservingOwner(directory, () =>
-    restoreBackup({ file, directory, clusterId, id: nodeId(id), peer, api, withoutSettings }),
+    restoreBackup({ file, directory, clusterId, id: nodeId(id), peer, api, withoutSettings, resetClock }),
   );
   if (json) terminal.out(printExact(restoredJson(restored, directory)));
   else for (const line of formatRestored(restored, directory, parsed)) terminal.out(line);
@@ -55,12 +57,26 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
 }
 
 function restoredJson(restored: Restored, data: string): Json {
-  const { identity, backup, base, digest, ended } = restored;
+  const { identity, backup, base, digest, counters, newRevision, ended } = restored;
   const { clusterId, id } = identity;
-  const { counters, revision, meta } = backup;
+  const { revision, meta } = backup;
   const from = { clusterId: backup.clusterId, index: meta.index, term: meta.term };
   const tokens = countTokens(restored);
-  return { data, clusterId, id, index: base.index, counters, revision, digest, ended, tokens, from };
+  const clockReset = restored.clockReset && describeClockReset(restored.clockReset);
+  return {
+    data,
+    clusterId,
+    id,
+    index: base.index,
+    counters,
+    revision,
+    newRevision,
+    digest,
+    ended,
+    tokens,
+    clockReset,
+    from,
+  };
 }
 
 /** Counts the access tokens in the backup. */
@@ -82,6 +98,21 @@ function tokenLines(
   ];
 }
 
+function revisionLine(newRevision: number): string {
+  return `revisions continue at ${newRevision}; counters that issue sequence numbers must be raised by hand`;
+}
+
+function clockLines({ clockReset, time }: Restored): readonly string[] {
+  if (clockReset !== undefined) return clockResetLines(describeClockReset(clockReset));
+  const aheadMs = time - Date.now();
+  if (aheadMs < CLUSTER_TIME_OFF_MS) return [];
+  return wrap(
+    `The cluster time of the backup is ${formatTimeSpan(aheadMs)} ahead of this machine's clock. If this clock is ` +
+      "correct, restore with --reset-clock, or run raftally clock reset after the start.",
+    0,
+  );
+}
+
 function formatRestored(
   restored: Restored,
   data: string,
@@ -89,18 +120,18 @@ function formatRestored(
 ): readonly string[] {
   const { identity, backup, digest, ended } = restored;
   const { clusterId, id } = identity;
-  const counters = backup.counters.toLocaleString("en");
+  const counters = restored.counters.toLocaleString("en");
   const relation = digest === backup.digest ? "as in" : "from";
   return [
     `${data}: cluster ${clusterId}, whose only member is ${id}`,
     `${counters} counters, revision ${backup.revision}, digest ${digest}, ${relation} the backup of cluster ` +
       `${backup.clusterId} at index ${backup.meta.index}`,
-    ...tokenLines(restored, parsed.values),
     ...(ended === 0
       ? []
-      : [
-          `${ended.toLocaleString("en")} of them have expired since the backup, and are deleted when the node starts`,
-        ]),
+      : [`expired since the backup, and deleted when the node starts: ${countOf(ended, "counter")}`]),
+    ...tokenLines(restored, parsed.values),
+    revisionLine(restored.newRevision),
+    ...clockLines(restored),
     "",
     ...startLines(findSoleMember(identity, data), flagsFromArguments(parsed)),
     "Then add the other nodes: run raftally serve with --join-as voter and --join with this node's peer " +
@@ -209,7 +240,18 @@ function recoveryJson(recovery: Recovery, data: string): Json {
   const { clusterId, id } = identity;
   const removed = recovery.removed.map((member) => ({ ...member }));
   const from = { clusterId: previous.clusterId, knownCommitted, unconfirmed, wasVoter };
-  return { data, clusterId, id, index: base.index, counters, revision, digest, from, removed };
+  return {
+    data,
+    clusterId,
+    id,
+    index: base.index,
+    counters,
+    revision,
+    newRevision: recovery.newRevision,
+    digest,
+    from,
+    removed,
+  };
 }
 
 function formatRecovery(recovery: Recovery, data: string): readonly string[] {
@@ -226,6 +268,7 @@ function formatRecovery(recovery: Recovery, data: string): readonly string[] {
     ...(wasVoter
       ? []
       : [`${id} was a learner in cluster ${previous.clusterId}, so it may be further behind than a voter`]),
+    ...(recovery.newRevision === undefined ? [] : [revisionLine(recovery.newRevision)]),
     `can never join: ${gone === "" ? `any remaining node of cluster ${previous.clusterId}` : gone}`,
     "",
     ...startLines(sole, flagsFromAddresses(sole.self)),

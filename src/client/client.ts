@@ -27,6 +27,7 @@ import {
   optionalInt64,
   parseBaseUrl,
 } from "./checks.ts";
+import { resetClock } from "./clock.ts";
 import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./combine.ts";
 import { enableDatabases } from "./databases.ts";
 import {
@@ -117,6 +118,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
+import type { ClockReset } from "./wire.ts";
 
 type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation;
 
@@ -549,6 +551,15 @@ export class RaftallyClient {
   async setAccess(anyone: Anyone, options: CallOptions = {}): Promise<Anyone> {
     OPTIONS.call.check(options);
     return setAccess(this.#caller, anyone, callLimits(options));
+  }
+
+  /**
+   * Sets the cluster time back to the clocks of a majority of the voters. Repeating the call is safe.
+   * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  async resetClock(options: CallOptions = {}): Promise<ClockReset> {
+    OPTIONS.call.check(options);
+    return resetClock(this.#caller, callLimits(options));
   }
 
   /**

@@ -141,3 +141,4 @@ export type {
   WatchResync,
   WriteOptions,
 } from "./types.ts";
+export type { ClockReset } from "./wire.ts";

@@ -561,6 +561,36 @@ export const Transferred: Readers<Transferred> = {
   leader: object(Leader),
 };
 
+export interface LateExpiry {
+  readonly key: string;
+  /** An RFC 3339 timestamp */
+  readonly expiresAt: string;
+  /** True if a hold on the counter expires, and not the counter */
+  readonly hold: boolean;
+}
+export const LateExpiry: Readers<LateExpiry> = {
+  key: string,
+  expiresAt: string,
+  hold: boolean,
+};
+
+export interface ClockReset {
+  /** The cluster time after the reset, as an RFC 3339 timestamp */
+  readonly time: string;
+  /** How far the cluster time went back, in ms; 0 if it was not ahead */
+  readonly setBackMs: number;
+  /** An upper limit for the number of counters and holds that now expire late */
+  readonly expiries: number;
+  /** The first 10 of these counters and holds, by expiry */
+  readonly next: readonly LateExpiry[];
+}
+export const ClockReset: Readers<ClockReset> = {
+  time: string,
+  setBackMs: number,
+  expiries: number,
+  next: list(object(LateExpiry)),
+};
+
 export interface Peer {
   readonly id: string;
   readonly api: string;

@@ -5,6 +5,7 @@
 
 import {
   assertNever,
+  CLOCK_RESET_VERSION,
   FIRST_VERSION,
   METERING_VERSION,
   TENANTS_VERSION,
@@ -86,6 +87,7 @@ function keyBytes(holders: readonly { readonly key: string }[]): number {
 function textProblem(operation: Operation): string | undefined {
   switch (operation.kind) {
     case "openSession":
+    case "resetClock":
       return undefined;
     case "setting":
       return hasLoneSurrogate(operation.name) || hasLoneSurrogate(operation.value ?? "")
@@ -166,6 +168,8 @@ export function requiredVersion(operation: Operation): number {
       return (operation.by ?? operation.per) === undefined ? TIMED_VERSION : METERING_VERSION;
     case "resizeHold":
       return METERING_VERSION;
+    case "resetClock":
+      return CLOCK_RESET_VERSION;
     case "batch":
       return newestRequired(operation.changes, FIRST_VERSION);
     case "list":

@@ -2,6 +2,7 @@
 
 import { assert } from "../base/index.ts";
 import { tryChange } from "./changes.ts";
+import { RESET_PENDING, resetClock } from "./clock-reset.ts";
 import { changesOf } from "./codec.ts";
 import { NEVER, removeExpired } from "./expiry.ts";
 import {
@@ -49,7 +50,9 @@ export function applyPayload(table: WorkingSet, payload: DecodedPayload, limits:
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
   removeExpired(transaction, budget);
-  const outcomes = payload.items.map((item) => applyItem(transaction, item));
+  let outcomes = payload.items.map((item) => applyItem(transaction, item));
+  transaction.writeSet.finish();
+  if (payload.resetTo !== undefined) outcomes = resetClock(transaction, payload.resetTo, outcomes);
   finish(transaction);
   return outcomes;
 }
@@ -79,6 +82,7 @@ function applyCommand(transaction: Transaction, { operation, idempotency, tenant
 export function perform(transaction: Transaction, operation: Operation): Outcome {
   if (operation.kind === "openSession") return openSession(transaction, undefined);
   if (operation.kind === "setting") return applySetting(transaction, operation);
+  if (operation.kind === "resetClock") return RESET_PENDING;
   if (operation.kind === "batch") return applyBatch(transaction, changesOf(operation));
   if (operation.kind === "list") return applyList(transaction, operation);
   if (operation.kind === "read") return done(unchanged(transaction.writeSet.at(operation.key)));
@@ -100,7 +104,6 @@ function applyList(transaction: Transaction, { operations, watched = [] }: List)
 
 function finish(transaction: Transaction): void {
   const { table, totals } = transaction;
-  transaction.writeSet.finish();
   storeSessions(transaction);
   totals.idempotencyWindowMs = effectiveWindow(table, totals, transaction.limits);
   table.putTotals(totals);

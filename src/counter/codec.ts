@@ -3,6 +3,7 @@
  *
  *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 4: see `Payload`
  *               [format, elapsed, [item ...], time, periods?, tags, size]   with forwarded bundles: see bundle-tags.ts
+ *     elapsed   ms, or [ms, resetTo] in an entry that resets the clock
  *     periods   [per, name, until, per, name, until, ...]
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
@@ -24,6 +25,7 @@
  *               [14, key, by, min?, max?, id?, expiry?, flags, ...period]   add whose period the front end has resolved
  *               [15, key, id, confirms, by?, ...period]               confirm or release with an amount or a period
  *               [16, key, id, by, min?, max?, expiry?, ...period]     resize a hold
+ *               [17]                                                  reset the clock
  *     period    per?, [name, until, name, until, ...]?, at?
  *     order     the batch's sequence as indexes into its operations: one byte each, or two (little-endian) for over 256 operations
  *     expiry    a timestamp in ms since 1970, or [ms] for a TTL
@@ -84,6 +86,9 @@ type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
 /** The payload format without a time. The later formats share one encoding, and differ in the rules for applying commands. */
 const FORMAT = 1;
 
+/** The first payload format that can have `resetTo`. */
+const CLOCK_RESET_FORMAT = 4;
+
 const RUN = 0;
 const COMMAND = 1;
 /** A separate kind of item, because an older decoder would ignore a tenant that is appended to a COMMAND. */
@@ -106,6 +111,7 @@ const SETTING = 13;
 const RESOLVED_ADD = 14;
 const EXTENDED_RESOLVE_HOLD = 15;
 const RESIZE_HOLD = 16;
+const RESET_CLOCK = 17;
 
 const CHANGE_KINDS = [
   ADD,
@@ -121,7 +127,7 @@ const CHANGE_KINDS = [
   RESIZE_HOLD,
 ];
 const LISTED_KINDS = [...CHANGE_KINDS, BATCH, REPEATING_BATCH, READ];
-const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING];
+const OPERATION_KINDS = [...LISTED_KINDS, OPEN_SESSION, LIST, SETTING, RESET_CLOCK];
 
 /* The bits in the `flags` field of an EXTENDED_ADD operation. */
 const SATURATES = 1;
@@ -164,7 +170,7 @@ export function encodePayload(payload: Payload): Uint8Array {
 
 /** Like {@link encodePayload}. `writeItems` must append `count` items, with {@link writeItem} or as encoded bytes. */
 export function encodePayloadWith(
-  { format, elapsed, time, periods }: Omit<Payload, "items">,
+  { format, elapsed, time, periods, resetTo }: Omit<Payload, "items">,
   count: number,
   writeItems: (out: WireWriter) => void,
   tags: readonly BundleTag[] = [],
@@ -173,7 +179,8 @@ export function encodePayloadWith(
   scratch.clear();
   scratch.array(fields);
   scratch.number(format ?? FORMAT);
-  scratch.number(elapsed);
+  if (resetTo === undefined) scratch.number(elapsed);
+  else scratch.value([elapsed, resetTo]);
   scratch.array(count);
   writeItems(scratch);
   if (fields > 3) scratch.value(time);
@@ -181,6 +188,14 @@ export function encodePayloadWith(
     scratch.value(periods && [...periods].flatMap(([per, { name, until }]) => [per, name, until]));
   if (fields > 5) writeTags(scratch, tags);
   return scratch.take();
+}
+
+/** The MessagePack type byte of an array with two elements. */
+const PAIR = 0x92;
+
+/** Whether a payload has `resetTo`, without decoding it. The array's head and the format take one byte each. */
+export function hasClockReset(payload: Uint8Array): boolean {
+  return payload[2] === PAIR;
 }
 
 /**
@@ -196,14 +211,16 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
     );
   }
   const periods = format === FORMAT ? undefined : wire.decodeOptional(named, decodePeriods);
+  const reset = format >= CLOCK_RESET_FORMAT && Array.isArray(elapsed) ? elapsed : undefined;
   const payload: Draft<DecodedPayload> = {
-    elapsed: wire.decodeCount(elapsed),
+    elapsed: wire.decodeCount(reset === undefined ? elapsed : reset[0]),
     items: wire.decodeArray(items).map((item) => decodeLoggedItem(item, periods)),
   };
   if (format === FORMAT) return payload;
   payload.format = format;
   if (isSet(at)) payload.time = wire.decodeCount(at);
   if (periods !== undefined) payload.periods = periods;
+  if (reset !== undefined) payload.resetTo = wire.decodeCount(reset[1]);
   return payload;
 }
 
@@ -445,6 +462,8 @@ function encodeSimple(operation: Exclude<Operation, Add | Batch | List>): Wire {
   switch (operation.kind) {
     case "openSession":
       return [OPEN_SESSION];
+    case "resetClock":
+      return [RESET_CLOCK];
     case "read":
       return [READ, wire.wireString(operation.key)];
     case "setting": {
@@ -530,6 +549,7 @@ function decodeExpected(value: unknown): ExpectedRevision {
 function decodeOperation(value: unknown): Operation {
   const fields = wire.decodeArray(value);
   if (fields[0] === OPEN_SESSION) return { kind: "openSession" } satisfies OpenSession;
+  if (fields[0] === RESET_CLOCK) return { kind: "resetClock" };
   if (fields[0] === LIST) return decodeList(fields[1], fields[2]);
   if (fields[0] === SETTING) return decodeSetting(fields);
   return decodeListed(fields);
@@ -753,6 +773,7 @@ function decodeIdempotency(value: unknown): IdempotencyToken {
 export function changesOf(operation: Operation): readonly Change[] {
   if (operation.kind === "openSession" || operation.kind === "read" || operation.kind === "setting")
     return [];
+  if (operation.kind === "resetClock") return [];
   if (operation.kind === "list") return operation.operations.flatMap(changesOf);
   if (operation.kind !== "batch") return [operation];
   const { changes, order } = operation;

@@ -41,6 +41,8 @@ export interface Combined {
   readonly bytes: number;
   /** The periods that the leader must add to the log entry (see `periodsNeeded`); absent if there are none. */
   readonly periods?: readonly string[];
+  /** Set if a command resets the clock. The leader must then add `Payload.resetTo` to the log entry. */
+  readonly resetsClock?: true;
 }
 
 /** A run to which further adds can be joined. */
@@ -56,6 +58,7 @@ export class Combiner {
   readonly #periods: Set<string> = new Set();
   #bytes = 0;
   #commands = 0;
+  #resetsClock = false;
 
   /**
    * Adds a command. Every command enters the log through this method or {@link addAll}.
@@ -81,6 +84,7 @@ export class Combiner {
     if (idempotency === undefined && operation.kind === "add" && isPlain(operation))
       return this.#addToRun(operation.key, operation.by, times);
     assert(times === 1, "combiner: only a plain add is repeated");
+    if (operation.kind === "resetClock") this.#resetsClock = true;
     for (const key of keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
       if (!hasPer(change)) this.#open.delete(change.key);
@@ -117,15 +121,17 @@ export class Combiner {
 
   /** Returns everything that was added, and empties the combiner. */
   take(): Combined {
-    const [items, commands, bytes] = [this.#items, this.#commands, this.#bytes];
+    let combined: Combined = { items: this.#items, commands: this.#commands, bytes: this.#bytes };
+    if (this.#resetsClock) combined = { ...combined, resetsClock: true };
+    this.#resetsClock = false;
     this.#items = [];
     this.#open.clear();
     this.#bytes = 0;
     this.#commands = 0;
-    if (this.#periods.size === 0) return { items, commands, bytes };
+    if (this.#periods.size === 0) return combined;
     const periods = [...this.#periods];
     this.#periods.clear();
-    return { items, commands, bytes, periods };
+    return { ...combined, periods };
   }
 
   #addToRun(key: string, by: bigint, count: number): Ticket {
@@ -192,6 +198,7 @@ function commandBytes({ operation, idempotency, tenant = "" }: Command): number 
 function operationBytes(operation: Operation): number {
   switch (operation.kind) {
     case "openSession":
+    case "resetClock":
       return 0;
     case "setting":
       return utf8Bytes(operation.name) + utf8Bytes(operation.value ?? "");

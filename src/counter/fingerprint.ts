@@ -16,6 +16,7 @@ export function fingerprintOf(operation: Operation): Hash52 {
 
 function operationParts(operation: Exclude<Operation, OpenSession>): (number | string)[] {
   if (operation.kind === "read") return ["look", operation.key];
+  if (operation.kind === "resetClock") return [operation.kind];
   if (operation.kind === "setting") {
     const { name, value, ifAbsent } = operation;
     return [

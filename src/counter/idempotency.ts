@@ -6,7 +6,7 @@
 import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
 import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
 import { fingerprintOf } from "./fingerprint.ts";
-import { decodeOutcome, encodeOutcome, OutcomeMismatch } from "./outcome-codec.ts";
+import { decodeOutcome, encodeOutcome, isBeforeReset, OutcomeMismatch } from "./outcome-codec.ts";
 import { sessionBytes } from "./session-responses.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
 import type {
@@ -34,7 +34,7 @@ export function performKeyed(
   const known = remembered(transaction, key);
   if (known !== undefined) {
     const outcome = replay(transaction, { known, fingerprint, operation });
-    if (!mayDiffer(outcome)) return outcome;
+    if (!mayDiffer(transaction, known, outcome)) return outcome;
     forget(transaction, known);
   }
   if (!hasRoom(transaction)) {
@@ -43,7 +43,11 @@ export function performKeyed(
   }
   const outcome = perform(transaction, operation);
   if (isRemembered(outcome))
-    remember(transaction, { key, fingerprint, outcome: encodeOutcome(outcome, operation) });
+    remember(transaction, {
+      key,
+      fingerprint,
+      outcome: encodeOutcome(outcome, operation, transaction.totals.clockResets),
+    });
   return outcome;
 }
 
@@ -158,7 +162,7 @@ export function performInSession(
   if (!reused) use(transaction, session, first);
   if (known !== undefined) {
     const outcome = replay(transaction, { known, fingerprint, operation });
-    if (!mayDiffer(outcome)) return outcome;
+    if (!mayDiffer(transaction, known, outcome)) return outcome;
   }
   // The session's oldest unanswered request (`first`) runs even if the session is full. The client needs that response
   // before it can acknowledge later responses, which is what frees up room.
@@ -169,7 +173,10 @@ export function performInSession(
   }
   const outcome = perform(transaction, operation);
   if (isRemembered(outcome)) {
-    session.outcomes.set(token.seq, sessionResponse(fingerprint, encodeOutcome(outcome, operation)));
+    session.outcomes.set(
+      token.seq,
+      sessionResponse(fingerprint, encodeOutcome(outcome, operation, transaction.totals.clockResets)),
+    );
     // Mark the session as changed again, because `openSession` may have stored it while the operation ran.
     session.changed = true;
   }
@@ -303,10 +310,11 @@ function replay({ totals }: Transaction, { known, fingerprint, operation }: Retr
 
 /**
  * Whether a remembered LIMIT_REACHED refusal is out of date, so that a retry must run again. That is the case once the
- * counter has expired, or the period that it counts has ended.
+ * counter has expired, or the period that it counts has ended. After a clock reset, either may have happened.
  */
-function mayDiffer(outcome: Outcome): boolean {
-  return outcome.kind === "refused" && (outcome.limit?.expiry?.inMs ?? 1) <= 0;
+function mayDiffer({ totals }: Transaction, known: Retry["known"], outcome: Outcome): boolean {
+  if (outcome.kind !== "refused" || outcome.limit?.expiry === undefined) return false;
+  return outcome.limit.expiry.inMs <= 0 || isBeforeReset(known.outcome, totals.clockResets);
 }
 
 /**

@@ -65,6 +65,7 @@ export {
   decodePayload,
   EXPIRY_MS_MAX,
   encodePayload,
+  hasClockReset,
   LIST_MAX,
   packOperation,
   payloadFormat,

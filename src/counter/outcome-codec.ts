@@ -2,7 +2,7 @@
  * Encodes the outcomes that are remembered for retries, as MessagePack arrays.
  *
  *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?, [hold, ...]?]
- *               [format, 1, code, detail, position, value?, expiry?]   refused
+ *               [format, 1, code, detail, position, value?, expiry?, clockResets?]   refused
  *               [format, 2, [outcome ...], time]                       list
  *     hold      the index of a result, the held amount, and the hold's expiry
  *
@@ -52,22 +52,31 @@ const scratch = new WireWriter();
 /**
  * Encodes an outcome so that it can be remembered for retries.
  * @param operation - the operation that produced the outcome.
+ * @param clockResets - from the totals. It is stored with a refusal that expires (see {@link isBeforeReset}).
  */
-export function encodeOutcome(outcome: Outcome, operation: Operation): Uint8Array {
+export function encodeOutcome(outcome: Outcome, operation: Operation, clockResets?: number): Uint8Array {
   scratch.clear();
-  writeOutcome(scratch, outcome, operation);
+  writeOutcome(scratch, outcome, operation, clockResets);
   return scratch.take();
 }
 
-function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation): void {
+/** Whether an encoded refusal with an expiry was remembered before the latest clock reset. */
+export function isBeforeReset(refusal: Uint8Array, clockResets: number | undefined): boolean {
+  return clockResets !== undefined && wire.unpackArray(refusal)[7] !== clockResets;
+}
+
+function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation, clockResets?: number): void {
   if (outcome.kind === "refused") {
     const { code, detail, position, limit } = outcome;
-    writeHead(out, REFUSED, limit === undefined ? 5 : limit.expiry === undefined ? 6 : 7);
+    const length =
+      limit === undefined ? 5 : limit.expiry === undefined ? 6 : clockResets === undefined ? 7 : 8;
+    writeHead(out, REFUSED, length);
     out.number(CODE_NUMBERS[code]);
     out.value(detail);
     out.number(position);
     if (limit !== undefined) out.int64(limit.value);
     if (limit?.expiry !== undefined) out.number(limit.expiry.at);
+    if (length > 7) out.value(clockResets);
   } else if (operation.kind === "list") {
     writeHead(out, DONE_LIST, 4);
     out.array(operation.operations.length);

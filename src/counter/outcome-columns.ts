@@ -9,7 +9,7 @@
  *     body      RUN + flags, result, (code, detail)?                            `done` adds succeeded
  *               SERIES, length, (value, revision) ...
  *               outcome
- *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (length, outcome ...)?
+ *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, outcome ...)?
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?
  *
@@ -70,6 +70,7 @@ const HAS_EXPIRY = 256;
 const HAS_AMOUNT = 512;
 const CHANGED = 1_024;
 const HAS_HOLD = 2_048;
+const HAS_RESET = 4_096;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -137,9 +138,9 @@ class Packer {
   #outcome(outcome: Outcome): void {
     const replayed = outcome.replayed ? REPLAYED : 0;
     if (outcome.kind === "refused") return this.#refused(outcome, replayed);
-    const { results, session, time, parts } = outcome;
+    const { results, session, time, reset, parts } = outcome;
     const fields = flagIfSet(session, HAS_SESSION) | flagIfSet(time, HAS_TIME) | flagIfSet(parts, HAS_PARTS);
-    this.#number(DONE | replayed | fields);
+    this.#number(DONE | replayed | fields | flagIfSet(reset, HAS_RESET));
     this.#number(results.length);
     let highest = 0;
     for (const result of results) {
@@ -151,6 +152,7 @@ class Packer {
     }
     if (session !== undefined) this.#number(session);
     if (time !== undefined) this.#number(time);
+    if (reset !== undefined) for (const field of [reset.byMs, reset.expiries]) this.#number(field);
     if (parts === undefined) return;
     this.#number(parts.length);
     for (const part of parts) this.#outcome(part);
@@ -269,6 +271,7 @@ class Unpacker {
     const outcome: Draft<Done> = { kind: "done", results, replayed };
     if ((flags & HAS_SESSION) !== 0) outcome.session = this.#number();
     if ((flags & HAS_TIME) !== 0) outcome.time = this.#number();
+    if ((flags & HAS_RESET) !== 0) outcome.reset = { byMs: this.#number(), expiries: this.#number() };
     if ((flags & HAS_PARTS) === 0) return outcome;
     const parts: Outcome[] = [];
     for (let left = this.#number(); left > 0; left--) parts.push(this.#outcome(this.#number()));

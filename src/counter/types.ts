@@ -193,7 +193,15 @@ export interface SetSetting {
   readonly ifAbsent?: true;
 }
 
-export type Operation = ListedOperation | List | OpenSession | SetSetting;
+/**
+ * Sets the cluster time back to `Payload.resetTo`, at the end of the log entry. Refused with CLOCK_SKEW while expired
+ * rows remain, or if the entry has no such time. Its outcome is never remembered, because repeating it is harmless.
+ */
+interface ResetClock {
+  readonly kind: "resetClock";
+}
+
+export type Operation = ListedOperation | List | OpenSession | SetSetting | ResetClock;
 
 /**
  * Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome
@@ -237,10 +245,12 @@ export interface Payload {
   /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
   readonly elapsed: number;
   /**
-   * The cluster time, ms since 1970; only from format 2 on. Cluster time never goes back, so an earlier value is
-   * ignored.
+   * The cluster time, ms since 1970; only from format 2 on. An earlier value than the state's is ignored, because only
+   * `resetTo` moves the cluster time back.
    */
   readonly time?: number;
+  /** The time for the entry's {@link ResetClock}, by the wall clocks of a majority; only from cluster version 5 on. */
+  readonly resetTo?: number | undefined;
   /** The periods that the items need, by their names in `periodsNeeded`. "day utc" is the day that contains `time`. */
   readonly periods?: ReadonlyMap<string, Period>;
   readonly items: readonly Item[];
@@ -331,7 +341,7 @@ interface CounterExpiry {
 export type Outcome =
   | {
       readonly kind: "done";
-      /** One per change, in order; empty for openSession and settings. */
+      /** One per change, in order; empty for openSession and settings. For a clock reset, the next expiries. */
       readonly results: readonly Changed[];
       /** Set for a successful batch of adds without options. `results` is then computed from this field on access. */
       readonly series?: Series;
@@ -339,8 +349,10 @@ export type Outcome =
       readonly session?: number;
       /** For a `List` of operations, the outcome of each operation. `results` is then empty. */
       readonly parts?: readonly Outcome[];
-      /** For a list, the cluster time at which it ran, ms since 1970. */
+      /** For a list, the cluster time at which it ran, ms since 1970. For a clock reset, the new cluster time. */
       readonly time?: number;
+      /** For a clock reset: how far the time went back, and the number of rows in the table of expiries. */
+      readonly reset?: { readonly byMs: number; readonly expiries: number };
       /** Whether this is the remembered outcome of an earlier attempt. */
       readonly replayed: boolean;
     }
@@ -503,6 +515,8 @@ export interface Totals {
    * The number of changes to settings so far. Code that caches the settings reloads them when this number increases.
    */
   readonly settingsChanged: number;
+  /** How often `time` has been set back; absent before the first reset. Copies of the time are stale once it changes. */
+  readonly clockResets?: number;
 }
 
 /** The totals while a log entry is being applied. */

@@ -1,5 +1,7 @@
 /** Formats names, numbers and times. */
 
+import { formatTimeSpan } from "../base/index.ts";
+
 const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
 
@@ -22,17 +24,6 @@ export function formatCompact(value: number): string {
 /** Formats an age: "just now", "4 s ago". */
 export function formatAgo(ms: number): string {
   return ms < 1_000 ? "just now" : `${formatTimeSpan(ms)} ago`;
-}
-
-/** Formats a long duration, rounded down: "4 s", "3 min", "2 h 5 min", "3 d 4 h". */
-export function formatTimeSpan(ms: number): string {
-  const seconds = Math.floor(ms / 1_000);
-  if (seconds < 120) return `${seconds} s`;
-  const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return `${minutes} min`;
-  const hours = Math.floor(minutes / 60);
-  if (hours < 48) return minutes % 60 === 0 ? `${hours} h` : `${hours} h ${minutes % 60} min`;
-  return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
 /** Formats a duration that may be below a second: "3.2 ms", "850 ms", "1.4 s", "3 min". */

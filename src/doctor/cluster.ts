@@ -1,6 +1,7 @@
 /** Turns the polled statuses of a cluster into the findings and the summary of `raftally doctor`. Does no I/O. */
 
 import { compareDigests, isLoopback, judgeHealth, type ObservedNode } from "../base/index.ts";
+import { clusterTimeFindings } from "./cluster-time.ts";
 import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
@@ -28,6 +29,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
   const own = nodes.filter(({ status }) => belongsTo(status, main));
   const reference = bestInformed(own.map(({ status }) => status));
   const seen = observe(own, reference?.members ?? []);
+  const wrongClocks = clocks(nodes);
   return [
     ...clusters.findings,
     ...own.flatMap(alarms),
@@ -39,7 +41,8 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...(reference === undefined ? [] : links(seen, reference)),
     ...own.flatMap((node) => lagFindings(node, own)),
     ...own.flatMap((node) => readiness(node, reference?.voters ?? [])),
-    ...clocks(nodes),
+    ...wrongClocks,
+    ...clusterTimeFindings(own, reference?.voters ?? [], wrongClocks),
     ...roundTrips(own, reference?.voters ?? []),
     ...own.flatMap(disks),
     ...own.flatMap(certificates),
@@ -179,12 +182,14 @@ function clocks(nodes: readonly RespondingNode[]): readonly Finding[] {
   const ahead = off.map(({ clock }) => clock?.aheadMs ?? 0);
   const isHere =
     off.length === nodes.length && nodes.length > 1 && Math.max(...ahead) - Math.min(...ahead) < 2_000;
-  const unharmed =
-    "A single wrong clock does not affect counts or TTLs, but it does affect logs, dates and certificate checks.";
+  const effect =
+    off.length > nodes.length / 2
+      ? "If the clocks of most voters are wrong, so are the cluster time, periods and expiries."
+      : "A single wrong clock does not affect counts or TTLs, but it does affect logs, dates and certificate checks.";
   const todo =
     "Synchronize the clock with NTP (chrony or systemd-timesyncd), and check that the service is running.";
   if (isHere) {
-    const what = `The clock of this machine is ${formatOffset(-(ahead[0] ?? 0))} those of all nodes. ${unharmed}`;
+    const what = `The clock of this machine is ${formatOffset(-(ahead[0] ?? 0))} those of all nodes. ${effect}`;
     return [
       {
         code: "clock-off",
@@ -201,7 +206,7 @@ function clocks(nodes: readonly RespondingNode[]): readonly Finding[] {
       code: "clock-off",
       severity: "warning",
       about: status.id,
-      what: `The clock of ${status.id} is ${formatOffset(clock?.aheadMs ?? 0)} that of this machine. ${unharmed}`,
+      what: `The clock of ${status.id} is ${formatOffset(clock?.aheadMs ?? 0)} that of this machine. ${effect}`,
       todo,
       section: "Ask the doctor",
     }),

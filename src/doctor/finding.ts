@@ -16,6 +16,7 @@ type Section =
   | "Use one address"
   | "Lost majority"
   | "Skip a log entry"
+  | "Reset the cluster time"
   | "Back up and restore"
   | "Rolling restart and upgrade"
   | "HTTPS"

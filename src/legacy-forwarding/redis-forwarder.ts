@@ -75,7 +75,7 @@ export class RedisForwarder {
   /** Concurrent calls may take effect in any order. */
   async write({ operation, idempotency }: Command): Promise<Outcome | Failure> {
     assert(
-      operation.kind !== "openSession" && operation.kind !== "setting",
+      operation.kind !== "openSession" && operation.kind !== "setting" && operation.kind !== "resetClock",
       "forwarding: Redis commands change only counters",
     );
     if (idempotency !== undefined || (operation.kind === "list" && operation.watched !== undefined))

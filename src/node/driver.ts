@@ -26,6 +26,7 @@ import {
 } from "../store/index.ts";
 import type { Packet, SnapshotOffer, Transport } from "../transport/index.ts";
 import { CatchUp, type CatchUpProgress, learnersBehind } from "./catch-up.ts";
+import { ClockAlarm } from "./clock-alarm.ts";
 import type { Effects, NodeEvent, NodeTrace, Response } from "./decide/events.ts";
 import type { NodeReducer } from "./decide/reducer.ts";
 import { diverged, NOTHING_YET, noRoom, STOPPED } from "./decide/refusals.ts";
@@ -109,6 +110,7 @@ export class NodeDriver {
   readonly #keeper: SnapshotKeeper;
   readonly #peers: Peers;
   readonly #catchUp = new CatchUp();
+  readonly #clockAlarm = new ClockAlarm();
   readonly #lagTrend = new LagTrend();
   readonly #periodic: readonly ((nowMs: number) => void)[];
   /** The protocol version of each peer whose link is up. */
@@ -187,6 +189,7 @@ export class NodeDriver {
       every(STALL_CHECK_MS, () => this.#telemetry.checkForStalledWrite()),
       every(ANNOUNCE_MS, () => this.#peers.announce(reducer.status().leader)),
       every(CLOCK_MS, () => this.#broadcastClock()),
+      every(CLOCK_MS, (nowMs) => this.#checkClocks(nowMs)),
       every(SEEK_MS, () => this.#peers.alternateAddresses(this.#reachable)),
       every(SAMPLE_MS, (nowMs) => this.#catchUp.sample(learnersBehind(reducer.status(), sendingTo), nowMs)),
       every(SAMPLE_MS, (nowMs) => this.#sampleLag(nowMs)),
@@ -369,6 +372,11 @@ export class NodeDriver {
     this.feed({ kind: "clock", from: this.#reducer.self, clockMs });
     for (const [peer, version] of this.#reachable)
       if (version > FIRST_VERSION) this.#transport.send(peer, { kind: "clock", clockMs });
+  }
+
+  #checkClocks(nowMs: number): void {
+    const text = this.#clockAlarm.check(this.#reducer, nowMs);
+    if (text !== undefined) this.#options.onTrace({ kind: "alarm", text });
   }
 
   /**

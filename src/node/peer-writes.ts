@@ -18,7 +18,7 @@ export function sendWrite(
   { to, origin, bundle, linkVersion }: Forward & { readonly linkVersion?: number | undefined },
   feed: (event: NodeEvent) => void,
 ): void {
-  const { data, items, commands, bytes, periods, isScript, accessVersion } = bundle;
+  const { data, items, commands, bytes, periods, isScript, accessVersion, resetsClock } = bundle;
   const { seq } = origin;
   const onResponse = (body: unknown): void => {
     const result = decodeResult(body);
@@ -27,7 +27,12 @@ export function sendWrite(
   const request = { kind: "write", ...origin, data, items, commands, bytes, periods, isScript };
   // The link's version decides, because this node may not know yet that the cluster has been upgraded.
   const isLeaderOld = linkVersion !== undefined && linkVersion < ACCESS_GUARD_VERSION;
-  transport.request(to, isLeaderOld ? request : { ...request, accessVersion }, onResponse, () => undefined);
+  transport.request(
+    to,
+    isLeaderOld ? request : { ...request, accessVersion, ...(resetsClock && { resetsClock }) },
+    onResponse,
+    () => undefined,
+  );
 }
 
 /** Returns undefined if the request is malformed. */
@@ -44,13 +49,15 @@ export function decodeWrite(
     periods,
     isScript,
     accessVersion,
+    resetsClock,
     term: inTerm,
   } = request;
   if (!isCount(inTerm) || !isCount(sender) || !isCount(seq) || !(data instanceof Uint8Array))
     return undefined;
   if (!isCount(items) || !isCount(commands) || !isCount(bytes)) return undefined;
   if (accessVersion !== undefined && !isCount(accessVersion)) return undefined;
-  const bundle = { data, items, commands, bytes, accessVersion };
+  const reset = resetsClock === true && { resetsClock: true as const };
+  const bundle = { data, items, commands, bytes, accessVersion, ...reset };
   const origin = { term: term(inTerm), sender, seq };
   if (isScript === true) return { bundle: { ...bundle, isScript }, origin };
   if (periods === undefined) return { bundle, origin };

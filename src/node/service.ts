@@ -327,6 +327,7 @@ export class LocalService implements NodeService, NodeView {
       isNewCluster: reducer.isNewCluster,
       upgradeAwaits: isLeader ? reducer.upgradeAwaits : undefined,
       settingsChanged: driver.totals.settingsChanged,
+      clockResets: driver.totals.clockResets,
       scriptFlushes: this.scriptCache.flushes,
     };
   }

@@ -274,6 +274,10 @@ export class Raft {
     return this.#state.log.applied;
   }
 
+  get last(): Index {
+    return this.#state.log.last.index;
+  }
+
   get committed(): Index {
     return this.#state.log.committed;
   }

@@ -15,6 +15,7 @@ const RETRY_MS_MAX = 200;
 export class Leadership {
   readonly #service: Pick<NodeService, "cluster" | "status">;
   #clock: { readonly aheadMs: Promise<number>; readonly readMs: number } | undefined;
+  #clockResets: number | undefined;
   #retry: Promise<void> | undefined;
   #isCutOff = false;
 
@@ -76,6 +77,9 @@ export class Leadership {
   /** The cluster's time, ms since 1970. */
   async time(): Promise<number> {
     const nowMs = performance.now();
+    const { clockResets } = this.#service.cluster.view;
+    if (clockResets !== this.#clockResets) this.#clock = undefined;
+    this.#clockResets = clockResets;
     if (this.#clock === undefined || nowMs - this.#clock.readMs >= CLOCK_CACHE_MS)
       this.#clock = { aheadMs: this.#readClockOffset(), readMs: nowMs };
     const aheadMs = await this.#clock.aheadMs;

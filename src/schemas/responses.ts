@@ -520,6 +520,23 @@ const access = {
   Databases: z.object({ enabled: z.boolean() }),
 };
 
+const clockReset = z.object({
+  time: z.string().describe("The cluster time after the reset, as an RFC 3339 timestamp"),
+  setBackMs: whole.meta({ description: "How far the cluster time went back, in ms; 0 if it was not ahead" }),
+  expiries: whole.meta({
+    description: "An upper limit for the number of counters and holds that now expire late",
+  }),
+  next: z
+    .array(
+      z.object({
+        key: z.string(),
+        expiresAt: z.string().describe("An RFC 3339 timestamp"),
+        hold: z.boolean().describe("True if a hold on the counter expires, and not the counter"),
+      }),
+    )
+    .describe("The first 10 of these counters and holds, by expiry"),
+});
+
 /** The keys are the names under components/schemas in the OpenAPI document. */
 export const RESPONSE_SCHEMAS = {
   Counter: counter,
@@ -545,6 +562,7 @@ export const RESPONSE_SCHEMAS = {
   MembershipPlan: plan,
   MembershipAnswer: z.union([change, plan]),
   Transferred: transferred,
+  ClockReset: clockReset,
   NodeStatus: status,
   Control: control,
   Problem: problem,

@@ -22,6 +22,8 @@ export interface ClusterView {
   readonly settingsChanged: number;
   /** How often this node's script cache has been flushed, if ever. Front-end threads then drop their copies. */
   readonly scriptFlushes?: number | undefined;
+  /** How often the cluster time has been set back, if ever. Front-end threads then drop their copies of the time. */
+  readonly clockResets?: number | undefined;
 }
 
 /** Gives access to the current `ClusterView`, and notifies subscribers when it changes. */
@@ -87,6 +89,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.clusterVersion === b.clusterVersion &&
     a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&
     a.settingsChanged === b.settingsChanged &&
+    a.clockResets === b.clockResets &&
     a.scriptFlushes === b.scriptFlushes
   );
 }

@@ -5,6 +5,7 @@ import type {
   CounterChange,
   CounterRow,
   ItemOutcome,
+  Outcome,
   PackedOutcomes,
   Period,
   Totals,
@@ -491,9 +492,16 @@ export interface Restored {
    */
   readonly base: SnapshotMeta;
   /**
-   * The digest of the restored state. It equals the backup's digest unless settings were omitted.
+   * The digest of the restored state. It equals the backup's digest unless settings were omitted or the clock was reset.
    */
   readonly digest: number;
+  readonly counters: number;
+  /** The revision at which the new cluster continues. */
+  readonly newRevision: number;
+  /** The cluster time of the restored state, ms since 1970. */
+  readonly time: number;
+  /** The outcome of the clock reset, if one was requested. */
+  readonly clockReset: Extract<Outcome, { readonly kind: "done" }> | undefined;
   /**
    * The number of restored counters that have expired since the backup, by this machine's clock.
    */
@@ -524,7 +532,10 @@ export interface Recovery {
    */
   readonly wasVoter: boolean;
   readonly counters: number;
+  /** The revision of the last change that was kept. */
   readonly revision: number;
+  /** The revision at which the new cluster continues; absent if an earlier release began the recovery. */
+  readonly newRevision?: number;
   readonly digest: number;
   /** Nodes of the old cluster, which can never join the new one. */
   readonly removed: readonly RemovedMember[];

@@ -177,13 +177,14 @@ export class MemoryService implements NodeService {
   }
 
   /** Encodes and decodes the commands, as a real node does for its log. */
-  #applyAll({ items, periods }: Combined): readonly ItemOutcome[] {
+  #applyAll({ items, periods, resetsClock }: Combined): readonly ItemOutcome[] {
     this.#index += 1;
     const { time } = this;
     const data = encodePayload({
       format: payloadFormat(NEWEST_VERSION),
       elapsed: 1,
       time,
+      resetTo: resetsClock && time,
       periods: entryPeriods(periods ?? [], time, periodAt),
       items,
     });

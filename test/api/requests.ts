@@ -17,7 +17,7 @@ function exampleOf(operation: RouteOperation, place: "path" | "query", name: str
 
 /** Whether the route needs an operator's token even while access is open. */
 export function needsOperator({ tag, id }: RouteOperation): boolean {
-  return tag === "Access" || id === "enableDatabases" || id === "recordBackup";
+  return tag === "Access" || ["enableDatabases", "recordBackup", "resetClock"].includes(id);
 }
 
 /** A request as the document has it. */

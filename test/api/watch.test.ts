@@ -293,6 +293,7 @@ describe("a watch", () => {
       "INVALID_HEADER",
       /id of an event/,
     );
+    await expectRefusal(await get(bench, "/v1/watch", { "Last-Event-ID": "9".repeat(16) }), "INVALID_HEADER");
     const head = await bench.api.request("/v1/watch", { method: "HEAD" });
     expect(head.status).toBe(405);
     expect(head.headers.get("allow")).toBe("GET");

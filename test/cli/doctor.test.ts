@@ -176,6 +176,16 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "It cannot catch up: it needed 2 snapshots in a row",
     ],
     [
+      "cluster-time-ahead",
+      WELL.map((node) => ({
+        ...node,
+        status: { ...node.status, clockAheadMs: node.id === "n1" ? 0 : -28_800_000 },
+      })),
+      {},
+      "8 h",
+    ],
+    ["cluster-time-differs", with_("n2", { status: { clockAheadMs: -28_800_000 } }), {}, "8 h"],
+    [
       "clock-off",
       with_("n2", { headers: { date: new Date(Date.now() + 3_600_000).toUTCString() } }),
       {},

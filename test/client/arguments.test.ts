@@ -108,6 +108,7 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   revokeToken: ["shop"],
   setAccess: [{}],
   enableDatabases: [],
+  resetClock: [],
   passOn: ["kA==", "n1"],
 };
 

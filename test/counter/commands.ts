@@ -326,7 +326,7 @@ function withoutPeriod(one: Item): Item {
   if (one.kind === "run" || one.command.operation.kind === "openSession") return one;
   const { operation, idempotency: once } = one.command;
   if (operation.kind === "list" || operation.kind === "read") return item(OPEN, once);
-  if (operation.kind === "setting") return one;
+  if (operation.kind === "setting" || operation.kind === "resetClock") return one;
   const strip = (change: Change): Change => {
     if (change.kind !== "add") return change;
     const { per: _, ...rest } = change;

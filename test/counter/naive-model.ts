@@ -87,6 +87,8 @@ type Refusal = Extract<Outcome, { kind: "refused" }>;
 interface Memory {
   readonly operation: string;
   readonly outcome: Outcome;
+  /** The number of clock resets before the command. */
+  readonly resets: number;
 }
 
 /**
@@ -136,13 +138,16 @@ export class NaiveModel {
   #periods: Payload["periods"];
   /** The tenant of the current command. */
   #tenant: Tenant;
+  #resets = 0;
+  #resetTo: number | undefined;
 
   constructor(limits: Limits, reached: (name: BillingCase) => void = () => undefined) {
     this.#limits = limits;
     this.#reached = reached;
   }
 
-  applyPayload({ format, elapsed, time = 0, periods, items }: Payload): Bare[] {
+  applyPayload({ format, elapsed, time = 0, periods, resetTo, items }: Payload): Bare[] {
+    this.#resetTo = resetTo;
     this.#format = format;
     this.#periods = periods;
     this.now += elapsed;
@@ -150,11 +155,28 @@ export class NaiveModel {
     this.#removeEnded();
     drop(this.keys, (one) => this.now - one.at > this.#limits.windowMs);
     drop(this.sessions, (one) => this.now - one.usedAt > this.#limits.windowMs);
-    return items.flatMap((item) => {
+    const outcomes = items.flatMap((item) => {
       if (item.kind === "command") return [bare(this.#command(item.command))];
       const one: Command = { operation: { kind: "add", key: item.key, by: item.by } };
       return Array.from({ length: item.count }, () => bare(this.#command(one)));
     });
+    if (resetTo !== undefined && resetTo < this.time) {
+      this.time = resetTo;
+      this.#resets++;
+    }
+    return outcomes;
+  }
+
+  #reset(): Outcome {
+    if (this.#resetTo === undefined) return refusal("CLOCK_SKEW");
+    const time = Math.min(this.time, this.#resetTo);
+    return {
+      kind: "done",
+      results: [],
+      time,
+      reset: { byMs: this.time - time, expiries: 0 },
+      replayed: false,
+    };
   }
 
   #command({ operation, idempotency: once, tenant }: Command): Outcome {
@@ -178,7 +200,7 @@ export class NaiveModel {
     for (const seq of [...session.seqs.keys()]) if (seq < first) session.seqs.delete(seq);
     if (memory !== undefined && !this.#isOver(memory)) return this.#again(memory);
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome)) session.seqs.set(once.seq, { operation: text, outcome });
+    if (isRemembered(outcome)) session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets });
     return outcome;
   }
 
@@ -200,14 +222,19 @@ export class NaiveModel {
     }
     const outcome = this.#perform(operation);
     if (isRemembered(outcome))
-      this.keys.push({ key, tenant, at: this.now, memory: { operation: text, outcome } });
+      this.keys.push({
+        key,
+        tenant,
+        at: this.now,
+        memory: { operation: text, outcome, resets: this.#resets },
+      });
     return outcome;
   }
 
   /** Whether the counter that refused the first attempt has ended. */
-  #isOver({ outcome }: Memory): boolean {
+  #isOver({ outcome, resets }: Memory): boolean {
     if (outcome.kind === "done" || outcome.limit?.expiry === undefined) return false;
-    return outcome.limit.expiry.at <= this.time;
+    return outcome.limit.expiry.at <= this.time || resets < this.#resets;
   }
 
   #again({ outcome }: Pick<Memory, "outcome">): Outcome {
@@ -224,6 +251,7 @@ export class NaiveModel {
   #perform(operation: Operation): Outcome {
     if (operation.kind === "openSession") return this.#open();
     if (operation.kind === "setting") return this.#set(operation);
+    if (operation.kind === "resetClock") return this.#reset();
     if (operation.kind === "list") return this.#list(operation);
     if (operation.kind === "read")
       return { kind: "done", results: [this.#unchanged(operation.key)], replayed: false };

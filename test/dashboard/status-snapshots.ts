@@ -22,6 +22,7 @@ export interface Sketch {
   readonly state?: "joining" | "forming" | "running";
   /** The nodes that it cannot reach. */
   readonly misses?: readonly string[];
+  readonly clockAheadMs?: number;
   readonly fsyncMs?: number;
   readonly checks?: NodePicture["checks"];
   readonly configuration?: PictureConfiguration;
@@ -57,6 +58,7 @@ export function pictureOf(id: string, configuration: PictureConfiguration, sketc
     apiUrl: urlOf(id),
     state: sketch.state ?? "running",
     version: "0.1.0",
+    clockAheadMs: sketch.clockAheadMs ?? 0,
     role: sketch.role ?? "follower",
     term,
     commit,

@@ -265,6 +265,14 @@ describe("the verdict on what is slow", () => {
     expect(verdict.notes).toEqual(["The disk of n2 is slow: an fsync took 340 ms."]);
   });
 
+  it("reports a cluster time that is ahead of most clocks, but not one slow clock", () => {
+    const slow = { clockAheadMs: -28_800_000 };
+    expect(verdictOf({ nodes: { n1: LEADS, n2: slow, n3: {} } }).notes).toEqual([]);
+    expect(verdictOf({ nodes: { n1: LEADS, n2: slow, n3: slow } }).notes).toEqual([
+      expect.stringContaining("8 h"),
+    ]);
+  });
+
   it("speaks of several slow disks at once", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, fsyncMs: 900 }, n2: { fsyncMs: 1_340 }, n3: {} } });
     expect(verdict.notes).toEqual(["The disks of n1 and n2 are slow: an fsync took up to 1,340 ms."]);

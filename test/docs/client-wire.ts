@@ -42,6 +42,8 @@ const DECODED = {
   Refusal: RESPONSES.MembershipPlan.shape.refusal.unwrap(),
   MembershipPlan: RESPONSES.MembershipPlan,
   Transferred: RESPONSES.Transferred,
+  LateExpiry: RESPONSES.ClockReset.shape.next.element,
+  ClockReset: RESPONSES.ClockReset,
   Peer: RESPONSES.NodeStatus.shape.peers.element,
   RedisRefusal: RESPONSES.NodeStatus.shape.redisRefusals.unwrap().element,
   NodeStatus: RESPONSES.NodeStatus,

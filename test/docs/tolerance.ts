@@ -7,7 +7,7 @@
  * - which node leads: the roles in tables, `nN leads`, and the order of a rolling restart;
  * - process ids, and the figures in rows about a node;
  * - in sentences: `index 7`, `term 7`, `up to 7`, `at byte 7`, `append 7`, digests, days and times of day, the id that a
- *   recovered cluster draws, and the number in the name of a segment;
+ *   recovered cluster draws, the revision at which it continues, and the number in the name of a segment;
  * - the width of columns, and empty lines (curl is told to end each answer with a line, which JSON answers do not);
  * - a line `…` stands for any number of lines.
  */
@@ -21,7 +21,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/^n[0-9]+ (\((?:leader|follower)\): stopped)/gm, "nN $1"],
   [/^(n[0-9]+\s+running\s+)[0-9]+/gm, "$1PID"],
   [/\(process [0-9]+\)/g, "(process PID)"],
-  [/\b(index|term|up to|at byte|byte|append|digest) [0-9]+\b/g, "$1 N"],
+  [/\b(index|term|up to|at byte|byte|append|digest|continue at) [0-9]+\b/g, "$1 N"],
   [/(?<=:)[0-9]{4}-[0-9]{2}(?:-[0-9]{2}(?:T[0-9]{2}b?)?)?(?=")/g, "PERIOD"],
   [/(?<=:)2[0-9]{3}(?=","from")/g, "PERIOD"],
   [/\b[0-9]{4}-[0-9]{2}-[0-9]{2}(?: [0-9:.]+)?\b/g, "DATE"],

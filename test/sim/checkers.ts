@@ -3,6 +3,7 @@
 import { LIMITS } from "../../src/counter/index.ts";
 import { acceptancesAgree } from "./checkers/acceptances-agree.ts";
 import { answersAreTrue } from "./checkers/answers-are-true.ts";
+import { clockResetsHold } from "./checkers/clock-resets-hold.ts";
 import { commitOnMajority } from "./checkers/commit-on-majority.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { committedStays } from "./checkers/committed-stays.ts";
@@ -66,7 +67,7 @@ export interface Watched {
   readonly standing: Standing;
 }
 
-/** One of this many seeds also runs the naive model, which is slow. Seeds with `billing` always do. */
+/** One of this many seeds also runs the naive model, which is slow. Seeds with `billing` or resets always do. */
 const MODEL_EVERY = 3;
 
 export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
@@ -103,6 +104,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     requestsEndOnce(profile, now),
     logTime(now),
     endsInTime(watched),
+    ...(profile.resetEveryMs > 0 ? [clockResetsHold(watched)] : []),
     stalledLeaderYields(profile, now),
     transfersEnd(profile, now),
     timersRunOut(profile.raft, views),
@@ -110,7 +112,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     refusalsAreHonest(reference),
     // If outcomes are forgotten within seconds, a late retry is applied again.
     ...(profile.limits.windowMs === LIMITS.windowMs ? [historyIsLinearizable()] : []),
-    ...(seed % MODEL_EVERY === 0 || profile.billing > 0
+    ...(seed % MODEL_EVERY === 0 || profile.billing > 0 || profile.resetEveryMs > 0
       ? [countsLikeTheModel(log, reference, profile.limits, (name) => coverage.count(name))]
       : []),
     counting(coverage, standing),

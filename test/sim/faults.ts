@@ -23,6 +23,7 @@ export type FaultKind =
   | "partition"
   | "pause"
   | "recovery"
+  | "reset"
   | "rot"
   | "stop"
   | "transfer"

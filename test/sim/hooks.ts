@@ -53,6 +53,8 @@ export interface Hooks<Node> {
   received(node: Node, message: Message): void;
   /** The reducer is about to get a bundle that asks for forwarding or was forwarded, or a leader's response to one. */
   forwarding(node: Node, event: NodeEvent & { readonly kind: "write" | "forwardResult" }): void;
+  /** The reducer is about to get a reading of a node's wall clock. */
+  clockReported(node: Node, event: NodeEvent & { readonly kind: "clock" }): void;
   /** A flush has ended. */
   synced(node: Node): void;
   /** A leader has read compacted entries from its disk. The list is empty if they were gone. */

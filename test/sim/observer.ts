@@ -8,7 +8,7 @@ type Call = (one: unknown, two: unknown, three: unknown) => void;
 
 /** Passes all events to each observer, in order. */
 export function all(observers: readonly Partial<Observer>[]): Observer {
-  function each<K extends keyof Observer>(name: K): Observer[K] {
+  function each<K extends keyof Observer>(name: K): NoInfer<Observer[K]> {
     const hooks = observers.flatMap((observer) => {
       const hook = observer[name] as Call | undefined;
       return hook === undefined ? [] : [hook.bind(observer)];
@@ -27,6 +27,7 @@ export function all(observers: readonly Partial<Observer>[]): Observer {
     sent: each("sent"),
     received: each("received"),
     forwarding: each("forwarding"),
+    clockReported: each("clockReported"),
     synced: each("synced"),
     loaded: each("loaded"),
     applied: each("applied"),

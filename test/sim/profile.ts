@@ -102,6 +102,8 @@ export interface Profile {
   readonly pipelines: number;
   /** Mean ms between two request connections that break while their Raft link stays up. */
   readonly disconnectEveryMs: number;
+  /** Mean ms between two times that all wall clocks go a year ahead, are corrected, and the cluster time is reset. */
+  readonly resetEveryMs: number;
   /** Chance that a write is one of billing.ts: a quota, an event or a reservation. */
   readonly billing: number;
   /** Whether two thirds of the clients belong to tenants. */
@@ -171,6 +173,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     sqlite: length === "short" && nodes <= 5 && prng.chance(CHANCE_OF_SQLITE),
     ...INSTANT_WRITE_BACK,
     ...NO_FORWARDING,
+    resetEveryMs: 0,
     billing: 0,
     tenants: false,
     revokeEveryMs: 0,
@@ -248,6 +251,8 @@ export function withDrawnForwarding(prng: Prng, profile: Profile): Profile {
   };
 }
 
+const CHANCE_OF_RESETS = 0.15;
+
 /** On some seeds, clients use quotas, events and reservations, and may belong to tenants. */
 export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
   if (!prng.chance(CHANCE_OF_BILLING)) return profile;
@@ -258,6 +263,13 @@ export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
 export function withDrawnRevocations(prng: Prng, profile: Profile): Profile {
   if (profile.forward === 0 || !prng.chance(0.4)) return profile;
   return { ...profile, revokeEveryMs: prng.pick([60, 400]) };
+}
+
+/** On some seeds, an operator resets the cluster time (clock-resets.ts). */
+export function withDrawnResets(prng: Prng, profile: Profile): Profile {
+  if (!prng.chance(CHANCE_OF_RESETS)) return profile;
+  // A wrong time takes a second to spread, and its correction another. Faults must continue after the reset.
+  return { ...profile, resetEveryMs: profile.faultyMs / 4, faultyMs: Math.max(profile.faultyMs, 6_000) };
 }
 
 function drawLength(prng: Prng): RunLength {
@@ -305,7 +317,7 @@ function drawLinks(
 
 type Timed = Exclude<
   Extract<keyof Profile, `${string}EveryMs`>,
-  keyof typeof NO_FORWARDING | "revokeEveryMs"
+  keyof typeof NO_FORWARDING | "revokeEveryMs" | "resetEveryMs"
 >;
 
 /** The feature, and the bounds of the mean interval, ms. */

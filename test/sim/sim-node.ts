@@ -420,6 +420,7 @@ export class SimNode {
   #step(event: NodeEvent): void {
     actBy(this.clock);
     if (event.kind === "tick") this.ticks++;
+    if (event.kind === "clock") this.#options.observer.clockReported(this, event);
     if (event.kind === "receive") this.#options.observer.received(this, event.message);
     if (event.kind === "forwardResult" || (event.kind === "write" && (event.bundle.forward || event.origin)))
       this.#options.observer.forwarding(this, event);

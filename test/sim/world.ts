@@ -9,9 +9,10 @@ import { converged, isOne } from "./checkers/converges.ts";
 import { exactlyOnce } from "./checkers/exactly-once.ts";
 import { type ForwardingTrial, tryForwarding } from "./checkers/forwarded-writes-survive.ts";
 import { type Trial, tryDeafNode, tryLostLeader, tryRemovedNodes } from "./checkers/leaders-come-and-stay.ts";
-import { Reference, type Watcher } from "./checkers/reference.ts";
+import { Reference, timeAfterReset, type Watcher } from "./checkers/reference.ts";
 import { checkersOf } from "./checkers.ts";
 import { Clients } from "./clients.ts";
+import { startClockResets } from "./clock-resets.ts";
 import { Courier } from "./courier.ts";
 import { type Counted, Coverage, countingRuns } from "./coverage.ts";
 import { EventQueue } from "./event-queue.ts";
@@ -30,6 +31,7 @@ import {
   withDrawnBilling,
   withDrawnCache,
   withDrawnForwarding,
+  withDrawnResets,
   withDrawnRevocations,
 } from "./profile.ts";
 import { RequestConnections } from "./request-connections.ts";
@@ -181,7 +183,8 @@ export class World {
     const onDisks = onDrawnDisks(this.#stream("disks"), drawn);
     const forwarding = withDrawnForwarding(this.#stream("forwarding"), onDisks);
     const revoking = withDrawnRevocations(this.#stream("revocations"), forwarding);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), revoking), ...profile };
+    const resets = withDrawnResets(this.#stream("clock resets"), revoking);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), resets), ...profile };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, node: { ...drawn.node, ...whole.node } };
   }
@@ -198,8 +201,8 @@ export class World {
 
   #watch(extra: readonly Partial<Observer>[]): Observer {
     const { limits } = this.profile;
-    const noteTime: Watcher = ({ time = 0 }) => {
-      this.#clusterTime = Math.max(this.#clusterTime, time);
+    const noteTime: Watcher = ({ time = 0 }, executions) => {
+      this.#clusterTime = timeAfterReset(executions) ?? Math.max(this.#clusterTime, time);
     };
     const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
     return all([
@@ -305,6 +308,12 @@ export class World {
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
+    startClockResets({
+      queue: this.#queue,
+      profile: this.profile,
+      roster: this.#roster,
+      faults: this.#faults,
+    });
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
     revocations.stop();

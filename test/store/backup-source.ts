@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32c } from "../../src/base/index.ts";
-import { encodePayload, type Operation } from "../../src/counter/index.ts";
+import { encodePayload, type Item, type Operation } from "../../src/counter/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
 import type { InitialMember } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
@@ -40,6 +40,8 @@ export function visit(previous: { index: number; chain: number }, member = "ada"
 interface Later {
   /** For each a counter that ends then, ms since 1970. */
   readonly ends?: readonly number[];
+  /** The cluster time of the backup, ms since 1970. */
+  readonly time?: number;
   /** Names of settings. */
   readonly settings?: readonly string[];
 }
@@ -51,7 +53,11 @@ function making(previous: { index: number; chain: number }, { ends = [], setting
     ...settings.map((name) => ({ kind: "setting", name, value: "{}" }) as const),
   ];
   const items = operations.map((operation) => ({ kind: "command", command: { operation } }) as const);
-  const data = encodePayload({ format: 2, elapsed: 5, time: 1, items });
+  return timed(previous, 1, items);
+}
+
+function timed(previous: { index: number; chain: number }, time: number, items: readonly Item[]): Entry {
+  const data = encodePayload({ format: 2, elapsed: 5, time, items });
   const body: EntryBody = { kind: "command", data, crc: crc32c(data) };
   const id = { index: index(previous.index + 1), term: term(1) };
   return { ...id, ...body, chain: chainHash(previous.chain, id, body) };
@@ -82,6 +88,11 @@ export async function oldBackup(directory: string, count: number, later?: Later)
       const entry = making(last, later);
       await store.write({ seq: 2, append: [entry] });
       await store.apply([entry], false);
+      if (later.time !== undefined) {
+        const leap = timed(entry, later.time, []);
+        await store.write({ seq: 3, append: [leap] });
+        await store.apply([leap], false);
+      }
     }
   }
   const manifest = await store.takeSnapshot();

@@ -1,6 +1,6 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 import { lockDirectory } from "../../src/store/directory/lock.ts";
 import { restoreBackup as restoreOn } from "../../src/store/directory/recovery.ts";
@@ -42,8 +42,8 @@ async function opened(path: string, clusterId = "c2") {
   const store = await found.openStore({ onFailure: () => undefined });
   try {
     const { recovered } = store;
-    const { digest, counters, sessionsOpened } = await store.totals();
-    const at = { identity: found.identity, recovered, digest, counters, sessionsOpened };
+    const { digest, counters, revision, sessionsOpened } = await store.totals();
+    const at = { identity: found.identity, recovered, digest, counters, revision, sessionsOpened };
     const [answer] = (await store.query([{ kind: "settings" }])).answers;
     const settings = answer?.kind === "settings" ? [...answer.settings.keys()] : [];
     return { ...at, settings, hits: await hits(store), store };
@@ -136,10 +136,39 @@ describe("a restore", { timeout: 120_000 }, () => {
   it("takes the backup of a cluster that had not counted anything", async () => {
     const { file } = await oldBackup(directory.path, 0);
     await restoreBackup(options(file));
-    expect((await opened(data)).recovered.base).toMatchObject({
-      index: 0,
-      configuration: { voters: ["n1"] },
+    // Only a snapshot can give a joining node the new revision.
+    expect((await opened(data)).recovered).toMatchObject({
+      base: { index: 1, configuration: { voters: ["n1"] } },
+      snapshot: { index: 1 },
     });
+  });
+
+  it.each([
+    ["the time in microseconds", 1_800_000_000_000, 1_800_000_000_000_000],
+    ["the stored revision plus 2^32, if the clock is lower", 1_000, 4 + 2 ** 32],
+    ["a safe integer, if the clock is centuries ahead", 2e13, 2 ** 52],
+  ])("continues at %s", async (_, now, newRevision) => {
+    const { file } = await oldBackup(directory.path, 4);
+    const clock = vi.spyOn(Date, "now").mockReturnValue(now);
+    onTestFinished(() => clock.mockRestore());
+    expect(await restoreBackup(options(file))).toMatchObject({ newRevision, backup: { revision: 4 } });
+    expect((await opened(data)).revision).toBe(newRevision);
+  });
+
+  it("sets the cluster time back on request, and first removes all counters that had expired", async () => {
+    const time = Date.now() + 86_400_000;
+    const ends = [...Array.from({ length: 5_000 }, (_, at) => time - at), time + 1];
+    const { file } = await oldBackup(directory.path, 4, { ends, time });
+    expect(await restoreBackup(options(file))).toMatchObject({ time, clockReset: undefined, ended: 4_000 });
+    data = join(directory.path, "reset");
+    const restored = await restoreBackup(options(file, { resetClock: true }));
+    expect(restored).toMatchObject({
+      counters: 3,
+      ended: 0,
+      clockReset: { results: [{ expiresAt: time + 1 }] },
+    });
+    expect(restored.time).toBeLessThanOrEqual(Date.now());
+    expect(await opened(data)).toMatchObject({ counters: 3, digest: restored.digest });
   });
 
   it("refuses a damaged backup and leaves the directory empty, and then takes a good one", async () => {

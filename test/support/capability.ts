@@ -46,6 +46,7 @@ export type Capability =
   | "haproxy"
   | "nutcracker"
   | "promtool"
+  | "faketime"
   | "redis-server"
   | "redis-tools"
   | "redis-py"
@@ -111,6 +112,11 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     lack: "Prometheus's own checker (promtool)",
     package: "prometheus",
     probe: () => probeCommand("promtool", ["--version"]),
+  },
+  faketime: {
+    lack: "libfaketime",
+    package: "faketime",
+    probe: () => probeCommand("faketime", ["--version"]),
   },
   "redis-server": {
     lack: "Redis, to compare with",

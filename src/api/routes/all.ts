@@ -4,6 +4,7 @@ import type { RouteDeclaration } from "../route.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { hitBadge } from "./badge.ts";
 import { writeBatch } from "./batch.ts";
+import { resetClock } from "./clock.ts";
 import { CLUSTER_ROUTES } from "./cluster.ts";
 import { COMPAT_ROUTES } from "./compat.ts";
 import { DASHBOARD_ROUTES } from "./dashboard.ts";
@@ -35,6 +36,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   watchCounters,
   ...CLUSTER_ROUTES,
   watchCluster,
+  resetClock,
   enableDatabases,
   ...BACKUP_ROUTES,
   ...TOKEN_ROUTES,

@@ -194,7 +194,7 @@ function parseFilter({
  */
 function parseResumeRevision(lastEventId: string | undefined, after: string | undefined): number | undefined {
   const id = lastEventId?.trim() ?? "";
-  if (/^[0-9]{1,15}$/.test(id)) return Number(id);
+  if (/^[0-9]{1,16}$/.test(id) && Number(id) < Number.MAX_SAFE_INTEGER) return Number(id);
   if (id !== "")
     throw new ProblemError("INVALID_HEADER", `Last-Event-ID must be the id of an event; got ${quote(id)}`);
   const { data, error } = REVISION.safeParse(after);

@@ -113,6 +113,8 @@ const restoreCommand = command({
       "node, then add new nodes with raftally serve --join.",
     "API tokens that were revoked after the backup become valid again. Use --without-tokens to restore no " +
       "tokens.",
+    "The new cluster continues at a higher revision than the old one has issued. Counters keep their values and " +
+      "revisions, so raise the counters that issue sequence numbers before clients use them.",
   ],
   positionals: ["FILE"],
   options: RESTORE_OPTIONS,

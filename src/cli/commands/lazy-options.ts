@@ -178,6 +178,10 @@ export const RESTORE_OPTIONS = {
     "without-tokens",
     "Do not restore API tokens. Create new ones with raftally token create.",
   ),
+  resetClock: toggle(
+    "reset-clock",
+    "Set the cluster time back to this machine's clock, if the backup's time is ahead.",
+  ),
   json: SHARED.json,
 };
 

@@ -1,7 +1,7 @@
 /** Shows the cluster's ID and version, and the age of the displayed data. */
 
 import type { VNode } from "preact";
-import { formatTimeSpan } from "../format.ts";
+import { formatTimeSpan } from "../../base/index.ts";
 import type { ClusterView } from "../model/view.ts";
 import { useCluster } from "./services.ts";
 

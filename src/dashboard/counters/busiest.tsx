@@ -1,11 +1,11 @@
 /** The card that ranks the counters of a search by how fast their values change. */
 
 import type { VNode } from "preact";
-import { visible } from "../../base/index.ts";
+import { formatTimeSpan, visible } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
 import { counterAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
-import { formatCompact, formatInteger, formatTimeSpan } from "../format.ts";
+import { formatCompact, formatInteger } from "../format.ts";
 import type { BusyKey } from "./busiest-meter.ts";
 import { type Busiest, WATCHED_PREFIXES_MAX } from "./list-feed.ts";
 import type { Scope } from "./list-query.ts";

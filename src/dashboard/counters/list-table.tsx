@@ -2,10 +2,10 @@
 
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { visible } from "../../base/index.ts";
+import { formatTimeSpan, visible } from "../../base/index.ts";
 import { counterAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
-import { formatInteger, formatTimeSpan } from "../format.ts";
+import { formatInteger } from "../format.ts";
 import { isMotionAllowed } from "../motion.ts";
 import type { ChangeFeed } from "./list-feed.ts";
 import { type ListQuery, listAddress, prefixSearch } from "./list-query.ts";

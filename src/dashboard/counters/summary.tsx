@@ -2,12 +2,12 @@
 
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { visible } from "../../base/index.ts";
+import { formatTimeSpan, visible } from "../../base/index.ts";
 import type { Counter } from "../../client/index.ts";
 import type { Permissions } from "../app/permissions.ts";
 import { counterAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
-import { formatInteger, formatTimeSpan } from "../format.ts";
+import { formatInteger } from "../format.ts";
 import { type Change, formatTimestamp } from "./change.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import { type Selection, selectionParameters, splitKey } from "./periods.ts";

@@ -1,6 +1,6 @@
 /** The notes below the health summary, about individual nodes, broken network links and membership changes. */
 
-import { areLinked, isUp, reaches } from "../../base/index.ts";
+import { areLinked, clusterTimeAheadMs, formatTimeSpan, isUp, reaches } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
 import { type ClusterView, soleRelay, type ViewedNode } from "./view.ts";
 
@@ -28,6 +28,7 @@ export function collectNotes(view: NotedView): readonly Note[] {
     ...isolationNotes(nodes),
     ...cutLinkNotes(nodes),
     ...nodes.flatMap((node) => lagNotes(node)),
+    ...clusterTimeNotes(view),
     ...slowDiskNotes(nodes),
     ...nodes.flatMap((node) => readinessNotes(node)),
     ...membershipNotes(view),
@@ -166,6 +167,14 @@ function describeCutLink(a: ViewedNode, b: ViewedNode): string {
 function lagNotes({ id, behind, lag = 0, membership }: ViewedNode): readonly Note[] {
   if (!behind || membership === "learner" || membership === "outside") return [];
   return [{ text: `${id} is ${formatEntries(lag)} behind.`, serious: true, concerns: [id] }];
+}
+
+function clusterTimeNotes({ nodes, configuration }: NotedView): readonly Note[] {
+  const statuses = nodes.flatMap(({ fresh, statusSnapshot }) => (fresh && statusSnapshot?.status) || []);
+  const aheadMs = clusterTimeAheadMs(statuses, configuration?.voters ?? []);
+  if (aheadMs === undefined) return [];
+  const text = `The cluster time is ${formatTimeSpan(aheadMs)} ahead of the nodes' clocks. If they are correct, run raftally clock reset.`;
+  return [{ text, serious: true, concerns: [] }];
 }
 
 /** Reports all slow disks in one note, because nodes that share a disk are slow together. */

@@ -1,10 +1,11 @@
 /** The last completed backup, and when the next one is due. */
 
 import type { VNode } from "preact";
+import { formatTimeSpan } from "../../base/index.ts";
 import { type BackupStatus, BadResponse, NodeClient } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { type Services, useServices } from "../app/services.ts";
-import { formatAgo, formatInteger, formatTimeSpan } from "../format.ts";
+import { formatAgo, formatInteger } from "../format.ts";
 import { rankUrls } from "../live/writer.ts";
 import { PollStatus, usePolled } from "./polled.tsx";
 import { Time } from "./time.tsx";

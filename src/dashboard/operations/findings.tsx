@@ -33,8 +33,8 @@ export function FindingsCard({ examination }: { readonly examination: Polled<Exa
       <PollStatus polled={examination} />
       {value !== undefined && <Report examination={value} />}
       <p class="faint small ops-footnote">
-        Only <code>raftally doctor</code> can check the nodes' clocks, whether their advertised URLs work, and
-        (with <code>--data</code>) a data directory.
+        Only <code>raftally doctor</code> can compare the nodes' clocks with your own, check whether their
+        advertised URLs work, and check (with <code>--data</code>) a data directory.
       </p>
     </Card>
   );

@@ -8,9 +8,12 @@
  *
  * The clocks of unreachable voters count as unknown. If only a bare majority is reachable, the cluster time follows
  * the slowest clock in that majority, so counters may expire late but never early.
+ *
+ * Only an operator's reset sets the time back (counter/clock-reset.ts). Each node follows when it applies that entry.
  */
 
-import { majority, type NodeId } from "../../raft/index.ts";
+import { hasClockReset, type Totals } from "../../counter/index.ts";
+import { index, majority, type NodeId, type Raft } from "../../raft/index.ts";
 
 /** A clock reading is ignored once it is older than this many ms. */
 const READING_MS_MAX = 10_000;
@@ -26,6 +29,9 @@ export class ClusterClock {
   /** The cluster time when the monotonic clock showed `#atMs`; 0 while the cluster time is unknown. */
   #time = 0;
   #atMs = 0;
+  /** The time of the applied state, and when it changed by the monotonic clock. */
+  #applied = { time: 0, atMs: 0 };
+  #resets: number | undefined;
 
   /** Records the current wall clock of a node, which may be this node. */
   record(id: NodeId, clockMs: number, nowMs: number): void {
@@ -37,6 +43,36 @@ export class ClusterClock {
     if (time <= this.at(nowMs)) return;
     this.#time = time;
     this.#atMs = nowMs;
+  }
+
+  /** Follows the applied state: forwards always, and backwards after a reset, which may also arrive in a snapshot. */
+  applied({ time, clockResets }: Pick<Totals, "time" | "clockResets">, nowMs: number): void {
+    if (clockResets !== this.#resets) this.#time = 0;
+    this.#resets = clockResets;
+    if (time !== this.#applied.time) this.#applied = { time, atMs: nowMs };
+    this.reached(time, nowMs);
+  }
+
+  /**
+   * Returns the time to which a reset goes back: the earliest time that a majority of the voters' clocks has not passed.
+   * A single slow clock therefore cannot set it. Undefined until a majority has reported its clock.
+   */
+  resetTarget(voters: readonly NodeId[], nowMs: number): number | undefined {
+    const agreed = this.#agreed(voters, nowMs);
+    // The time 0 means that the time is unknown.
+    return agreed && Math.max(1, Math.ceil(agreed.most));
+  }
+
+  /**
+   * Returns how far the cluster time is ahead of the clocks of a majority, in ms; 0 if it is not, or if that is unknown.
+   * Only proposals slow the time down, so this applies the correction that the next proposal would make.
+   */
+  excessMs(voters: readonly NodeId[], nowMs: number): number {
+    const agreed = this.#agreed(voters, nowMs);
+    if (agreed === undefined) return 0;
+    const slowed = (time: number, atMs: number): number => time + (nowMs - atMs) / 2;
+    const time = Math.max(slowed(this.#time, this.#atMs), slowed(this.#applied.time, this.#applied.atMs));
+    return Math.max(0, time - agreed.most);
   }
 
   /** Returns the cluster time, extrapolated from the last entry without any correction. */
@@ -66,7 +102,9 @@ export class ClusterClock {
   aheadOf(id: NodeId, voters: readonly NodeId[], nowMs: number): number | undefined {
     const record = this.#fresh(id, nowMs);
     if (record === undefined || this.#time === 0) return undefined;
-    return record.aheadMs + nowMs - Math.max(this.at(nowMs), this.#agreed(voters, nowMs)?.least ?? 0);
+    const { least = 0, most = Number.POSITIVE_INFINITY } = this.#agreed(voters, nowMs) ?? {};
+    const time = Math.min(Math.max(this.at(nowMs), least), most + this.excessMs(voters, nowMs));
+    return record.aheadMs + nowMs - time;
   }
 
   /**
@@ -88,4 +126,16 @@ export class ClusterClock {
     const record = this.#clocks.get(id);
     return record === undefined || nowMs - record.atMs > READING_MS_MAX ? undefined : record;
   }
+}
+
+/**
+ * Whether an entry up to index `last` may reset the clock and is not applied yet. A snapshot that is being restored may
+ * contain a reset too. The node's time is then out of date, and an entry with that time would undo the reset.
+ */
+export function awaitsClockReset(raft: Pick<Raft, "applied" | "entry">, last: number): boolean {
+  for (let at = raft.applied + 1; at <= last; at++) {
+    const entry = raft.entry(index(at));
+    if (entry === undefined || (entry.kind === "command" && hasClockReset(entry.data))) return true;
+  }
+  return false;
 }

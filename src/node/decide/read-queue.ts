@@ -55,6 +55,8 @@ interface NodeState {
   readonly time: () => number | undefined;
   /** Returns whether the state that serves the reads may have stricter access rules than this version. */
   readonly isOutdated: (version: AccessVersion) => boolean;
+  /** Whether the state machine is applying a clock reset, so that `time` is about to go back. */
+  readonly isResetting?: () => boolean;
 }
 
 const TIME_UNKNOWN: NodeRefusal = {
@@ -192,6 +194,7 @@ export class ReadQueue {
       for (const { index, reads } of this.#confirmed) if (index <= handedOut) this.#ready.push(...reads);
       this.#confirmed = this.#confirmed.filter(({ index }) => index > handedOut);
     }
+    if (this.#ready.some(needsNodeTime) && node.isResetting?.() === true) return NO_TICKETS;
     for (const read of this.#ready) {
       if (node.isOutdated(read.accessVersion)) this.#respond(read, ACCESS_CHANGED);
       else this.#findPeriod(read, node);
@@ -287,6 +290,10 @@ export class ReadQueue {
     read.hasResponse = true;
     this.#responses.push({ kind: "read", id: read.id, reads: requestCount(read.query), result });
   }
+}
+
+function needsNodeTime({ query, time }: WaitingRead): boolean {
+  return query.kind === "get" && query.per !== undefined && time === undefined;
 }
 
 function totalRequestCount(reads: readonly WaitingRead[]): number {

@@ -5,7 +5,7 @@
  * Writes use group commit: all writes that arrive while one entry is being synced to disk share the next entry.
  */
 
-import { defined, FORWARDING_VERSION, TIMED_VERSION } from "../../base/index.ts";
+import { CLOCK_RESET_VERSION, defined, FORWARDING_VERSION, TIMED_VERSION } from "../../base/index.ts";
 import {
   type Configuration,
   type Entry,
@@ -34,7 +34,7 @@ import type { PackedApplied, StateDigest } from "../../store/index.ts";
 import { AcceptedOrigins } from "./accepted-origins.ts";
 import { AccessChanges } from "./access-changes.ts";
 import { ApplyQueue } from "./apply-queue.ts";
-import { ClusterClock } from "./clock.ts";
+import { awaitsClockReset, ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import { Contact } from "./contact.ts";
 import { DiskGuard } from "./disk-guard.ts";
@@ -250,7 +250,8 @@ export class NodeReducer {
     const apply = this.#handOut(ready, nowMs);
     const queries = this.#reads.takeQueries(this.#applies.handedOut, {
       ageMs: () => this.ageMs(nowMs),
-      time: () => this.knownTime(nowMs),
+      time: () => this.#timeAt(this.#applies.handedOut, nowMs),
+      isResetting: () => this.#awaitsClockReset(this.#applies.handedOut),
       isOutdated: (version) => this.#access.isOutdatedInState(version),
     });
     const trace: NodeTrace[] = [...this.#trace, ...this.#clusterChanges.takeTrace(), ...ready.trace];
@@ -392,6 +393,11 @@ export class NodeReducer {
   clockAheadMs(nowMs: number): number | undefined {
     const aheadMs = this.#clock.aheadOf(this.#self, allVoters(this.configuration), nowMs);
     return aheadMs === undefined ? undefined : Math.round(aheadMs);
+  }
+
+  /** See {@link ClusterClock.excessMs}. */
+  clusterTimeAheadMs(nowMs: number): number {
+    return this.#clock.excessMs(allVoters(this.configuration), nowMs);
   }
 
   /** Whether this node's state is known to be wrong. */
@@ -592,6 +598,9 @@ export class NodeReducer {
     if (!this.#writes.hasUnblocked && !this.#isTimeDue(nowMs)) return false;
     if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
     if (this.#writes.awaitsEarlierTerm(this.#raft.term)) return false;
+    // A follower may know before a new leader that the version with clock resets is committed.
+    if (this.clusterVersion < CLOCK_RESET_VERSION && this.#writes.hasClockReset) return false;
+    if (this.#awaitsClockReset(this.#raft.last)) return false;
     const time = this.#isUpgraded ? this.#timeNow(nowMs) : undefined;
     // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
     // happens shortly after the first election.
@@ -611,6 +620,7 @@ export class NodeReducer {
       bytesMax: this.#settings.entryBytesMax,
       time,
       clusterVersion: this.clusterVersion,
+      resetTo: () => this.#clock.resetTarget(allVoters(this.configuration), nowMs),
     });
     this.#proposedMs = nowMs;
     this.#trace.push({ kind: "entry", commands: entry.commands, bytes: entry.data.length });
@@ -630,8 +640,17 @@ export class NodeReducer {
 
   /** Returns the cluster time, ms since 1970; undefined while it is unknown. Only a leader may rely on it. */
   knownTime(nowMs: number): number | undefined {
-    const time = this.#isUpgraded ? this.#timeNow(nowMs) : 0;
+    return this.#timeAt(this.#raft.last, nowMs);
+  }
+
+  /** Like {@link knownTime}, for a request that sees the log up to index `last`. */
+  #timeAt(last: number, nowMs: number): number | undefined {
+    const time = this.#isUpgraded && !this.#awaitsClockReset(last) ? this.#timeNow(nowMs) : 0;
     return time === 0 ? undefined : time;
+  }
+
+  #awaitsClockReset(last: number): boolean {
+    return versionOf(this.configuration) >= CLOCK_RESET_VERSION && awaitsClockReset(this.#raft, last);
   }
 
   /**
@@ -640,7 +659,7 @@ export class NodeReducer {
    */
   #withTime(message: Message, nowMs: number): Message {
     if (message.kind !== "readIndexResponse" || !message.ok) return message;
-    const time = this.knownTime(nowMs);
+    const time = this.#timeAt(message.index, nowMs);
     return time === undefined ? message : { ...message, time };
   }
 
@@ -673,8 +692,8 @@ export class NodeReducer {
   }
 
   #applied(applied: PackedApplied, nowMs: number): void {
-    const { time, ends, nextEnd } = applied.totals;
-    this.#clock.reached(time, nowMs);
+    const { ends, nextEnd } = applied.totals;
+    this.#clock.applied(applied.totals, nowMs);
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
     const indexes = this.#applies.applyDone();
     if (this.#divergence.diverged) {

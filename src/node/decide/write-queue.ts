@@ -61,6 +61,8 @@ interface EntryParameters {
   /** The cluster time; undefined while the cluster version is too old for entries to carry it. */
   readonly time: number | undefined;
   readonly clusterVersion: number;
+  /** Returns `Payload.resetTo`, for an entry that resets the clock. */
+  readonly resetTo?: () => number | undefined;
 }
 
 /** The batches of writes (bundles) that share one log entry, in the order of their items. */
@@ -136,6 +138,10 @@ export class WriteQueue {
    */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
+  }
+
+  get hasClockReset(): boolean {
+    return this.#waiting.some(({ bundle }) => bundle.resetsClock);
   }
 
   /** Whether a waiting write comes from a follower, or holds the effects of a follower's script. */
@@ -263,7 +269,7 @@ export class WriteQueue {
    * Builds the next log entry from the waiting batches of writes, in order. The entry takes as many batches as fit in
    * `bytesMax`, but at least one. If no batch is waiting, the entry carries only the time.
    */
-  propose({ term, elapsedMs, bytesMax, time, clusterVersion }: EntryParameters): ProposedEntry {
+  propose({ term, elapsedMs, bytesMax, time, clusterVersion, resetTo }: EntryParameters): ProposedEntry {
     const group: PendingWrite[] = [];
     const rest: PendingWrite[] = [];
     let [bytes, commands, isFull] = [0, 0, false];
@@ -280,8 +286,9 @@ export class WriteQueue {
     this.#waiting = rest;
     const bundles = group.map(({ bundle }) => bundle);
     const later = time === undefined ? {} : { time, ...this.#periodsAt(time, bundles) };
+    const reset = bundles.some(({ resetsClock }) => resetsClock) ? { resetTo: resetTo?.() } : {};
     const data = joinBundles(
-      { ...later, format: payloadFormat(clusterVersion), elapsed: elapsedMs },
+      { ...later, ...reset, format: payloadFormat(clusterVersion), elapsed: elapsedMs },
       bundles,
       tagsOf(group),
     );

@@ -28,6 +28,7 @@ import {
   type RemovedMember,
   type SnapshotMeta,
   type Term,
+  term,
 } from "../../raft/index.ts";
 import { type Disk, realDisk, replaceFile, syncNow, writeFile } from "../disk.ts";
 import { CorruptionError, IdentityError, toStoreError } from "../errors.ts";
@@ -35,6 +36,7 @@ import { createLog } from "../log/wal.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
 import { extractBackup, inspectBackup } from "../snapshots/backup.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
+import { resetStoredClock } from "../state/reset-clock.ts";
 import { countExpired, MetaWriter, openToWrite, readMeta, removeSettings } from "../state/sqlite-schema.ts";
 import { StateStore } from "../state/state-store.ts";
 import type { BackupManifest, Identity, Recovery, Restored } from "../types.ts";
@@ -208,6 +210,7 @@ async function stageRecovery(disk: Disk, options: NewRecovery, lock: DirectoryLo
   await copyState(join(directory, STATE_FILE), join(staging, STATE_FILE));
   await applyRemaining(staging, old.clusterId, survivor.entries);
   const base = soleBase(survivor.last, configuration);
+  const { revision } = withStateDatabase(join(staging, STATE_FILE), readMeta).totals;
   const totals = await createStoreFromState(disk, staging, {
     identity,
     base,
@@ -219,10 +222,11 @@ async function stageRecovery(disk: Disk, options: NewRecovery, lock: DirectoryLo
     previous: { clusterId: old.clusterId, incarnation: old.incarnation },
     base,
     knownCommitted: survivor.hardState.commit,
-    unconfirmed: base.index - survivor.hardState.commit,
+    unconfirmed: survivor.last.index - survivor.hardState.commit,
     wasVoter: isVoter(survivor.configuration, old.id),
     counters: totals.counters,
-    revision: totals.revision,
+    revision,
+    newRevision: totals.revision,
     digest: totals.digest,
     removed: configuration.removed,
     resumed: false,
@@ -380,6 +384,8 @@ interface RestoreOptions {
   readonly api: string;
   /** Omits the cluster settings whose names start with this prefix. */
   readonly withoutSettings?: string | undefined;
+  /** Sets the cluster time back to this machine's clock, if it is ahead. */
+  readonly resetClock?: boolean;
 }
 
 /**
@@ -457,25 +463,43 @@ function removeParts(directory: string): void {
 }
 
 async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restored> {
-  const { file, directory, clusterId, id, peer, api, withoutSettings } = options;
+  const { file, directory, clusterId, id, peer, api, withoutSettings, resetClock } = options;
   const path = join(directory, STATE_FILE);
   await writeRestoreMarker(disk, options);
   const backup = await extractBackup(file, path, disk);
   // Check the cluster id again, because the backup file may have been replaced since it was first inspected.
   refuseOldCluster(clusterId, backup);
   const settings = withStateDatabase(path, (database) => removeSettings(database, withoutSettings));
+  const clockReset = resetClock
+    ? withStateDatabase(path, (database) => resetStoredClock(database, Date.now()))
+    : undefined;
   const self: Member = { id, incarnation: randomIncarnation(), peer, api };
   const identity = soleIdentity(clusterId, self);
   const base = soleBase(backup.meta, soleConfiguration(backup.meta.configuration, self));
-  const { digest } = await createStoreFromState(disk, directory, { identity, base, termAtLeast: base.term });
-  const isWhole = withoutSettings === undefined;
+  const { digest, counters, revision, time } = await createStoreFromState(disk, directory, {
+    identity,
+    base,
+    termAtLeast: base.term,
+  });
+  const isWhole = withoutSettings === undefined && clockReset === undefined;
   assert(!isWhole || digest === backup.digest, "restore: the state has the digest of the backup");
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));
   await disk.syncDirectory(directory);
   // Count the counters that have already expired. The new cluster removes them as soon as it starts serving.
-  const ended = withStateDatabase(path, (database) => countExpired(database, Date.now()));
-  return { identity, backup, base, digest, ended, settings };
+  const ended = withStateDatabase(path, (database) => countExpired(database, Math.max(time, Date.now())));
+  return {
+    identity,
+    backup,
+    base,
+    digest,
+    counters,
+    newRevision: revision,
+    time,
+    clockReset,
+    ended,
+    settings,
+  };
 }
 
 function withStateDatabase<T>(path: string, work: (database: Database) => T): T {
@@ -509,6 +533,20 @@ async function writeRestoreMarker(
  */
 const SESSION_IDS_SKIPPED: number = 2 ** 32;
 
+/** A recovered or restored cluster advances its revision by at least this amount. */
+const REVISIONS_SKIPPED: number = 2 ** 32;
+/** A clock beyond the year 2112 counts as this many microseconds, which leaves 2^52 safe integers for revisions. */
+const REVISION_CLOCK_MAX: number = 2 ** 52;
+
+/**
+ * Returns the revision at which a new cluster continues. Clients may hold ETags and watch positions that the old cluster
+ * issued after its state was copied. The clock, in microseconds, also passes the revisions of an earlier restore of the
+ * same backup, because no cluster makes a million changes a second for long.
+ */
+function continuedRevision(stored: number): number {
+  return Math.max(stored + REVISIONS_SKIPPED, Math.min(Date.now() * 1_000, REVISION_CLOCK_MAX));
+}
+
 /** The identity of the only node of a new, already formed cluster. */
 function soleIdentity(clusterId: string, self: Member): Identity {
   const { id, incarnation } = self;
@@ -541,9 +579,11 @@ function soleConfiguration(old: Configuration, self: Member): Configuration {
 
 /**
  * Returns the position at which the new cluster's log starts: position `at` of the old log, with the new configuration.
+ * The position is at least 1, so that joining nodes get a snapshot. The log alone would not give them the revision.
  */
 function soleBase(at: EntryId & { readonly chain: number }, configuration: Configuration): SnapshotMeta {
-  return { index: at.index, term: at.term, chain: at.chain, configuration, configurationIndex: at.index };
+  const start = at.index === 0 ? { index: index(1), term: term(1) } : { index: at.index, term: at.term };
+  return { ...start, chain: at.chain, configuration, configurationIndex: start.index };
 }
 
 /**
@@ -561,8 +601,8 @@ async function createStoreFromState(
   const { identity, base, termAtLeast } = made;
   const path = join(directory, STATE_FILE);
   relabel(path, identity.clusterId, base);
-  const term = termAtLeast > base.term ? termAtLeast : base.term;
-  const hardState: HardState = { term, vote: undefined, commit: base.index };
+  const latest = termAtLeast > base.term ? termAtLeast : base.term;
+  const hardState: HardState = { term: latest, vote: undefined, commit: base.index };
   await createLog(disk, directory, { owner: identity, base, hardState });
   const totals = await verify(disk, directory, identity, base);
   syncNow(path);
@@ -571,7 +611,7 @@ async function createStoreFromState(
 }
 
 /**
- * Verifies the new store by opening it, as a starting node would. If the log starts after index 0, opening the store
+ * Verifies the new store by opening it, as a starting node would. Opening the store
  * also takes the snapshot that covers the earlier entries.
  */
 async function verify(
@@ -587,23 +627,21 @@ async function verify(
     const { recovered } = store;
     assert(recovered.applied === base.index, "recovery: the state and the log are at the same entry");
     assert(recovered.entries.length === 0, "recovery: the new log is empty");
-    assert(
-      recovered.base.index === index(0) || recovered.snapshot?.index === base.index,
-      "recovery: a log that starts after index 0 has a snapshot",
-    );
+    assert(recovered.snapshot?.index === base.index, "recovery: the log starts after a snapshot");
     return await store.totals();
   } finally {
     await store.close();
   }
 }
 
-/** Rewrites the cluster id and log position stored in a state.db. */
+/** Rewrites the cluster id and log position stored in a state.db, and skips session ids and revisions. */
 function relabel(path: string, clusterId: string, position: SnapshotMeta): void {
   const database = openToWrite(path);
   try {
     const { totals } = readMeta(database);
     const sessionsOpened = totals.sessionsOpened + SESSION_IDS_SKIPPED;
-    new MetaWriter(database).write({ clusterId, position, totals: { ...totals, sessionsOpened } });
+    const revision = continuedRevision(totals.revision);
+    new MetaWriter(database).write({ clusterId, position, totals: { ...totals, sessionsOpened, revision } });
   } finally {
     database.close();
   }

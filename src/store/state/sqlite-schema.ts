@@ -283,6 +283,7 @@ function parseTotals(text: string): Totals {
     holdsEnded: later("holdsEnded"),
     settings: later("settings"),
     settingsChanged: later("settingsChanged"),
+    ...(fields.has("clockResets") && { clockResets: count("clockResets") }),
   };
 }
 

@@ -6,7 +6,7 @@
 
 import type { Command, Limits, Outcome } from "../../../src/counter/index.ts";
 import { Violation } from "../violation.ts";
-import type { Watcher } from "./reference.ts";
+import { timeAfterReset, type Watcher } from "./reference.ts";
 
 interface Told {
   readonly operation: string;
@@ -42,6 +42,11 @@ export function exactlyOnce(limits: Limits): Watcher {
       if (!outcome.replayed) fail(`${name} was carried out twice`);
       if (known.outcome !== said) fail(`${name} had the outcome ${known.outcome} and then ${said}`);
     }
+    const reset = timeAfterReset(executions);
+    if (reset === undefined) return;
+    time = reset;
+    // A reset ends every refusal that expires.
+    for (const [name, known] of told) if (known.until !== FOREVER) told.set(name, { ...known, until: 0 });
   };
 }
 

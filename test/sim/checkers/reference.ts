@@ -157,6 +157,13 @@ export class Reference {
   }
 }
 
+/** The new cluster time, if these executions of one entry have set it back. */
+export function timeAfterReset(executions: readonly Execution[]): number | undefined {
+  for (const { outcome } of executions)
+    if (outcome.kind === "done" && outcome.reset?.byMs) return outcome.time;
+  return undefined;
+}
+
 /** The results name the counters of periods. */
 function keysOf({ operation }: Command, outcome: Outcome): string[] {
   const results = outcome.kind === "done" ? outcome.results : [];
@@ -165,7 +172,8 @@ function keysOf({ operation }: Command, outcome: Outcome): string[] {
 
 /** A command as text, independent of the order of its fields. */
 export function textOf({ operation, idempotency: once, tenant }: Command): string {
-  const isOther = operation.kind === "openSession" || operation.kind === "setting";
+  const isOther =
+    operation.kind === "openSession" || operation.kind === "setting" || operation.kind === "resetClock";
   const changes = isOther ? [operation] : changesOf(operation);
   const words = changes.map((change) => {
     switch (change.kind) {
@@ -183,6 +191,8 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
         return `delete ${change.key} ${change.ifRevision}`;
       case "openSession":
         return "open";
+      case "resetClock":
+        return "reset";
       case "setting":
         return `setting ${change.name} ${change.value} ${change.ifAbsent}`;
       default:
@@ -215,6 +225,7 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
     return one.code === other.code && one.position === other.position;
   }
   if (other.kind !== "done" || one.session !== other.session) return false;
+  if (one.reset?.byMs !== other.reset?.byMs || one.reset?.expiries !== other.reset?.expiries) return false;
   return (
     one.results.length === other.results.length &&
     one.results.every((result, at) => {

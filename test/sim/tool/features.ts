@@ -62,6 +62,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   forward: { forward: 0 },
   pipelines: { pipelines: 0 },
   disconnectEveryMs: { disconnectEveryMs: 0 },
+  resetEveryMs: { resetEveryMs: 0 },
   billing: { billing: 0 },
   tenants: { tenants: false },
   revokeEveryMs: { revokeEveryMs: 0 },

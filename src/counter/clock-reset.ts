@@ -1,0 +1,49 @@
+/**
+ * Sets the cluster time back. Expired rows are removed lazily and would be valid again at an earlier time, so the time
+ * moves only when none is left. Each entry removes a limited number of them, and the caller repeats the reset.
+ */
+
+import { NOTHING_LEFT, ownerOf } from "./id-sets.ts";
+import { refused, type Transaction } from "./transaction.ts";
+import type { Changed, ItemOutcome, Outcome } from "./types.ts";
+
+/** The outcome of a reset names at most this many counters and holds. */
+const LISTED_EXPIRIES_MAX = 10;
+
+/** The outcome of a `ResetClock`, unless {@link resetClock} replaces it. */
+export const RESET_PENDING: Outcome = refused({
+  code: "CLOCK_SKEW",
+  detail: "Expired counters are still being removed, or a majority of the voters has not reported its clock.",
+});
+
+/**
+ * Runs after the entry's changes are stored, because storing them can leave more rows to remove. The other commands of
+ * the entry thus run at the old time, for which the leader has named their periods.
+ * @returns the outcomes of the entry, with those of its resets filled in.
+ */
+export function resetClock(transaction: Transaction, to: number, outcomes: ItemOutcome[]): ItemOutcome[] {
+  const { totals } = transaction;
+  const byMs = Math.max(0, totals.time - to);
+  if (byMs > 0) {
+    if (totals.ends > 0 && totals.nextEnd <= totals.time) return outcomes;
+    totals.time = to;
+    totals.clockResets = (totals.clockResets ?? 0) + 1;
+  }
+  const results = byMs === 0 ? [] : nextExpiries(transaction);
+  const reset = { byMs, expiries: byMs === 0 ? 0 : totals.ends };
+  const outcome: Outcome = { kind: "done", results, time: totals.time, reset, replayed: false };
+  return outcomes.map((item) =>
+    item.kind === "command" && item.outcome === RESET_PENDING ? { kind: "command", outcome } : item,
+  );
+}
+
+/** The counters and holds that expire first. Their values and revisions are not reported. */
+function nextExpiries({ table }: Transaction): Changed[] {
+  return table.expiryRows.upTo(NOTHING_LEFT - 1, LISTED_EXPIRIES_MAX).map(({ key, at, hold }) => ({
+    key: ownerOf(key),
+    value: 0n,
+    revision: 0,
+    changed: false,
+    ...(hold === undefined ? { expiresAt: at } : { hold: { by: hold.by, expiresAt: at } }),
+  }));
+}
