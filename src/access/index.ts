@@ -23,6 +23,7 @@ export {
 export { fairnessKey } from "./fairness.ts";
 export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts.ts";
 export {
+  COUNT_ANY_KEY,
   EVERYTHING,
   INCREMENT_MAX,
   mayReadStatus,

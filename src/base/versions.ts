@@ -7,7 +7,7 @@
  * | 2 | 0.1.0 | |
  * | 3 | 0.2.0 | `min` applies only to decrements and `max` only to increments; entries have a time; TTLs and holds; settings; encrypted links |
  * | 4 | 0.3.0 | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
- * | 5 | 0.4.0 (unreleased) | forwarded writes carry the version of the access rules; nodes report their disk level; clock resets |
+ * | 5 | 0.4.0 (unreleased) | forwarded writes carry the version of the access rules; nodes report their disk level; clock resets; forwarded scripts carry their random seed and their caller |
  */
 
 import { defined } from "./assert.ts";
@@ -34,6 +34,8 @@ export const ACCESS_GUARD_VERSION = 5;
 export const DISK_FULL_VERSION = 5;
 /** The first cluster version in which an operator can set the cluster time back. */
 export const CLOCK_RESET_VERSION = 5;
+/** The first cluster version in which a forwarded script has a random seed and names its caller. */
+export const SCRIPT_CALLERS_VERSION = 5;
 /** The newest cluster version that this program supports. */
 export const NEWEST_VERSION = 5;
 

@@ -25,11 +25,13 @@ class DetachedWriteSet extends WriteSet {
 }
 
 export class ScratchView {
-  /** The keys outside the view that were used since {@link begin}. Their counters were taken to be absent. */
+  /** The keys outside the view that were used. Their counters were taken to be absent, so all later results are guesses. */
   readonly missing: Set<string> = new Set();
+  /** The keys that were used since {@link begin}. */
+  readonly used: Set<string> = new Set();
   readonly #rows: readonly CounterRow[];
   readonly #counters = new Map<string, OpenCounter>();
-  /** The state at {@link begin} of each counter that was used since. */
+  /** The state of each used counter at the last {@link begin} before a key was missing. */
   readonly #before = new Map<OpenCounter, OpenCounter>();
   readonly #transaction: Transaction;
 
@@ -53,6 +55,7 @@ export class ScratchView {
       this.#counters.set(key, counter);
       this.missing.add(key);
     }
+    this.used.add(key);
     if (!this.#before.has(counter)) this.#before.set(counter, { ...counter });
     return counter;
   }
@@ -61,19 +64,15 @@ export class ScratchView {
     return perform(this.#transaction, operation);
   }
 
-  /** Sets the point to which {@link undo} returns. If keys are {@link missing}, `undo` must be called first. */
+  /** Begins a job. A job takes effect only if no key is {@link missing} at its end. */
   begin(): void {
-    this.#before.clear();
+    this.used.clear();
+    if (this.missing.size === 0) this.#before.clear();
   }
 
-  undo(): void {
-    for (const [counter, before] of this.#before) Object.assign(counter, before);
-    for (const key of this.missing) this.#counters.delete(key);
-    this.missing.clear();
-  }
-
-  /** The net effect so far: for each counter, at most a delete followed by a set. */
-  changes(): Change[] {
+  /** Returns the net effect of the jobs that take effect: at most two changes for each counter. Call it last. */
+  finish(): Change[] {
+    if (this.missing.size > 0) for (const [counter, before] of this.#before) Object.assign(counter, before);
     const changes: Change[] = [];
     for (const row of this.#rows) {
       const counter = this.#counters.get(row.key);
@@ -81,6 +80,9 @@ export class ScratchView {
       const { key, value, expiry } = counter;
       // The delete also removes the `once` IDs and holds of a counter that is then created again.
       if (counter.existed && counter.cleared) changes.push({ kind: "delete", key });
+      // A counter that was changed and changed back needs a new revision for WATCH, but a set to the same value gives none.
+      else if (counter.existed && value === row.value && expiry === row.expiresAt)
+        changes.push({ kind: "set", key, value: value ^ 1n });
       if (!counter.exists) continue;
       changes.push(
         expiry === undefined

@@ -20,6 +20,7 @@
  * | decide/cluster-changes.ts, membership-plan.ts | membership changes and their validation; leadership transfers |
  * | decide/divergence.ts | compares the digests of the replicas |
  * | decide/refusals.ts | the messages with which a node refuses requests |
+ * | scripts/ | submits, schedules and caches Lua scripts |
  * | options.ts, start.ts, join.ts | starting a node, bootstrapping a cluster, joining one |
  * | peers.ts | keeps the transport's peers in step with the configuration |
  * | peer-client.ts, peer-requests.ts, peer-messages.ts | sending, serving and validating requests between nodes |

@@ -4,6 +4,7 @@
  * node is running, every request is refused.
  */
 
+import { randomInt } from "node:crypto";
 import type { Bundle, Command, RepeatedCommand } from "../counter/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type {
@@ -49,9 +50,8 @@ import type { NodeDriver } from "./driver.ts";
 import type { NodeInfo } from "./node-info.ts";
 import { PeerClient } from "./peer-client.ts";
 import { ScriptCache } from "./scripts/cache.ts";
-import { ScriptScheduler } from "./scripts/scheduler.ts";
 import { withSeparateJobs } from "./scripts/separate-jobs.ts";
-import { fromScriptBundle, runToCompletion, toScriptBundle } from "./scripts/submit.ts";
+import { ScriptSubmitter } from "./scripts/submit.ts";
 import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
@@ -83,22 +83,26 @@ export class LocalService implements NodeService, NodeView {
   renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;
-  /** Runs Lua while this node leads. It is set by the front end, which has the Redis commands. */
+  /** Runs Lua. It is set by the front end, which has the Redis commands. */
   scriptEngine: ScriptEngine | undefined;
   readonly scriptCache: ScriptCache = new ScriptCache(this.cluster, (message) =>
     this.cluster.view.configuration.members
       .filter(({ id }) => id !== this.id)
       .map(({ id }) => this.peers.query(id, message)),
   );
-  readonly #scripts = new ScriptScheduler({
-    engine: () =>
-      this.scriptEngine && this.#running?.reducer.lacksSpace === true
-        ? withSeparateJobs(this.scriptEngine)
-        : this.scriptEngine,
-    read: (query, consistency) => this.read(query, consistency),
+  readonly #scripts = new ScriptSubmitter({
+    nowMs: () => performance.now(),
+    after: (delayMs, callback) => (delayMs === 0 ? setImmediate(callback) : setTimeout(callback, delayMs)),
+    drawSeed: () => randomInt(2 ** 47),
+    clusterVersion: () => this.#running?.reducer.clusterVersion ?? 0,
     leadingTerm: () => this.#running?.reducer.leadingTerm,
     time: () => this.#running?.reducer.knownTime(performance.now()),
+    // An exception in the callback is a bug. It stays unhandled, and ends the process.
+    run: (round, callback) => void Promise.resolve(this.#currentEngine()?.run(round)).then(callback),
+    read: (query, consistency, callback) =>
+      this.#submit((id) => ({ kind: "read", id, query, consistency }), callback),
     write: (write, callback) => this.#submit((id) => ({ kind: "scriptWrite", id, write }), callback),
+    forward: (bundle, callback) => this.writeBundle(bundle, callback),
     unlock: () => this.#running?.driver.feed({ kind: "unlock" }),
   });
   readonly #writers = createWriters(this.cluster, (bundle, callback) => this.writeBundle(bundle, callback));
@@ -138,20 +142,17 @@ export class LocalService implements NodeService, NodeView {
 
   /** Submits a bundle that a follower has forwarded. Calls `callback` exactly once. */
   writeForwarded(write: Pick<Forward, "bundle" | "origin">, callback: (result: BundleResult) => void): void {
-    if (write.bundle.isScript === true)
-      this.#scripts.submit(fromScriptBundle(write.bundle), write.origin, callback);
+    if (write.bundle.isScript === true) this.#scripts.serve(write, callback);
     else this.#submit<BundleResult>((id) => ({ kind: "write", id, ...write }), callback);
   }
 
   runScripts(job: ScriptJob): Promise<ScriptResult> {
-    return runToCompletion(
-      job,
-      (attempt) =>
-        new Promise((resolve) => {
-          if (this.#running?.reducer.isLeader === true) this.#scripts.submit(attempt, undefined, resolve);
-          else this.writeBundle(toScriptBundle(attempt), resolve);
-        }),
-    );
+    return new Promise((resolve) => this.#scripts.run(job, resolve));
+  }
+
+  #currentEngine(): ScriptEngine | undefined {
+    const engine = this.scriptEngine;
+    return engine && this.#running?.reducer.lacksSpace === true ? withSeparateJobs(engine) : engine;
   }
 
   storeScripts(sources: ScriptSources): Promise<void> {

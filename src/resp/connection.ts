@@ -229,7 +229,8 @@ export class Connection {
   async #checkAndPlan(request: readonly string[]): Promise<void> {
     const { session } = this.#parts;
     this.#begin();
-    if (await session.keyspace.databases.check("linearizable")) return this.#plan(request, false);
+    const isKnown = await session.runner.prepare(() => session.keyspace.databases.check("linearizable"));
+    if (isKnown) return this.#plan(request, false);
     this.#push(session.refuse(request, DATABASES_UNKNOWN));
     if (isSelect(request)) this.#endAfterFailedSelect();
   }

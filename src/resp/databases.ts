@@ -1,7 +1,12 @@
 /** Tracks whether the cluster has numbered databases. All connections of one thread share this state. */
 
 import { DATABASE_PREFIX } from "../counter/index.ts";
-import { type Consistency, type NodeService, readDatabasesEnabled } from "../service/index.ts";
+import {
+  type Consistency,
+  type NodeRefusal,
+  type NodeService,
+  readDatabasesEnabled,
+} from "../service/index.ts";
 import { DATABASE_COUNT } from "./keys.ts";
 import { CommandError, parseInt64 } from "./plan.ts";
 
@@ -38,15 +43,15 @@ export class Databases {
     return !isSelect(request) || OTHER_DATABASE.test(request[1] ?? "");
   }
 
-  /** Updates `isEnabled`. Returns false if the setting cannot be read now. */
-  async check(consistency: Consistency): Promise<boolean> {
-    if (this.#isEnabled) return true;
+  /** Updates `isEnabled`. Returns a refusal if the setting cannot be read now. */
+  async check(consistency: Consistency): Promise<NodeRefusal | undefined> {
+    if (this.#isEnabled) return undefined;
     const { settingsChanged } = this.#service.cluster.view;
     const result = await readDatabasesEnabled(this.#service, consistency);
-    if (typeof result !== "boolean") return false;
+    if (typeof result !== "boolean") return result;
     if (result) this.#isEnabled = true;
     if (consistency === "linearizable") this.#checkedAt = settingsChanged;
-    return true;
+    return undefined;
   }
 
   /** Parses the argument of SELECT. @throws {CommandError} if there is no such database. */

@@ -314,22 +314,33 @@ export class Runner {
   }
 
   /**
-   * Runs Lua scripts at the leader, and returns the engine's response.
+   * Runs Lua scripts, and returns the engine's response.
    * @throws {CommandError} if the scripts have not run or their outcome is unknown.
    */
-  async runScripts(job: ScriptJob): Promise<string> {
+  async runScripts(job: Omit<ScriptJob, "caller">): Promise<string> {
     const { cluster } = this.#service;
     const { response } = await this.#withRetries(async () => {
       const isSupported = cluster.view.clusterVersion >= SCRIPTS_VERSION;
       const refusal = isSupported ? undefined : await checkClusterVersion(cluster, SCRIPTS_VERSION, 0);
       if (refusal?.kind === "failed" && refusal.code === "NO_LEADER") return refusal;
       if (refusal !== undefined) throw new CommandError(SCRIPTS_NEED_UPGRADE);
-      const result = await this.#service.runScripts(job);
+      const result = await this.#service.runScripts({ ...job, caller: this.#identity.fairnessKey });
       if (result.kind === "failed" && result.code === "INVALID_BODY")
         throw new Inadmissible(`ERR ${result.detail}`);
       return result;
     });
     return response;
+  }
+
+  /** Retries a step that precedes a command, for as long as the command itself would wait. Returns whether it succeeded. */
+  async prepare(step: () => Promise<NodeRefusal | undefined>): Promise<boolean> {
+    try {
+      await this.#withRetries(async () => (await step()) ?? { kind: "done" });
+      return true;
+    } catch (refusal) {
+      if (!(refusal instanceof CommandError)) throw refusal;
+      return false;
+    }
   }
 
   /** Whether the cluster supports Lua scripts, but has no leader to run them. */

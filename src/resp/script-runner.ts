@@ -1,5 +1,7 @@
-/** Turns a connection's consecutive Lua scripts into jobs for the leader, and the jobs' responses into replies. */
+/** Turns a connection's consecutive Lua scripts into jobs, and the jobs' responses into replies. */
 
+import { randomInt } from "node:crypto";
+import { COUNT_ANY_KEY, unmet } from "../access/index.ts";
 import { defined } from "../base/index.ts";
 import { SCRIPT_KEYS_MAX } from "../service/index.ts";
 import type { Restrictions } from "./identity.ts";
@@ -28,6 +30,8 @@ export class ScriptRunner {
   readonly texts: ScriptTexts;
   readonly #runner: Runner;
   readonly #onRefusal: OnRefusal;
+  /** The seed of the next call. It advances with each reply, so a call keeps its seed if it moves to a later job. */
+  #seed = randomInt(2 ** 47);
 
   constructor(texts: ScriptTexts, runner: Runner, onRefusal: OnRefusal) {
     this.#onRefusal = onRefusal;
@@ -50,6 +54,7 @@ export class ScriptRunner {
     const resolved = await this.#resolve(plans);
     const runnable = resolved.filter((plan) => plan !== undefined);
     const results = runnable.length === 0 ? [] : await this.#submitOrSplit(runnable);
+    this.#seed += results.length;
     const replies: string[] = [];
     const sent = new Map<string, string>();
     let next = 0;
@@ -65,8 +70,8 @@ export class ScriptRunner {
   }
 
   /**
-   * Implements SCRIPT LOAD. Only the leader compiles scripts. While there is no leader, a script is cached unchecked, and a
-   * syntax error is reported when the script is called.
+   * Implements SCRIPT LOAD. Compiling is a read-only job, which needs a leader. While there is none, a script is cached
+   * unchecked, and a syntax error is reported when the script is called.
    * @throws {CommandError}
    */
   async load(sha: string, text: string): Promise<string> {
@@ -122,10 +127,14 @@ export class ScriptRunner {
     const sources: Record<string, string> = {};
     for (const { call, text } of plans) sources[call.sha] = text;
     const calls = plans.map(({ call }) => call);
-    const request = encodeJob({ sources, calls, protocol, database, caller: restrictions?.scriptCaller() });
+    const caller = restrictions?.scriptCaller();
+    const request = encodeJob({ sources, calls, protocol, database, caller });
     if (request.length > REQUEST_BYTES_MAX)
       throw new Inadmissible("ERR the script's arguments are too large");
-    const response = await this.#runner.runScripts({ keys: declaredKeys(plans, restrictions), request });
+    const mayWrite = caller === undefined || unmet(caller.permissions, [COUNT_ANY_KEY]) === undefined;
+    const isReadOnly = !mayWrite || calls.every((call) => call.isReadOnly);
+    const keys = declaredKeys(plans, restrictions);
+    const response = await this.#runner.runScripts({ keys, request, seed: this.#seed, isReadOnly });
     const { replies, failures = [] } = decodeJob<ScriptResponse>(response);
     // A script that fails as a whole is counted by its error reply, like any other command.
     for (const failure of failures)
@@ -154,7 +163,7 @@ function leadingScripts(queue: readonly Plan[]): readonly ScriptPlan[] {
 }
 
 /**
- * Returns the counters that the leader loads before it runs the scripts. Keys for which the client has no
+ * Returns the counters that are loaded before the scripts run. Keys for which the client has no
  * permission are left out: a script may declare such a key, and gets an error only if it uses the key.
  */
 function declaredKeys(plans: readonly ScriptPlan[], restrictions: Restrictions | undefined): string[] {

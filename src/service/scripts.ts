@@ -1,5 +1,5 @@
 /**
- * The interfaces between the three parts that run a Redis script: the front end that receives it, the leader's scheduler
+ * The interfaces between the three parts that run a Redis script: the front end that receives it, the node's scheduler
  * (src/node/scripts), and the Lua engine. The node never looks inside a script, and replicates only its effects.
  */
 
@@ -18,6 +18,12 @@ export interface ScriptJob {
   readonly keys: readonly string[];
   /** The scripts and their arguments, for the engine: a latin1 string of at most 4 MB. */
   readonly request: string;
+  /** An integer. The call at position `n` of the job seeds `math.random` from `seed + n`, whenever it runs. */
+  readonly seed: number;
+  /** The jobs with the same caller share one turn (see `fairnessKey`). */
+  readonly caller: string;
+  /** Set only if the engine refuses every write of the job. Such a job never adds a log entry. */
+  readonly isReadOnly: boolean;
 }
 
 /** Runs scripts outside the main thread. */
@@ -32,7 +38,7 @@ export interface ScriptEngine {
 export interface ScriptRound {
   /** The cluster time for all scripts of the round, ms since 1970. */
   readonly time: number;
-  /** No two groups have a key in common. */
+  /** No group sees the effects of another. */
   readonly groups: readonly ScriptGroup[];
 }
 
@@ -42,10 +48,12 @@ interface ScriptGroup {
   readonly counters: readonly CounterRow[];
   /** The `request` of each job. */
   readonly requests: readonly string[];
+  /** The `seed` of each job. */
+  readonly seeds: readonly number[];
 }
 
 export interface GroupResult {
-  /** The net effect of the jobs that ran: for each counter, at most a delete followed by a set. Expiries are timestamps. */
+  /** The net effect of the jobs that ran: at most two changes for each counter. Expiries are timestamps. */
   readonly changes: readonly Change[];
   /** One result for each request. */
   readonly jobs: readonly JobResult[];
@@ -54,7 +62,10 @@ export interface GroupResult {
 export type JobResult =
   /** `response` is for the front end: a non-empty latin1 string of at most 4 MB. */
   | { readonly kind: "ran"; readonly response: string }
-  /** The job used counters that were not in the view. It has had no effect, and runs again with these keys added. */
+  /**
+   * The job, or an earlier job of its group, used a counter that was not in the view. The job has had no effect. `keys` are
+   * all keys that it used, assuming that the missing counters do not exist and that the earlier jobs take effect.
+   */
   | { readonly kind: "needsKeys"; readonly keys: readonly string[] }
   /** The round has run out of time. The job has had no effect, and runs in a later round. */
   | { readonly kind: "deferred" };

@@ -40,8 +40,8 @@ export interface NodeService {
    */
   writeNow(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult>;
   /**
-   * Runs Redis scripts at the leader, atomically and at most once. Like `writeNow`, the call fails at once while no leader
-   * is known, and the caller must check that the cluster has `SCRIPTS_VERSION`.
+   * Runs Redis scripts atomically and at most once. While no leader is known, a read-only job waits like a read, and any
+   * other job fails at once. The caller must check that the cluster has `SCRIPTS_VERSION`.
    */
   runScripts(job: ScriptJob): Promise<ScriptResult>;
   /** Adds scripts to the cache of this node and of the members that it can reach. */

@@ -95,7 +95,12 @@ export type Query =
       readonly resolved?: readonly Period[];
     }
   /** Reads several counters at once. */
-  | { readonly kind: "getMany"; readonly keys: readonly string[] }
+  | {
+      readonly kind: "getMany";
+      readonly keys: readonly string[];
+      /** Also asks whether one of these counters has changed after this revision of the state. */
+      readonly since?: { readonly revision: number; readonly keys: readonly string[] } | undefined;
+    }
   /**
    * Lists the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order.
    */
@@ -227,6 +232,10 @@ export type QueryAnswer =
       readonly kind: "getMany";
       readonly values: readonly (bigint | undefined)[];
       readonly revisions: readonly number[];
+      /** The revision of the whole state. */
+      readonly revision: number;
+      /** Set if a counter of the query's `since` may have changed. */
+      readonly hasChanged?: true;
       /**
        * The expiry time of each counter, in ms since 1970. Absent if none of the counters expires.
        */

@@ -16,7 +16,10 @@ export function runInMemory(node: Node, job: ScriptJob): Promise<ScriptResult> {
   return result;
 }
 
-async function run(node: Node, { keys: declared, request }: ScriptJob): Promise<ScriptResult> {
+async function run(
+  node: Node,
+  { keys: declared, request, seed, isReadOnly }: ScriptJob,
+): Promise<ScriptResult> {
   engine ??= new (await import("../../src/resp/scripting/engine.ts")).LuaScriptEngine();
   const keys = new Set(declared);
   for (;;) {
@@ -29,10 +32,11 @@ async function run(node: Node, { keys: declared, request }: ScriptJob): Promise<
       const isLive = row !== undefined && (row.expiresAt ?? time + 1) > time;
       counters.push(isLive ? row : { key, value: 0n, revision: 0 });
     }
-    const [group] = await engine.run({ time, groups: [{ counters, requests: [request] }] });
+    const [group] = await engine.run({ time, groups: [{ counters, requests: [request], seeds: [seed] }] });
     const result = defined(group?.jobs[0], "test: the job has a result");
     if (result.kind === "needsKeys") for (const key of result.keys) keys.add(key);
-    if (result.kind === "ran" && (await commit(node, group?.changes ?? [], counters))) return result;
+    if (result.kind !== "ran") continue;
+    if (isReadOnly || (await commit(node, group?.changes ?? [], counters))) return result;
   }
 }
 

@@ -218,7 +218,13 @@ export class MemoryService implements NodeService {
     if (query.kind === "getMany") {
       const rows = query.keys.map((key) => this.#table.read(key));
       const [values, ends] = [rows.map((row) => row?.value), rows.map((row) => row?.expiresAt)];
-      return { kind: "getMany", values, revisions: rows.map((row) => row?.revision ?? 0), ends };
+      return {
+        kind: "getMany",
+        values,
+        revisions: rows.map((row) => row?.revision ?? 0),
+        revision: this.#table.totals().revision,
+        ends,
+      };
     }
     if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);

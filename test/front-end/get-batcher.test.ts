@@ -7,7 +7,12 @@ it("asks once for all counters that are read within a turn, and tells each reade
   const gets = new GetBatcher(async ({ keys }) => {
     asked.push(keys);
     const values = keys.map((key) => (key === "none" ? undefined : BigInt(key.length)));
-    const answer = { kind: "getMany", values, revisions: keys.map((_, at) => at + 1) } as const;
+    const answer = {
+      kind: "getMany",
+      values,
+      revisions: keys.map((_, at) => at + 1),
+      revision: keys.length,
+    } as const;
     return { kind: "answer", answer, index: 7, term: 2, ageMs: 0 };
   }, setImmediate);
   const results = await Promise.all([gets.read("a"), gets.read("none"), gets.read("abc")]);

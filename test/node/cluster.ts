@@ -335,7 +335,14 @@ export class Cluster {
               rows.map((row) => row?.value),
               rows.map((row) => row?.revision ?? 0),
             ];
-            return { kind: "getMany" as const, values, revisions, ends: rows.map((row) => row?.expiresAt) };
+            const { revision } = member.table.totals();
+            return {
+              kind: "getMany" as const,
+              values,
+              revisions,
+              revision,
+              ends: rows.map((row) => row?.expiresAt),
+            };
           }
           if (query.kind !== "get") throw new Error(`${query.kind} is not asked here`);
           return { kind: "get" as const, row: member.table.counter(query.key) };

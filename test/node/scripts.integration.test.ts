@@ -51,7 +51,7 @@ afterEach(() => cluster.end());
 async function run({ service }: Machine, request: string, keys = request.split(" ")): Promise<string> {
   return await until(async () => {
     if (service.cluster.view.clusterVersion < 4) return undefined;
-    const result = await service.runScripts({ keys, request });
+    const result = await service.runScripts({ keys, request, seed: 1, caller: "", isReadOnly: false });
     if (result.kind === "ran") return result.response;
     return result.code === "NO_LEADER" ? undefined : result.code;
   }, "the script has run");
@@ -66,6 +66,17 @@ describe("scripts", { timeout: PATIENT_MS }, () => {
     expect(sorted(await Promise.all(jobs))).toEqual(upTo(150));
     expect(rounds.flatMap(({ groups }) => groups.flatMap(({ requests }) => requests))).toHaveLength(150);
     expect(rounds.length).toBeLessThan(20);
+  });
+
+  it("of a follower that has restarted are not mistaken for those of its previous process", async () => {
+    const [{ id }] = await cluster.followers();
+    for (const value of ["1", "2", "3"]) {
+      const follower = cluster.machine(id);
+      follower.service.scriptEngine = engine;
+      expect(await run(follower, "restarted")).toBe(value);
+      await cluster.crash(id);
+      await cluster.start(id);
+    }
   });
 
   it("run again with the keys that they did not declare", async () => {

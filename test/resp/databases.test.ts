@@ -113,6 +113,22 @@ it("applies permissions to the prefixed names", async () => {
   await operator.setAccess("everything");
 });
 
+it.each([
+  [["EVAL", "return 1", "0"], ":1\r\n"],
+  [["DBSIZE"], ":0\r\n"],
+])("lets %j wait for a node that is starting", async (request, reply) => {
+  const service = new MemoryService();
+  const read = service.read.bind(service);
+  let refusals = 3;
+  service.read = async (...query) =>
+    refusals-- > 0
+      ? { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 }
+      : read(...query);
+  const server = await serveMemory({ service, access: new Authenticator(new MemoryService(), []) });
+  onTestFinished(() => server.close(0));
+  expect(await new RedisConnection(server.port).ask(...request)).toBe(reply);
+});
+
 it("closes the connection if it cannot tell whether a SELECT is valid", async () => {
   const service = new MemoryService();
   service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "no leader", retryAfterMs: 1 };

@@ -73,6 +73,59 @@ it("does not let plain increments starve a script", LONG, async () => {
   expect(await client.ask("INCRBY", "hot", "0")).toBe(`:${length + 20}\r\n`);
 });
 
+it("keeps the random numbers of a script that restarts for an undeclared key", LONG, async () => {
+  const { follower } = await findRoles(cluster);
+  const sample = "if math.random() < 0.1 then redis.call('INCRBY', KEYS[1]..':n', 10) end";
+  const counts = Array.from({ length: 30 }, async () => {
+    const client = connect(follower);
+    for (let left = 100; left > 0; left--) expect(await client.ask("EVAL", sample, "1", "c")).toBe("$-1\r\n");
+  });
+  await Promise.all(counts);
+  // The expected count is 3,000, with a standard deviation of 164.
+  const count = Number((await connect(follower).ask("INCRBY", "c:n", "0")).slice(1));
+  expect(Math.abs(count - 3_000)).toBeLessThan(1_000);
+});
+
+it("aborts a transaction whose watched key two scripts have changed and changed back", LONG, async () => {
+  const [watcher, other] = [connect("n1"), connect("n2")];
+  await watcher.ask("SET", "watched", "5");
+  await watcher.ask("WATCH", "watched");
+  other.send(
+    ...["INCR", "DECR"].map((name) => ["EVAL", `return redis.call('${name}', KEYS[1])`, "1", "watched"]),
+  );
+  expect([await other.reply(), await other.reply()]).toEqual([":6\r\n", ":5\r\n"]);
+  await watcher.ask("MULTI");
+  await watcher.ask("INCR", "watched");
+  expect(await watcher.ask("EXEC")).toBe("*-1\r\n");
+});
+
+it("adds no log entry for a read-only script, or for a client that may not write", LONG, async () => {
+  const { leader, follower } = await findRoles(cluster);
+  const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
+  const { token } = await operator.createToken("reports", { read: [""] });
+  await operator.setAccess({ read: [""] });
+  onTestFinished(async () => void (await operator.setAccess("everything")));
+  const [reader, writer] = [connect(follower), connect(follower)];
+  await writer.ask("AUTH", operatorToken(SECRET));
+  await writer.ask("SET", "report", "7");
+  expect(await reader.ask("AUTH", token)).toBe("+OK\r\n");
+  const lastIndex = async () => {
+    const headers = { authorization: `Bearer ${operatorToken(SECRET)}` };
+    const response = await fetch(`${cluster.node(leader).url}/v1/cluster`, { headers });
+    return ((await response.json()) as { commit: number }).commit;
+  };
+  const before = await lastIndex();
+  const get = "return redis.call('GET', 'report')";
+  for (let left = 10; left > 0; left--) {
+    expect(await writer.ask("EVAL_RO", get, "0")).toBe("$1\r\n7\r\n");
+    expect(await reader.ask("EVAL", get, "0")).toBe("$1\r\n7\r\n");
+    expect(await reader.ask("EVAL", ADD, "1", "report")).toMatch(/^-NOPERM/);
+    expect(await reader.ask("SCRIPT", "LOAD", `return ${left}`)).toMatch(/^\$40/);
+  }
+  // An election would add an entry.
+  expect((await lastIndex()) - before).toBeLessThan(5);
+});
+
 it("stops an endless loop without any effect, and serves other clients", LONG, async () => {
   const { leader } = await findRoles(cluster);
   const [looping, other] = [connect(leader), connect(leader)];

@@ -5,7 +5,7 @@ import { describe, expect, it, vi } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
 import { decodeJob, encodeJob, type ScriptRequest } from "../../src/resp/scripting/job.ts";
 import { SCRIPT_HASHES } from "../../src/resp/scripts.ts";
-import type { NodeRefusal } from "../../src/service/index.ts";
+import type { NodeRefusal, ScriptJob } from "../../src/service/index.ts";
 import { serveRestricted, setSetting } from "./restricted.ts";
 
 const TEXT = "return ARGV[1]";
@@ -14,14 +14,14 @@ const NOSCRIPT = "-NOSCRIPT No matching script. Please use EVAL.\r\n";
 const BROKEN = "-ERR Error compiling script (new function): user_script:1: unexpected symbol\r\n";
 const [ADD = "", , GET = ""] = SCRIPT_HASHES;
 
-type Job = ScriptRequest & { readonly keys: readonly string[] };
+type Job = ScriptRequest & Pick<ScriptJob, "keys" | "seed" | "isReadOnly"> & { readonly turn: string };
 
 /** @param decide - returns a refusal, or the number of calls to run; all calls run by default. */
 async function start(decide: (job: Job) => NodeRefusal["code"] | number | undefined = () => undefined) {
   const { service, connect } = await serveRestricted({ anonymous: { read: [""], write: [""] } });
   const jobs: Job[] = [];
-  service.runScripts = async ({ keys, request }) => {
-    const job = { keys, ...decodeJob<ScriptRequest>(request) };
+  service.runScripts = async ({ request, caller: turn, ...fields }) => {
+    const job = { ...fields, turn, ...decodeJob<ScriptRequest>(request) };
     jobs.push(job);
     const decision = decide(job);
     if (typeof decision === "string")
@@ -61,7 +61,31 @@ it.for([
   expect(jobs).toEqual([]);
 });
 
+it("names the caller of a job, and marks the job as read-only if no call may write", async () => {
+  const { service, pipeline, jobs } = await start();
+  const [writing, reading] = [
+    ["EVAL", TEXT, "0"],
+    ["EVAL_RO", TEXT, "0"],
+  ];
+  await pipeline(reading, writing);
+  await pipeline(reading);
+  await setSetting(service, "access", { may: { increment: [""] } });
+  for (const token of ["writer", "reader"]) await pipeline(["AUTH", token], writing);
+  expect(jobs.map(({ turn, isReadOnly }) => [turn, isReadOnly])).toEqual([
+    ["address 127.0.0.1", false],
+    ["address 127.0.0.1", true],
+    ["token writer", false],
+    ["token reader", true],
+  ]);
+});
+
 describe("pipelined scripts", () => {
+  it("keep their seeds when they move to a later job", async () => {
+    const { pipeline, jobs } = await start(() => 2);
+    await pipeline(...calls(5));
+    expect(jobs.map(({ seed }) => seed - (jobs[0]?.seed ?? 0))).toEqual([0, 2, 4]);
+  });
+
   it("become one job, in which EVALSHA sees only the scripts before it", async () => {
     const { pipeline, jobs } = await start();
     const replies = await pipeline(

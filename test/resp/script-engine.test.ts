@@ -35,7 +35,8 @@ function job(
 }
 
 async function run(requests: readonly string[], engine: ScriptEngine = inProcess): Promise<GroupResult> {
-  const [result] = await engine.run({ time: TIME, groups: [{ counters: [A, B], requests }] });
+  const seeds = requests.map((_, at) => 1_000 * at);
+  const [result] = await engine.run({ time: TIME, groups: [{ counters: [A, B], requests, seeds }] });
   return result as GroupResult;
 }
 
@@ -83,15 +84,33 @@ it("deletes a counter before it creates it again, and limits an expiry to what t
 it("undoes a job that uses undeclared keys, and collects them all, even under pcall", async () => {
   stopClock();
   const { changes, jobs } = await run([
-    job([INCR, "pcall(redis.call, 'incr', 'x') redis.pcall('get', 'y')"]),
     job([INCR]),
-    job(["return redis.call('get', 'x')"]),
+    job([INCR, "pcall(redis.call, 'incr', 'x') redis.pcall('get', 'y')"]),
   ]);
-  expect([jobs[0], jobs[2]]).toEqual([
-    { kind: "needsKeys", keys: ["x", "y"] },
-    { kind: "needsKeys", keys: ["x"] },
-  ]);
+  expect(jobs[1]).toEqual({ kind: "needsKeys", keys: ["a", "x", "y"] });
   expect(changes).toMatchObject([{ key: "a", value: 6n }]);
+});
+
+it("predicts the keys of the jobs after a missing key, and undoes those jobs too", async () => {
+  stopClock();
+  const order = job(["redis.call('set', 'item:' .. redis.call('incr', 'a'), 1)"]);
+  const { changes, jobs } = await run([order, job([INCR]), order]);
+  expect(jobs).toEqual(
+    [["a", "item:6"], ["a"], ["a", "item:8"]].map((keys) => ({ kind: "needsKeys", keys })),
+  );
+  expect(changes).toEqual([]);
+});
+
+it("gives a call the same random numbers in each run, and in any job", async () => {
+  stopClock();
+  const draw = async (calls: number, seed: number) => {
+    const requests = [job(Array.from({ length: calls }, () => "return math.random(1e9)"))];
+    const [result] = await inProcess.run({ time: TIME, groups: [{ counters: [], requests, seeds: [seed] }] });
+    return response(result?.jobs[0])?.replies ?? [];
+  };
+  const replies = await draw(3, 50);
+  expect(new Set(replies).size).toBe(3);
+  expect(await draw(2, 51)).toEqual(replies.slice(1));
 });
 
 it("refuses writes of read-only scripts, and forbidden keys before they are loaded", async () => {

@@ -46,7 +46,7 @@ async function expectSameReplies(scripts: readonly string[], protocol: 2 | 3): P
       protocol,
       database: 0,
     });
-    const result = await service.runScripts({ keys, request });
+    const result = await service.runScripts({ keys, request, seed: 1, caller: "", isReadOnly: false });
     const ours = result.kind === "ran" ? decodeJob<ScriptResponse>(result.response).replies[0] : result;
     expect.soft(ours, source).toBe(await client.ask("EVAL", source, "2", ...keys, ...args));
   }

@@ -17,6 +17,16 @@ import { STATE_EVENTS } from "./sim-state.ts";
 import type { Standing } from "./standing.ts";
 import { SqliteRows } from "./state-file.ts";
 
+const SCRIPT_EVENTS = [
+  "scripts acknowledged",
+  "read-only scripts acknowledged",
+  "scripts with an unknown outcome",
+  "scripts that lacked a key",
+  "scripts deferred",
+  "script proposals",
+  "script locks",
+] as const;
+
 const CLUSTER_EVENTS = [
   "elections",
   "crashes",
@@ -152,6 +162,7 @@ export type Counted = (
   | typeof STATE_EVENTS
   | typeof FORWARDING_EVENTS
   | typeof REVOCATION_EVENTS
+  | typeof SCRIPT_EVENTS
   | typeof BILLING_CASES
 )[number];
 
@@ -161,6 +172,7 @@ const COUNTED: readonly Counted[] = [
   ...STATE_EVENTS,
   ...FORWARDING_EVENTS,
   ...REVOCATION_EVENTS,
+  ...SCRIPT_EVENTS,
   ...BILLING_CASES,
 ];
 

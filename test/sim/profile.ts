@@ -100,6 +100,9 @@ export interface Profile {
   readonly forward: number;
   /** The number of clients that pipeline forwarded writes. */
   readonly pipelines: number;
+  /** The number of clients that send scripts, and whether they may write. */
+  readonly scripts: number;
+  readonly scriptWrites: boolean;
   /** Mean ms between two request connections that break while their Raft link stays up. */
   readonly disconnectEveryMs: number;
   /** Mean ms between two times that all wall clocks go a year ahead, are corrected, and the cluster time is reset. */
@@ -142,6 +145,7 @@ const CACHES_BYTES = [200, 400, 800, 2_000, 10_000, INSTANT_WRITE_BACK.cacheByte
 const NO_FORWARDING = { forward: 0, pipelines: 0, disconnectEveryMs: 0 } as const;
 
 const CHANCE_OF_FORWARDING = 0.4;
+const CHANCE_OF_SCRIPTS = 0.5;
 const CHANCE_OF_BILLING = 0.3;
 const CHANCE_OF_SQLITE = 0.03;
 const CHANCE_OF_SLOW_DISKS = 0.1;
@@ -174,6 +178,8 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     ...INSTANT_WRITE_BACK,
     ...NO_FORWARDING,
     resetEveryMs: 0,
+    scripts: 0,
+    scriptWrites: false,
     billing: 0,
     tenants: false,
     revokeEveryMs: 0,
@@ -249,6 +255,12 @@ export function withDrawnForwarding(prng: Prng, profile: Profile): Profile {
       forwardedBytesMax: prng.pick([1, 400, 2_000, NODE_SETTINGS.forwardedBytesMax]),
     },
   };
+}
+
+/** On some of the seeds with forwarding, clients also send scripts. */
+export function withDrawnScripts(prng: Prng, profile: Profile): Profile {
+  if (profile.forward === 0 || !prng.chance(CHANCE_OF_SCRIPTS)) return profile;
+  return { ...profile, scripts: prng.between(1, 4), scriptWrites: prng.chance(0.85) };
 }
 
 const CHANCE_OF_RESETS = 0.15;

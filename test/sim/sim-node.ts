@@ -7,6 +7,7 @@ import { defined, type Prng } from "../../src/base/index.ts";
 import {
   type Bundle,
   Combiner,
+  type Command,
   commandVersion,
   encodeBundle,
   type Item,
@@ -21,6 +22,7 @@ import {
   type NodeSettings,
   type Response,
 } from "../../src/node/index.ts";
+import type { ScriptSubmitter } from "../../src/node/scripts/submit.ts";
 import type { EntriesToLoad, Message, NodeId, RaftSettings, SnapshotMeta } from "../../src/raft/index.ts";
 import { type AccessVersion, type BundleResult, resultOf, unpackResult } from "../../src/service/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
@@ -72,12 +74,25 @@ interface SimNodeOptions {
   readonly perils: Perils;
   /** Another version of the core to run. */
   readonly core?: typeof NodeReducer | undefined;
+  /** Set if clients send scripts. */
+  readonly scripts?:
+    | { createSubmitter(process: ScriptProcess): ScriptSubmitter; needsOwnBundle(command: Command): boolean }
+    | undefined;
   readonly send: (from: SimNode, message: Message) => void;
   readonly forward: (from: SimNode, forward: Forward) => void;
   /** Tells all others what its wall clock shows, ms since 1970. */
   readonly sendClock: (from: SimNode, clockMs: number) => void;
   readonly sendDigest: (from: SimNode, digest: StateDigest) => void;
   readonly sendSnapshot: (from: SimNode, to: NodeId, snapshot: StateFile) => void;
+}
+
+/** The parts of a running process that scripts use. */
+export interface ScriptProcess {
+  readonly reducer: NodeReducer;
+  readonly nowMs: () => number;
+  readonly later: (delayMs: number, happen: () => void) => void;
+  readonly step: (event: NodeEvent) => void;
+  readonly submit: (createEvent: (id: number) => NodeEvent, callback: (result: never) => void) => void;
 }
 
 type Ask = (id: number) => Attempt["event"];
@@ -130,6 +145,9 @@ export class SimNode {
   #accessVersion: AccessVersion;
   /** Sends the response to each pending bundle that a follower has forwarded, by request id. */
   readonly #responders: Map<number, (result: BundleResult) => void> = new Map();
+  #scripts: ScriptSubmitter | undefined;
+  /** The callback of each pending request of `#scripts`, by request id. */
+  readonly #scriptCallbacks: Map<number, (result: never) => void> = new Map();
   readonly #bundles: Map<
     number,
     { readonly writes: readonly BundledWrite[]; readonly items: readonly Item[] }
@@ -235,6 +253,7 @@ export class SimNode {
       senderId: seed,
       settings: this.#options.node,
     });
+    this.#scripts = this.#options.scripts?.createSubmitter(this.#scriptProcess(this.reducer));
     perils.onRecovery(this, recovered);
     observer.started(this);
     this.#tick(this.boot);
@@ -252,6 +271,7 @@ export class SimNode {
     this.#waiting.clear();
     this.#bundles.clear();
     this.#responders.clear();
+    this.#scriptCallbacks.clear();
     this.#gathered = [];
     this.#combiner = new Combiner();
     this.#machine.crash();
@@ -318,9 +338,28 @@ export class SimNode {
     const { forward, failFast, ...bundle } = sent;
     const id = ++this.#requests;
     this.#when(this.boot, () => {
+      if (bundle.isScript === true) return this.#scripts?.serve({ bundle, origin }, respond);
       this.#responders.set(id, respond);
       this.#step({ kind: "write", id, bundle, origin });
     });
+  }
+
+  /** Calls `use` once the process is not paused, and never if it dies first. */
+  withScripts(use: (submitter: ScriptSubmitter) => void): void {
+    this.#when(this.boot, () => use(defined(this.#scripts, "sim: the process runs scripts")));
+  }
+
+  #scriptProcess(reducer: NodeReducer): ScriptProcess {
+    return {
+      reducer,
+      nowMs: () => this.clock.ms,
+      later: (delayMs, happen) => this.#later(delayMs, happen),
+      step: (event) => this.#step(event),
+      submit: (createEvent, callback) => {
+        this.#scriptCallbacks.set(++this.#requests, callback);
+        this.#step(createEvent(this.#requests));
+      },
+    };
   }
 
   get #clusterVersion(): number {
@@ -332,11 +371,13 @@ export class SimNode {
     id: number,
     { command, forwarding, accessVersion }: Attempt["event"] & { readonly kind: "write" },
   ): void {
-    if (forwarding !== this.#forwarding || accessVersion !== this.#accessVersion) this.#sendBundle();
+    const isAlone = this.#options.scripts?.needsOwnBundle(command) === true;
+    if (isAlone || forwarding !== this.#forwarding || accessVersion !== this.#accessVersion)
+      this.#sendBundle();
     this.#accessVersion = accessVersion;
     this.#forwarding = forwarding;
     this.#gathered.push({ id, ticket: this.#combiner.add(command) });
-    if (this.#gathered.length === BUNDLE_COMMANDS_MAX) this.#sendBundle();
+    if (isAlone || this.#gathered.length === BUNDLE_COMMANDS_MAX) this.#sendBundle();
     else if (this.#gathered.length === 1) {
       this.#later(this.#options.prng.real() * BUNDLE_MS, () => this.#sendBundle());
     }
@@ -480,6 +521,11 @@ export class SimNode {
 
   #respond(responses: readonly Response[]): void {
     for (const response of responses) {
+      const callback = this.#scriptCallbacks.get(response.id);
+      if (this.#scriptCallbacks.delete(response.id)) {
+        callback?.(response.result as never);
+        continue;
+      }
       if (response.kind !== "write") {
         this.#answer(response);
         continue;

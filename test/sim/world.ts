@@ -33,10 +33,12 @@ import {
   withDrawnForwarding,
   withDrawnResets,
   withDrawnRevocations,
+  withDrawnScripts,
 } from "./profile.ts";
 import { RequestConnections } from "./request-connections.ts";
 import { Revocations } from "./revocations.ts";
 import { Roster } from "./roster.ts";
+import { ScriptClients } from "./script-clients.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
 import { Views } from "./views.ts";
@@ -99,6 +101,7 @@ export class World {
   readonly #courier: Courier;
   readonly #connections: RequestConnections;
   readonly #pipelines: Pipelines;
+  readonly #scripts: ScriptClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -149,6 +152,7 @@ export class World {
       views: this.#views,
     });
     this.#pipelines = new Pipelines({ ...known, prng: stream("pipelines") });
+    this.#scripts = new ScriptClients({ ...known, prng: stream("script clients"), log: this.#log });
     this.#operator = new Operator({
       ...known,
       prng: stream("operator"),
@@ -184,7 +188,8 @@ export class World {
     const forwarding = withDrawnForwarding(this.#stream("forwarding"), onDisks);
     const revoking = withDrawnRevocations(this.#stream("revocations"), forwarding);
     const resets = withDrawnResets(this.#stream("clock resets"), revoking);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), resets), ...profile };
+    const scripts = withDrawnScripts(this.#stream("scripts"), resets);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), scripts), ...profile };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, node: { ...drawn.node, ...whole.node } };
   }
@@ -205,6 +210,7 @@ export class World {
       this.#clusterTime = timeAfterReset(executions) ?? Math.max(this.#clusterTime, time);
     };
     const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
+    watchers.push((_, executions) => this.#scripts.checker.applied(executions));
     return all([
       ...extra,
       this.#standing.observer,
@@ -212,6 +218,7 @@ export class World {
       { drained: (node, effects) => this.#clients.lookFor(node, effects) },
       this.#nemesis.observer,
       this.#announcer.observer,
+      this.#scripts.observer,
       ...checkersOf({
         seed: this.#seed,
         profile: this.profile,
@@ -264,6 +271,7 @@ export class World {
         : 1,
       reportsPauses: profile.revokeEveryMs > 0,
       perils: this.#nemesis.perils,
+      scripts: profile.scripts > 0 ? this.#scripts : undefined,
       send: (from, sent) => {
         const message = this.#network.carry(sent);
         const { to, kind } = message;
@@ -305,6 +313,7 @@ export class World {
     const shared = { queue: this.#queue, profile: this.profile, roster: this.#roster };
     const revocations = new Revocations({ ...shared, prng: this.#stream("token clients") });
     revocations.start();
+    this.#scripts.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
@@ -325,11 +334,13 @@ export class World {
     this.#operator.finish();
     this.#announcer.calm();
     this.#clients.stopAfter(CLOSING_OPERATIONS);
+    this.#scripts.finish(this.#connections);
     const { nodes } = this.#roster;
     const changed = (): boolean => this.#operator.idle && !this.#announcer.isOpen;
-    const isOver = (): boolean => this.#clients.idle && changed() && isOne(nodes, this.#log);
+    const served = (): boolean => this.#clients.idle && this.#scripts.isIdle;
+    const isOver = (): boolean => served() && changed() && isOne(nodes, this.#log);
     this.#queue.run(this.#queue.now + CONVERGE_MS, isOver);
-    converged(nodes, this.#log, { clients: this.#clients.idle, operator: changed() });
+    converged(nodes, this.#log, { clients: served(), operator: changed() });
     this.#observer.ended(nodes);
     this.#checkTraffic();
     this.#tryAvailability();
@@ -344,7 +355,8 @@ export class World {
   }
 
   get #forwards(): boolean {
-    return this.profile.forward > 0 || this.profile.pipelines > 0 || this.profile.revokeEveryMs > 0;
+    const { forward, pipelines, revokeEveryMs, scripts } = this.profile;
+    return forward > 0 || pipelines > 0 || revokeEveryMs > 0 || scripts > 0;
   }
 
   /** Heals only a majority, which must then serve and agree. */

@@ -92,6 +92,13 @@ export class ChangeHistory {
     return { changes: [...found.values()], upTo: revision, revision, since };
   }
 
+  /** Whether one of the keys has changed after revision `after`, or the history does not reach back that far. */
+  mayInclude(keys: ReadonlySet<string>, after: number): boolean {
+    for (let at = this.#firstAfter(after); at < this.#length; at++)
+      if (keys.has(this.#keys[at] as string)) return true;
+    return after < this.#since;
+  }
+
   #change(at: number): CounterChange {
     const change = {
       key: this.#keys[at] as string,

@@ -136,6 +136,17 @@ export class WorkingSet {
     return this.#isVisible(row) ? row : undefined;
   }
 
+  /** Returns false only if {@link read} gives the same result for each of the keys as it did at `revision`. */
+  mayHaveChanged(keys: readonly string[], revision: number): boolean {
+    // A counter that has expired gets its new revision only when it is removed.
+    const isHidden = (key: string): boolean => {
+      const row = this.counterRows.row(this.counterRows.load(key));
+      this.evict();
+      return row !== undefined && !this.#isVisible(row);
+    };
+    return this.history.mayInclude(new Set(keys), revision) || keys.some(isHidden);
+  }
+
   /**
    * Returns the counters whose key starts with `prefix` and sorts after `after`, as clients see them, by key.
    * @param limit - the maximum number of rows; at least 1.

@@ -1,12 +1,17 @@
 /**
  * Gets a client's scripts run, at the node that received them. A follower forwards each attempt like a write, so the
- * attempt takes effect at most once even if the leader dies (decide/forwarded-writes.ts).
+ * attempt takes effect at most once even if the leader dies (decide/forwarded-writes.ts). A read-only job is never
+ * forwarded (read-only.ts).
  */
 
+import { defined, SCRIPT_CALLERS_VERSION } from "../../base/index.ts";
 import { type Bundle, countOutcomes } from "../../counter/index.ts";
 import type { BundleResult, NodeRefusal, ScriptJob, ScriptResult } from "../../service/index.ts";
+import type { Forward } from "../decide/events.ts";
 import { overloaded, unknown } from "../decide/refusals.ts";
-import type { ScriptAttempt } from "./scheduler.ts";
+import type { ScriptHost } from "./host.ts";
+import { runAsRead } from "./read-only.ts";
+import { CONFLICTS_BEFORE_LOCK, type ScriptAttempt, ScriptScheduler } from "./scheduler.ts";
 
 /** The leader locks the keys from the fourth attempt on. Later attempts fail only if a counter or a hold expires meanwhile. */
 const ATTEMPTS_MAX = 20;
@@ -18,32 +23,78 @@ const UPGRADE_PENDING: NodeRefusal = {
   retryAfterMs: 250,
 };
 
-/** Submits a job again after each failed guard, and never after an unknown outcome. */
-export async function runToCompletion(
-  job: ScriptJob,
-  submit: (attempt: ScriptAttempt) => Promise<BundleResult>,
-): Promise<ScriptResult> {
-  for (let conflicts = 0; conflicts < ATTEMPTS_MAX; conflicts++) {
-    const result = await submit({ keys: job.keys, request: job.request, conflicts });
-    if (result.kind === "redirect") return UPGRADE_PENDING;
-    if (result.kind === "failed") return result;
-    if (countOutcomes(result.outcomes).done === 0) continue;
-    if (result.note === undefined) return unknown("the leader's response was lost");
-    return { kind: "ran", response: result.note };
+export class ScriptSubmitter {
+  readonly #host: ScriptHost;
+  readonly #scheduler: ScriptScheduler;
+
+  constructor(host: ScriptHost) {
+    this.#host = host;
+    this.#scheduler = new ScriptScheduler(host);
   }
-  return overloaded("writes");
+
+  /** Runs a job of this node's client, and calls `callback` once. */
+  run(job: ScriptJob, callback: (result: ScriptResult) => void): void {
+    if (!job.isReadOnly) return this.#attempt(job, 0, callback);
+    this.#read(job, (result) => callback(defined(result, "scripts: a read-only job has no effects")));
+  }
+
+  /** Runs an attempt that a follower has forwarded, and calls `callback` once. */
+  serve(
+    { bundle, origin }: Pick<Forward, "bundle" | "origin">,
+    callback: (result: BundleResult) => void,
+  ): void {
+    const defaults = { seed: this.#host.drawSeed(), caller: `node ${origin.sender}` };
+    this.#scheduler.submit({ ...defaults, ...fromScriptBundle(bundle) }, origin, callback);
+  }
+
+  #read(job: ScriptJob, callback: (result: ScriptResult | undefined) => void): void {
+    runAsRead({ host: this.#host, scheduler: this.#scheduler }, job, callback);
+  }
+
+  /** Submits a job again after each failed guard, and never after an unknown outcome. */
+  #attempt(job: ScriptJob, conflicts: number, callback: (result: ScriptResult) => void): void {
+    if (conflicts === ATTEMPTS_MAX) return callback(overloaded("writes"));
+    const onResult = (result: BundleResult): void => {
+      if (result.kind === "redirect") return callback(UPGRADE_PENDING);
+      if (result.kind === "failed") return callback(result);
+      if (countOutcomes(result.outcomes).done === 0) return this.#retry(job, conflicts + 1, callback);
+      if (result.note === undefined) return callback(unknown("the leader's response was lost"));
+      callback({ kind: "ran", response: result.note });
+    };
+    const attempt = { ...job, conflicts };
+    if (this.#host.leadingTerm() !== undefined) this.#scheduler.submit(attempt, undefined, onResult);
+    else this.#host.forward(toScriptBundle(attempt, this.#host.clusterVersion()), onResult);
+  }
+
+  /** No lock holds back expiry. So a job whose guard has failed under a lock is tried as a read, which needs no guard. */
+  #retry(job: ScriptJob, conflicts: number, callback: (result: ScriptResult) => void): void {
+    if (conflicts <= CONFLICTS_BEFORE_LOCK) return this.#attempt(job, conflicts, callback);
+    this.#read(job, (result) => {
+      if (result?.kind === "ran") callback(result);
+      else this.#attempt(job, conflicts, callback);
+    });
+  }
 }
 
 /** Wraps an attempt in a bundle that a follower forwards. The leader turns it into one item of a log entry. */
-export function toScriptBundle({ keys, conflicts, request }: ScriptAttempt): Bundle {
+function toScriptBundle(
+  { keys, conflicts, seed, caller, request }: ScriptAttempt,
+  clusterVersion: number,
+): Bundle {
+  const head =
+    clusterVersion >= SCRIPT_CALLERS_VERSION ? { conflicts, seed, caller, keys } : [conflicts, ...keys];
   // JSON has no line break, so the first one ends the head.
-  const data = Buffer.from(`${JSON.stringify([conflicts, ...keys])}\n${request}`);
+  const data = Buffer.from(`${JSON.stringify(head)}\n${request}`);
   return { data, items: 1, commands: 1, bytes: data.length, isScript: true, forward: true, failFast: true };
 }
 
-export function fromScriptBundle({ data }: Bundle): ScriptAttempt {
+/** A job from before `SCRIPT_CALLERS_VERSION` has neither a seed nor a caller. */
+function fromScriptBundle({ data }: Bundle): Omit<ScriptAttempt, "seed" | "caller"> {
   const text = Buffer.from(data.buffer, data.byteOffset, data.length).toString();
   const end = text.indexOf("\n");
-  const [conflicts, ...keys] = JSON.parse(text.slice(0, end)) as [number, ...string[]];
-  return { keys, conflicts, request: text.slice(end + 1) };
+  const request = text.slice(end + 1);
+  const head = JSON.parse(text.slice(0, end)) as Omit<ScriptAttempt, "request"> | [number, ...string[]];
+  if (!Array.isArray(head)) return { ...head, request };
+  const [conflicts, ...keys] = head;
+  return { keys, conflicts, request };
 }

@@ -1,7 +1,14 @@
 /** One attempt at a round: turns its jobs into tasks for the interpreter, and collects their results. */
 
+import { hash52 } from "../../base/index.ts";
 import { ScratchView } from "../../counter/index.ts";
-import { type GroupResult, type JobResult, type ScriptRound, threadCpuUsage } from "../../service/index.ts";
+import {
+  type GroupResult,
+  type JobResult,
+  SCRIPT_KEYS_MAX,
+  type ScriptRound,
+  threadCpuUsage,
+} from "../../service/index.ts";
 import { error } from "../replies.ts";
 import { callCommand, FAILURES_MAX, type JobContext } from "./calls.ts";
 import type { LuaResult, LuaTask } from "./interpreter.ts";
@@ -20,8 +27,8 @@ export interface Cutoff {
   readonly scripts: number;
   /** If set, the next script fails with this error, without running. */
   readonly error?: string;
-  /** The keys outside the view that the failed script's job has used. */
-  readonly missing?: readonly string[];
+  /** The keys that the failed script's job has used. */
+  readonly used?: readonly string[];
 }
 
 type Steps<Result> = Generator<LuaTask, Result, LuaResult>;
@@ -43,26 +50,28 @@ export class Attempt {
     this.#cutoff = cutoff;
   }
 
-  /** The keys outside the view that the current job has used. */
-  get missing(): string[] {
-    return [...(this.#view?.missing ?? [])];
+  /** The keys that the current job has used. */
+  get used(): string[] {
+    return [...(this.#view?.used ?? [])];
   }
 
   *tasks(): Steps<void> {
     const { groups, time } = this.#round;
     this.#deadlineMs = performance.now() + ROUND_MS;
-    for (const { counters, requests } of groups) {
+    for (const { counters, requests, seeds } of groups) {
       const view = new ScratchView(counters, time);
       this.#view = view;
       const jobs: JobResult[] = [];
-      for (const text of requests) {
-        if (this.#isOver()) jobs.push({ kind: "deferred" });
-        else
-          jobs.push(
-            yield* this.#runJob({ view, time, request: decodeJob<ScriptRequest>(text), failures: [] }),
-          );
+      // After a missing key, the later jobs still run, on top of the guessed effects. Each then finds the keys that it
+      // will need when its predecessors have run, so the next round can finish all of them.
+      for (const [at, text] of requests.entries()) {
+        if (this.#isOver() || view.missing.size >= SCRIPT_KEYS_MAX) jobs.push({ kind: "deferred" });
+        else {
+          const job = { view, time, request: decodeJob<ScriptRequest>(text), failures: [] };
+          jobs.push(yield* this.#runJob(job, seeds[at] ?? 0));
+        }
       }
-      this.results.push({ changes: view.changes(), jobs });
+      this.results.push({ changes: view.finish(), jobs });
     }
   }
 
@@ -73,17 +82,19 @@ export class Attempt {
     return next > 0 && performance.now() > this.#deadlineMs;
   }
 
-  *#runJob(job: JobContext): Steps<JobResult> {
+  *#runJob(job: JobContext, seed: number): Steps<JobResult> {
     const { view, request, failures } = job;
     const replies: string[] = [];
     let bytes = 0;
     view.begin();
-    for (const call of request.calls) {
+    for (const [at, call] of request.calls.entries()) {
       this.cpuAtStart = threadCpuUsage();
       this.position++;
       const cutoff = this.position === this.#cutoff?.scripts ? this.#cutoff : undefined;
       const reply =
-        cutoff === undefined ? formatResult(job, call, yield toTask(job, call)) : fail(job, cutoff);
+        cutoff === undefined
+          ? formatResult(job, call, yield toTask(job, call, seed + at))
+          : fail(job, cutoff);
       replies.push(reply);
       bytes += reply.length;
       if (bytes > JOB_REPLY_BYTES || failures.length >= FAILURES_MAX || this.#isOver()) break;
@@ -93,26 +104,26 @@ export class Attempt {
         kind: "ran",
         response: encodeJob(failures.length === 0 ? { replies } : { replies, failures }),
       };
-    const keys = this.missing;
-    view.undo();
-    return { kind: "needsKeys", keys };
+    return { kind: "needsKeys", keys: this.used };
   }
 }
 
 /** A script that exceeded its budget on guessed values gets another chance with the real ones. */
 function fail({ view, failures }: JobContext, cutoff: Cutoff): string {
-  for (const key of cutoff.missing ?? []) view.perform({ kind: "read", key });
+  for (const key of cutoff.used ?? []) view.perform({ kind: "read", key });
   failures.push({ kind: "budget" });
   return error(cutoff.error ?? "");
 }
 
-function toTask(job: JobContext, call: ScriptCall): LuaTask {
+function toTask(job: JobContext, call: ScriptCall, seed: number): LuaTask {
   const text = job.request.sources[call.sha] ?? "";
   const shebang = SHEBANG.exec(text)?.[0] ?? "";
   const isReadOnly = call.isReadOnly === true || shebang.includes("no-writes");
   return {
     source: text.slice(shebang.length),
     protocol: job.request.protocol,
+    // Consecutive seeds would give similar first numbers.
+    seed: hash52([seed]) % 2 ** 31,
     input: call.isCompileOnly === true ? undefined : call,
     command: (request) => callCommand(job, request, isReadOnly),
   };

@@ -47,7 +47,7 @@ export class LuaScriptEngine implements ScriptEngine {
       const attempt = new Attempt(round, cutoff);
       const interruption = await this.#interpreter.run(attempt.tasks(), isSupervised ? undefined : timeoutMs);
       if (interruption === undefined) return attempt.results;
-      const { position, missing } = attempt;
+      const { position, used } = attempt;
       const { user, system } = threadCpuUsage(attempt.cpuAtStart);
       const hasBegun = position >= 0 && position !== cutoff?.scripts;
       if (interruption === "time" && (!hasBegun || user + system < CPU_MS * 1_000)) {
@@ -62,7 +62,7 @@ export class LuaScriptEngine implements ScriptEngine {
         cutoff = { scripts: position };
       } else {
         const error = `ERR Script exceeded its budget of ${BUDGETS[interruption]}. Nothing was changed.`;
-        cutoff = { scripts: position, error, missing };
+        cutoff = { scripts: position, error, used };
       }
     }
   }

@@ -16,6 +16,8 @@ const INSTRUCTIONS_MIN_MS = 10;
 export interface LuaTask {
   readonly source: string;
   readonly protocol: Protocol;
+  /** The seed of `math.random`, below 2^31. */
+  readonly seed: number;
   /** `KEYS` and `ARGV`; undefined if the script is only to be compiled. */
   readonly input: { readonly keys: readonly string[]; readonly args: readonly string[] } | undefined;
   /** Executes a command of the script, and returns its RESP2 reply. */
@@ -156,10 +158,9 @@ class Sequence {
       return null;
     }
     this.#task = step.value;
-    const { source, protocol, input } = step.value;
+    const { source, protocol, seed, input } = step.value;
     const id = this.#instance.scriptId(source);
     if (input === undefined) return [id];
-    const seed = Math.floor(Math.random() * 2 ** 31);
     return [id, protocol, seed, input.keys.map(bytes), input.args.map(bytes)];
   }
 }

@@ -35,6 +35,7 @@ import type {
 import type { CommitThread } from "./commit-thread.ts";
 import { type Commit, Committer } from "./committer.ts";
 import { readFewHolds } from "./holds.ts";
+import { readMany } from "./read-many.ts";
 import { boundedRows } from "./scan.ts";
 import {
   createState,
@@ -244,14 +245,7 @@ export class StateDatabase {
 
   #runQuery(query: Query): QueryAnswer {
     if (query.kind === "get") return { kind: "get", row: this.#opened.table.read(query.key) };
-    if (query.kind === "getMany") {
-      const rows = query.keys.map((key) => this.#opened.table.read(key));
-      const values = rows.map((row) => row?.value);
-      const revisions = rows.map((row) => row?.revision ?? 0);
-      const ends = rows.map((row) => row?.expiresAt);
-      const hasExpiry = ends.some((end) => end !== undefined);
-      return { kind: "getMany", values, revisions, ...(hasExpiry ? { ends } : {}) };
-    }
+    if (query.kind === "getMany") return readMany(this.#opened.table, query);
     if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#opened.table, query) };
     if (query.kind === "changes") {
       const { after, limit } = query;

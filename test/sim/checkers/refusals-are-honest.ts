@@ -39,7 +39,9 @@ export function refusalsAreHonest(reference: Reference): Partial<Observer> {
     },
     ended() {
       const inLog = new Map<string, number>();
-      for (const { text } of reference.executions()) inLog.set(text, (inLog.get(text) ?? 0) + 1);
+      // Only the script scheduler writes lists, and scripts-are-serializable.ts checks them.
+      for (const { text, command } of reference.executions())
+        if (command.operation.kind !== "list") inLog.set(text, (inLog.get(text) ?? 0) + 1);
       for (const [text, times] of inLog) {
         const { asked, refused } = tally(text);
         if (times > asked - refused) {

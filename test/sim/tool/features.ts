@@ -63,6 +63,8 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   pipelines: { pipelines: 0 },
   disconnectEveryMs: { disconnectEveryMs: 0 },
   resetEveryMs: { resetEveryMs: 0 },
+  scripts: { scripts: 0 },
+  scriptWrites: { scriptWrites: false },
   billing: { billing: 0 },
   tenants: { tenants: false },
   revokeEveryMs: { revokeEveryMs: 0 },
