@@ -99,8 +99,9 @@ export class LocalService implements NodeService, NodeView {
     time: () => this.#running?.reducer.knownTime(performance.now()),
     // An exception in the callback is a bug. It stays unhandled, and ends the process.
     run: (round, callback) => void Promise.resolve(this.#currentEngine()?.run(round)).then(callback),
-    read: (query, consistency, callback) =>
-      this.#submit((id) => ({ kind: "read", id, query, consistency }), callback),
+    isAccessOutdated: (version) => this.#running?.reducer.isAccessOutdated(version) ?? true,
+    read: (query, consistency, callback, accessVersion) =>
+      this.#submit((id) => ({ kind: "read", id, query, consistency, accessVersion }), callback),
     write: (write, callback) => this.#submit((id) => ({ kind: "scriptWrite", id, write }), callback),
     forward: (bundle, callback) => this.writeBundle(bundle, callback),
     unlock: () => this.#running?.driver.feed({ kind: "unlock" }),

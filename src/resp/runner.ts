@@ -324,7 +324,8 @@ export class Runner {
       const refusal = isSupported ? undefined : await checkClusterVersion(cluster, SCRIPTS_VERSION, 0);
       if (refusal?.kind === "failed" && refusal.code === "NO_LEADER") return refusal;
       if (refusal !== undefined) throw new CommandError(SCRIPTS_NEED_UPGRADE);
-      const result = await this.#service.runScripts({ ...job, caller: this.#identity.fairnessKey });
+      const caller = this.#identity.fairnessKey;
+      const result = await this.#service.runScripts({ ...job, caller, accessVersion: this.#accessVersion });
       if (result.kind === "failed" && result.code === "INVALID_BODY")
         throw new Inadmissible(`ERR ${result.detail}`);
       return result;

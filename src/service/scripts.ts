@@ -24,6 +24,8 @@ export interface ScriptJob {
   readonly caller: string;
   /** Set only if the engine refuses every write of the job. Such a job never adds a log entry. */
   readonly isReadOnly: boolean;
+  /** The version of the access rules that the permissions in `request` come from (see `AccessVersion`). */
+  readonly accessVersion?: number | undefined;
 }
 
 /** Runs scripts outside the main thread. */

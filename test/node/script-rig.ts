@@ -106,6 +106,7 @@ export class ScriptRig {
       drawSeed: () => 1_000_000 + this.#seeds++,
       clusterVersion: () => this.clusterVersion,
       leadingTerm: () => (isLeader ? this.term : undefined),
+      isAccessOutdated: () => false,
       time: () => this.#time,
       run: (round, callback) => this.#run(round, callback),
       read: (query, consistency, callback) => {

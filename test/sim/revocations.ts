@@ -34,6 +34,8 @@ export class Revocations {
   readonly #options: RevocationsOptions;
   /** The version of the rules that the front end of each process has cached. */
   readonly #cached: Map<SimNode, { readonly boot: number; readonly version: number }> = new Map();
+  /** The index of the last acknowledged change that takes a permission away. */
+  #revokedAt = 0;
   #writes = 0;
   #isStopped = false;
 
@@ -50,6 +52,13 @@ export class Revocations {
 
   stop(): void {
     this.#isStopped = true;
+  }
+
+  /** Gives some requests of other clients the access version of the node's front end. */
+  authorize(node: SimNode): { readonly accessVersion?: number; readonly isOutdated: boolean } {
+    const cached = this.#cached.get(node);
+    if (cached?.boot !== node.boot || this.#options.prng.chance(0.5)) return { isOutdated: false };
+    return { accessVersion: cached.version, isOutdated: cached.version < this.#revokedAt };
   }
 
   #repeat(gapMsMax: number, act: (node: SimNode) => void): void {
@@ -73,10 +82,12 @@ export class Revocations {
     ]);
     node.request(
       (id) => ({ kind: "write", id, command: { operation }, forwarding: "wait" }),
-      (result) => {
+      (answer) => {
+        const result = answer as WriteResult;
+        if (result.kind !== "applied") return;
+        if (operation.ifAbsent !== true) this.#revokedAt = Math.max(this.#revokedAt, result.index);
         // The first request after the acknowledgement is the most likely to find an outdated node.
-        if ((result as WriteResult).kind === "applied")
-          this.#options.queue.after(0, () => this.#requestEverywhere());
+        this.#options.queue.after(0, () => this.#requestEverywhere());
       },
     );
   }

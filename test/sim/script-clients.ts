@@ -16,10 +16,12 @@ import type { Observer } from "./observer.ts";
 import { pipelinedNumber } from "./pipelines.ts";
 import type { Profile } from "./profile.ts";
 import type { RequestConnections } from "./request-connections.ts";
+import type { Revocations } from "./revocations.ts";
 import type { Roster } from "./roster.ts";
 import { decodeResults, encodeCalls, type ProgramCall, runRound } from "./script-engine.ts";
 import { CONTENDED_KEYS, PROGRAMS, type ProgramName, RUN_KEY, runProgram } from "./script-programs.ts";
 import type { ScriptProcess, SimNode } from "./sim-node.ts";
+import { Violation } from "./violation.ts";
 
 const NAMES = Object.keys(PROGRAMS) as ProgramName[];
 const BURST_MAX = 10;
@@ -38,6 +40,7 @@ interface ScriptClientsOptions {
   readonly roster: Roster;
   readonly log: CommittedLog;
   readonly coverage: Coverage;
+  readonly revocations: Pick<Revocations, "authorize">;
 }
 
 export class ScriptClients {
@@ -91,8 +94,9 @@ export class ScriptClients {
         const ms = prng.chance(CHANCES.slowRound) ? ROUND_MS.slow : ROUND_MS.usual;
         later(prng.real() * ms, () => callback(this.#run(round)));
       },
-      read: (query, consistency, callback) =>
-        submit((id) => ({ kind: "read", id, query, consistency }), callback),
+      isAccessOutdated: (version) => reducer.isAccessOutdated(version),
+      read: (query, consistency, callback, accessVersion) =>
+        submit((id) => ({ kind: "read", id, query, consistency, accessVersion }), callback),
       write: (write, callback) => {
         coverage.count(write.locks === undefined ? "script proposals" : "script locks");
         submit((id) => ({ kind: "scriptWrite", id, write }), callback);
@@ -160,10 +164,19 @@ export class ScriptClients {
     const keepsSeed = (node.reducer?.clusterVersion ?? 0) >= SCRIPT_CALLERS_VERSION;
     for (const call of calls) this.checker.asked({ ...call, isReadOnly, keepsSeed, committed: log.last });
     this.#pending.set(node, (this.#pending.get(node) ?? 0) + 1);
-    submitter.run({ ...encodeCalls(calls, isReadOnly), seed: prng.next(), caller }, (result) => {
-      this.#pending.set(node, (this.#pending.get(node) ?? 0) - 1);
-      this.#finish(calls, result, isReadOnly);
-    });
+    const { accessVersion, isOutdated } = this.#options.revocations.authorize(node);
+    submitter.run(
+      { ...encodeCalls(calls, isReadOnly), seed: prng.next(), caller, accessVersion },
+      (result) => {
+        if (isOutdated && result.kind === "ran")
+          throw new Violation(
+            "a revocation holds",
+            `${node.id} ran a script under the rules at ${accessVersion}`,
+          );
+        this.#pending.set(node, (this.#pending.get(node) ?? 0) - 1);
+        this.#finish(calls, result, isReadOnly);
+      },
+    );
   }
 
   #finish(calls: readonly ProgramCall[], result: ScriptResult, isReadOnly: boolean): void {

@@ -102,6 +102,7 @@ export class World {
   readonly #connections: RequestConnections;
   readonly #pipelines: Pipelines;
   readonly #scripts: ScriptClients;
+  readonly #revocations: Revocations;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -152,7 +153,14 @@ export class World {
       views: this.#views,
     });
     this.#pipelines = new Pipelines({ ...known, prng: stream("pipelines") });
-    this.#scripts = new ScriptClients({ ...known, prng: stream("script clients"), log: this.#log });
+    const revocations = new Revocations({ ...known, prng: stream("token clients") });
+    this.#revocations = revocations;
+    this.#scripts = new ScriptClients({
+      ...known,
+      prng: stream("script clients"),
+      log: this.#log,
+      revocations,
+    });
     this.#operator = new Operator({
       ...known,
       prng: stream("operator"),
@@ -310,9 +318,7 @@ export class World {
     this.#clients.start();
     if (this.#forwards) this.#connections.start();
     this.#pipelines.start();
-    const shared = { queue: this.#queue, profile: this.profile, roster: this.#roster };
-    const revocations = new Revocations({ ...shared, prng: this.#stream("token clients") });
-    revocations.start();
+    this.#revocations.start();
     this.#scripts.start();
     this.#operator.start();
     this.#announcer.start();
@@ -325,7 +331,7 @@ export class World {
     });
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
-    revocations.stop();
+    this.#revocations.stop();
     this.#roster.keep();
     this.#tryMajority();
     this.#nemesis.heal();

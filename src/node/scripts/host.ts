@@ -1,6 +1,13 @@
 import type { Bundle } from "../../counter/index.ts";
 import type { Term } from "../../raft/index.ts";
-import type { BundleResult, Consistency, GroupResult, ReadResult, ScriptRound } from "../../service/index.ts";
+import type {
+  AccessVersion,
+  BundleResult,
+  Consistency,
+  GroupResult,
+  ReadResult,
+  ScriptRound,
+} from "../../service/index.ts";
 import type { Query } from "../../store/index.ts";
 import type { ScriptWrite } from "../decide/events.ts";
 
@@ -18,11 +25,18 @@ export interface ScriptHost {
   clusterVersion(): number;
   /** The term that this node leads, if any. */
   leadingTerm(): Term | undefined;
+  /** Whether the leader's log has stricter access rules than this version. */
+  isAccessOutdated(version: AccessVersion): boolean;
   /** The cluster time; undefined while it is unknown. */
   time(): number | undefined;
   /** Passes a round to the engine. The results are undefined while the node has no engine yet. */
   run(round: ScriptRound, callback: (results: readonly GroupResult[] | undefined) => void): void;
-  read(query: Query, consistency: Consistency, callback: (result: ReadResult) => void): void;
+  read(
+    query: Query,
+    consistency: Consistency,
+    callback: (result: ReadResult) => void,
+    accessVersion?: AccessVersion,
+  ): void;
   write(write: ScriptWrite, callback: (result: BundleResult) => void): void;
   /** Sends a job to the leader, like a write. */
   forward(bundle: Bundle, callback: (result: BundleResult) => void): void;

@@ -21,7 +21,7 @@ interface View {
 /** Calls `callback` once, with undefined if the job would have changed a counter. */
 export function runAsRead(
   { host, scheduler }: { readonly host: ScriptHost; readonly scheduler: ScriptScheduler },
-  { keys: declared, request, seed, caller }: ScriptJob,
+  { keys: declared, request, seed, caller, accessVersion }: ScriptJob,
   callback: (result: ScriptResult | undefined) => void,
 ): void {
   let restarts = 0;
@@ -46,6 +46,7 @@ export function runAsRead(
         const rows = toRows(keys, answer).map((row) => [row.key, kept?.rows.get(row.key) ?? row] as const);
         run({ revision: kept?.revision ?? answer.revision, rows: new Map(rows) });
       },
+      accessVersion,
     );
   }
 

@@ -30,7 +30,7 @@ import {
 } from "../../service/index.ts";
 import { AcceptedOrigins } from "../decide/accepted-origins.ts";
 import type { Origin } from "../decide/events.ts";
-import { noLeader, overloaded, unknown } from "../decide/refusals.ts";
+import { ACCESS_CHANGED, noLeader, overloaded, unknown } from "../decide/refusals.ts";
 import { formGroups, type Group } from "./groups.ts";
 import type { ScriptHost } from "./host.ts";
 import { absentRow, assertCounters, RESTARTS_MAX, TOO_MANY_KEYS, toRows, uniteKeys } from "./keys.ts";
@@ -110,6 +110,7 @@ export class ScriptScheduler {
       return callback(unknown("the leader had already received it"));
     const term = this.#host.leadingTerm();
     if (term === undefined || (origin?.term ?? term) !== term) return callback(noLeader(0));
+    if (this.#host.isAccessOutdated(attempt.accessVersion)) return callback(ACCESS_CHANGED);
     if (!this.#waiting.hasRoom(attempt.caller)) return callback(overloaded("writes"));
     if (origin !== undefined) this.#origins.add(origin);
     const keys = uniteKeys(attempt.keys);

@@ -9,7 +9,11 @@ import type { ScriptEngine } from "../../service/index.ts";
 export function withSeparateJobs(engine: ScriptEngine): ScriptEngine {
   return {
     async run(round) {
-      const groups = round.groups.map((group) => ({ ...group, requests: group.requests.slice(0, 1) }));
+      const groups = round.groups.map((group) => ({
+        ...group,
+        requests: group.requests.slice(0, 1),
+        seeds: group.seeds.slice(0, 1),
+      }));
       const results = await engine.run({ ...round, groups });
       return results.map((result, at) => {
         const deferred = round.groups[at]?.requests.slice(1).map(() => ({ kind: "deferred" }) as const) ?? [];

@@ -78,23 +78,24 @@ export class ScriptSubmitter {
 
 /** Wraps an attempt in a bundle that a follower forwards. The leader turns it into one item of a log entry. */
 function toScriptBundle(
-  { keys, conflicts, seed, caller, request }: ScriptAttempt,
+  { keys, conflicts, seed, caller, request, accessVersion }: ScriptAttempt,
   clusterVersion: number,
 ): Bundle {
   const head =
     clusterVersion >= SCRIPT_CALLERS_VERSION ? { conflicts, seed, caller, keys } : [conflicts, ...keys];
   // JSON has no line break, so the first one ends the head.
   const data = Buffer.from(`${JSON.stringify(head)}\n${request}`);
-  return { data, items: 1, commands: 1, bytes: data.length, isScript: true, forward: true, failFast: true };
+  const size = { items: 1, commands: 1, bytes: data.length };
+  return { data, ...size, accessVersion, isScript: true, forward: true, failFast: true };
 }
 
 /** A job from before `SCRIPT_CALLERS_VERSION` has neither a seed nor a caller. */
-function fromScriptBundle({ data }: Bundle): Omit<ScriptAttempt, "seed" | "caller"> {
+function fromScriptBundle({ data, accessVersion }: Bundle): Omit<ScriptAttempt, "seed" | "caller"> {
   const text = Buffer.from(data.buffer, data.byteOffset, data.length).toString();
   const end = text.indexOf("\n");
   const request = text.slice(end + 1);
   const head = JSON.parse(text.slice(0, end)) as Omit<ScriptAttempt, "request"> | [number, ...string[]];
-  if (!Array.isArray(head)) return { ...head, request };
+  if (!Array.isArray(head)) return { ...head, request, accessVersion };
   const [conflicts, ...keys] = head;
-  return { keys, conflicts, request };
+  return { keys, conflicts, request, accessVersion };
 }
