@@ -41,6 +41,11 @@ export function validCaller(caller: Identified): Caller | undefined {
   return caller === "unknown" || "kind" in caller || caller.token === undefined ? undefined : caller;
 }
 
+/** Whether the caller's permissions may have been revoked. The operator token does not depend on the access rules. */
+export function needsConfirmation({ token, accessVersion }: Caller): boolean {
+  return accessVersion !== undefined && token !== OPERATOR_NAME;
+}
+
 /**
  * How fresh the token list must be. `latest`: this node's own state is enough, as for stale reads. `current`: the node must
  * have had contact with a leader within the last second.
@@ -221,7 +226,7 @@ export class Authenticator {
 
   #verify(token: string): VerifiedToken | undefined {
     const hash = hashOfToken(token);
-    const caller = this.#derived.get(hash) ?? this.#findByHash(hash);
+    const caller = this.#findByHash(hash);
     if (caller === undefined) return undefined;
     if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
     const name = caller.token ?? "";
@@ -233,6 +238,9 @@ export class Authenticator {
   }
 
   #findByHash(hash: string): Caller | undefined {
+    const derived = this.#derived.get(hash);
+    // A derived token cannot be revoked, but with the version its writes can share bundles with those of other callers.
+    if (derived !== undefined) return { ...derived, accessVersion: this.#version };
     const token = this.#list.tokens.get(hash);
     return token === undefined ? undefined : makeCaller(token, this.#list, this.#version);
   }

@@ -17,6 +17,7 @@ export {
   type Caller,
   type Identified,
   type TokenUses,
+  needsConfirmation,
   unconfirmed,
   validCaller,
 } from "./authenticator.ts";

@@ -9,6 +9,7 @@ import {
   type Identified,
   mayReadStatus,
   type Need,
+  needsConfirmation,
   refusalText,
   unmet,
 } from "../access/index.ts";
@@ -92,7 +93,7 @@ export class AccessGate {
     // A stream may start on a possibly outdated token list, because the caller is checked again while the stream is
     // open.
     if (stream) return this.#identifyWatcher(context, target, token);
-    return this.#authenticator.identify(token, isStale(target) ? "latest" : "current");
+    return this.#authenticator.identify(token, target.includes("consistency=stale") ? "latest" : "current");
   }
 
   /**
@@ -108,17 +109,9 @@ export class AccessGate {
     const untilMs = performance.now() + (isResumed ? STARTUP_WAIT_MS : 0);
     for (;;) {
       const caller = await this.#authenticator.identify(token, "latest");
-      if (caller !== "unknown" && !("kind" in caller))
-        return isResumed && !isStale(target) ? await this.#confirmWatcher(token, caller) : caller;
-      if (caller === "unknown" || performance.now() >= untilMs) return caller;
+      if (caller === "unknown" || !("kind" in caller) || performance.now() >= untilMs) return caller;
       await sleep(STREAM_RECHECK_MS);
     }
-  }
-
-  /** A resumed stream starts without a read that could check the caller's access version. It needs no majority, either. */
-  async #confirmWatcher(token: string | undefined, cached: Caller): Promise<Identified> {
-    const caller = cached.accessVersion === undefined ? cached : await this.#authenticator.confirm(token);
-    return caller !== "unknown" && "kind" in caller ? cached : caller;
   }
 
   #admit(context: ApiContext, request: Routed, caller: Identified): Response | Promise<Response> {
@@ -144,7 +137,7 @@ export class AccessGate {
       const { accessVersion } = caller;
       const confirm = (): Promise<Identified> => this.#authenticator.confirm(token);
       // Membership changes carry no access version, and operators' requests are too rare for the extra read to matter.
-      if (accessVersion !== undefined && isForOperators(route) && route.skipsConfirmation !== true)
+      if (needsConfirmation(caller) && isForOperators(route) && route.skipsConfirmation !== true)
         return confirm().then((confirmed) => this.#serve(context, request, requireKnownToken(confirmed)));
       context.set("authorization", { accessVersion, confirm });
     }
@@ -225,8 +218,9 @@ function isForOperators({ permission }: Route): boolean {
   return permission === "operate" || permission === "operator";
 }
 
-function isStale(target: string): boolean {
-  return target.includes("consistency=stale");
+/** Whether a change of the access rules that this node has missed could exclude the caller. */
+export function isUnconfirmed({ caller }: Call): boolean {
+  return caller === undefined || (!("kind" in caller) && needsConfirmation(caller));
 }
 
 /**

@@ -314,8 +314,8 @@ class Server {
         },
         onLeftOut: (counters) => log.warn({ counters }, EXPORT_LIMIT_WARNING),
         onRedisCutOff: (isCutOff) => {
-          if (isCutOff) log.warn({}, "closed the Redis port until there is a leader");
-          else log.info({}, "reopening the Redis port, because there is a leader");
+          if (isCutOff) log.warn({}, "closed the Redis port until this node can follow a leader");
+          else log.info({}, "reopening the Redis port");
         },
         onNoRedis: (error) => {
           if (this.#values.listenRedis !== undefined) throw error;

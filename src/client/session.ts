@@ -9,6 +9,7 @@
  * stays unknown.
  */
 
+import { ERRORS } from "../base/index.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import type { Caller } from "./call.ts";
 import type { CallLimits } from "./checks.ts";
@@ -90,8 +91,12 @@ export class Sessions {
       isUnknown = false;
       return value;
     } catch (error) {
-      // If this call repeats a write with an unknown outcome, the outcome stays unknown unless the cluster refuses the
-      // write.
+      // If this call repeats a write with an unknown outcome, the outcome stays unknown unless the state machine refuses
+      // the write. A node that refuses it, as with a full disk, has not looked for the earlier attempt.
+      if (isUnknown && error instanceof Refused && !isDecidedByState(error)) {
+        const detail = `an earlier attempt may have counted before this one was refused with ${error.code}`;
+        throw new OutcomeUnknown(undefined, detail, error.attempts, error, place);
+      }
       isUnknown = error instanceof OutcomeUnknown || (isUnknown && !(error instanceof Refused));
       throw error;
     } finally {
@@ -293,4 +298,8 @@ class Session {
     }
     return true;
   }
+}
+
+function isDecidedByState({ code }: Refused): boolean {
+  return ERRORS[code].byState || code === "SESSION_EXPIRED";
 }

@@ -35,6 +35,7 @@ import { LagTrend } from "./lag-trend.ts";
 import { sendWrite } from "./peer-writes.ts";
 import { Peers } from "./peers.ts";
 import { SnapshotKeeper, SnapshotTransfers } from "./snapshots.ts";
+import { formatBytes } from "./telemetry/events.ts";
 import type { Telemetry } from "./telemetry.ts";
 
 export interface DriverOptions {
@@ -120,6 +121,8 @@ export class NodeDriver {
   /** Which compacted entries the store was last told to keep on disk. */
   #retention: LogRetention | undefined;
   #totals: Totals;
+  /** The index of the last snapshot that had no room on the disk. The leader repeats its offer, but the alarm is raised once. */
+  #tooLargeSnapshot: number | undefined;
   /** The latest digest (hash) of this node's state. It is sent to each peer that connects. */
   #latestDigest: StateDigest | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -498,8 +501,13 @@ export class NodeDriver {
    */
   #offered(from: NodeId, offer: SnapshotOffer): void {
     const { leader, committed } = this.#reducer.status();
-    if (!this.#reducer.hasRoomForSnapshot(offer.bytes)) return this.#transfers.refuse(from, offer);
-    if (leader === from && offer.meta.index > committed) return this.#transfers.offered(from, offer);
+    if (leader !== from || offer.meta.index <= committed) return this.#transfers.refuse(from, offer);
+    if (this.#reducer.hasRoomForSnapshot(offer.bytes)) return this.#transfers.offered(from, offer);
+    if (offer.meta.index !== this.#tooLargeSnapshot) {
+      const text = `This node needs ${formatBytes(2 * offer.bytes)} of free disk space to install the snapshot of ${from}.`;
+      this.#options.onTrace({ kind: "alarm", text });
+    }
+    this.#tooLargeSnapshot = offer.meta.index;
     this.#transfers.refuse(from, offer);
   }
 

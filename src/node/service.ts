@@ -324,6 +324,7 @@ export class LocalService implements NodeService, NodeView {
       isLeader,
       leader: leader === undefined ? undefined : { id: leader.id, url: leader.api },
       leaderVersion: reducer.leaderVersion,
+      dropsEntries: reducer.dropsEntries,
       configuration,
       clusterVersion,
       isNewCluster: reducer.isNewCluster,

@@ -28,7 +28,7 @@ export class Leadership {
     return this.#retry !== undefined;
   }
 
-  /** Whether the node has had no leader for so long that commands no longer wait for one. Needs {@link watch}. */
+  /** Whether the node has been unable to follow a leader for so long that commands stop waiting. Needs {@link watch}. */
   get isCutOff(): boolean {
     return this.#isCutOff;
   }
@@ -45,8 +45,8 @@ export class Leadership {
       this.#isCutOff = isCutOff;
       onChange(isCutOff);
     };
-    const update = ({ leader }: ClusterView): void => {
-      if (leader === undefined) {
+    const update = ({ leader, dropsEntries }: ClusterView): void => {
+      if (leader === undefined || dropsEntries === true) {
         timer ??= setTimeout(() => set(true), cutOffMs).unref();
         return;
       }

@@ -218,7 +218,7 @@ export class Runner {
         return this.#replies(plans, [await this.#write({ operation: first })], 0);
       return this.#listReplies(plans, await this.#write({ operation: { kind: "list", operations } }));
     } catch (refusal) {
-      if (refusal instanceof DiskFull) return await this.#runHarmless(plans, refusal);
+      if (refusal instanceof DiskFull) return await this.#runNonGrowing(plans, refusal);
       if (!(refusal instanceof Inadmissible) || plans.length === 1) return errorReplies(plans, refusal);
       // The batch was refused before it entered the log. Run each half separately, so that only an invalid command
       // gets the error, and commands that are too large together still run. Each half is authorized on its own.
@@ -228,11 +228,13 @@ export class Runner {
   }
 
   /** Refuses the commands of a batch that add data, and runs the others. */
-  async #runHarmless(plans: readonly OperationPlan[], refusal: DiskFull): Promise<readonly string[]> {
-    const harmless = plans.filter(({ operations }) => !operations.some(addsData));
+  async #runNonGrowing(plans: readonly OperationPlan[], refusal: DiskFull): Promise<readonly string[]> {
+    const nonGrowing = plans.filter(({ operations }) => !operations.some(addsData));
     // If the disk has no room even for deletes, only the reads remain.
     const kept =
-      harmless.length < plans.length ? harmless : plans.filter(({ operations }) => operations.every(isRead));
+      nonGrowing.length < plans.length
+        ? nonGrowing
+        : plans.filter(({ operations }) => operations.every(isRead));
     const replies = kept.length === 0 || kept.length === plans.length ? [] : await this.run(kept);
     let at = 0;
     return plans.map((plan) => (plan === kept[at] ? replies[at++] : undefined) ?? error(refusal.message));
@@ -468,9 +470,12 @@ export class Runner {
     (isFailed(latest) ? await this.#restrictions(false) : latest)?.scriptCaller();
   }
 
-  /** @throws {CommandError} if the client lacks one of the permissions in `needs`. */
+  /**
+   * Checks a command that carries no access version, by rules that are newer than the command.
+   * @throws {CommandError} if the client lacks one of the permissions in `needs`.
+   */
   async permit(needs: () => readonly Need[]): Promise<void> {
-    requireNeeds(await this.#restrictions(false), needs);
+    requireNeeds(await this.#restrictions(true), needs);
   }
 
   async #query(query: Query): Promise<QueryAnswer> {

@@ -109,7 +109,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     port: listener.port,
     use,
     renew: (certificate) => secure?.renew(certificate),
-    close: serveWhileLed({ listener, leadership: parts.leadership, open, secure }, options),
+    close: closeWhileCutOff({ listener, leadership: parts.leadership, open, secure }, options),
   };
 }
 
@@ -125,7 +125,7 @@ interface Port {
  * open, and try another address only if a connection is refused.
  * @returns the function that closes the port permanently.
  */
-function serveWhileLed(
+function closeWhileCutOff(
   { listener, leadership, open, secure }: Port,
   { cutOffMs = CUT_OFF_MS, writeMs, onCutOff }: RedisOptions,
 ): RedisServer["close"] {

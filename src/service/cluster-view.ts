@@ -16,6 +16,8 @@ export interface ClusterView {
   readonly leader: { readonly id: NodeId; readonly url: string } | undefined;
   /** The newest cluster version that the leader supports, if this node is the leader or is connected to it. */
   readonly leaderVersion?: number | undefined;
+  /** Whether this follower falls behind because its disk is full. It then serves only stale reads. */
+  readonly dropsEntries?: boolean;
   readonly configuration: Configuration;
   readonly clusterVersion: number;
   readonly upgradeAwaits: readonly NodeId[] | undefined;
@@ -85,6 +87,7 @@ function isSameView(a: ClusterView, b: ClusterView): boolean {
     a.leader?.id === b.leader?.id &&
     a.leader?.url === b.leader?.url &&
     a.leaderVersion === b.leaderVersion &&
+    a.dropsEntries === b.dropsEntries &&
     a.configuration === b.configuration &&
     a.clusterVersion === b.clusterVersion &&
     a.upgradeAwaits?.join() === b.upgradeAwaits?.join() &&

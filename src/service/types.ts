@@ -119,7 +119,7 @@ export type ForwardedMethods = Pick<NodeService, (typeof FORWARDED_METHODS)[numb
 /**
  * The version of the access rules that authorized a request: the log index at which the rules were read. The node
  * refuses a write or a linearizable read with `isAccessChanged` if the rules have become stricter since. Undefined skips
- * that check, for a request that does not depend on the rules, or whose rules were read linearizably after it began.
+ * that check, for a request of the node itself, or one whose rules were read linearizably after it began.
  */
 export type AccessVersion = number | undefined;
 

@@ -31,7 +31,7 @@ export function createWriters(
  * then submitted again, in bundles that contain no such command.
  */
 function withResubmission(createBundler: () => Bundler): Writer {
-  const [mixed, harmless] = [createBundler(), createBundler()];
+  const [mixed, nonGrowing] = [createBundler(), createBundler()];
   const grows = ({ operation }: Command): boolean => operation.kind === "add" || addsData(operation);
   const isRefused = (result: WriteResult | WritesResult): boolean =>
     result.kind === "failed" && result.code === "DISK_FULL";
@@ -40,12 +40,12 @@ function withResubmission(createBundler: () => Bundler): Writer {
       const first = mixed.write(command, access);
       return grows(command)
         ? first
-        : first.then((result) => (isRefused(result) ? harmless.write(command, access) : result));
+        : first.then((result) => (isRefused(result) ? nonGrowing.write(command, access) : result));
     },
     writeAll: (commands, access) => {
       const first = mixed.writeAll(commands, access);
       if (commands.some(grows)) return first;
-      return first.then((result) => (isRefused(result) ? harmless.writeAll(commands, access) : result));
+      return first.then((result) => (isRefused(result) ? nonGrowing.writeAll(commands, access) : result));
     },
   };
 }

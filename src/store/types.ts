@@ -461,7 +461,7 @@ export interface StateSpace {
   /** The free pages, which SQLite uses before it extends the file. */
   readonly reusableBytes: number;
   /** The file grows by this much at the next checkpoint. */
-  readonly owedBytes: number;
+  readonly pendingCheckpointBytes: number;
   /** The sizes include the effects of the entries up to this index. */
   readonly storedIndex: number;
 }

@@ -16,6 +16,7 @@ const ALL = { read: [""], write: [""], operate: [""] };
 
 /** Refuses outdated requests as the reducer does. Its stale reads and its status never show a change of the rules. */
 class OutdatedNode extends MemoryService {
+  isCutOff = false;
   #changedAt = 0;
   #staleSettings: ReadResult | undefined;
 
@@ -47,6 +48,7 @@ class OutdatedNode extends MemoryService {
   }
 
   override async read(query: Query, consistency: Consistency, minIndex?: number, version?: AccessVersion) {
+    if (consistency === "linearizable" && this.isCutOff) return noLeader(0);
     if (consistency === "linearizable" && this.#isOutdated(version)) return ACCESS_CHANGED;
     const stale = consistency === "stale" && query.kind === "settings" ? this.#staleSettings : undefined;
     return stale ?? super.read(query, consistency, minIndex);
@@ -121,6 +123,17 @@ describe("over HTTP", () => {
     },
   );
 
+  it("a resumed watch ends without an event at a node that cannot confirm its token", async () => {
+    const node = await startNode({});
+    const send = serveHttp(node);
+    await send("revoked", "POST /v1/counters/a/increment");
+    await node.changeUnnoticed("token:revoked", undefined);
+    node.isCutOff = true;
+    const response = await send("revoked", "GET /v1/watch?after=0");
+    expect(response.status).toBe(200);
+    expect(await response.text()).not.toContain("data:");
+  });
+
   it("the writes of another token count once each, in their order", async () => {
     const node = await startNode({});
     const send = serveHttp(node);
@@ -140,7 +153,7 @@ describe("over HTTP", () => {
     const node = await startNode({});
     const send = serveHttp(node, operators);
     await send(token, "GET /v1/counters/a");
-    node.refuseReads = noLeader(0);
+    node.isCutOff = true;
     // This refusal shows that the request has reached the backup.
     node.backupResult = { kind: "failed", code: "OVERLOADED", detail: "", retryAfterMs: 0 };
     expect(await (await send(token, "GET /v1/backup")).json()).toMatchObject({ code });
@@ -171,6 +184,7 @@ describe("on the Redis port", () => {
     ["MGET a b"],
     ["KEYS *"],
     ["WATCH a"],
+    ["SCRIPT FLUSH"],
     ["MULTI", "INCR a", "EXEC"],
   ])("a revoked token is refused: %s", async (...commands) => {
     const node = await startNode({});

@@ -208,6 +208,21 @@ describe.concurrent("an unknown outcome in a session", { timeout: 180_000 }, () 
     expect(writesOf(node).map(placeOf).at(-1)).toEqual({ id: 1, seq: 4, first: 4 });
   });
 
+  it("stays unknown when a node refuses the repetition, as with a full disk", async () => {
+    let answer = problem("OUTCOME_UNKNOWN");
+    const node = await sessionNode((asked, response) =>
+      (placeOf(asked).seq === 2 ? answer : counted("1"))(asked, response),
+    );
+    const client = sessionClient(node);
+    await client.increment("opens the session");
+    const place = { session: 1, seq: 2 };
+    expect(await failure(client.increment("k", {}, { timeoutMs: 800 }))).toMatchObject({ place });
+    answer = problem("DISK_FULL");
+    expect(await failure(client.increment("k", {}, { place }))).toMatchObject({ outcome: "unknown", place });
+    answer = counted("20");
+    expect((await client.increment("k", {}, { place })).value).toBe(20n);
+  });
+
   it("gives way when so many writes have followed that a node would take no more", async () => {
     const node = await sessionNode((asked, response) => {
       (placeOf(asked).seq === 2 ? problem("OUTCOME_UNKNOWN") : counted("1"))(asked, response);

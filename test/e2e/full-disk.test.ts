@@ -203,10 +203,13 @@ it("moves leadership away from a full disk, and lets the full node catch up late
     await client.batch(Array.from({ length: 500 }, (_, at) => ({ key: `${batch}:${at}:`.padEnd(200, "x") })));
   await client.increment("a");
   expect(await own.get("a", { consistency: "stale" })).toMatchObject({ value: 1n });
+  const ping = async (): Promise<string | undefined> => (await pipeline(cluster, "n1", ["PING"]))[0];
+  await until(async () => (await ping()) === "", "n1 closes its Redis port");
 
   fill("n1");
   await untilLevel(cluster, "ok", ["n1"]);
   expect(await own.get("a")).toMatchObject({ value: 2n });
+  await until(async () => (await ping()) === "+PONG", "n1 reopens its Redis port");
   expect(cluster.crashes).toEqual([]);
 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { AccessChanges } from "../../src/node/decide/access-changes.ts";
-import type { Entry, EntryBody } from "../../src/raft/index.ts";
+import { type Entry, type EntryBody, index } from "../../src/raft/index.ts";
 import { setting } from "../counter/commands.ts";
 import { command, entry, PLAIN, payload } from "../sim/fakes.ts";
 
@@ -15,8 +15,12 @@ function append(log: readonly Entry[], term: number, ...bodies: readonly EntryBo
 }
 
 function start(applied: number, ...bodies: readonly EntryBody[]) {
-  const log = { entries: append([], 1, ...bodies), entry: (at: number) => log.entries[at - 1] };
-  return { log, changes: new AccessChanges(log, applied) };
+  const log = {
+    applied: index(applied),
+    entries: append([], 1, ...bodies),
+    entry: (at: number) => log.entries[at - 1],
+  };
+  return { log, changes: new AccessChanges(log) };
 }
 
 describe("the changes of access in a log", () => {
@@ -52,9 +56,10 @@ describe("the changes of access in a log", () => {
 describe("a node is behind its own log", () => {
   it("until it applies the revocation that it started with", () => {
     const { log, changes } = start(0, ADD, REVOCATION);
-    changes.handOut(log.entries.slice(0, 1));
+    changes.handOut(log.entries);
+    log.applied = index(1);
     expect(changes.isBehindOwnLog).toBe(true);
-    changes.handOut(log.entries.slice(1));
+    log.applied = index(2);
     expect(changes.isBehindOwnLog).toBe(false);
   });
 

@@ -11,7 +11,7 @@ const SPACE: StoreSpace = {
   totalBytes: 2_000 * MIB,
   databaseBytes: 10 * MIB,
   reusableBytes: 0,
-  owedBytes: 0,
+  pendingCheckpointBytes: 0,
   snapshotBytes: 0,
   storedIndex: 0,
 };
@@ -57,7 +57,7 @@ describe("the level of a disk", () => {
     ["with a larger database", { freeBytes: 100 * MIB, databaseBytes: 20 * MIB }, "low"],
     ["with free pages", { freeBytes: 50 * MIB, reusableBytes: 34 * MIB }, "ok"],
     ["with free pages but no room for a snapshot", { freeBytes: 41 * MIB, reusableBytes: 500 * MIB }, "low"],
-    ["before a checkpoint", { freeBytes: 90 * MIB, owedBytes: 7 * MIB }, "low"],
+    ["before a checkpoint", { freeBytes: 90 * MIB, pendingCheckpointBytes: 7 * MIB }, "low"],
     ["on a small volume", { freeBytes: 36 * MIB, totalBytes: 64 * MIB, databaseBytes: 2 * MIB }, "ok"],
     ["below the floor", { freeBytes: MIB - 1, reusableBytes: 500 * MIB }, "full"],
   ])("is right %s", (_title, space, level) => {

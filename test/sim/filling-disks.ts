@@ -91,7 +91,7 @@ class FillingDisks {
       totalBytes: PLENTY_BYTES,
       databaseBytes: 0,
       reusableBytes: 0,
-      owedBytes: 0,
+      pendingCheckpointBytes: 0,
       snapshotBytes: 0,
     };
     const storedIndex = node.disk.state.position.index;

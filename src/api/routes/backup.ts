@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
-import { checkRoutePermission, confirmCaller, toProblemError } from "../access.ts";
+import { checkRoutePermission, confirmCaller, isUnconfirmed, toProblemError } from "../access.ts";
 import {
   BACKUP_SETTING,
   LAST_BACKUP_SETTING,
@@ -61,7 +61,7 @@ const takeBackup = route({
       const detail = `${call.method} is not allowed for /v1/backup; allowed: GET, PUT`;
       return problemResponse("METHOD_NOT_ALLOWED", { detail, allow: "GET, PUT" }, call.requestId());
     }
-    if (call.authorization?.accessVersion !== undefined) {
+    if (isUnconfirmed(call)) {
       const caller = await confirmCaller(call);
       if (!("kind" in caller)) checkRoutePermission(caller, "operate");
       // A node without a secret has no operator token, with which the data could be rescued after a majority is lost.

@@ -4,7 +4,7 @@ import { z } from "zod";
 import type { Need } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
-import { requirePermissions } from "../access.ts";
+import { confirmCaller, isUnconfirmed, requirePermissions } from "../access.ts";
 import type { Call } from "../call.ts";
 import { ProblemError } from "../problem.ts";
 import { type CallerRead, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, type StateRead } from "../read.ts";
@@ -99,6 +99,8 @@ export const watchCounters = route({
     ];
     requirePermissions(call, needs);
     const after = parseResumeRevision(lastEventId, given.after);
+    const mayResume =
+      after === undefined || given.consistency === "stale" || (await confirmResume(call, needs));
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
     const whenFull = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
     const freeSlot = await reserveStream(call, limits, { kind: "watch", max: watchersMax, whenFull });
@@ -115,13 +117,28 @@ export const watchCounters = route({
     });
     const stream = new SseStream(context, { heartbeatMs, bufferBytesMax, onEnd: leave });
     if (first !== undefined) stream.send(first.text);
-    // The client disconnected while the first event was being read.
+    // An EventSource reconnects after a stream has ended, but never after an error response.
+    if (!mayResume) stream.end();
+    // The client may also have disconnected while the first event was being read.
     if (stream.isOver) return stream.response;
     const start = first?.revision ?? after ?? 0;
     forget = hub.add(stream, { filter, after: start, isResumed: first === undefined });
     return stream.response;
   },
 });
+
+/**
+ * Checks the caller of a resumed stream, which starts without a read that would carry the access version. Returns false
+ * if the node cannot reach a majority.
+ * @throws {ProblemError} TOKEN_REQUIRED, NOT_ALLOWED.
+ */
+async function confirmResume(call: Call, needs: () => readonly Need[]): Promise<boolean> {
+  if (!isUnconfirmed(call)) return true;
+  const caller = await confirmCaller(call);
+  if ("kind" in caller) return false;
+  requirePermissions({ caller }, needs);
+  return true;
+}
 
 interface Reader {
   readonly call: Call;

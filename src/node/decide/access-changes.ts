@@ -11,7 +11,7 @@ import { mayRestrictAccess } from "../../counter/index.ts";
 import { type Entry, type EntryId, index, type Raft } from "../../raft/index.ts";
 import type { AccessVersion } from "../../service/index.ts";
 
-type Log = Pick<Raft, "entry">;
+type Log = Pick<Raft, "entry" | "applied">;
 
 export class AccessChanges {
   readonly #log: Log;
@@ -24,8 +24,8 @@ export class AccessChanges {
   /** The changes that were in the log, but not in the state, when the node started. */
   #recovered: readonly EntryId[];
 
-  /** @param applied - the state machine's applied index at startup. */
-  constructor(log: Log, applied: number) {
+  constructor(log: Log) {
+    const { applied } = log;
     this.#log = log;
     this.#handedOut = applied;
     this.#appliedChange = applied;
@@ -59,13 +59,17 @@ export class AccessChanges {
    * before it stopped.
    */
   get isBehindOwnLog(): boolean {
-    if (this.#recovered.length > 0) this.#recovered = this.#recovered.filter((id) => this.#isUnapplied(id));
+    if (this.#recovered.length > 0)
+      this.#recovered = this.#recovered.filter((id) => this.#isInLog(id, this.#log.applied));
     return this.#recovered.length > 0;
   }
 
   /** Returns the index of the last change after `#handedOut`, or 0. Each entry is searched once, unless the log is truncated. */
   #searchTail(): number {
-    const known = this.#tail !== undefined && this.#isUnapplied(this.#tail.searched) ? this.#tail : undefined;
+    const known =
+      this.#tail !== undefined && this.#isInLog(this.#tail.searched, this.#handedOut)
+        ? this.#tail
+        : undefined;
     const entries = this.#entriesAfter(known?.searched.index ?? this.#handedOut);
     const searched = entries.at(-1) ?? known?.searched;
     const change = entries.findLast(restrictsAccess)?.index ?? known?.change ?? 0;
@@ -73,8 +77,8 @@ export class AccessChanges {
     return change;
   }
 
-  #isUnapplied(id: EntryId): boolean {
-    return id.index > this.#handedOut && this.#log.entry(id.index)?.term === id.term;
+  #isInLog(id: EntryId, after: number): boolean {
+    return id.index > after && this.#log.entry(id.index)?.term === id.term;
   }
 
   #entriesAfter(after: number): readonly Entry[] {

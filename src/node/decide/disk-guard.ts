@@ -47,7 +47,7 @@ interface DiskGuardOptions {
 }
 
 /** Returns the refusal of a waiting write, or undefined if the write may be proposed. */
-export type WriteJudge = (write: {
+export type WriteCheck = (write: {
   readonly bundle: Bundle;
   readonly origin: Origin | undefined;
 }) => NodeRefusal | undefined;
@@ -68,7 +68,7 @@ export class DiskGuard {
   /** The latest report of each connected peer. */
   readonly #peers: Map<NodeId, DiskLevel> = new Map();
   #tracedLevel: DiskLevel = "ok";
-  /** Decoding a bundle is slow, and a bundle is judged before each entry for as long as it waits. */
+  /** Decoding a bundle is slow, and a bundle is checked before each entry for as long as it waits. */
   readonly #growingItems: WeakMap<Bundle, number> = new WeakMap();
 
   constructor({ raft, self, reserveBytes, unstored }: DiskGuardOptions) {
@@ -137,18 +137,18 @@ export class DiskGuard {
   /** Estimates the space that remains at worst, once `entriesBytes` of entries have reached state.db. */
   #leftBytes(entriesBytes: number): number {
     if (this.#measured === undefined) return Number.POSITIVE_INFINITY;
-    const { freeBytes, owedBytes, databaseBytes } = this.#measured;
+    const { freeBytes, pendingCheckpointBytes, databaseBytes } = this.#measured;
     const rewrittenBytes = Math.min(databaseBytes, REWRITE_FACTOR * entriesBytes);
-    return freeBytes - owedBytes - GROWTH_FACTOR * entriesBytes - rewrittenBytes;
+    return freeBytes - pendingCheckpointBytes - GROWTH_FACTOR * entriesBytes - rewrittenBytes;
   }
 
   /** Estimates the space above the reserve, once `entriesBytes` of entries have reached state.db. */
   #headroomBytes(entriesBytes: number): number {
     if (this.#measured === undefined) return Number.POSITIVE_INFINITY;
-    const { freeBytes, owedBytes, reusableBytes } = this.#measured;
+    const { freeBytes, pendingCheckpointBytes, reusableBytes } = this.#measured;
     const reserveBytes = this.#reserveBytes(this.#measured);
     // The log and the snapshots cannot use SQLite's free pages, so half of the reserve must be really free.
-    const roomBytes = freeBytes - owedBytes + Math.min(reusableBytes, reserveBytes / 2);
+    const roomBytes = freeBytes - pendingCheckpointBytes + Math.min(reusableBytes, reserveBytes / 2);
     return roomBytes - GROWTH_FACTOR * entriesBytes - reserveBytes;
   }
 
@@ -178,17 +178,17 @@ export class DiskGuard {
     return LEVELS.find((level) => isQuorum(configuration, (id) => this.#isAtMost(id, level))) ?? worst;
   }
 
-  /** The level by which this node judges writes as leader: its own or that of the majority, whichever is worse. */
+  /** The level by which this node checks writes as leader: its own or that of the majority, whichever is worse. */
   get leaderLevel(): DiskLevel {
     const [own, majority] = [this.#level(), this.#majorityLevel()];
     return isWorse(own, majority) ? own : majority;
   }
 
   /**
-   * Returns a judge for the writes that wait for the leader's next entry. Pass the writes to it in order.
+   * Returns a check for the writes that wait for the leader's next entry. Pass the writes to it in order.
    * @param entryBytesMax - the maximum size of that entry.
    */
-  judgeWrites(entryBytesMax: number): WriteJudge {
+  checkWrites(entryBytesMax: number): WriteCheck {
     const majority = this.#majorityLevel();
     const hasOlderMembers = versionOf(this.#raft.committedConfiguration) < DISK_FULL_VERSION;
     let admittedBytes = 0;
@@ -243,6 +243,11 @@ export class DiskGuard {
     }
     this.#acceptedBytes += bytes;
     return true;
+  }
+
+  /** Whether this follower lacks entries because it had no room for them. */
+  get dropsEntries(): boolean {
+    return this.#droppedBytes > 0 && !this.#raft.isLeader;
   }
 
   /** Whether a leader's snapshot fits. A node installs a snapshot by copying the received file. */

@@ -15,7 +15,7 @@ export interface Fitness {
   /** How long the oldest pending apply has been waiting, in ms. */
   readonly applyWaitMs: number;
   /** The voters that should lead instead, because this leader lacks the disk space that a majority has. */
-  readonly roomier: readonly NodeId[];
+  readonly successorsWithSpace: readonly NodeId[];
 }
 
 interface HandoverOptions {
@@ -55,7 +55,7 @@ export class Handover {
    * Starts a leadership transfer if this node is the leader but is stopping, diverged, stalled or short of disk space.
    * Such a node can still win a later election, and then transfers leadership again.
    */
-  advance({ mustLeave, applyWaitMs, roomier }: Fitness, nowMs: number): void {
+  advance({ mustLeave, applyWaitMs, successorsWithSpace }: Fitness, nowMs: number): void {
     if (this.#raft.transferring) return;
     if (this.#isAttempting) {
       this.#isAttempting = false;
@@ -68,8 +68,8 @@ export class Handover {
     if (mustLeave) this.begin(undefined);
     else if (applyWaitMs >= this.#applyStallMs && nowMs >= this.#nextAttemptMs)
       this.#isAttempting = this.begin(undefined);
-    else if (roomier.length > 0 && nowMs >= this.#nextAttemptMs)
-      this.#isAttempting = this.begin(undefined, roomier);
+    else if (successorsWithSpace.length > 0 && nowMs >= this.#nextAttemptMs)
+      this.#isAttempting = this.begin(undefined, successorsWithSpace);
   }
 
   /**

@@ -138,7 +138,7 @@ export class NodeReducer {
     });
     this.#writes = new WriteQueue(options.periodAt, options.senderId);
     this.#reads = new ReadQueue(options.periodAt);
-    this.#access = new AccessChanges(this.#raft, options.raft.applied);
+    this.#access = new AccessChanges(this.#raft);
     this.#divergence = new DivergenceCheck(options.raft.self);
     this.#disk = new DiskGuard({
       raft: this.#raft,
@@ -337,6 +337,11 @@ export class NodeReducer {
     return this.#disk.leaderLevel !== "ok";
   }
 
+  /** See {@link DiskGuard.dropsEntries}. */
+  get dropsEntries(): boolean {
+    return this.#disk.dropsEntries;
+  }
+
   /** Whether this node's disk has room to receive and install a snapshot of this size. */
   hasRoomForSnapshot(bytes: number): boolean {
     return this.#disk.hasRoomForSnapshot(bytes);
@@ -484,7 +489,11 @@ export class NodeReducer {
 
   #fitness(nowMs: number): Fitness {
     const mustLeave = this.#stopping || this.#divergence.diverged;
-    return { mustLeave, applyWaitMs: this.#applies.waitingMs(nowMs), roomier: this.#disk.successors };
+    return {
+      mustLeave,
+      applyWaitMs: this.#applies.waitingMs(nowMs),
+      successorsWithSpace: this.#disk.successors,
+    };
   }
 
   /**
@@ -611,7 +620,7 @@ export class NodeReducer {
     if (time === undefined && this.#writes.needsTime) return false;
     // Likewise, a follower may know before its leader that the upgrade which allows forwarding is committed.
     if (this.clusterVersion < FORWARDING_VERSION && this.#writes.hasWaitingFromFollower) return false;
-    this.#writes.refuseWaiting(this.#disk.judgeWrites(this.#settings.entryBytesMax));
+    this.#writes.refuseWaiting(this.#disk.checkWrites(this.#settings.entryBytesMax));
     if (!this.#writes.hasUnblocked && (this.#disk.leaderLevel === "full" || !this.#isTimeDue(nowMs)))
       return false;
     const entry = this.#writes.propose({

@@ -32,7 +32,7 @@ import type {
   Term,
 } from "../../raft/index.ts";
 import type { BundleResult, PeriodAt } from "../../service/index.ts";
-import type { WriteJudge } from "./disk-guard.ts";
+import type { WriteCheck } from "./disk-guard.ts";
 import type { Forward, Origin, RequestId, Response, ScriptWrite } from "./events.ts";
 import { ForwardedWrites, type Located } from "./forwarded-writes.ts";
 import { KeyLock } from "./key-lock.ts";
@@ -371,10 +371,10 @@ export class WriteQueue {
     for (const write of waiting) if (matches(write)) this.#respond(write, result);
   }
 
-  /** Refuses each waiting write for which `judge` returns a refusal. */
-  refuseWaiting(judge: WriteJudge): void {
+  /** Refuses each waiting write for which `check` returns a refusal. */
+  refuseWaiting(check: WriteCheck): void {
     this.#waiting = this.#waiting.filter((write) => {
-      const refusal = judge(write);
+      const refusal = check(write);
       if (refusal !== undefined) this.#respond(write, refusal);
       return refusal === undefined;
     });

@@ -285,7 +285,7 @@ class OpenStore implements NodeStore {
       const snapshotBytes = snapshots.latest()?.manifest.bytes ?? 0;
       const temporaryBytes = Math.max(0, (await snapshots.bytes()) - snapshotBytes);
       wal.preallocates = freeBytes >= TIGHT_BYTES;
-      if (freeBytes < TIGHT_BYTES && freeBytes > sizes.owedBytes) await state.emptyWal();
+      if (freeBytes < TIGHT_BYTES && freeBytes > sizes.pendingCheckpointBytes) await state.emptyWal();
       const reusableBytes = sizes.reusableBytes + temporaryBytes;
       return { ...sizes, reusableBytes, freeBytes, totalBytes, snapshotBytes };
     } catch {

@@ -99,11 +99,11 @@ export class StateDatabase {
     const count = (pragma: string): number => Number(database.pragma(pragma, { simple: true }));
     const reusableBytes = count("freelist_count") * count("page_size");
     const allBytes = databaseBytes(database);
-    const owedBytes = Math.max(0, allBytes - statSync(this.#options.path).size);
+    const pendingCheckpointBytes = Math.max(0, allBytes - statSync(this.#options.path).size);
     return {
       databaseBytes: allBytes - reusableBytes,
       reusableBytes,
-      owedBytes,
+      pendingCheckpointBytes,
       storedIndex: this.#committed,
     };
   }
