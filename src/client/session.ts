@@ -301,5 +301,6 @@ class Session {
 }
 
 function isDecidedByState({ code }: Refused): boolean {
+  if (code === "UNEXPECTED_ANSWER" || code === "UNREACHABLE") return false;
   return ERRORS[code].byState || code === "SESSION_EXPIRED";
 }

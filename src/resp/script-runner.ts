@@ -134,7 +134,13 @@ export class ScriptRunner {
     const mayWrite = caller === undefined || unmet(caller.permissions, [COUNT_ANY_KEY]) === undefined;
     const isReadOnly = !mayWrite || calls.every((call) => call.isReadOnly);
     const keys = declaredKeys(plans, restrictions);
-    const response = await this.#runner.runScripts({ keys, request, seed: this.#seed, isReadOnly });
+    const response = await this.#runner.runScripts({
+      keys,
+      request,
+      seed: this.#seed,
+      isReadOnly,
+      mayAddEntry: mayWrite,
+    });
     const { replies, failures = [] } = decodeJob<ScriptResponse>(response);
     // A script that fails as a whole is counted by its error reply, like any other command.
     for (const failure of failures)

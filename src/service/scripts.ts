@@ -22,8 +22,10 @@ export interface ScriptJob {
   readonly seed: number;
   /** The jobs with the same caller share one turn (see `fairnessKey`). */
   readonly caller: string;
-  /** Set only if the engine refuses every write of the job. Such a job never adds a log entry. */
+  /** Set only if the engine refuses every write of the job. Such a job runs as a linearizable read. */
   readonly isReadOnly: boolean;
+  /** Set if the caller may write. Even a read-only job then goes through the log if its keys keep changing. */
+  readonly mayAddEntry?: boolean;
   /** The version of the access rules that the permissions in `request` come from (see `AccessVersion`). */
   readonly accessVersion?: number | undefined;
 }
@@ -48,6 +50,8 @@ export interface ScriptRound {
 interface ScriptGroup {
   /** The counters that the jobs may use, as of `time`. A counter that does not exist has revision 0. */
   readonly counters: readonly CounterRow[];
+  /** Replaces the round's `time` for this group. */
+  readonly time?: number;
   /** The `request` of each job. */
   readonly requests: readonly string[];
   /** The `seed` of each job. */

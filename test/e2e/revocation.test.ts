@@ -56,6 +56,7 @@ it("a follower that was paused refuses a token that was revoked meanwhile", LONG
   const commands = [
     ["INCR", "stolen"],
     ["GET", "stolen"],
+    ["EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "stolen"],
     ["EVAL", "return redis.call('INCR', KEYS[1])", "1", "stolen"],
   ];
   const clients = commands.map((command) => ({ command, redis: new RedisConnection(port) }));

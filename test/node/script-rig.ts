@@ -51,6 +51,8 @@ export class ScriptRig {
   readonly forwarded: Bundle[] = [];
   /** The consistency of each read. */
   readonly reads: string[] = [];
+  readonly accessVersions: (number | undefined)[] = [];
+  readonly rounds: ScriptRound[] = [];
   readonly leader: ScriptSubmitter = new ScriptSubmitter(this.#host(true));
   readonly #follower = new ScriptSubmitter(this.#host(false));
   readonly #scripts: { readonly script: Script; readonly sent: Sent; readonly isSlow: boolean }[] = [];
@@ -109,7 +111,8 @@ export class ScriptRig {
       isAccessOutdated: () => false,
       time: () => this.#time,
       run: (round, callback) => this.#run(round, callback),
-      read: (query, consistency, callback) => {
+      read: (query, consistency, callback, accessVersion) => {
+        this.accessVersions.push(accessVersion);
         if (query.kind !== "getMany") throw new Error("test: scripts read only counters");
         this.reads.push(consistency);
         this.queue.after(0.1, () =>
@@ -130,6 +133,7 @@ export class ScriptRig {
   }
 
   #run(round: ScriptRound, callback: Parameters<ScriptHost["run"]>[1]): void {
+    this.rounds.push(round);
     this.duringRound();
     const ids = round.groups.flatMap(({ requests }) =>
       requests.map((text) => /"args":\["(\d+)/.exec(text)?.[1]),

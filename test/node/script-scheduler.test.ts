@@ -282,6 +282,33 @@ describe("a read-only script", () => {
   });
 
   it.each([
+    { mayAddEntry: true, result: /^\d+$/, hasWrites: true },
+    { mayAddEntry: false, result: /^OVERLOADED$/, hasWrites: false },
+  ])("ends if its derived key is written after each run: %o", ({ mayAddEntry, result, hasWrites }) => {
+    rig.duringRound = () => {
+      if (rig.locked !== undefined) return;
+      rig.increment(`item:${value("id")}`);
+      rig.increment("id");
+    };
+    rig.increment("id");
+    const latest = (call: RedisCall) => call("GET", `item:${call("GET", "id")}`) ?? 0n;
+    expect(run(latest, { keys: ["id"], isReadOnly: true, mayAddEntry }).result).toMatch(result);
+    expect(rig.writes.length > 0).toBe(hasWrites);
+  });
+
+  it("runs at a time before the expiry of the counters that it sees", () => {
+    rig.apply({ kind: "add", key: "a", by: 1n, expiry: { afterMs: 10 } });
+    rig.queue.after(50, () => rig.send(get("a"), { keys: ["a"], isReadOnly: true }));
+    rig.pass();
+    expect(rig.rounds[0]?.groups[0]).toMatchObject({ time: (rig.table.read("a")?.expiresAt ?? 0) - 1 });
+  });
+
+  it("carries its access version in its linearizable read", () => {
+    run(get("a"), { keys: ["a"], isReadOnly: true, accessVersion: 7 });
+    expect([rig.reads, rig.accessVersions]).toEqual([["linearizable"], [7]]);
+  });
+
+  it.each([
     ["changed", () => rig.increment("b"), "2,2"],
     ["deleted", () => rig.apply({ kind: "delete", key: "b" }), "2,"],
   ])("sees one state if an undeclared key is %s between its runs", (_, change, result) => {
@@ -296,7 +323,7 @@ describe("a read-only script", () => {
   });
 
   it.each([true, false])(
-    "finishes on a counter whose holds expire every ms (declared so: %s)",
+    "finishes on a counter whose holds expire every ms (read-only: %s)",
     (isReadOnly) => {
       for (let ms = 1; ms <= 1_000; ms++)
         rig.apply({ kind: "add", key: "a", by: 1n, once: `${ms}`, expiry: { afterMs: ms, holds: true } });

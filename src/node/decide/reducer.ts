@@ -647,7 +647,7 @@ export class NodeReducer {
     return this.#clock.next(allVoters(this.configuration), nowMs);
   }
 
-  /** Returns the cluster time, ms since 1970; undefined while it is unknown. Only a leader may rely on it. */
+  /** Returns the cluster time, ms since 1970; undefined while it is unknown. Only a leader may put it into the log. */
   knownTime(nowMs: number): number | undefined {
     return this.#timeAt(this.#raft.last, nowMs);
   }

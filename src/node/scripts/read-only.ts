@@ -3,7 +3,8 @@
  * linearizable read. As for any read, a counter has expired only once an entry with a later time has been applied.
  *
  * A job that lacks a key keeps its state if that key has not changed since. Otherwise the job moves to the current state.
- * So a job can derive a key from a counter that changes all the time, although it locks nothing.
+ * So a job can derive a key from a counter that changes all the time, although it locks nothing. If the derived key keeps
+ * changing too, the job goes to the leader, which can lock it. A job that may not add an entry times out instead.
  */
 
 import type { CounterRow } from "../../counter/index.ts";
@@ -18,13 +19,18 @@ interface View {
   readonly rows: ReadonlyMap<string, CounterRow>;
 }
 
-/** Calls `callback` once, with undefined if the job would have changed a counter. */
+/** After this many moves to a newer state, a job that may add a log entry stops trying to run as a read. */
+const MOVES_MAX = 3;
+
+/** Calls `callback` once, with undefined if the job needs a log entry: it has effects, or its keys keep changing. */
 export function runAsRead(
   { host, scheduler }: { readonly host: ScriptHost; readonly scheduler: ScriptScheduler },
-  { keys: declared, request, seed, caller, accessVersion }: ScriptJob,
+  { keys: declared, request, seed, caller, mayAddEntry, accessVersion }: ScriptJob,
   callback: (result: ScriptResult | undefined) => void,
 ): void {
-  let restarts = 0;
+  let [restarts, moves] = [0, 0];
+  /** The scheduler's time limit covers all runs of the job. */
+  let arrivedMs: number | undefined;
 
   function load(used: readonly string[], earlier: View | undefined): void {
     const all = uniteKeys(earlier?.rows.keys() ?? [], used) ?? uniteKeys(declared, used);
@@ -42,6 +48,10 @@ export function runAsRead(
         if (result.kind === "failed") return callback(result);
         const { answer } = result;
         assertCounters(answer);
+        if (answer.hasChanged === true) {
+          if (++moves > MOVES_MAX && mayAddEntry === true) return callback(undefined);
+          restarts = 0;
+        }
         const kept = answer.hasChanged === true ? undefined : earlier;
         const rows = toRows(keys, answer).map((row) => [row.key, kept?.rows.get(row.key) ?? row] as const);
         run({ revision: kept?.revision ?? answer.revision, rows: new Map(rows) });
@@ -51,11 +61,12 @@ export function runAsRead(
   }
 
   function run(view: View): void {
+    arrivedMs ??= host.nowMs();
     scheduler.evaluate({
       request,
       seed,
       caller,
-      arrivedMs: host.nowMs(),
+      arrivedMs,
       counters: [...view.rows.values()],
       callback: (result) => {
         if (result.kind === "failed") return callback(result);

@@ -7,7 +7,7 @@
  * the values were current at that position in the log. A job is proposed at most once. If a guard fails, the node that
  * received the script submits it again (submit.ts).
  *
- * On every node, rounds also evaluate the jobs of read-only.ts. These bring their own counters, and are never proposed.
+ * On every node, rounds also evaluate the jobs of read-only.ts. These carry preloaded counters, and are never proposed.
  */
 
 import { defined } from "../../base/index.ts";
@@ -204,9 +204,12 @@ export class ScriptScheduler {
     const inputs = groups.map(({ keys, jobs }) => {
       const [first] = jobs;
       end += keys.size;
+      const view =
+        first === undefined || isWrite(first)
+          ? { counters: current.slice(end - keys.size, end) }
+          : { counters: first.counters, time: timeOfView(first.counters, time) };
       return {
-        counters:
-          first === undefined || isWrite(first) ? current.slice(end - keys.size, end) : first.counters,
+        ...view,
         requests: jobs.map(({ request }) => request),
         seeds: jobs.map(({ seed }) => seed),
       };
@@ -329,6 +332,11 @@ interface Finished {
 
 function isWrite(job: Job): job is WriteJob {
   return "term" in job;
+}
+
+/** A read-only job sees a counter until an entry has expired it. The job's time must then be before that expiry. */
+function timeOfView(counters: readonly CounterRow[], time: number): number {
+  return counters.reduce((earliest, { expiresAt = time + 1 }) => Math.min(earliest, expiresAt - 1), time);
 }
 
 function isContended(job: Job): job is WriteJob {

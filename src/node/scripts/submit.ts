@@ -1,10 +1,10 @@
 /**
  * Gets a client's scripts run, at the node that received them. A follower forwards each attempt like a write, so the
- * attempt takes effect at most once even if the leader dies (decide/forwarded-writes.ts). A read-only job is never
- * forwarded (read-only.ts).
+ * attempt takes effect at most once even if the leader dies (decide/forwarded-writes.ts). A read-only job runs
+ * at this node (read-only.ts).
  */
 
-import { defined, SCRIPT_CALLERS_VERSION } from "../../base/index.ts";
+import { assert, SCRIPT_CALLERS_VERSION } from "../../base/index.ts";
 import { type Bundle, countOutcomes } from "../../counter/index.ts";
 import type { BundleResult, NodeRefusal, ScriptJob, ScriptResult } from "../../service/index.ts";
 import type { Forward } from "../decide/events.ts";
@@ -35,7 +35,11 @@ export class ScriptSubmitter {
   /** Runs a job of this node's client, and calls `callback` once. */
   run(job: ScriptJob, callback: (result: ScriptResult) => void): void {
     if (!job.isReadOnly) return this.#attempt(job, 0, callback);
-    this.#read(job, (result) => callback(defined(result, "scripts: a read-only job has no effects")));
+    this.#read(job, (result) => {
+      if (result !== undefined) return callback(result);
+      assert(job.mayAddEntry === true, "scripts: a read-only job has no effects");
+      this.#attempt(job, CONFLICTS_BEFORE_LOCK, callback);
+    });
   }
 
   /** Runs an attempt that a follower has forwarded, and calls `callback` once. */
@@ -66,7 +70,7 @@ export class ScriptSubmitter {
     else this.#host.forward(toScriptBundle(attempt, this.#host.clusterVersion()), onResult);
   }
 
-  /** No lock holds back expiry. So a job whose guard has failed under a lock is tried as a read, which needs no guard. */
+  /** A lock does not delay expiry, so a job whose guard has failed under a lock is tried as a read, which needs no guard. */
   #retry(job: ScriptJob, conflicts: number, callback: (result: ScriptResult) => void): void {
     if (conflicts <= CONFLICTS_BEFORE_LOCK) return this.#attempt(job, conflicts, callback);
     this.#read(job, (result) => {

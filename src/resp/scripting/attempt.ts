@@ -56,9 +56,9 @@ export class Attempt {
   }
 
   *tasks(): Steps<void> {
-    const { groups, time } = this.#round;
+    const { groups } = this.#round;
     this.#deadlineMs = performance.now() + ROUND_MS;
-    for (const { counters, requests, seeds } of groups) {
+    for (const { counters, requests, seeds, time = this.#round.time } of groups) {
       const view = new ScratchView(counters, time);
       this.#view = view;
       const jobs: JobResult[] = [];

@@ -3,12 +3,22 @@
  * WebAssembly, and 64 bits in Redis. Where C leaves a result undefined, the replacements follow Redis on x86-64.
  */
 
-/** `halves(n)` converts a number to an `unsigned long`, and returns its upper and lower 32 bits. */
+/**
+ * `halves(n)` converts a number to an `unsigned long`, and returns its upper and lower 32 bits. If `areSmall(args, count)`,
+ * the much faster original function gives the right result.
+ */
 const HALVES = `
 local floor, modf, rep, sub, gmatch = math.floor, math.modf, string.rep, string.sub, string.gmatch
 local function halves(n)
   n = n >= 2^64 and 0 or n >= -2^63 and modf(n) or 2^63
   return floor(n / 2^32) % 2^32, n % 2^32
+end
+local function areSmall(args, count)
+  for i = 1, count do
+    local n = tonumber(args[i] or '')
+    if n and not (n > -1 and n < 2^31) then return false end
+  end
+  return true
 end`;
 
 /** An integer outside the range 0 to 2^31 - 1 is converted here, and passed on as a string. */
@@ -24,6 +34,7 @@ local function toDigits(base, high, low)
 end
 function string.format(pattern, ...)
   local args, i = {...}, 0
+  if type(pattern) == 'string' and areSmall(args, select('#', ...)) then return (format(pattern, ...)) end
   pattern = gsub(pattern, '%%([-+ #0]*)(%d*)(%.?%d?%d?)(.)', function(flags, width, precision, kind)
     if kind == '%' then return end
     i = i + 1
@@ -93,6 +104,9 @@ local LONGS = {l = 'i8 ', L = 'I8 ', T = 'I8 '}
 local function widen(layout)
   return type(layout) == 'string' and (gsub(match(layout, '^%Z*'), '[lLT]', LONGS)) or layout
 end
+local function isNarrow(layout)
+  return type(layout) == 'string' and not match(layout, '[lLT]') and not match(layout, '[iI][05-9]') and not match(layout, '[iI]%d%d')
+end
 local function eachField(layout, at, visit)
   local order, alignment = '<', 1
   for option, digits in gmatch(layout, '(.)(%d*)') do
@@ -110,6 +124,7 @@ end
 local function resize(field, bytes) return sub(rep('\0', bytes) .. field, #field + 1) end
 function struct.size(layout) return (size(widen(layout))) end
 function struct.pack(layout, ...)
+  if isNarrow(layout) and areSmall({...}, select('#', ...)) then return (pack(layout, ...)) end
   layout = widen(layout)
   local packed, args, i, parts, copied = pack(layout, ...), {...}, 0, {}, 0
   eachField(layout, 0, function(option, bytes, at, order)
@@ -130,8 +145,10 @@ local function toInteger(field, isSigned)
   return sign < 2^32 and low % sign - sign or high * 2^32 % sign - sign + low
 end
 function struct.unpack(layout, data, start)
-  layout = widen(layout)
+  local isOriginal = isNarrow(layout)
+  if not isOriginal then layout = widen(layout) end
   do local unpack = unpackStruct unpack(layout, data, start) end
+  if isOriginal then return unpackStruct(layout, data, start) end
   local values = {}
   local stop = eachField(layout, floor(start or 1) - 1, function(option, bytes, at, order)
     if option == 'c' and bytes == 0 then bytes = floor(table.remove(values)) end

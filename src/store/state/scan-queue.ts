@@ -11,7 +11,7 @@ import type { ScanRows } from "./state-protocol.ts";
 
 /** The default time limit for one scan. */
 const SCAN_MS = 2_000;
-/** The maximum number of queued scans. In a full queue, a scan displaces one of the caller who has the most. */
+/** The maximum number of queued scans. In a full queue, a scan evicts the newest scan of the caller with the most scans. */
 const WAITING_MAX = 32;
 /** A scan that has been queued for longer than this is refused, because its client has already given up. */
 const WAIT_MS_MAX = 3_000;
