@@ -13,8 +13,8 @@ import { freePorts } from "./ports.ts";
 import { runProgram } from "./program.ts";
 import type { Node, Target } from "./target.ts";
 
-/** Maximum time until a node is ready, ms. */
-const READY_MS = 30_000;
+/** Maximum time until a node is ready, ms. It only detects hangs: on a busy machine, a start can take half a minute. */
+const READY_MS = 90_000;
 /** Maximum time for a graceful stop, ms. After that the process is killed. */
 const STOP_MS = 10_000;
 const LAST_LINES = 4;

@@ -51,6 +51,7 @@ export class ScriptClients {
   readonly #pending: Map<SimNode, number> = new Map();
   #calls = 0;
   #isStopped = false;
+  #isResting = false;
 
   constructor(options: ScriptClientsOptions) {
     this.#options = options;
@@ -64,9 +65,15 @@ export class ScriptClients {
     for (let client = this.#options.profile.scripts; client > 0; client--) this.#pause(`client ${client}`);
   }
 
+  /** Sends nothing until {@link finish}. Under a steady load, slow nodes would never have equal logs. */
+  rest(): void {
+    this.#isResting = true;
+  }
+
   /** Ends the scripts with a phase in which only request connections break, because few scripts succeed between faults. */
   finish(connections: Pick<RequestConnections, "breakBetween">): void {
     const { queue, prng, profile, roster } = this.#options;
+    this.#isResting = false;
     for (let left = profile.scripts > 0 ? CALM.breaks : 0; left > 0; left--) {
       queue.run(queue.now + prng.real() * CALM.gapMs);
       const leader = roster.nodes.find(({ reducer }) => reducer?.isLeader === true);
@@ -133,7 +140,7 @@ export class ScriptClients {
 
   #send(caller: string, left: number): void {
     if (this.#isStopped) return;
-    if (left === 0) return this.#pause(caller);
+    if (left === 0 || this.#isResting) return this.#pause(caller);
     const { queue, prng, roster } = this.#options;
     const node = prng.pick(roster.members.length > 0 ? roster.members : roster.nodes);
     // Like the Redis port, which refuses scripts in an older cluster.

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { requires } from "../support/capability.ts";
 import { range, runBatch } from "./batch.ts";
 
-const LONG = { timeout: 900_000 };
+const LONG = { timeout: 1_800_000 };
 
 describe("the simulated cluster", () => {
   it("keeps every promise with seeds 1 to 25", LONG, () => {

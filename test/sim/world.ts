@@ -332,6 +332,7 @@ export class World {
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
     this.#revocations.stop();
+    this.#scripts.rest();
     this.#roster.keep();
     this.#tryMajority();
     this.#nemesis.heal();
