@@ -123,7 +123,7 @@ describe("over HTTP", () => {
     },
   );
 
-  it("a resumed watch ends without an event at a node that cannot confirm its token", async () => {
+  it("a watch that resumes at a cut-off node gets no event, and ends when the node learns of the revocation", async () => {
     const node = await startNode({});
     const send = serveHttp(node);
     await send("revoked", "POST /v1/counters/a/increment");
@@ -131,6 +131,7 @@ describe("over HTTP", () => {
     node.isCutOff = true;
     const response = await send("revoked", "GET /v1/watch?after=0");
     expect(response.status).toBe(200);
+    node.isCutOff = false;
     expect(await response.text()).not.toContain("data:");
   });
 

@@ -12,7 +12,7 @@ class Recorder {
   readonly history: ChangeHistory;
   revision = FIRST_REVISION;
   readonly #rows = new CounterRows(new MemoryDisk(), 0, 1);
-  /** The latest change of each counter, in revision order. */
+  /** The latest change of each counter. Deleting and adding one key again and again makes a large `Map` slow. */
   readonly #latest = new Map<string, CounterChange>();
 
   constructor(kept?: number) {
@@ -26,7 +26,6 @@ class Recorder {
     if (deleted) this.#rows.delete(slot, revision);
     else this.#rows.put(slot, value, revision, undefined);
     this.history.record(slot, false);
-    this.#latest.delete(key);
     this.#latest.set(key, { key, value, revision, deleted });
   }
 
@@ -38,7 +37,8 @@ class Recorder {
   }
 
   latestAfter(revision: number): CounterChange[] {
-    return [...this.#latest.values()].filter((change) => change.revision > revision);
+    const later = [...this.#latest.values()].filter((change) => change.revision > revision);
+    return later.sort((a, b) => a.revision - b.revision);
   }
 
   /** Reads all pages as a watcher does, and checks each page. */

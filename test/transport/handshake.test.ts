@@ -52,8 +52,8 @@ describe("the handshake, from the outside", () => {
   });
 
   it.each<[HandshakeRefusal, Record<string, unknown>, RegExp]>([
-    ["version", { min: 5, max: 6 }, /versions 2 to 4, and n1 5 to 6/],
-    ["version", { min: 1, max: 1 }, /versions 2 to 4, and n1 1 to 1/],
+    ["version", { min: 98, max: 99 }, /versions 2 to 5, and n1 98 to 99/],
+    ["version", { min: 1, max: 1 }, /versions 2 to 5, and n1 1 to 1/],
     ["cluster", { clusterId: "cluster-b" }, /cluster-b/],
     ["unknownNode", { from: "n7" }, /does not know node n7/],
     ["wrongNode", { to: "n3" }, /This is node n2/],
@@ -241,7 +241,7 @@ describe("the handshake, as the dialler", () => {
 describe("the handshake, between two nodes", () => {
   it.each<[HandshakeRefusal, OpenOptions, OpenOptions]>([
     ["cluster", { clusterId: "cluster-b" }, {}],
-    ["version", { versions: { min: 5, max: 5 } }, {}],
+    ["version", { versions: { min: 99, max: 99 } }, {}],
     ["incarnation", {}, { pins: { n1: incarnationOf("earlier") } }],
     ["wrongNode", { pins: { n2: incarnationOf("earlier") } }, {}],
     ["unknownNode", {}, { peers: [] }],

@@ -51,7 +51,7 @@ describe("a member that is asked", () => {
   });
 
   it.each<[string, Record<string, unknown>, RegExp]>([
-    ["version", { min: 7, max: 9 }, /versions 2 to 4, and n9 7 to 9/],
+    ["version", { min: 7, max: 9 }, /versions 2 to 5, and n9 7 to 9/],
     ["cluster", { clusterId: "cluster-b" }, /cluster cluster-a, and n9 wants to join cluster-b/],
     ["malformed", { id: "N 9" }, /could not be parsed/],
     ["malformed", { incarnation: 5 }, /could not be parsed/],

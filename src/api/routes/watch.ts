@@ -1,5 +1,6 @@
 /** The route that streams changes of counters. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import type { Need } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
@@ -16,6 +17,8 @@ import { reserveStream } from "../stream-slots.ts";
 import { quote } from "../target.ts";
 import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../watch.ts";
 import { EVENTS_TEXT } from "./content.ts";
+
+const CONFIRM_RETRY_MS = 250;
 
 const watchHub = perNode(
   ({ service, watchLimits }) => new WatchHub(service, { ...WATCH_LIMITS, ...watchLimits }),
@@ -117,12 +120,13 @@ export const watchCounters = route({
     });
     const stream = new SseStream(context, { heartbeatMs, bufferBytesMax, onEnd: leave });
     if (first !== undefined) stream.send(first.text);
-    // An EventSource reconnects after a stream has ended, but never after an error response.
-    if (!mayResume) stream.end();
-    // The client may also have disconnected while the first event was being read.
-    if (stream.isOver) return stream.response;
-    const start = first?.revision ?? after ?? 0;
-    forget = hub.add(stream, { filter, after: start, isResumed: first === undefined });
+    const follow = (): void => {
+      const start = first?.revision ?? after ?? 0;
+      // The client may have disconnected during a read.
+      if (!stream.isOver) forget = hub.add(stream, { filter, after: start, isResumed: first === undefined });
+    };
+    if (mayResume) follow();
+    else void confirmLater(call, needs, stream).then(follow, () => stream.end());
     return stream.response;
   },
 });
@@ -138,6 +142,15 @@ async function confirmResume(call: Call, needs: () => readonly Need[]): Promise<
   if ("kind" in caller) return false;
   requirePermissions({ caller }, needs);
   return true;
+}
+
+/**
+ * Repeats {@link confirmResume} until it succeeds or the stream ends. The stream is open meanwhile, because an
+ * EventSource never reconnects after an error response.
+ */
+async function confirmLater(call: Call, needs: () => readonly Need[], stream: SseStream): Promise<void> {
+  do await sleep(CONFIRM_RETRY_MS, undefined, { ref: false });
+  while (!stream.isOver && !(await confirmResume(call, needs)));
 }
 
 interface Reader {
