@@ -120,10 +120,10 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
   it("is refused with a sentence that says so: the identity, a joining one too", async () => {
     await stopped();
     const path = join(data, "identity.json");
-    for (const text of ['{ "format": 4, "anything": [] }', '{ "format": 4, "joining": true }']) {
+    for (const text of ['{ "format": 5, "anything": [] }', '{ "format": 5, "joining": true }']) {
       writeFileSync(path, text);
       expect((await refusal(open("c1"))).message).toMatch(
-        /identity\.json has format 4 and this version of Raftally reads formats 1 to 3, so start the newer version\.$/,
+        /identity\.json has format 5 and this version of Raftally reads formats 1 to 4, so start the newer version\.$/,
       );
     }
   });
@@ -166,7 +166,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     const known = encodePayload({ elapsed: 1, items: [] });
     // MessagePack: an array whose first element is the format.
     const body: EntryBody = { kind: "command", data: Uint8Array.of(...known), crc: 0 };
-    body.data[1] = 4;
+    body.data[1] = 5;
     const made = { ...body, crc: crc32c(body.data) };
     const id = { index: index(1), term: term(1) };
     const entry: Entry = { ...id, ...made, chain: chainHash(0, id, made) };
@@ -175,7 +175,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(error).toBeInstanceOf(EntryFailure);
     expect(error.message).toContain(`entry 1 (chain hash ${entry.chain}) cannot be read`);
     expect(error.message).toMatch(
-      /payload format 4 is not known; .*written by a newer version of Raftally, start that version/,
+      /payload format 5 is not known; .*written by a newer version of Raftally, start that version/,
     );
   });
 
