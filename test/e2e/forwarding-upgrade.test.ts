@@ -55,6 +55,8 @@ function startHttpLoad(url: string, key: string, token: string): Load {
 class NodeLoads {
   /** The last acknowledged value of each key of the stopped loads. */
   readonly acknowledged = new Map<string, number>();
+  /** The possible values of each key whose last scripts have an unknown outcome. */
+  readonly unanswered = new Map<string, readonly number[]>();
   readonly #running = new Map<string, readonly [http: Load, redis: Load]>();
   readonly #cluster: Cluster;
   readonly #token: string;
@@ -73,7 +75,13 @@ class NodeLoads {
     const prefix = `nodes:${this.#started++}`;
     this.#running.set(id, [
       startHttpLoad(url, `${prefix}:http`, this.#token),
-      startLoad([redisPort], { prefix, token: this.#token, withScripts: true, mayDisconnect: true }),
+      startLoad([redisPort], {
+        prefix,
+        token: this.#token,
+        withScripts: true,
+        mayDisconnect: true,
+        onUnanswered: (key, values) => this.unanswered.set(key, values),
+      }),
     ]);
   }
 
@@ -81,7 +89,7 @@ class NodeLoads {
     await Promise.all([...this.#running.values()].flat().map((load) => load.advance()));
   }
 
-  /** @param meanwhile - runs while the node still has its Redis load. A stopping node answers all that it applies. */
+  /** @param meanwhile - runs while the node still has its Redis load. A stopping node answers each plain write that it applies. */
   async stop(id: string, meanwhile?: () => Promise<void>): Promise<void> {
     const [http, redis] = this.#running.get(id) ?? [];
     for (const [key, value] of (await http?.stop()) ?? []) this.acknowledged.set(key, value);
@@ -175,5 +183,5 @@ it("counts each write and script once, under old and new leaders, and then locks
   await cluster.startNode("n1");
   const reader = operator(cluster);
   for (const [key, value] of loads.acknowledged)
-    expect((await reader.get(key))?.value, key).toBe(BigInt(value));
+    expect(loads.unanswered.get(key) ?? [value], key).toContain(Number((await reader.get(key))?.value));
 });
