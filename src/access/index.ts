@@ -16,8 +16,8 @@ export {
   Authenticator,
   type Caller,
   type Identified,
-  type TokenUses,
   needsConfirmation,
+  type TokenUses,
   unconfirmed,
   validCaller,
 } from "./authenticator.ts";

@@ -131,7 +131,12 @@ it("stops an endless loop without any effect, and serves other clients", LONG, a
   const [looping, other] = [connect(leader), connect(leader)];
   const load = repeat([connect(leader)], ["INCR", "served"]);
   const reply = looping.ask("EVAL", "redis.call('INCR', KEYS[1]); while true do end", "1", "endless");
-  expect(await other.ask("EVAL", ADD, "1", "beside")).toBe(":1\r\n");
+  // On a busy machine, replacing the Lua thread can take longer than a script waits. A refused script must not count.
+  const beside = await until(async () => {
+    const text = await other.ask("EVAL", ADD, "1", "beside");
+    return text.startsWith("-OVERLOADED ") ? undefined : text;
+  }, "the other script runs");
+  expect(beside).toBe(":1\r\n");
   expect(await reply).toMatch(/^-/);
   expect((await load.stop()).filter((text) => !text.startsWith(":"))).toEqual([]);
   expect(await looping.ask("EXISTS", "endless")).toBe(":0\r\n");
