@@ -184,16 +184,9 @@ function outcomeOf(end: Ok | Fail | Info | undefined): RecordedOutcome {
 
 const NO_END: RecordedOutcome = { type: "info", error: "NO_END" };
 
-/** Equal for equal operations only. The key comes last, because it may contain any character. */
+/** Equal for equal operations only. */
 function identityOf(op: Operation): string {
-  switch (op.f) {
-    case "add":
-      return `a ${op.by} ${op.min ?? ""} ${op.max ?? ""} ${op.key}`;
-    case "set":
-      return `s ${op.value} ${op.key}`;
-    case "read":
-      return `${op.stale === true ? "t" : "r"} ${op.key}`;
-  }
+  return JSON.stringify(op, Object.keys(op).sort());
 }
 
 /** A short description of an operation. */

@@ -66,6 +66,25 @@ describe("a recorder", () => {
     ]);
   });
 
+  it("keeps apart operations that differ in one field", () => {
+    const operations: Operation[] = [
+      ADD,
+      { ...ADD, script: "declared" },
+      { ...ADD, script: "undeclared" },
+      { ...ADD, min: "1" },
+      { ...ADD, max: "1" },
+      { ...READ, script: "declared" },
+      { ...READ, stale: true },
+      READ,
+    ];
+    const recorder = HistoryRecorder.open(file);
+    const client = recorder.process();
+    for (const op of operations) client.invoke(op).ok(ANSWER);
+    recorder.close();
+
+    expect(readHistory(file).calls.map(({ op }) => op)).toEqual(operations);
+  });
+
   it("retires a process after an unknown outcome", () => {
     const recorder = HistoryRecorder.open(file);
     const [one, two] = [recorder.process(), recorder.process()];
