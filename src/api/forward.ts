@@ -9,6 +9,7 @@
 
 import { type Authenticator, type Caller, unconfirmed } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
+import { LEADER_WAIT_MS } from "../base/index.ts";
 import { HttpForwarder, usesLegacyForwarding } from "../legacy-forwarding/index.ts";
 import {
   isAccessChanged,
@@ -100,7 +101,7 @@ export class LeaderRouter {
       self: service.id,
       leader: () => service.cluster.view.leader?.id,
       responseMs: options.forwardAnswerMs ?? 6_000,
-      holdMs: options.forwardHoldMs ?? 3_000,
+      holdMs: options.forwardHoldMs ?? LEADER_WAIT_MS,
       orRedirect: !this.#forwardsAll,
     });
   }

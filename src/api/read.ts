@@ -1,17 +1,13 @@
 /** The parameters and steps that all reads share. */
 
 import { fairnessKey, type Need, needsOfQuery } from "../access/index.ts";
-import { assert, type ErrorCode } from "../base/index.ts";
-import { KEY_BYTES_MAX } from "../counter/index.ts";
+import { assert, type ErrorCode, KEY_BYTES_MAX } from "../base/index.ts";
 import { type Consistency, isAccessChanged, type NodeService, type ReadResult } from "../service/index.ts";
 import { confirmCaller, requirePermissions } from "./access.ts";
 import type { Call } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 import { choice, limitedText, wholeNumber } from "./request/query.ts";
 import type { Position } from "./response-bodies.ts";
-
-/** The maximum number of counters in one page of a listing, and in one response of `GET /v1/query`. */
-export const PAGE_MAX = 1_000;
 
 /** The errors of every read that needs the node's state. */
 export const READ_ERRORS: readonly ErrorCode[] = [

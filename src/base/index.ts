@@ -22,6 +22,7 @@ export {
   type ObservedNode,
   reaches,
 } from "./health.ts";
+export { INT64_MAX, INT64_MIN, KEY_BYTES_MAX, NODE_ID, PAGE_MAX } from "./limits.ts";
 export { ListenError } from "./listening.ts";
 export { parseLongIntegers } from "./long-integers.ts";
 export { isLoopback } from "./loopback.ts";
@@ -29,12 +30,18 @@ export { type ConfigurationFields, type MemberFields, readMember } from "./membe
 export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";
+export { countOf, formatBytes } from "./quantities.ts";
 export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
 export { TIMESTAMP_MS_MAX } from "./timestamps.ts";
-export { ELECTION_TIMEOUT_MS, HEARTBEAT_INTERVAL_MS, IDEMPOTENCY_WINDOW_MS } from "./timing.ts";
+export {
+  ELECTION_TIMEOUT_MS,
+  HEARTBEAT_INTERVAL_MS,
+  IDEMPOTENCY_WINDOW_MS,
+  LEADER_WAIT_MS,
+} from "./timing.ts";
 export {
   ACCESS_GUARD_VERSION,
   CLOCK_RESET_VERSION,

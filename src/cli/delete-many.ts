@@ -1,5 +1,6 @@
 /** `raftally delete --prefix` and `--match`: counts the matching counters, asks for confirmation, and deletes them. */
 
+import { countOf } from "../base/index.ts";
 import { type Operation, RaftallyError } from "../client/index.ts";
 import { commandFailure } from "./backup.ts";
 import type { ParsedBy } from "./command.ts";
@@ -30,7 +31,7 @@ export async function deleteMany(
     const wanted = { ...(prefix === "" ? {} : { prefix }), ...omitUndefined({ match }), limit: BATCH_SIZE };
     const keys: string[] = [];
     for await (const { key } of client.counters(wanted)) keys.push(key);
-    const count = `${keys.length.toLocaleString("en")} counter${keys.length === 1 ? "" : "s"}`;
+    const count = countOf(keys.length, "counter");
     const some = keys.slice(0, SAMPLE_SIZE).map((key) => displayKey(terminal, key));
     const more = keys.length > SAMPLE_SIZE ? ", …" : "";
     if (!json)

@@ -1,5 +1,6 @@
 /** `raftally doctor`: examines a cluster and a data directory, and reports problems and how to fix them. */
 
+import { countOf } from "../base/index.ts";
 import { printExact } from "../client/index.ts";
 import { describeUrlProblems, judgeCluster, type NodePoll, summary } from "../doctor/index.ts";
 import type { ParsedBy } from "./command.ts";
@@ -62,15 +63,13 @@ function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
   for (const line of blind) terminal.error(`raftally: ${printable(line)}`);
   if (seen.length === 0) return;
   const count = (severity: string): number => findings.filter((each) => each.severity === severity).length;
-  const wrong = [...pluralize(count("fault"), "fault"), ...pluralize(count("warning"), "warning")];
+  const wrong = (["fault", "warning"] as const)
+    .filter((severity) => count(severity) > 0)
+    .map((severity) => countOf(count(severity), severity));
   terminal.out("");
   if (wrong.length > 0) terminal.out(`${wrong.join(" and ")}.`);
   else
     terminal.out(
       blind.length > 0 ? "No problem was found, but some checks could not run." : "Nothing is wrong.",
     );
-}
-
-function pluralize(count: number, word: string): readonly string[] {
-  return count === 0 ? [] : [`${count} ${word}${count === 1 ? "" : "s"}`];
 }

@@ -1,5 +1,6 @@
 /** Formats the members of a cluster, its fault tolerance, and the progress of learners. */
 
+import { countOf } from "../base/index.ts";
 import type { Json, MemberView } from "../client/index.ts";
 import { type Column, table } from "./output.ts";
 
@@ -15,7 +16,7 @@ interface Tolerance {
 /** Returns a text such as `3 voters, 1 may fail`. */
 export function formatTolerance({ voters, mayFail }: Tolerance): string {
   const failures = mayFail === 0 ? "none may fail" : `${mayFail} may fail`;
-  return `${voters} voter${voters === 1 ? "" : "s"}, ${failures}`;
+  return `${countOf(voters, "voter")}, ${failures}`;
 }
 
 /** Computes the fault tolerance of the current voters or, during a membership change, of the future voters. */

@@ -2,7 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
-import { CLUSTER_TIME_OFF_MS, defined, formatTimeSpan } from "../base/index.ts";
+import { CLUSTER_TIME_OFF_MS, countOf, defined, formatTimeSpan } from "../base/index.ts";
 import { type Json, printExact } from "../client/index.ts";
 import { TOKEN_SETTING } from "../counter/index.ts";
 import {
@@ -24,7 +24,6 @@ import { EXIT, UsageError } from "./command.ts";
 import type { RECOVER_OPTIONS, RESTORE_OPTIONS } from "./commands/lazy-options.ts";
 import { formatSkipCommand } from "./failing-entry.ts";
 import { StartRefusal, wrap } from "./output.ts";
-import { countOf } from "./plural.ts";
 import { reachableOwnAddress } from "./serve-config.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
 import type { Terminal } from "./terminal.ts";

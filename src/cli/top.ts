@@ -1,6 +1,7 @@
 /** `raftally top`: shows the largest counters and their growth rates, and refreshes the display on a terminal. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { countOf, PAGE_MAX } from "../base/index.ts";
 import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
 import type { ParsedBy } from "./command.ts";
 import { EXIT } from "./command.ts";
@@ -23,8 +24,6 @@ interface Rated {
   readonly counter: Counter;
   readonly perSecond: number | undefined;
 }
-
-const PAGE_MAX = 1_000;
 
 export async function top(parsed: ParsedBy<typeof TOP_OPTIONS>, terminal: Terminal): Promise<number> {
   const { justOnce, json, interval } = parsed.values;
@@ -124,7 +123,7 @@ function renderTable(
     String(counter.value),
     formatGrowth(perSecond),
   ]);
-  const counters = `${now.count.toLocaleString("en")} counter${now.count === 1 ? "" : "s"}`;
+  const counters = countOf(now.count, "counter");
   const growth = total === undefined ? "" : `, ${formatGrowth(total)} a second`;
   return [`${counters}, sum ${now.sum}${growth}`, "", ...table(COLUMNS, rows)];
 }

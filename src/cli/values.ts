@@ -3,7 +3,10 @@
 import { existsSync } from "node:fs";
 import {
   durationMs,
+  INT64_MAX,
+  INT64_MIN,
   isRateLimit,
+  NODE_ID,
   RATE_REQUESTS_MAX,
   type RateLimit,
   suggest,
@@ -94,9 +97,6 @@ function plainNumber(text: string, isValid: (plain: string) => boolean): string 
   const plain = isGrouped ? signed.replace(/[ .,'’_]/g, "") : signed;
   return plain !== text && isValid(plain) ? plain : undefined;
 }
-
-const INT64_MIN: bigint = -(2n ** 63n);
-const INT64_MAX: bigint = 2n ** 63n - 1n;
 
 export function int64(text: string): ValueResult<bigint> {
   const value = readInt64(text);
@@ -242,8 +242,6 @@ export interface Address {
 }
 
 const HOST_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?)):([0-9]{1,5})$/;
-/** A valid node ID, by the same rule as in src/raft: 1 to 32 characters of a-z, 0-9 and -, with no - at either end. */
-const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 /** Common mistakes, each as a pattern and the replacement that corrects it. */
 type Corrections = readonly (readonly [RegExp, string])[];

@@ -1,14 +1,12 @@
 /** Validates the arguments of a call before anything is sent, and formats them for the request. */
 
+import { INT64_MAX, INT64_MIN, KEY_BYTES_MAX } from "../base/index.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
 import { Refused } from "./errors.ts";
 
 /** A whole number in the signed 64-bit range. A `number` must be a safe integer. */
 export type Int64 = bigint | number;
 
-export const INT64_MIN: bigint = -(2n ** 63n);
-export const INT64_MAX: bigint = 2n ** 63n - 1n;
-const KEY_BYTES_MAX = 512;
 /** A UTF-16 code unit takes at most 3 bytes in UTF-8, so a key of up to this length cannot exceed the byte limit. */
 const KEY_UNITS_SAFE = 170;
 /** Matches a lone surrogate. With the u flag, the halves of a valid surrogate pair do not match. */

@@ -11,8 +11,9 @@
  * promise.
  */
 
+import { INT64_MAX, INT64_MIN } from "../base/index.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
-import { checkKey, INT64_MAX, INT64_MIN, type Int64, int64, milliseconds } from "./checks.ts";
+import { checkKey, type Int64, int64, milliseconds } from "./checks.ts";
 import { decodeBatchDone } from "./decode.ts";
 import { OutcomeUnknown, Refused, Unavailable } from "./errors.ts";
 import { PERIOD, type PeriodOptions, periodFields } from "./period.ts";

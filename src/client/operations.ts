@@ -1,5 +1,6 @@
 /** Administrative calls: listing and changing members, transferring leadership, and downloading a backup. */
 
+import { NODE_ID } from "../base/index.ts";
 import { CHANGES, checkVariant } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
@@ -33,8 +34,6 @@ export const CHANGE_ATTEMPT_MS = 8_000;
  * counters, and every retry would start another snapshot.
  */
 const BACKUP_MS = 120_000;
-/** The server's rule for node IDs. It is checked here so that an ID cannot change the request's path. */
-const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 export function listMembers(caller: Caller, limits: CallLimits): Promise<Membership> {
   const request: HttpRequest = { method: "GET", path: `${MEMBERS}?from=leader`, headers: ACCEPT };

@@ -1,6 +1,13 @@
 /** The add operation: its options, and what it does to a counter. */
 
-import { assert, FIRST_VERSION, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
+import {
+  assert,
+  FIRST_VERSION,
+  INT64_MAX,
+  INT64_MIN,
+  METERING_VERSION,
+  TIMED_VERSION,
+} from "../base/index.ts";
 import { expiryParts, expiryTime, NEVER, releaseHold } from "./expiry.ts";
 import { CLOCK_SKEW, currentPeriod, perBytes, perVersion, resolvedBytes } from "./period-choice.ts";
 import { keyInPeriod } from "./periods.ts";
@@ -15,7 +22,7 @@ import {
 } from "./results.ts";
 import type { CommandRefusal, Transaction } from "./transaction.ts";
 import type { Add, Change, Changed, Period } from "./types.ts";
-import { INT64_MAX, INT64_MIN, isInt64, utf8Bytes } from "./validate.ts";
+import { isInt64, utf8Bytes } from "./validate.ts";
 import { wireInt64 } from "./wire.ts";
 import type { OpenCounter } from "./write-set.ts";
 

@@ -1,6 +1,6 @@
 /** Applies the payload of a log entry to the counters, with exactly the same result on every node. */
 
-import { assert } from "../base/index.ts";
+import { assert, INT64_MAX, INT64_MIN } from "../base/index.ts";
 import { tryChange } from "./changes.ts";
 import { RESET_PENDING, resetClock } from "./clock-reset.ts";
 import { changesOf } from "./codec.ts";
@@ -33,7 +33,6 @@ import type {
   Operation,
   Outcome,
 } from "./types.ts";
-import { INT64_MAX, INT64_MIN } from "./validate.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
 /**

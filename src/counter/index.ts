@@ -147,12 +147,9 @@ export {
 export {
   BATCH_MAX,
   hasLoneSurrogate,
-  INT64_MAX,
-  INT64_MIN,
   idempotencyKeyProblem,
   idProblem,
   isInt64,
-  KEY_BYTES_MAX,
   keyProblem,
   utf8Bytes,
 } from "./validate.ts";

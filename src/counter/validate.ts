@@ -3,12 +3,10 @@
  * log.
  */
 
-export const INT64_MIN: bigint = -(2n ** 63n);
-export const INT64_MAX: bigint = 2n ** 63n - 1n;
+import { INT64_MAX, INT64_MIN, KEY_BYTES_MAX } from "../base/index.ts";
+
 /** Maximum number of changes in a batch. */
 export const BATCH_MAX = 1_000;
-/** Maximum bytes of UTF-8 in a key or a `once` ID. */
-export const KEY_BYTES_MAX = 512;
 /** Maximum number of characters in an idempotency key. */
 const IDEMPOTENCY_KEY_MAX = 255;
 /** Maximum number of characters in the name and the value of a setting. */

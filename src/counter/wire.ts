@@ -11,7 +11,7 @@
  */
 
 import { Packr } from "msgpackr";
-import { INT64_MAX, INT64_MIN } from "./validate.ts";
+import { INT64_MAX, INT64_MIN } from "../base/index.ts";
 import { readWire } from "./wire-reader.ts";
 
 /** Thrown for bytes that are not a valid payload, operation or outcome. */

@@ -34,13 +34,6 @@ export function formatDuration(ms: number | undefined): string {
   return ms < 10_000 ? `${(ms / 1_000).toFixed(1)} s` : formatTimeSpan(ms);
 }
 
-export function formatBytes(count: number): string {
-  if (count < 1_048_576) return `${Math.round(count / 1_024)} KiB`;
-  return count < 1_073_741_824
-    ? `${Math.round(count / 1_048_576)} MiB`
-    : `${(count / 1_073_741_824).toFixed(1)} GiB`;
-}
-
 /** Formats the time of day in the browser's time zone: "14:03:27". */
 export function formatTime(atMs: number): string {
   return new Date(atMs).toLocaleTimeString("en-GB");

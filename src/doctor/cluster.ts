@@ -1,6 +1,6 @@
 /** Turns the polled statuses of a cluster into the findings and the summary of `raftally doctor`. Does no I/O. */
 
-import { compareDigests, isLoopback, judgeHealth, type ObservedNode } from "../base/index.ts";
+import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } from "../base/index.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
 import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
@@ -67,7 +67,7 @@ export function summary(polls: readonly NodePoll[]): string {
     .map(({ id, clusterId }) => `${id} of "${clusterId}"`);
   const beside = others.length === 0 ? "" : `, as did ${listed(others)}`;
   const names = `${listed(own.map(({ id }) => id).toSorted())} of cluster "${main}"`;
-  return `Asked ${polls.length} node${polls.length === 1 ? "" : "s"}; ${names} answered${beside}, and ${led}.`;
+  return `Asked ${countOf(polls.length, "node")}; ${names} answered${beside}, and ${led}.`;
 }
 
 function belongsTo(status: PolledStatus, cluster: string): boolean {

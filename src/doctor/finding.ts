@@ -1,6 +1,6 @@
 /** The type of the findings of `raftally doctor`, and the disk checks that apply to both nodes and data directories. */
 
-import { ELECTION_TIMEOUT_MS } from "../base/index.ts";
+import { ELECTION_TIMEOUT_MS, formatBytes } from "../base/index.ts";
 
 /** `fault`: something is broken or unsafe. `warning`: something will soon be a problem. `note`: nothing is wrong. */
 type Severity = "fault" | "warning" | "note";
@@ -41,11 +41,6 @@ export interface Finding {
 export function listed(names: readonly string[]): string {
   if (names.length <= 1) return names.join("");
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
-}
-
-export function formatBytes(bytes: number): string {
-  if (bytes >= 1024 ** 3) return `${(bytes / 1024 ** 3).toFixed(1)} GiB`;
-  return `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
 
 /** The disk of a node. Only a running node of release 0.4.0 or later reports `reserveBytes` and `level`. */

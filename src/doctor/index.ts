@@ -5,7 +5,7 @@
 
 export { judgeAnonymous } from "./anonymous.ts";
 export { judgeCluster, summary } from "./cluster.ts";
-export { diskSpaceFinding, type Finding, formatBytes, listed, type Syncs, syncFinding } from "./finding.ts";
+export { diskSpaceFinding, type Finding, listed, type Syncs, syncFinding } from "./finding.ts";
 export {
   bestInformed,
   failingChecks,

@@ -1,6 +1,7 @@
 /** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
 
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../base/index.ts";
+import { LEADER_WAIT_MS } from "../base/index.ts";
 import {
   BadResponse,
   type NodeClient,
@@ -74,8 +75,6 @@ export interface RespondingNode extends NodePoll {
  * were committed at the first poll.
  */
 const POLL_INTERVAL_MS = 600;
-/** If no node knows a leader, an election may be in progress, so polling continues for up to this many ms. */
-const ELECTION_MS = 3_000;
 /** A load balancer may pick a node that cannot reach the member, so a repeated poll is tried this many times. */
 const POLL_ATTEMPTS = 3;
 
@@ -89,7 +88,8 @@ export async function pollNodes(
   const pollAgain = (): Promise<readonly StatusResult[]> =>
     Promise.all(first.map((earlier) => refetchStatus(earlier, poller)));
   await sleep(POLL_INTERVAL_MS);
-  const deadline = performance.now() + ELECTION_MS;
+  // If no node knows a leader, an election may be in progress.
+  const deadline = performance.now() + LEADER_WAIT_MS;
   let second = await pollAgain();
   while (!second.some(({ status }) => status?.leader !== undefined) && performance.now() < deadline) {
     await sleep(200);

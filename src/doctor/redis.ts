@@ -1,5 +1,6 @@
 /** Reports Redis clients whose commands were refused. Many libraries swallow these errors, so nobody else would notice. */
 
+import { countOf } from "../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { PolledStatus, RespondingNode } from "./poll.ts";
 
@@ -55,7 +56,7 @@ export function redisFindings({ status: { id, redisRefusals = [] } }: Responding
     const from = clients.length === 0 ? "" : `, most recently from ${listed(clients)}`;
     const seconds = Math.round(Math.min(...own.map(({ ageMs }) => ageMs)) / 1_000);
     const what =
-      `The Redis port of ${id} has had ${total.toLocaleString("en")} ${noun}${total === 1 ? "" : "s"} (${commands})${from}. ` +
+      `The Redis port of ${id} has had ${countOf(total, noun)} (${commands})${from}. ` +
       `The latest was ${seconds} s ago. ${consequence}`;
     return [{ code, severity: "warning", about: id, what, todo, section: "Ask the doctor" }];
   });

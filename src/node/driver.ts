@@ -4,7 +4,7 @@
  * disk write and one heartbeat round.
  */
 
-import { FIRST_VERSION } from "../base/index.ts";
+import { FIRST_VERSION, formatBytes } from "../base/index.ts";
 import type { Totals } from "../counter/index.ts";
 import {
   type EntriesToLoad,
@@ -35,7 +35,6 @@ import { LagTrend } from "./lag-trend.ts";
 import { sendWrite } from "./peer-writes.ts";
 import { Peers } from "./peers.ts";
 import { SnapshotKeeper, SnapshotTransfers } from "./snapshots.ts";
-import { formatBytes } from "./telemetry/events.ts";
 import type { Telemetry } from "./telemetry.ts";
 
 export interface DriverOptions {

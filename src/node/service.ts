@@ -5,6 +5,7 @@
  */
 
 import { randomInt } from "node:crypto";
+import { formatBytes } from "../base/index.ts";
 import type { Bundle, Command, RepeatedCommand } from "../counter/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type {
@@ -52,7 +53,6 @@ import { PeerClient } from "./peer-client.ts";
 import { ScriptCache } from "./scripts/cache.ts";
 import { withSeparateJobs } from "./scripts/separate-jobs.ts";
 import { ScriptSubmitter } from "./scripts/submit.ts";
-import { formatBytes } from "./telemetry/events.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
 /** What is known about a node that is still joining or bootstrapping. */

@@ -3,7 +3,7 @@
  * compile.
  */
 
-import { assert, type Hash52, hash52 } from "../base/index.ts";
+import { assert, type Hash52, hash52, NODE_ID } from "../base/index.ts";
 
 declare const brand: unique symbol;
 
@@ -236,8 +236,6 @@ export function index(value: number): Index {
   assert(Number.isSafeInteger(value) && value >= 0, "index: a safe whole number of at least 0");
   return value as Index;
 }
-
-const NODE_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 
 export function isNodeId(value: string): boolean {
   return NODE_ID.test(value);

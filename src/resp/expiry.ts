@@ -1,6 +1,7 @@
 /** Parses the expiry options of commands, and computes the TTLs for replies. */
 
-import { EXPIRY_MS_MAX, type Expiry, INT64_MIN } from "../counter/index.ts";
+import { INT64_MIN } from "../base/index.ts";
+import { EXPIRY_MS_MAX, type Expiry } from "../counter/index.ts";
 import { CommandError, parseInt64, SYNTAX } from "./plan.ts";
 
 /** A timestamp far in the past. Setting an expiry in the past deletes the counter. */

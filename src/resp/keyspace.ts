@@ -3,8 +3,8 @@
  * clients.
  */
 
-import { compileGlob, GLOB_BYTES_MAX, hash52 } from "../base/index.ts";
-import { DATABASE_PREFIX, KEY_BYTES_MAX } from "../counter/index.ts";
+import { compileGlob, GLOB_BYTES_MAX, hash52, KEY_BYTES_MAX, PAGE_MAX } from "../base/index.ts";
+import { DATABASE_PREFIX } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 import { countKeys, DatabaseSizes } from "./database-sizes.ts";
 import { Databases } from "./databases.ts";
@@ -13,9 +13,8 @@ import { type AsyncPlan, CommandError, type CommandInput, SYNTAX } from "./plan.
 import { array, bulk, bytesOf, integer } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
-/** The maximum number of keys that `KEYS` returns. `PAGE_MAX` limits the keys that one `SCAN` call examines. */
+/** The maximum number of keys that `KEYS` returns. */
 const KEYS_MAX = 100_000;
-const PAGE_MAX = 1_000;
 const PAGE_DEFAULT = 10;
 /**
  * The maximum number of cached `SCAN` cursors. A cursor is a hash of the key at which the scan continues. For an

@@ -3,13 +3,8 @@
  * with a function that formats their outcomes.
  */
 
-import {
-  type IdempotencyToken,
-  INT64_MAX,
-  INT64_MIN,
-  type ListedOperation,
-  type Outcome,
-} from "../counter/index.ts";
+import { INT64_MAX, INT64_MIN } from "../base/index.ts";
+import type { IdempotencyToken, ListedOperation, Outcome } from "../counter/index.ts";
 import type { Protocol } from "./replies.ts";
 import type { ScriptCall } from "./scripting/job.ts";
 import { ONLY_INTEGERS } from "./unsupported.ts";

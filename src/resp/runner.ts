@@ -12,7 +12,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
-import { assert, defined, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
+import { assert, defined, LEADER_WAIT_MS, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
 import {
   addsData,
   type Command,
@@ -48,8 +48,6 @@ import { error, integers } from "./replies.ts";
 type Query = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
-/** How long a command waits for a leader, ms. */
-const HOLD_MS = 3_000;
 /** The error codes of temporary refusals. Such a refusal changes nothing, so a retry is safe. */
 const TRANSIENT: ReadonlySet<string> = new Set(["NO_LEADER", "OVERLOADED"]);
 /** The pause before a command is retried on an overloaded node, ms. */
@@ -496,13 +494,13 @@ export class Runner {
   }
 
   /**
-   * Retries while no leader is known or the node is overloaded, for up to `HOLD_MS` and only while the client is connected.
+   * Retries while no leader is known or the node is overloaded, for up to `LEADER_WAIT_MS` and only while the client is connected.
    * @throws {CommandError}
    */
   async #withRetries<R extends { readonly kind: string }>(
     attempt: () => Promise<R | NodeRefusal>,
   ): Promise<R> {
-    const untilMs = performance.now() + HOLD_MS;
+    const untilMs = performance.now() + LEADER_WAIT_MS;
     for (;;) {
       if (this.#leadership.isCutOff) throw toCommandError({ kind: "failed", code: "NO_LEADER", detail: "" });
       const result = await attempt();

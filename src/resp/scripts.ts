@@ -4,6 +4,7 @@
  * packages, because even a change of white space changes a hash.
  */
 
+import { countOf } from "../base/index.ts";
 import type { Expiry, ListedOperation } from "../counter/index.ts";
 import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
@@ -113,8 +114,7 @@ export function planBuiltIn(
   const { protocol, database } = context;
   const script = SCRIPTS.get(sha);
   const count = script === undefined ? 2 : 1;
-  if (args[0] !== String(count))
-    throw new CommandError(`ERR this script has ${count} key${count === 1 ? "" : "s"}`);
+  if (args[0] !== String(count)) throw new CommandError(`ERR this script has ${countOf(count, "key")}`);
   const [keys, rest] = [args.slice(1, 1 + count), args.slice(1 + count)];
   if (script !== undefined) return script(parseKey(keys[0], database), rest, protocol);
   return sha === SLIDING.read ? slidingWindow(keys, rest, context) : acquireInWindow(keys, rest, context);

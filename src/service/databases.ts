@@ -3,14 +3,11 @@
  * configuration entry that raises its version. In an upgraded cluster, the operator writes `DATABASES_SETTING`.
  */
 
-import { DATABASES_VERSION } from "../base/index.ts";
+import { DATABASES_VERSION, LEADER_WAIT_MS } from "../base/index.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { Consistency, NodeRefusal, NodeService } from "./types.ts";
 
 export const DATABASES_SETTING = "databases";
-
-/** How long a read waits for a new cluster to commit its version, ms. */
-const BOOTSTRAP_MS = 3_000;
 
 const UNDECIDED: NodeRefusal = {
   kind: "failed",
@@ -39,6 +36,9 @@ export async function readDatabasesEnabled(
   if (status.clusterVersion >= DATABASES_VERSION || consistency === "stale")
     return hasInitialDatabases(status);
   if (cluster.view.isNewCluster !== true && status.configuration.databases !== true) return false;
-  const view = await cluster.until(({ clusterVersion }) => clusterVersion >= DATABASES_VERSION, BOOTSTRAP_MS);
+  const view = await cluster.until(
+    ({ clusterVersion }) => clusterVersion >= DATABASES_VERSION,
+    LEADER_WAIT_MS,
+  );
   return view.clusterVersion >= DATABASES_VERSION ? hasInitialDatabases(view) : UNDECIDED;
 }

@@ -1,6 +1,6 @@
 /** Refuses commands that some member of the cluster could not decode. */
 
-import { FIRST_VERSION } from "../base/index.ts";
+import { FIRST_VERSION, LEADER_WAIT_MS } from "../base/index.ts";
 import { type Command, commandVersion } from "../counter/index.ts";
 import type { ClusterView, ClusterWatch } from "./cluster-view.ts";
 import type { AccessVersion, NodeService, WriteResult } from "./types.ts";
@@ -8,8 +8,6 @@ import type { AccessVersion, NodeService, WriteResult } from "./types.ts";
 type NotApplied = Exclude<WriteResult, { readonly kind: "applied" }>;
 
 const RETRY_MS = 250;
-/** How long a command waits for a leader, in ms. The value equals the default `holdMs` in src/node/decide/events.ts. */
-const ELECTION_MS = 3_000;
 /** How long a command waits for a cluster version upgrade that is under way, in ms. */
 const UPGRADE_MS = 1_000;
 
@@ -26,7 +24,7 @@ export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write
     required: number,
     access: AccessVersion,
   ): Promise<WriteResult> => {
-    const refusal = await checkClusterVersion(cluster, required, ELECTION_MS);
+    const refusal = await checkClusterVersion(cluster, required, LEADER_WAIT_MS);
     if (refusal !== undefined) return refusal;
     version = Math.max(version, required);
     return write(command, access);

@@ -1,7 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { batchText } from "../../src/api/response-bodies.ts";
-import { applyPayload, INT64_MAX, outcomeOf } from "../../src/counter/index.ts";
+import { INT64_MAX } from "../../src/base/index.ts";
+import { applyPayload, outcomeOf } from "../../src/counter/index.ts";
 import { add, apply, item, saidOnce, set, ticketOf, WIDE } from "../counter/commands.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { cases } from "../support/cases.ts";

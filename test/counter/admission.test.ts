@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { INT64_MAX } from "../../src/base/index.ts";
 import { encodingProblem } from "../../src/counter/codec.ts";
 import {
   applyPayload,
@@ -10,7 +11,6 @@ import {
   decodePayload,
   EXPIRY_MS_MAX,
   encodePayload,
-  INT64_MAX,
   InvalidCommand,
   LIST_MAX,
   type Operation,

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { applyPayload, INT64_MAX, INT64_MIN, type Outcome } from "../../src/counter/index.ts";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { applyPayload, type Outcome } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, batch, item, keyed, remove, SMALL, seen, set } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";

@@ -1,11 +1,10 @@
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   decodePayload,
   encodePayload,
-  INT64_MAX,
-  INT64_MIN,
   type Item,
   MalformedBytes,
   type Payload,

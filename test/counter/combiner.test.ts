@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { INT64_MAX } from "../../src/base/index.ts";
 import {
   applyPayload,
   Combiner,
@@ -8,7 +9,6 @@ import {
   decodePayload,
   encodeBundle,
   encodePayload,
-  INT64_MAX,
   joinBundles,
   type List,
   type Outcome,

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   type Add,
   applyPayload,
@@ -12,8 +13,6 @@ import {
   type ExpectedRevision,
   type Expiry,
   type IdempotencyToken,
-  INT64_MAX,
-  INT64_MIN,
   type Item,
   type ItemOutcome,
   type Limits,

@@ -1,11 +1,10 @@
 import { describe, expect, it } from "vitest";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   type CounterRow,
   counterRowHash,
   EMPTY_TOTALS,
   expiryRowHash,
-  INT64_MAX,
-  INT64_MIN,
   idRowHash,
   LIMITS,
   outcomeRowHash,

@@ -1,12 +1,11 @@
 /** Generators of commands whose fields lie at the limits of their ranges and encodings, on both sides. */
 
 import fc from "fast-check";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   type Change,
   type Command,
   EXPIRY_MS_MAX,
-  INT64_MAX,
-  INT64_MIN,
   type Operation,
   type Outcome,
   type Payload,

@@ -3,6 +3,7 @@
  * the same results.
  */
 
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   type Add,
   type Batch,
@@ -12,8 +13,6 @@ import {
   type Expiry,
   type ExpiryRow,
   expiryRowHash,
-  INT64_MAX,
-  INT64_MIN,
   type Item,
   type ItemOutcome,
   type Limits,

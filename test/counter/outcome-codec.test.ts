@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
+import { INT64_MIN } from "../../src/base/index.ts";
 import {
   applyPayload,
   decodeOutcome,
   encodeOutcome,
-  INT64_MIN,
   MalformedBytes,
   type Outcome,
 } from "../../src/counter/index.ts";

@@ -1,14 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  applyPayload,
-  decodePayload,
-  encodePayload,
-  INT64_MAX,
-  INT64_MIN,
-  type Item,
-  outcomeOf,
-} from "../../src/counter/index.ts";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { applyPayload, decodePayload, encodePayload, type Item, outcomeOf } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, item, SMALL, seen, set } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";

@@ -1,14 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  type Add,
-  applyPayload,
-  type Batch,
-  INT64_MAX,
-  INT64_MIN,
-  type ItemOutcome,
-  outcomeOf,
-} from "../../src/counter/index.ts";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { type Add, applyPayload, type Batch, type ItemOutcome, outcomeOf } from "../../src/counter/index.ts";
 import { cases, least } from "../support/cases.ts";
 import {
   add,

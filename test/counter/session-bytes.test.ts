@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
+import { INT64_MIN } from "../../src/base/index.ts";
 import {
   applyPayload,
   type IdempotencyToken,
-  INT64_MIN,
   LIMITS,
   LIST_MAX,
   type Operation,

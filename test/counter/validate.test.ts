@@ -1,9 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   hasLoneSurrogate,
-  INT64_MAX,
-  INT64_MIN,
   idempotencyKeyProblem,
   idProblem,
   isInt64,

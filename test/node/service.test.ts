@@ -10,17 +10,17 @@ const ROOM = {
 } as const;
 
 it.each([
-  [0, ROOM, true, "50.0 GB of 100 GB are free"],
-  [0, { ...ROOM, freeBytes: 9e9 }, true, "nearly full: 9.00 GB of 100 GB are free"],
+  [0, ROOM, true, "46.6 GiB of 93.1 GiB are free"],
+  [0, { ...ROOM, freeBytes: 9e9 }, true, "nearly full: 8.4 GiB of 93.1 GiB are free"],
   [
     0,
     { ...ROOM, freeBytes: 4e6, level: "low" as const },
     true,
-    "below the reserve: 4.00 MB of 100 GB are free",
+    "below the reserve: 4 MiB of 93.1 GiB are free",
   ],
-  [0, { ...ROOM, freeBytes: 4e5, level: "full" as const }, true, "full: 400 kB of 100 GB are free"],
+  [0, { ...ROOM, freeBytes: 4e5, level: "full" as const }, true, "full: 391 KiB of 93.1 GiB are free"],
   [0, undefined, true, "the free disk space is unknown"],
-  [1_000, ROOM, true, "50.0 GB of 100 GB are free"],
+  [1_000, ROOM, true, "46.6 GiB of 93.1 GiB are free"],
   [2_340, ROOM, false, "a write to the log has been waiting for 2.3 s"],
 ])("a write that waits %d ms on a disk with %j: ok %s, %s", (writeAgeMs, diskSpace, ok, detail) => {
   expect(diskCheck({ writeAgeMs, diskSpace })).toEqual({ name: "disk", ok, detail });

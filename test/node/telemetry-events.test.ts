@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { NodeTrace } from "../../src/node/index.ts";
-import { type EventContext, findReporting, formatBytes } from "../../src/node/telemetry/events.ts";
+import { type EventContext, findReporting } from "../../src/node/telemetry/events.ts";
 import { TraceFilter } from "../../src/node/telemetry/trace-filter.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 
@@ -103,19 +103,6 @@ describe("what is only the other side of an event is not told again", () => {
   it.each(silent)("%j", (trace) => {
     expect(told(trace)).toBeUndefined();
   });
-});
-
-it("bytes are said as people say them", () => {
-  expect([0, 999, 1_000, 999_700, 1_234_567, 5e9, 7e12, 8e15].map(formatBytes)).toEqual([
-    "0 bytes",
-    "999 bytes",
-    "1.00 kB",
-    "1.00 MB",
-    "1.23 MB",
-    "5.00 GB",
-    "7.00 TB",
-    "8.00 PB",
-  ]);
 });
 
 const asks = (at: number): NodeTrace => ({

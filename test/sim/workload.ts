@@ -1,11 +1,11 @@
 /** The commands of the clients: all kinds, on few keys, so that they conflict. */
 
 import type { Prng } from "../../src/base/index.ts";
+import { INT64_MAX } from "../../src/base/index.ts";
 import {
   type Add,
   type Change,
   type IdempotencyToken,
-  INT64_MAX,
   type Operation,
   perOf,
 } from "../../src/counter/index.ts";

@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
-import { Prng } from "../../src/base/index.ts";
-import { INT64_MAX, INT64_MIN } from "../../src/counter/index.ts";
+import { INT64_MAX, INT64_MIN, Prng } from "../../src/base/index.ts";
 import { runScan } from "../../src/store/state/scan.ts";
 import { answerMany } from "../api/memory-queries.ts";
 import { cases } from "../support/cases.ts";

@@ -1,6 +1,7 @@
 /** The cursors of listings. They are opaque to clients, so that their format can change. */
 
-import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
+import { INT64_MAX, INT64_MIN } from "../../base/index.ts";
+import { keyProblem } from "../../counter/index.ts";
 import type { StateQuery } from "../read.ts";
 
 /** The sort order of a listing. */

@@ -5,8 +5,8 @@
  */
 
 import { z } from "zod";
-import { isAmbiguousDuration } from "../../base/index.ts";
-import { type Expiry, INT64_MAX, INT64_MIN, idProblem, keyProblem } from "../../counter/index.ts";
+import { INT64_MAX, INT64_MIN, isAmbiguousDuration } from "../../base/index.ts";
+import { type Expiry, idProblem, keyProblem } from "../../counter/index.ts";
 import { EXPIRY_FORM, parseExpiry, UNAMBIGUOUS_FORM } from "../expiry.ts";
 import { describeJson, NumberToken } from "../json.ts";
 

@@ -7,7 +7,8 @@
  */
 
 import { z } from "zod";
-import { BATCH_MAX, type Change, idProblem, KEY_BYTES_MAX, keyProblem } from "../../counter/index.ts";
+import { KEY_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
+import { BATCH_MAX, type Change, idProblem, keyProblem } from "../../counter/index.ts";
 import { type NodeService, nodeId } from "../../service/index.ts";
 import { mayReadAll } from "../access.ts";
 import type { Call } from "../call.ts";
@@ -15,15 +16,7 @@ import type { ErrorFormat } from "../error-format.ts";
 import { namesJson, parseIdempotencyToken, refuseConditions } from "../headers.ts";
 import { describeJson, parseJson } from "../json.ts";
 import { ProblemError } from "../problem.ts";
-import {
-  FRESHNESS,
-  type Freshness,
-  PAGE_MAX,
-  READ_ERRORS,
-  readAsCaller,
-  readHeaders,
-  readResponse,
-} from "../read.ts";
+import { FRESHNESS, type Freshness, READ_ERRORS, readAsCaller, readHeaders, readResponse } from "../read.ts";
 import { check, customBody, jsonBody, problemsByField } from "../request/body.ts";
 import { encodeCursor } from "../request/cursor.ts";
 import { checkedString, counterKey, exactInteger, int64 } from "../request/fields.ts";

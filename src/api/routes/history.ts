@@ -1,8 +1,9 @@
 /** The routes that read a range of periods. */
 
+import { PAGE_MAX } from "../../base/index.ts";
 import { keyInPeriod } from "../../counter/index.ts";
 import { findRange, PERIODS_MAX, RANGE } from "../period-range.ts";
-import { ageMsOf, FRESHNESS, PAGE_MAX, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
+import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
 import { KEY } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { historyText, topText } from "../response-bodies.ts";

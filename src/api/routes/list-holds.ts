@@ -1,10 +1,11 @@
 /** The route that lists a counter's holds. */
 
 import { z } from "zod";
+import { PAGE_MAX } from "../../base/index.ts";
 import { idProblem, keyProblem } from "../../counter/index.ts";
 import { periodParameters, periodQuery } from "../period.ts";
 import { ProblemError } from "../problem.ts";
-import { ageMsOf, FRESHNESS, PAGE_MAX, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
+import { ageMsOf, FRESHNESS, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
 import { KEY } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { holdsText } from "../response-bodies.ts";

@@ -1,21 +1,12 @@
 /** The routes that read counters. */
 
 import { z } from "zod";
-import { GLOB_BYTES_MAX } from "../../base/index.ts";
+import { GLOB_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
 import type { Call } from "../call.ts";
 import { noneMatch, prefersText } from "../headers.ts";
 import { periodParameters, periodQuery } from "../period.ts";
 import { ProblemError, problemResponse } from "../problem.ts";
-import {
-  ageMsOf,
-  FRESHNESS,
-  PAGE_MAX,
-  PREFIX,
-  READ_ERRORS,
-  readAsCaller,
-  readHeaders,
-  readResponse,
-} from "../read.ts";
+import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readHeaders, readResponse } from "../read.ts";
 import { decodeCursor, encodeCursor } from "../request/cursor.ts";
 import { EXPRESSION_MISSING, parseExpression } from "../request/expression.ts";
 import { header, KEY } from "../request/parameters.ts";

@@ -12,12 +12,13 @@ import {
   tokenNameProblem,
 } from "../../access/index.ts";
 import {
+  KEY_BYTES_MAX,
   RATE_REQUESTS_MAX,
   RATE_SECONDS_MAX,
   TENANTS_VERSION,
   TOKEN_LIMITS_VERSION,
 } from "../../base/index.ts";
-import { ACCESS_SETTING, KEY_BYTES_MAX, TOKEN_SETTING, tenantProblem } from "../../counter/index.ts";
+import { ACCESS_SETTING, TOKEN_SETTING, tenantProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../call.ts";
 import { requireClusterVersion } from "../cluster-version.ts";

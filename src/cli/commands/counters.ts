@@ -1,6 +1,6 @@
 /** The commands that read and change counters. */
 
-import { visible } from "../../base/index.ts";
+import { PAGE_MAX, visible } from "../../base/index.ts";
 import { type Counter, type Incremented, printExact } from "../../client/index.ts";
 import {
   type Command,
@@ -184,8 +184,6 @@ const get = command({
   },
 });
 
-/** The maximum page size of the API. */
-const PAGE_MAX = 1_000;
 /**
  * The maximum width of the key column of `raftally list`. A longer key is printed in full, and misaligns only its own
  * row.

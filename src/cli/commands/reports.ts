@@ -1,5 +1,6 @@
 /** The commands that list a counter's holds and its history. `raftally top --per` is here too. */
 
+import { countOf, PAGE_MAX } from "../../base/index.ts";
 import { type HistoryOptions, type Holds, printExact } from "../../client/index.ts";
 import { type Command, command, EXIT, type ParsedBy, USUAL_EXITS, UsageError } from "../command.ts";
 import { CLIENT_OPTIONS, optional, SHARED, type Values } from "../options.ts";
@@ -9,9 +10,6 @@ import { createClient, explainingErrors, omitUndefined } from "../request.ts";
 import type { Terminal } from "../terminal.ts";
 import { text, wholeNumber } from "../values.ts";
 import type { TOP_OPTIONS } from "./lazy-options.ts";
-
-/** The maximum page size of the API. */
-const PAGE_MAX = 1_000;
 
 const HOLD_COLUMNS: readonly Column[] = [
   { title: "id", widthMax: 60 },
@@ -61,7 +59,7 @@ const holds = command({
 
 function printHolds(terminal: Terminal, pages: readonly [Holds, ...Holds[]]): void {
   const [{ value, held, count }] = pages;
-  terminal.out(`value ${value}, held ${held} in ${count.toLocaleString("en")} hold${count === 1 ? "" : "s"}`);
+  terminal.out(`value ${value}, held ${held} in ${countOf(count, "hold")}`);
   const rows = pages
     .flatMap((page) => page.holds)
     .map(({ once, by, expiresAt, expired }) => [

@@ -1,13 +1,7 @@
 /** The findings of `raftally doctor` about a data directory. Does no I/O. */
 
-import {
-  diskSpaceFinding,
-  type Finding,
-  formatBytes,
-  listed,
-  type Syncs,
-  syncFinding,
-} from "../../doctor/index.ts";
+import { formatBytes } from "../../base/index.ts";
+import { diskSpaceFinding, type Finding, listed, type Syncs, syncFinding } from "../../doctor/index.ts";
 import type { DirectoryReport } from "../../node/index.ts";
 import { describeLoss, formatSkipCommand } from "../failing-entry.ts";
 

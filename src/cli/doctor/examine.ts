@@ -2,6 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { countOf } from "../../base/index.ts";
 import { type Finding, listed, type NodePoll, type Syncs } from "../../doctor/index.ts";
 import { inspectDirectory } from "../../node/index.ts";
 import { storedPlan } from "../local/cluster-file.ts";
@@ -83,20 +84,16 @@ function describeDirectory({ report, syncs }: DirectoryInspection): string {
   const entries =
     log === undefined
       ? ""
-      : `; ${log.entries} entries up to ${log.last} in ${pluralize(log.segments, "segment")}`;
+      : `; ${log.entries} entries up to ${log.last} in ${countOf(log.segments, "segment")}`;
   const counters =
     state === undefined
       ? ""
-      : `, ${pluralize(state.counters, "counter")} as of ${state.applied}, each verified`;
+      : `, ${countOf(state.counters, "counter")} as of ${state.applied}, each verified`;
   const skipped = stateSkipped === undefined ? "" : `; state.db was not read, because ${stateSkipped}`;
-  const kept = log === undefined ? "" : `; ${pluralize(snapshots, "snapshot")}`;
+  const kept = log === undefined ? "" : `; ${countOf(snapshots, "snapshot")}`;
   const disk = syncs === undefined ? "" : `; a sync takes ${syncs.p50.toFixed(1)} ms (p50)`;
   const skips = report.skipped.length === 0 ? "" : `; skipped entries: ${report.skipped.join(", ")}`;
   return `${who}${entries}${counters}${kept}${skips}${skipped}${disk}.`;
-}
-
-function pluralize(count: number, thing: string): string {
-  return `${count.toLocaleString("en")} ${thing}${count === 1 ? "" : "s"}`;
 }
 
 /** Reports a data directory whose node belongs to another cluster than the polled nodes, or is no longer a member. */

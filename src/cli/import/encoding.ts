@@ -1,8 +1,7 @@
 /** Chooses the character encoding of a file, and decodes it. */
 
 import { isUtf8 } from "node:buffer";
-import { encodingOf } from "../../base/index.ts";
-import { countOf } from "../plural.ts";
+import { countOf, encodingOf } from "../../base/index.ts";
 import { ImportError } from "./findings.ts";
 
 export interface Decoding {

@@ -1,6 +1,7 @@
 /** Converts the text of a row to the key, the value and the expiry of a counter. */
 
-import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
+import { INT64_MAX, INT64_MIN } from "../../base/index.ts";
+import { keyProblem } from "../../counter/index.ts";
 import { type ExpiryOptions, parseExpiry } from "./expiries.ts";
 import { quote } from "./findings.ts";
 import type { DataRow } from "./layout.ts";

@@ -1,13 +1,12 @@
 /** `raftally import FILE`: checks the whole file, shows what it will do, and then writes the counters. */
 
 import { createHash } from "node:crypto";
-import { visible } from "../../base/index.ts";
+import { countOf, visible } from "../../base/index.ts";
 import { type RaftallyClient, RaftallyError } from "../../client/index.ts";
 import { commandFailure } from "../backup.ts";
 import { EXIT, type ParsedBy } from "../command.ts";
 import type { IMPORT_OPTIONS } from "../commands/lazy-options.ts";
 import { printable, systemReason, table } from "../output.ts";
-import { countOf } from "../plural.ts";
 import { explainingErrors } from "../request.ts";
 import { onStopSignal } from "../signals.ts";
 import type { Terminal } from "../terminal.ts";

@@ -1,6 +1,6 @@
 /** The errors and notes that the import of a file reports. */
 
-import { countOf } from "../plural.ts";
+import { countOf } from "../../base/index.ts";
 
 /** The maximum number of lines that one report names. */
 const LISTED_MAX = 20;

@@ -3,12 +3,12 @@
  * have migrated, so it sets counters, never adds to them, and writes only the counters that differ.
  */
 
+import { countOf } from "../../base/index.ts";
 import { type RaftallyClient, RaftallyError, Refused } from "../../client/index.ts";
 import { commandFailure } from "../backup.ts";
 import { EXIT, type ParsedBy, UsageError } from "../command.ts";
 import type { IMPORT_OPTIONS } from "../commands/lazy-options.ts";
 import { printable } from "../output.ts";
-import { countOf } from "../plural.ts";
 import { explainingErrors } from "../request.ts";
 import type { Terminal } from "../terminal.ts";
 import { agreed, reached } from "./before-writing.ts";

@@ -1,10 +1,9 @@
 /** The messages of an import from Redis. */
 
-import { visible } from "../../base/index.ts";
+import { countOf, visible } from "../../base/index.ts";
 import { type Counter, printExact } from "../../client/index.ts";
 import { DATABASE_PREFIX } from "../../counter/index.ts";
 import { shellWord } from "../output.ts";
-import { countOf } from "../plural.ts";
 import type { RedisSource } from "./redis-connection.ts";
 import { type Copied, type Difference, isSameExpiry } from "./redis-copy.ts";
 import type { Missing } from "./redis-missing.ts";

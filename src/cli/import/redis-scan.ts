@@ -2,8 +2,8 @@
 
 import { isUtf8 } from "node:buffer";
 import type { Redis } from "ioredis";
-import { TIMESTAMP_MS_MAX, visible } from "../../base/index.ts";
-import { INT64_MAX, INT64_MIN, keyProblem } from "../../counter/index.ts";
+import { INT64_MAX, INT64_MIN, TIMESTAMP_MS_MAX, visible } from "../../base/index.ts";
+import { keyProblem } from "../../counter/index.ts";
 import { RedisLookup } from "./redis-lookup.ts";
 
 /** The number of keys or hash fields to read with one command. */

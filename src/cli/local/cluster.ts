@@ -2,6 +2,7 @@
 
 import { createServer } from "node:net";
 import { join } from "node:path";
+import { LEADER_WAIT_MS } from "../../base/index.ts";
 import { holdsNothing, isInUse, LOST_ADVICE } from "../../node/index.ts";
 import type { ParsedBy } from "../command.ts";
 import { EXIT } from "../command.ts";
@@ -20,8 +21,6 @@ import type { LocalNodes } from "./nodes.ts";
 
 /** A node that is still running this long after SIGTERM is killed, because Ctrl-C must stop everything within 3 s. */
 const KILL_AFTER_MS = 2_200;
-/** How long `raftally cluster` waits for a leader before it prints the table of nodes anyway. */
-const LEADER_WAIT_MS = 15_000;
 const POLL_MS = 100;
 /** The timeout for polling the other nodes when one node cannot start. */
 const POLL_TIMEOUT_MS = 2_000;

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
-import { visible } from "../../base/index.ts";
+import { KEY_BYTES_MAX, visible } from "../../base/index.ts";
 import { escapeGlob } from "../../client/index.ts";
 import { counterAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
@@ -11,7 +11,6 @@ import { isGlob, type ListQuery, listAddress } from "./list-query.ts";
 
 /** The search starts when the user has not typed for this many ms. */
 const TYPING_MS = 200;
-const KEY_BYTES_MAX = 512;
 
 export function SearchField({ query }: { readonly query: ListQuery }): VNode {
   const field = useRef<HTMLInputElement>(null);

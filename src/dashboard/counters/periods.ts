@@ -1,5 +1,6 @@
 /** Recognizes the keys of periods, finds a key's units, and turns the page's URL into a range of periods. */
 
+import { KEY_BYTES_MAX } from "../../base/index.ts";
 import type { CallOptions, PeriodRange, PeriodUnit, RaftallyClient } from "../../client/index.ts";
 
 /** One kind of periods of a key. */
@@ -49,7 +50,6 @@ const BILLING_SHAPE = "-##@##T######";
 const PREFERRED: readonly PeriodUnit[] = ["day", "hour", "week", "month", "minute", "year"];
 /** Only the years 2000 to 2099 are recognized, because other numbers at the end of a key are more likely IDs. */
 const NAME = /^(20\d\d)(?:-W(\d\d)|-(\d\d)(?:@(([0-3]\d)T\d{6})|-(\d\d)(?:T(\d\d)b?(\d\d)?)?)?)?$/;
-const KEY_BYTES_MAX = 512;
 const ANCHORS_SEARCHED_MAX = 1_000;
 
 function parsePeriod(name: string): Period | undefined {

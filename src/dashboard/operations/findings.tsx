@@ -1,6 +1,7 @@
 /** The doctor's findings, each with its advice. */
 
 import type { VNode } from "preact";
+import { countOf } from "../../base/index.ts";
 import type { Finding } from "../../doctor/index.ts";
 import { Card } from "../app/card.tsx";
 import { formatList, formatTime } from "../format.ts";
@@ -44,7 +45,7 @@ function Report({ examination }: { readonly examination: Examination }): VNode {
   const { summary, findings, unexamined, polls } = examination;
   const count = (severity: Finding["severity"]): readonly string[] => {
     const { length } = findings.filter((finding) => finding.severity === severity);
-    return length === 0 ? [] : [`${length} ${severity}${length === 1 ? "" : "s"}`];
+    return length === 0 ? [] : [countOf(length, severity)];
   };
   const problems = [...count("fault"), ...count("warning")];
   const tone = count("fault").length > 0 ? "bad" : problems.length > 0 ? "warn" : "good";

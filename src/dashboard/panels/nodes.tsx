@@ -1,12 +1,12 @@
 /** The table of nodes, and the round-trip times between them. */
 
 import type { VNode } from "preact";
-import { formatTimeSpan } from "../../base/index.ts";
+import { formatBytes, formatTimeSpan } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
 import { NodeDot } from "../app/node-dot.tsx";
 import { isSameJson } from "../app/same-json.ts";
 import { useCluster } from "../app/services.ts";
-import { formatBytes, formatDuration, formatInteger } from "../format.ts";
+import { formatDuration, formatInteger } from "../format.ts";
 import type { ViewedNode } from "../model/view.ts";
 
 /** A clock skew below this many ms is not shown. */

@@ -1,5 +1,6 @@
 /** The interface of the reducer: its input (`NodeEvent`), its output (`Effects`), and its settings. */
 
+import { LEADER_WAIT_MS } from "../../base/index.ts";
 import type { Bundle, BundleTag } from "../../counter/index.ts";
 import type {
   EntriesToLoad,
@@ -236,7 +237,7 @@ export interface NodeSettings {
 }
 
 export const NODE_SETTINGS: NodeSettings = {
-  holdMs: 3_000,
+  holdMs: LEADER_WAIT_MS,
   writeMs: 5_000,
   readMs: 3_000,
   pendingBytesMax: 67_108_864,

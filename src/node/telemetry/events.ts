@@ -3,6 +3,7 @@
  * and the count that it increments.
  */
 
+import { formatBytes } from "../../base/index.ts";
 import type { Configuration, NodeId } from "../../raft/index.ts";
 import type { ClusterEvent, CountName, DiskSpace } from "../../service/index.ts";
 import type { NodeTrace } from "../decide/events.ts";
@@ -234,17 +235,4 @@ function describeDisk({ level, freeBytes, reserveBytes }: DiskSpace, node: strin
 
 function formatSeconds(ms: number, decimals: number): string {
   return `${(ms / 1_000).toFixed(decimals)} s`;
-}
-
-/** Formats a size for display, in decimal units (1 kB is 1,000 bytes). */
-export function formatBytes(bytes: number): string {
-  const units = ["bytes", "kB", "MB", "GB", "TB", "PB"];
-  let value = bytes;
-  let unit = 0;
-  // Switch to the next unit at 999.5, which would otherwise be rounded up to 1,000.
-  while (value >= 999.5 && unit < units.length - 1) {
-    value /= 1_000;
-    unit += 1;
-  }
-  return `${unit === 0 ? value : value.toPrecision(3)} ${units[unit] ?? ""}`;
 }

@@ -1,6 +1,7 @@
 /** Generates log entries that are dense in the cases that a cache or a write-back could get wrong. */
 
 import type { Prng } from "../../../src/base/index.ts";
+import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import {
   type Add,
   BATCH_MAX,
@@ -10,8 +11,6 @@ import {
   type ExpectedRevision,
   type Expiry,
   type IdempotencyToken,
-  INT64_MAX,
-  INT64_MIN,
   type Item,
   type Limits,
   type ListedOperation,
