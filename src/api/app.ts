@@ -5,22 +5,22 @@ import { Authenticator } from "../access/index.ts";
 import { InvariantViolation, type RateLimit } from "../base/index.ts";
 import { MemberAddresses } from "../legacy-forwarding/index.ts";
 import { type NodeLimits, type NodeService, OwnLimits } from "../service/index.ts";
-import { AccessGate, type OperatorRequest } from "./access.ts";
-import { type BackupWriter, writeBackupFile } from "./backup.ts";
-import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./call.ts";
-import { type ForwardOptions, LeaderRouter } from "./forward.ts";
-import { Gate, Origins, preflightResponse } from "./gate.ts";
-import { Metrics } from "./metrics.ts";
-import type { PageOptions } from "./page.ts";
-import { ProblemError, problemResponse } from "./problem.ts";
-import { RateLimiter } from "./rate-limit.ts";
-import { type AnsweredRequest, logRequests } from "./request-log.ts";
+import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./http/call.ts";
+import { Gate, Origins, preflightResponse } from "./http/gate.ts";
+import { ProblemError, problemResponse } from "./http/problem.ts";
+import { RateLimiter } from "./http/rate-limit.ts";
+import { type AnsweredRequest, logRequests } from "./http/request-log.ts";
+import { PathRouter } from "./http/router.ts";
+import { pathOf } from "./http/target.ts";
+import { Metrics } from "./metrics/metrics.ts";
+import type { PageOptions } from "./pages/page.ts";
 import { mount, type RouteDeclaration, type RouteServices } from "./route.ts";
-import { PathRouter } from "./router.ts";
 import { ROUTES } from "./routes/all.ts";
 import { READ_ROUTES } from "./routes/reads.ts";
-import { pathOf } from "./target.ts";
-import type { WatchLimits } from "./watch.ts";
+import { AccessGate, type OperatorRequest } from "./steps/access.ts";
+import { type ForwardOptions, LeaderRouter } from "./steps/forward.ts";
+import { type BackupWriter, writeBackupFile } from "./streams/backup.ts";
+import type { WatchLimits } from "./streams/watch.ts";
 
 export interface ApiOptions extends ForwardOptions {
   /** Called when an invariant is violated. The process must then stop. */

@@ -14,13 +14,14 @@
  * access.ts checks the permission. route.ts parses the inputs (request/) and calls the handler. Requests that need the leader
  * go through forward.ts. For an invalid request the code throws a `ProblemError`, which problem.ts turns into the response.
  */
-export type { OperatorRequest } from "./access.ts";
+
 export { type ApiOptions, createApi } from "./app.ts";
-export type { Api } from "./call.ts";
-export type { PageControl } from "./control.ts";
-export { parseExpiry } from "./expiry.ts";
-export { Metrics } from "./metrics.ts";
-export type { HttpUse } from "./metrics-node.ts";
-export type { PageOptions } from "./page.ts";
-export type { AnsweredRequest } from "./request-log.ts";
-export { type ApiServer, type ServeOptions, type ServerTls, serveApi } from "./server.ts";
+export type { Api } from "./http/call.ts";
+export type { AnsweredRequest } from "./http/request-log.ts";
+export { type ApiServer, type ServeOptions, type ServerTls, serveApi } from "./http/server.ts";
+export { Metrics } from "./metrics/metrics.ts";
+export type { HttpUse } from "./metrics/node-metrics.ts";
+export type { PageControl } from "./pages/control.ts";
+export type { PageOptions } from "./pages/page.ts";
+export { parseExpiry } from "./request/expiry.ts";
+export type { OperatorRequest } from "./steps/access.ts";

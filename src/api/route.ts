@@ -7,15 +7,15 @@ import type { z } from "zod";
 import type { Authenticator } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
 import type { NodeLimits, NodeService } from "../service/index.ts";
-import type { BackupWriter } from "./backup.ts";
-import { type ApiContext, Call, type Route } from "./call.ts";
-import { type ErrorFormat, withErrorFormat } from "./error-format.ts";
-import type { ToLeader } from "./forward.ts";
-import type { Metrics } from "./metrics.ts";
-import type { PageOptions } from "./page.ts";
-import { refuseHead } from "./sse.ts";
-import { refuseParameters } from "./target.ts";
-import type { WatchLimits } from "./watch.ts";
+import { type ApiContext, Call, type Route } from "./http/call.ts";
+import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
+import { refuseParameters } from "./http/target.ts";
+import type { Metrics } from "./metrics/metrics.ts";
+import type { PageOptions } from "./pages/page.ts";
+import type { ToLeader } from "./steps/forward.ts";
+import type { BackupWriter } from "./streams/backup.ts";
+import { refuseHead } from "./streams/sse.ts";
+import type { WatchLimits } from "./streams/watch.ts";
 
 /** The OpenAPI tags, which are the chapters of the API reference. */
 export type Tag =

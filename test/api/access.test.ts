@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../src/access/index.ts";
-import type { RoutePermission } from "../../src/api/call.ts";
+import type { RoutePermission } from "../../src/api/http/call.ts";
 import { createApi } from "../../src/api/index.ts";
 import { type Operation, packOperation } from "../../src/counter/index.ts";
 import { nodeId } from "../../src/raft/index.ts";

@@ -7,9 +7,9 @@ import { appendFileSync } from "node:fs";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import ajvFormats from "ajv-formats";
 import { onTestFinished } from "vitest";
-import { targetOf } from "../../src/api/call.ts";
+import { targetOf } from "../../src/api/http/call.ts";
+import { pathOf } from "../../src/api/http/target.ts";
 import type { Api } from "../../src/api/index.ts";
-import { NumberToken, parseJson } from "../../src/api/json.ts";
 import { referenceName } from "../../src/api/reference/docs-view.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import type {
@@ -18,9 +18,9 @@ import type {
   ResponseObject,
 } from "../../src/api/reference/openapi-document.ts";
 import type { RouteOperation } from "../../src/api/reference/operation.ts";
+import { NumberToken, parseJson } from "../../src/api/request/json.ts";
 import { pathTemplate } from "../../src/api/route.ts";
 import { ROUTES } from "../../src/api/routes/all.ts";
-import { pathOf } from "../../src/api/target.ts";
 import { OPERATIONS } from "./operations-list.ts";
 
 /** An answer as the client receives it. */

@@ -2,13 +2,13 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { SCHEME } from "../../src/api/forward.ts";
+import { ERRORS_PATH, problemType } from "../../src/api/http/problem.ts";
 import type { Api } from "../../src/api/index.ts";
-import { ERRORS_PATH, problemType } from "../../src/api/problem.ts";
 import { escapeHtml, renderMarkdown } from "../../src/api/reference/docs-html.ts";
 import { ManualPages } from "../../src/api/reference/docs-page.ts";
 import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
 import { pathTemplate } from "../../src/api/route.ts";
+import { SCHEME } from "../../src/api/steps/forward.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
 import { findManualProblems, idsOf, manualPages, RELEASED_ANCHORS } from "../docs/crawl.ts";
 import { API_FILE, generatedApi, generatedRedis, REDIS_FILE } from "../docs/write.ts";

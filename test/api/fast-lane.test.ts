@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { FastLane } from "../../src/api/fast-lane.ts";
+import { FastLane } from "../../src/api/http/fast-lane.ts";
 import { type ApiServer, serveApi } from "../../src/api/index.ts";
 import { Prng } from "../../src/base/index.ts";
 import { Pool } from "../fuzz/pool.ts";

@@ -2,8 +2,8 @@
 
 import { describe, expect, it, vi } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
-import { SCHEME } from "../../src/api/forward.ts";
 import type { ApiOptions } from "../../src/api/index.ts";
+import { SCHEME } from "../../src/api/steps/forward.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { counted, fake } from "./fake-peer.ts";
 import { type Bench, expectRefusal, get, type Headers, INCREMENT, makeBench, OPERATOR, post } from "./kit.ts";

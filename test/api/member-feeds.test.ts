@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { followOtherMembers } from "../../src/api/member-feeds.ts";
+import { followOtherMembers } from "../../src/api/streams/member-feeds.ts";
 import { ClusterWatch, type MemberUpdate, nodeId } from "../../src/service/index.ts";
 import { MemoryService } from "./memory-service.ts";
 

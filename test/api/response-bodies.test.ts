@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { batchText } from "../../src/api/response-bodies.ts";
+import { batchText } from "../../src/api/steps/response-bodies.ts";
 import { INT64_MAX } from "../../src/base/index.ts";
 import { applyPayload, outcomeOf } from "../../src/counter/index.ts";
 import { add, apply, item, saidOnce, set, ticketOf, WIDE } from "../counter/commands.ts";

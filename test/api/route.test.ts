@@ -3,8 +3,8 @@
 import { Hono } from "hono";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import type { ApiEnv } from "../../src/api/call.ts";
-import { helpText } from "../../src/api/help.ts";
+import type { ApiEnv } from "../../src/api/http/call.ts";
+import { helpText } from "../../src/api/pages/help.ts";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import { jsonBody } from "../../src/api/request/body.ts";
 import { KEY } from "../../src/api/request/parameters.ts";

@@ -1,6 +1,6 @@
 import { Hono } from "hono";
 import { expect, it } from "vitest";
-import { PathRouter } from "../../src/api/router.ts";
+import { PathRouter } from "../../src/api/http/router.ts";
 import { ROUTES } from "../../src/api/routes/all.ts";
 import { Prng } from "../../src/base/index.ts";
 import { cases } from "../support/cases.ts";

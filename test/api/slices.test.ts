@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Slices } from "../../src/api/slices.ts";
+import { Slices } from "../../src/api/http/slices.ts";
 
 /** Handlers that take 2 ms each, and note which turn of the event loop they run in. */
 function busy(count: number): {

@@ -1,8 +1,8 @@
 import { Hono } from "hono";
 import { afterEach, expect, it } from "vitest";
-import type { ApiEnv } from "../../src/api/call.ts";
+import type { ApiEnv } from "../../src/api/http/call.ts";
 import { type ApiServer, serveApi } from "../../src/api/index.ts";
-import { eventText, type SseOptions, SseStream } from "../../src/api/sse.ts";
+import { eventText, type SseOptions, SseStream } from "../../src/api/streams/sse.ts";
 import { EventReader } from "./event-reader.ts";
 
 let server: ApiServer | undefined;

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseTimestamp } from "../../src/api/expiry.ts";
-import { formatTimestamp } from "../../src/api/response-bodies.ts";
+import { parseTimestamp } from "../../src/api/request/expiry.ts";
+import { formatTimestamp } from "../../src/api/steps/response-bodies.ts";
 import { cases } from "../support/cases.ts";
 
 describe("a moment", () => {

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
 import { Cluster, Load, type Target } from "../../chaos/index.ts";
-import { HEARTBEAT_MS } from "../../src/api/sse.ts";
+import { HEARTBEAT_MS } from "../../src/api/streams/sse.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
@@ -330,7 +330,7 @@ describe("the examples' texts", () => {
     ({ file }) => {
       const text = configuration(file, "127.0.0.1:1", ["127.0.0.1:2"]);
       const seconds = Number(/keepalive_timeout (\d+)s;/.exec(text)?.[1]);
-      const server = readFileSync(new URL("../../src/api/server.ts", import.meta.url), "utf8");
+      const server = readFileSync(new URL("../../src/api/http/server.ts", import.meta.url), "utf8");
       const nodeMs = Number(/keepAliveTimeout: ([\d_]+),/.exec(server)?.[1]?.replaceAll("_", ""));
       expect(nodeMs).toBeGreaterThan(10_000);
       expect(seconds * 1_000).toBeLessThan(nodeMs);

@@ -1,7 +1,7 @@
 /** Errors that a library may swallow are counted, and shown to the operator. */
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { redactStatus } from "../../src/api/response-bodies.ts";
+import { redactStatus } from "../../src/api/steps/response-bodies.ts";
 import type { RespondingNode } from "../../src/doctor/poll.ts";
 import { redisFindings } from "../../src/doctor/redis.ts";
 import { RedisRefusals } from "../../src/node/telemetry/redis-refusals.ts";

@@ -1,7 +1,7 @@
 /** Renders the Markdown of the manual as HTML. The result needs no scripts and loads nothing from other sites. */
 
 import { Marked, Renderer, type TokenizerAndRendererExtension, type Tokens } from "marked";
-import { ERRORS_PATH } from "../problem.ts";
+import { ERRORS_PATH } from "../http/problem.ts";
 import { type Manual, resolveLink } from "./manual-files.ts";
 
 const ENTITIES: Readonly<Record<string, string>> = {

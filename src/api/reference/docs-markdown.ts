@@ -1,7 +1,7 @@
 /** The API reference and the error reference as Markdown, with `{#id}` after the headings that other pages link to. */
 
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
-import { errorAnchor, problemType } from "../problem.ts";
+import { errorAnchor, problemType } from "../http/problem.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
 import {
   curlLine,

@@ -1,6 +1,6 @@
 /** Builds the pages below /docs from the files of the manual and from the OpenAPI document. */
 
-import { ERRORS_PATH } from "../problem.ts";
+import { ERRORS_PATH } from "../http/problem.ts";
 import { type Article, escapeHtml, renderMarkdown } from "./docs-html.ts";
 import { renderPage } from "./docs-layout.ts";
 import { apiMarkdown, errorsMarkdown } from "./docs-markdown.ts";

@@ -1,7 +1,7 @@
 /** Reads the OpenAPI document and formats parts of it for the Markdown reference. */
 
 import { defined } from "../../base/index.ts";
-import { ERRORS_PATH } from "../problem.ts";
+import { ERRORS_PATH } from "../http/problem.ts";
 import type {
   ExampleObject,
   JsonSchema,

@@ -3,8 +3,8 @@
 import { z } from "zod";
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
 import { EVENT_SCHEMAS, RESPONSE_SCHEMAS } from "../../schemas/index.ts";
-import type { ErrorFormat, ProblemFields } from "../error-format.ts";
-import { problemText } from "../problem.ts";
+import type { ErrorFormat, ProblemFields } from "../http/error-format.ts";
+import { problemText } from "../http/problem.ts";
 import {
   type Content,
   type Parameter,

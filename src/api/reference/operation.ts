@@ -2,7 +2,7 @@
 
 import { INCREMENT_MAX } from "../../access/index.ts";
 import type { ErrorCode } from "../../base/index.ts";
-import type { RoutePermission } from "../call.ts";
+import type { RoutePermission } from "../http/call.ts";
 import type { BodyDescription, Parameter, RouteDeclaration } from "../route.ts";
 
 export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"> {

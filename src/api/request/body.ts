@@ -2,10 +2,10 @@
 
 import type { z } from "zod";
 import type { ErrorCode } from "../../base/index.ts";
-import { andThen, readJsonText, readUntypedJsonText } from "../call.ts";
-import { describeJson, ownProperty, parseJson } from "../json.ts";
-import { ProblemError } from "../problem.ts";
+import { andThen, readJsonText, readUntypedJsonText } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
 import type { BodyDescription, BodyInput } from "../route.ts";
+import { describeJson, ownProperty, parseJson } from "./json.ts";
 
 const JSON_ERRORS: readonly ErrorCode[] = [
   "INVALID_JSON",

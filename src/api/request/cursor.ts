@@ -2,7 +2,7 @@
 
 import { INT64_MAX, INT64_MIN } from "../../base/index.ts";
 import { keyProblem } from "../../counter/index.ts";
-import type { StateQuery } from "../read.ts";
+import type { StateQuery } from "../steps/read.ts";
 
 /** The sort order of a listing. */
 export type ListOrder = Extract<StateQuery, { readonly kind: "scan" }>["order"];

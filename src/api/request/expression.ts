@@ -2,8 +2,8 @@
 
 import { compileGlob, GLOB_BYTES_MAX } from "../../base/index.ts";
 import { keyProblem } from "../../counter/index.ts";
-import { ProblemError } from "../problem.ts";
-import { decodeStrictly } from "../target.ts";
+import { ProblemError } from "../http/problem.ts";
+import { decodeStrictly } from "../http/target.ts";
 
 /** The error message for a missing `expression` parameter. The parameter's name is prepended to it. */
 export const EXPRESSION_MISSING = "is missing: name counters, such as expression=a,b,items:*";

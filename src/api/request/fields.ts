@@ -7,8 +7,8 @@
 import { z } from "zod";
 import { INT64_MAX, INT64_MIN, isAmbiguousDuration } from "../../base/index.ts";
 import { type Expiry, idProblem, keyProblem } from "../../counter/index.ts";
-import { EXPIRY_FORM, parseExpiry, UNAMBIGUOUS_FORM } from "../expiry.ts";
-import { describeJson, NumberToken } from "../json.ts";
+import { EXPIRY_FORM, parseExpiry, UNAMBIGUOUS_FORM } from "./expiry.ts";
+import { describeJson, NumberToken } from "./json.ts";
 
 const WHOLE = /^-?[0-9]+$/;
 

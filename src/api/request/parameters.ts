@@ -3,9 +3,9 @@
 import { z } from "zod";
 import type { ErrorCode } from "../../base/index.ts";
 import type { ExpectedRevision, IdempotencyToken } from "../../counter/index.ts";
-import { expectedRevision, parseIdempotencyToken, refuseConditions, refuseRetries } from "../headers.ts";
+import { parseKey, pathOf } from "../http/target.ts";
 import type { Input, Parameter, PathInput } from "../route.ts";
-import { parseKey, pathOf } from "../target.ts";
+import { expectedRevision, parseIdempotencyToken, refuseConditions, refuseRetries } from "./headers.ts";
 
 const KEY_PARAMETER: Parameter = {
   name: "key",

@@ -1,9 +1,9 @@
 /** Declares the query parameters of a route as one zod schema. */
 
 import { z } from "zod";
-import { ProblemError } from "../problem.ts";
+import { ProblemError } from "../http/problem.ts";
+import { parseQuery, queryOf, quote } from "../http/target.ts";
 import type { Input, Parameter } from "../route.ts";
-import { parseQuery, queryOf, quote } from "../target.ts";
 
 /**
  * Declares the query parameters of a route. The zod `meta` of each field supplies the `description` and `example` for

@@ -2,7 +2,16 @@
 
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
-import { checkRoutePermission, confirmCaller, isUnconfirmed, toProblemError } from "../access.ts";
+import type { Call } from "../http/call.ts";
+import { problemResponse } from "../http/problem.ts";
+import { jsonBody } from "../request/body.ts";
+import { expiry, integer } from "../request/fields.ts";
+import { NOT_IDEMPOTENT } from "../request/parameters.ts";
+import { route } from "../route.ts";
+import { checkRoutePermission, confirmCaller, isUnconfirmed, toProblemError } from "../steps/access.ts";
+import { readState } from "../steps/read.ts";
+import { formatTimestamp } from "../steps/response-bodies.ts";
+import { performWrite, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import {
   BACKUP_SETTING,
   LAST_BACKUP_SETTING,
@@ -10,16 +19,7 @@ import {
   parseDueMs,
   parseLastBackup,
   streamBackup,
-} from "../backup.ts";
-import type { Call } from "../call.ts";
-import { problemResponse } from "../problem.ts";
-import { readState } from "../read.ts";
-import { jsonBody } from "../request/body.ts";
-import { expiry, integer } from "../request/fields.ts";
-import { NOT_IDEMPOTENT } from "../request/parameters.ts";
-import { formatTimestamp } from "../response-bodies.ts";
-import { route } from "../route.ts";
-import { performWrite, type WriteResponder, writeHeaders } from "../write.ts";
+} from "../streams/backup.ts";
 import { changeSetting } from "./change-setting.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";

@@ -6,15 +6,15 @@
 import { z } from "zod";
 import { needsOfOperation } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
-import { type BadgeStyle, drawBadge } from "../badge.ts";
-import type { Call } from "../call.ts";
-import { ProblemError } from "../problem.ts";
-import { type CallerRead, LINEARIZABLE, READ_ERRORS, readAsCaller } from "../read.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { decodeStrictly, pathOf } from "../http/target.ts";
+import { type BadgeStyle, drawBadge } from "../pages/badge.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
-import { decodeStrictly, pathOf } from "../target.ts";
-import { onlyResult, performWrite, toCommand, type WriteResponder } from "../write.ts";
+import { type CallerRead, LINEARIZABLE, READ_ERRORS, readAsCaller } from "../steps/read.ts";
+import { onlyResult, performWrite, toCommand, type WriteResponder } from "../steps/write.ts";
 
 const HIT_PATH = "/hit/";
 const ENDING = ".svg";

@@ -2,15 +2,15 @@
 
 import { z } from "zod";
 import { type Add, BATCH_MAX, type Batch, type Change, type ExpectedRevision } from "../../counter/index.ts";
-import { describeJson, ownProperty, parseJson } from "../json.ts";
-import { checkPeriod } from "../period.ts";
-import { ProblemError } from "../problem.ts";
+import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";
+import { describeJson, ownProperty, parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
-import { batchText } from "../response-bodies.ts";
+import { checkPeriod } from "../request/period.ts";
 import { route } from "../route.ts";
-import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
+import { batchText } from "../steps/response-bodies.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
 import {
   checkResize,

@@ -1,9 +1,9 @@
 /** Writes a cluster setting for a route. */
 
 import type { Operation } from "../../counter/index.ts";
-import type { Call } from "../call.ts";
-import type { NodeAccess } from "../forward.ts";
-import { performWrite, type WriteResponder } from "../write.ts";
+import type { Call } from "../http/call.ts";
+import type { NodeAccess } from "../steps/forward.ts";
+import { performWrite, type WriteResponder } from "../steps/write.ts";
 
 /**
  * Writes a setting, and waits until this node has applied it. A follower may get the leader's response before it has

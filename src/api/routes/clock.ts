@@ -3,11 +3,11 @@
 import { CLOCK_RESET_VERSION } from "../../base/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import { describeClockReset } from "../../service/index.ts";
-import { requireClusterVersion } from "../cluster-version.ts";
 import { noBody } from "../request/body.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { performWrite, type WriteResponder } from "../write.ts";
+import { requireClusterVersion } from "../steps/cluster-version.ts";
+import { performWrite, type WriteResponder } from "../steps/write.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 

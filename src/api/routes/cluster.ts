@@ -19,19 +19,19 @@ import {
   type Redirect,
   type TransferResult,
 } from "../../service/index.ts";
-import { checkRoutePermission, mayReadAll } from "../access.ts";
-import { NODE_ID_FORM, parseBaseUrl, parsePeerAddress } from "../address.ts";
-import type { Call } from "../call.ts";
-import type { NodeAccess } from "../forward.ts";
-import { refuseConditions } from "../headers.ts";
-import { ProblemError, problemResponse } from "../problem.ts";
-import { readResponse } from "../read.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError, problemResponse } from "../http/problem.ts";
+import { decodeStrictly, pathOf } from "../http/target.ts";
+import { NODE_ID_FORM, parseBaseUrl, parsePeerAddress } from "../request/address.ts";
 import { jsonBody, noJsonBody } from "../request/body.ts";
 import { parsedString } from "../request/fields.ts";
+import { refuseConditions } from "../request/headers.ts";
 import { choice, query } from "../request/query.ts";
-import { changeText, membersText, planText, statusText, transferText } from "../response-bodies.ts";
 import { type Input, type PathInput, type RouteDeclaration, route } from "../route.ts";
-import { decodeStrictly, pathOf } from "../target.ts";
+import { checkRoutePermission, mayReadAll } from "../steps/access.ts";
+import type { NodeAccess } from "../steps/forward.ts";
+import { readResponse } from "../steps/read.ts";
+import { changeText, membersText, planText, statusText, transferText } from "../steps/response-bodies.ts";
 import { jsonContent } from "./content.ts";
 import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
 import { uncached } from "./respond.ts";

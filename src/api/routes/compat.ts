@@ -10,22 +10,29 @@ import { z } from "zod";
 import { KEY_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
 import { BATCH_MAX, type Change, idProblem, keyProblem } from "../../counter/index.ts";
 import { type NodeService, nodeId } from "../../service/index.ts";
-import { mayReadAll } from "../access.ts";
-import type { Call } from "../call.ts";
-import type { ErrorFormat } from "../error-format.ts";
-import { namesJson, parseIdempotencyToken, refuseConditions } from "../headers.ts";
-import { describeJson, parseJson } from "../json.ts";
-import { ProblemError } from "../problem.ts";
-import { FRESHNESS, type Freshness, READ_ERRORS, readAsCaller, readHeaders, readResponse } from "../read.ts";
+import type { Call } from "../http/call.ts";
+import type { ErrorFormat } from "../http/error-format.ts";
+import { ProblemError } from "../http/problem.ts";
+import { parseKey, pathOf } from "../http/target.ts";
 import { check, customBody, jsonBody, problemsByField } from "../request/body.ts";
 import { encodeCursor } from "../request/cursor.ts";
 import { checkedString, counterKey, exactInteger, int64 } from "../request/fields.ts";
+import { namesJson, parseIdempotencyToken, refuseConditions } from "../request/headers.ts";
+import { describeJson, parseJson } from "../request/json.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
-import { changedText, type DoneOutcome, type Position } from "../response-bodies.ts";
 import { type Input, type RouteServices, route } from "../route.ts";
-import { parseKey, pathOf } from "../target.ts";
-import { onlyResult, performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
+import { mayReadAll } from "../steps/access.ts";
+import {
+  FRESHNESS,
+  type Freshness,
+  READ_ERRORS,
+  readAsCaller,
+  readHeaders,
+  readResponse,
+} from "../steps/read.ts";
+import { changedText, type DoneOutcome, type Position } from "../steps/response-bodies.ts";
+import { onlyResult, performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent, POSITION } from "./content.ts";
 import { memberError, NODE, NODE_ERRORS, requireIdentified } from "./other-member.ts";
 

@@ -1,13 +1,13 @@
 /** The routes of the dashboard. `GET /` serves the dashboard to browsers, and plain-text help to other clients. */
 
 import { defined } from "../../base/index.ts";
-import { isLocalRequest } from "../control.ts";
-import { helpText } from "../help.ts";
-import { acceptsHtml, assetResponse, contentSecurityPolicy, loadDashboard } from "../page.ts";
-import { ProblemError } from "../problem.ts";
+import { ProblemError } from "../http/problem.ts";
+import { pathOf, refuseParameters } from "../http/target.ts";
+import { isLocalRequest } from "../pages/control.ts";
+import { helpText } from "../pages/help.ts";
+import { acceptsHtml, assetResponse, contentSecurityPolicy, loadDashboard } from "../pages/page.ts";
 import { ANY_QUERY } from "../request/query.ts";
 import { type ParsedRequest, perNode, type RouteDeclaration, type RouteServices, route } from "../route.ts";
-import { pathOf, refuseParameters } from "../target.ts";
 import { HTML, jsonContent, TEXT, textContent } from "./content.ts";
 import { requestBaseUrl, uncached } from "./respond.ts";
 

@@ -3,12 +3,12 @@
 import { DATABASES_VERSION } from "../../base/index.ts";
 import { DATABASE_PREFIX } from "../../counter/index.ts";
 import { DATABASES_SETTING, type NodeService, readDatabasesEnabled } from "../../service/index.ts";
-import type { Call } from "../call.ts";
-import { ProblemError } from "../problem.ts";
-import { LINEARIZABLE, readState } from "../read.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
 import { noBody } from "../request/body.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
+import { LINEARIZABLE, readState } from "../steps/read.ts";
 import { changeSetting } from "./change-setting.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";

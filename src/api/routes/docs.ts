@@ -1,9 +1,9 @@
 /** The routes of the OpenAPI document and the manual. Their code is loaded on first use, so that a node starts sooner. */
 
-import type { Call } from "../call.ts";
-import { ERRORS_PATH, ProblemError } from "../problem.ts";
+import type { Call } from "../http/call.ts";
+import { ERRORS_PATH, ProblemError } from "../http/problem.ts";
+import { pathOf } from "../http/target.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../route.ts";
-import { pathOf } from "../target.ts";
 import { HTML, TEXT } from "./content.ts";
 import { requestBaseUrl } from "./respond.ts";
 

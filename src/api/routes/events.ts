@@ -2,16 +2,16 @@
 
 import { z } from "zod";
 import { isNodeId, type MemberUpdate, nodeId, type TelemetryUpdate } from "../../service/index.ts";
-import { mayReadAll } from "../access.ts";
-import { NODE_ID_FORM } from "../address.ts";
-import { Call } from "../call.ts";
-import { followOtherMembers } from "../member-feeds.ts";
+import { Call } from "../http/call.ts";
+import { NODE_ID_FORM } from "../request/address.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
-import { redactStatus } from "../response-bodies.ts";
 import { route } from "../route.ts";
-import { eventText, SseStream } from "../sse.ts";
-import { reserveStream } from "../stream-slots.ts";
+import { mayReadAll } from "../steps/access.ts";
+import { redactStatus } from "../steps/response-bodies.ts";
+import { followOtherMembers } from "../streams/member-feeds.ts";
+import { eventText, SseStream } from "../streams/sse.ts";
+import { reserveStream } from "../streams/stream-slots.ts";
 import { EVENTS_TEXT } from "./content.ts";
 import { fetchReport, NODE_ERRORS } from "./other-member.ts";
 

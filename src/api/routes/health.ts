@@ -2,11 +2,11 @@
 
 import type { Identified } from "../../access/index.ts";
 import { leadsCheck, probeAnswer } from "../../service/index.ts";
-import { checkRoutePermission, tokenOf } from "../access.ts";
-import type { Call } from "../call.ts";
-import { ProblemError } from "../problem.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
 import { flag, query } from "../request/query.ts";
 import { route } from "../route.ts";
+import { checkRoutePermission, tokenOf } from "../steps/access.ts";
 import { textContent } from "./content.ts";
 import { fetchReport, NODE, NODE_ERRORS } from "./other-member.ts";
 import { uncached } from "./respond.ts";

@@ -2,12 +2,12 @@
 
 import { PAGE_MAX } from "../../base/index.ts";
 import { keyInPeriod } from "../../counter/index.ts";
-import { findRange, PERIODS_MAX, RANGE } from "../period-range.ts";
-import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
 import { KEY } from "../request/parameters.ts";
+import { findRange, PERIODS_MAX, RANGE } from "../request/period-range.ts";
 import { query, wholeNumber } from "../request/query.ts";
-import { historyText, topText } from "../response-bodies.ts";
 import { route } from "../route.ts";
+import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../steps/read.ts";
+import { historyText, topText } from "../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 const TOP_DEFAULT = 10;

@@ -2,12 +2,12 @@
 
 import { z } from "zod";
 import type { ResizeHold, ResolveHold } from "../../counter/index.ts";
-import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
 import { jsonBody } from "../request/body.ts";
 import { expiry, int64, onceId } from "../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
-import { CHANGE_RESPONDER, performWrite, toCommand } from "../write.ts";
+import { CHANGE_RESPONDER, performWrite, toCommand } from "../steps/write.ts";
 import { counterDone, POSITION, ROW } from "./content.ts";
 
 export const releaseOptions = z.strictObject({

@@ -2,13 +2,13 @@
 
 import { z } from "zod";
 import type { Add } from "../../counter/index.ts";
-import { parseJson } from "../json.ts";
-import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
 import { check, customBody } from "../request/body.ts";
 import { expiry, int64, onceId, oneOf } from "../request/fields.ts";
+import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
-import { CHANGE_RESPONDER, performWrite, toCommand } from "../write.ts";
+import { CHANGE_RESPONDER, performWrite, toCommand } from "../steps/write.ts";
 import { counterDone, POSITION, ROW } from "./content.ts";
 
 /** The options of an increment, alone or in a batch. */

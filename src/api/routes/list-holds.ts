@@ -3,13 +3,13 @@
 import { z } from "zod";
 import { PAGE_MAX } from "../../base/index.ts";
 import { idProblem, keyProblem } from "../../counter/index.ts";
-import { periodParameters, periodQuery } from "../period.ts";
-import { ProblemError } from "../problem.ts";
-import { ageMsOf, FRESHNESS, READ_ERRORS, readAsCaller, readResponse } from "../read.ts";
+import { ProblemError } from "../http/problem.ts";
 import { KEY } from "../request/parameters.ts";
+import { periodParameters, periodQuery } from "../request/period.ts";
 import { query, wholeNumber } from "../request/query.ts";
-import { holdsText } from "../response-bodies.ts";
 import { route } from "../route.ts";
+import { ageMsOf, FRESHNESS, READ_ERRORS, readAsCaller, readResponse } from "../steps/read.ts";
+import { holdsText } from "../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 const PAGE_DEFAULT = 100;

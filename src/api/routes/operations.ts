@@ -15,11 +15,11 @@ import {
   type Operation,
   unpackOperation,
 } from "../../counter/index.ts";
-import { ProblemError } from "../problem.ts";
+import { ProblemError } from "../http/problem.ts";
 import { jsonBody } from "../request/body.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { route } from "../route.ts";
-import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 export const carryOutOperation = route({

@@ -9,10 +9,10 @@ import {
   type NodeService,
   nodeId,
 } from "../../service/index.ts";
-import { requirePermissions } from "../access.ts";
-import { NODE_ID_FORM } from "../address.ts";
-import type { Call } from "../call.ts";
-import { ProblemError } from "../problem.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { NODE_ID_FORM } from "../request/address.ts";
+import { requirePermissions } from "../steps/access.ts";
 
 export const NODE = z
   .string()

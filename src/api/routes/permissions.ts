@@ -1,7 +1,7 @@
 /** The route that tells a client its own permissions. */
 
-import { tokenOf, toProblemError, unknownTokenError } from "../access.ts";
 import { route } from "../route.ts";
+import { tokenOf, toProblemError, unknownTokenError } from "../steps/access.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 

@@ -2,18 +2,26 @@
 
 import { z } from "zod";
 import { GLOB_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
-import type { Call } from "../call.ts";
-import { noneMatch, prefersText } from "../headers.ts";
-import { periodParameters, periodQuery } from "../period.ts";
-import { ProblemError, problemResponse } from "../problem.ts";
-import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readHeaders, readResponse } from "../read.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError, problemResponse } from "../http/problem.ts";
+import { queryOf, rawParameter } from "../http/target.ts";
 import { decodeCursor, encodeCursor } from "../request/cursor.ts";
 import { EXPRESSION_MISSING, parseExpression } from "../request/expression.ts";
+import { noneMatch, prefersText } from "../request/headers.ts";
 import { header, KEY } from "../request/parameters.ts";
+import { periodParameters, periodQuery } from "../request/period.ts";
 import { choice, limitedText, query, wholeNumber } from "../request/query.ts";
-import { counterText, pageText, selectionText, sumText } from "../response-bodies.ts";
 import { route } from "../route.ts";
-import { queryOf, rawParameter } from "../target.ts";
+import {
+  ageMsOf,
+  FRESHNESS,
+  PREFIX,
+  READ_ERRORS,
+  readAsCaller,
+  readHeaders,
+  readResponse,
+} from "../steps/read.ts";
+import { counterText, pageText, selectionText, sumText } from "../steps/response-bodies.ts";
 import { BARE_NUMBER, jsonContent, POSITION, ROW } from "./content.ts";
 
 const PAGE_DEFAULT = 100;

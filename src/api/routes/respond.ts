@@ -1,7 +1,7 @@
 /** Helpers that the handlers of several files share. */
 
-import type { Call } from "../call.ts";
-import { SCHEME } from "../forward.ts";
+import type { Call } from "../http/call.ts";
+import { SCHEME } from "../steps/forward.ts";
 
 /** A response that must not be cached. */
 export function uncached(call: Call, body: string, type = "application/json", status = 200): Response {

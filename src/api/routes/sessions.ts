@@ -3,9 +3,9 @@
 import { defined } from "../../base/index.ts";
 import { noJsonBody } from "../request/body.ts";
 import { IDEMPOTENT_BY_KEY } from "../request/parameters.ts";
-import { sessionText } from "../response-bodies.ts";
 import { route } from "../route.ts";
-import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../write.ts";
+import { sessionText } from "../steps/response-bodies.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
 export const openSession = route({

@@ -5,17 +5,24 @@ import { z } from "zod";
 import type { Need } from "../../access/index.ts";
 import { keyProblem } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
-import { confirmCaller, isUnconfirmed, requirePermissions } from "../access.ts";
-import type { Call } from "../call.ts";
-import { ProblemError } from "../problem.ts";
-import { type CallerRead, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, type StateRead } from "../read.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { quote } from "../http/target.ts";
 import { header } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { perNode, route } from "../route.ts";
-import { eventText, SseStream } from "../sse.ts";
-import { reserveStream } from "../stream-slots.ts";
-import { quote } from "../target.ts";
-import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../watch.ts";
+import { confirmCaller, isUnconfirmed, requirePermissions } from "../steps/access.ts";
+import {
+  type CallerRead,
+  FRESHNESS,
+  PREFIX,
+  READ_ERRORS,
+  readAsCaller,
+  type StateRead,
+} from "../steps/read.ts";
+import { eventText, SseStream } from "../streams/sse.ts";
+import { reserveStream } from "../streams/stream-slots.ts";
+import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../streams/watch.ts";
 import { EVENTS_TEXT } from "./content.ts";
 
 const CONFIRM_RETRY_MS = 250;

@@ -2,12 +2,12 @@
 
 import { z } from "zod";
 import type { Add, ExpectedRevision, Expiry, SetExpiry, SetValue } from "../../counter/index.ts";
-import { checkPeriod, periodOptions, toPeriodChoice } from "../period.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { expiry, int64, integer } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
-import { allocatedText, changedText } from "../response-bodies.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
+import { allocatedText, changedText } from "../steps/response-bodies.ts";
 import {
   CHANGE_RESPONDER,
   counterHeaders,
@@ -16,7 +16,7 @@ import {
   toCommand,
   type WriteResponder,
   writeHeaders,
-} from "../write.ts";
+} from "../steps/write.ts";
 import { counterDone, jsonContent, POSITION, ROW } from "./content.ts";
 import { confirmHold, releaseHold, resizeHold } from "./hold-changes.ts";
 

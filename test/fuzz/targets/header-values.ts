@@ -3,17 +3,7 @@
  * may make a parser slow.
  */
 
-import {
-  namesJson,
-  noneMatch,
-  parseIdempotencyKey,
-  parseIfMatch,
-  parseSession,
-  prefersText,
-} from "../../../src/api/headers.ts";
-import { ProblemError } from "../../../src/api/problem.ts";
-import { decodeCursor, encodeCursor, type ListOrder } from "../../../src/api/request/cursor.ts";
-import { parseExpression } from "../../../src/api/request/expression.ts";
+import { ProblemError } from "../../../src/api/http/problem.ts";
 import {
   decodeStrictly,
   originForm,
@@ -21,7 +11,17 @@ import {
   parseQuery,
   pathOf,
   queryOf,
-} from "../../../src/api/target.ts";
+} from "../../../src/api/http/target.ts";
+import { decodeCursor, encodeCursor, type ListOrder } from "../../../src/api/request/cursor.ts";
+import { parseExpression } from "../../../src/api/request/expression.ts";
+import {
+  namesJson,
+  noneMatch,
+  parseIdempotencyKey,
+  parseIfMatch,
+  parseSession,
+  prefersText,
+} from "../../../src/api/request/headers.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { idempotencyKeyProblem, keyProblem } from "../../../src/counter/index.ts";
 import { formatAddress, parseAddress } from "../../../src/transport/address.ts";

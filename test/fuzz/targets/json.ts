@@ -1,8 +1,8 @@
 /** Compares the JSON parsers for requests (parseJson) and for answers (parseExact) with JSON.parse. */
 
 import { isDeepStrictEqual } from "node:util";
-import { NumberToken, parseJson } from "../../../src/api/json.ts";
-import { ProblemError } from "../../../src/api/problem.ts";
+import { ProblemError } from "../../../src/api/http/problem.ts";
+import { NumberToken, parseJson } from "../../../src/api/request/json.ts";
 import type { Prng } from "../../../src/base/index.ts";
 import { type Json, parseExact, printExact } from "../../../src/client/json.ts";
 import { json, Pool } from "../pool.ts";

@@ -1,0 +1,134 @@
+/** Turns every error into an RFC 9457 problem document. */
+
+import { ERRORS, type ErrorCode } from "../../base/index.ts";
+import { formatTimestamp } from "../steps/response-bodies.ts";
+
+/** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
+interface ProblemDetails {
+  /** A sentence that says what is wrong with this request. */
+  readonly detail: string;
+  /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
+  readonly retryAfterMs?: number;
+  /** The zero-based index of the refused operation in a batch. */
+  readonly position?: number;
+  /** The current leader, which accepts writes. */
+  readonly leader?: { readonly id: string; readonly url: string };
+  /** For NOT_ALLOWED: the key prefixes that the caller is allowed to use. */
+  readonly prefixes?: readonly string[];
+  /** The methods that the route takes, for METHOD_NOT_ALLOWED. */
+  readonly allow?: string;
+  /** Where the request should go instead, for NOT_LEADER. */
+  readonly location?: string;
+  /** For LIMIT_REACHED: the state of the counter that would have passed its limit. */
+  readonly limit?: LimitFields;
+  /** Whether this is the stored outcome of an earlier attempt with the same idempotency token. */
+  readonly replayed?: boolean;
+}
+
+/** The state of a counter after an increment was refused because of its `min` or `max`. */
+interface LimitFields {
+  readonly value: bigint;
+  /** The amount that could still be added before the limit is reached. */
+  readonly remaining: bigint;
+  /** When the counter expires, in Unix ms, and how many ms remain until then. */
+  readonly expiry?: { readonly at: number; readonly inMs: number };
+}
+
+/**
+ * Thrown for an invalid request. The error is sent to the client as a problem document, and the request changes
+ * nothing.
+ */
+export class ProblemError extends Error {
+  override readonly name: string = "ProblemError";
+  readonly code: ErrorCode;
+  readonly particulars: ProblemDetails;
+
+  constructor(code: ErrorCode, detail: string, particulars: Omit<ProblemDetails, "detail"> = {}) {
+    super(detail);
+    this.code = code;
+    this.particulars = { ...particulars, detail };
+  }
+}
+
+/** The default for `Retry-After`, ms. */
+const RETRY_AFTER_MS = 1_000;
+
+/** The page that explains all error codes, with an anchor for each. */
+export const ERRORS_PATH = "/docs/errors";
+
+/**
+ * Returns the `type` field of a problem document: a link to the explanation of the error code, valid on every node. The
+ * link is a full path (RFC 9457, section 3.1.1) and not an absolute URL, for two reasons: a node does not know the host
+ * name that clients use, and a forwarded response must be identical byte for byte. Programs should use the `code`
+ * field.
+ */
+export function problemType(code: ErrorCode): string {
+  return PROBLEM_TYPES[code];
+}
+
+const PROBLEM_TYPES = Object.fromEntries(
+  Object.keys(ERRORS).map((code) => [code, `${ERRORS_PATH}#${errorAnchor(code as ErrorCode)}`]),
+) as Readonly<Record<ErrorCode, string>>;
+
+/** Converts a code to its anchor, such as LIMIT_REACHED to `limit-reached`. */
+export function errorAnchor(code: ErrorCode): string {
+  return code.toLowerCase().replaceAll("_", "-");
+}
+
+/** Returns the problem document as JSON. `about.status` overrides the code's usual HTTP status. */
+export function problemText(
+  code: ErrorCode,
+  particulars: ProblemDetails,
+  about: { readonly requestId: string; readonly status?: number },
+): string {
+  const info = ERRORS[code];
+  const limitExpiry = particulars.limit?.expiry;
+  const text = JSON.stringify({
+    type: problemType(code),
+    title: info.title,
+    status: about.status ?? info.status,
+    detail: particulars.detail,
+    instance: about.requestId,
+    code,
+    outcome: info.outcome,
+    retryAfterMs: retryAfterMs(code, particulars),
+    position: particulars.position,
+    leader: particulars.leader,
+    prefixes: particulars.prefixes,
+    expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
+  });
+  if (particulars.limit === undefined) return text;
+  // JSON.stringify cannot serialise a bigint, so `value` and `remaining` are appended by hand.
+  const { value, remaining } = particulars.limit;
+  return `${text.slice(0, -1)},"value":${value},"remaining":${remaining}}`;
+}
+
+export function problemResponse(code: ErrorCode, particulars: ProblemDetails, requestId: string): Response {
+  const headers: Record<string, string> = {
+    "Content-Type": "application/problem+json",
+    "Cache-Control": "no-store",
+    "X-Request-Id": requestId,
+  };
+  const wait = retryAfterMs(code, particulars);
+  if (wait !== undefined) headers["Retry-After"] = String(Math.max(1, Math.ceil(wait / 1_000)));
+  if (particulars.allow !== undefined) headers["Allow"] = particulars.allow;
+  if (particulars.location !== undefined) headers["Location"] = particulars.location;
+  // A 401 response must name the authentication scheme (RFC 9110, section 15.5.2).
+  if (ERRORS[code].status === 401) headers["WWW-Authenticate"] = "Bearer";
+  if (particulars.replayed === true) headers["Idempotency-Replayed"] = "true";
+  const body = problemText(code, particulars, { requestId });
+  return new Response(body, { status: ERRORS[code].status, headers });
+}
+
+/**
+ * Returns how long the client should wait before a retry. A redirect has no delay, because clients should follow it at
+ * once. LIMIT_REACHED has a delay only if the counter has an expiry, because an expired counter starts again at 0.
+ */
+function retryAfterMs(code: ErrorCode, particulars: ProblemDetails): number | undefined {
+  if (particulars.limit !== undefined) {
+    const { expiry } = particulars.limit;
+    return expiry === undefined ? undefined : Math.max(0, expiry.inMs);
+  }
+  if (!ERRORS[code].retry || code === "NOT_LEADER") return undefined;
+  return particulars.retryAfterMs ?? RETRY_AFTER_MS;
+}

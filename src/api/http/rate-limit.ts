@@ -1,0 +1,96 @@
+/**
+ * Implements `--rate-limit`, which limits the requests of each client, and the rate limits of tokens, which replace it.
+ * A client is identified by its token, or by its address if it has no valid token. Each node counts separately, in bounded memory.
+ *
+ * A forwarded request is counted once, by the node that received it from the client. Behind a proxy, all clients
+ * without a token share the proxy's address.
+ */
+
+import { type Authenticator, type Caller, validCaller } from "../../access/index.ts";
+import type { RateLimit } from "../../base/index.ts";
+import type { MemberAddresses } from "../../legacy-forwarding/index.ts";
+import { type Charge, type NodeLimits, networkOf } from "../../service/index.ts";
+import { tokenOf } from "../steps/access.ts";
+import type { ApiContext } from "./call.ts";
+import { ProblemError } from "./problem.ts";
+
+export class RateLimiter {
+  readonly #limit: RateLimit | undefined;
+  readonly #limits: NodeLimits;
+  readonly #peers: MemberAddresses;
+  readonly #access: Pick<Authenticator, "identify">;
+  readonly #charges = new WeakMap<ApiContext, { readonly charge: Charge; readonly limit: RateLimit }>();
+
+  /**
+   * @param limit - the node's `--rate-limit`, if any.
+   * @param limits - keeps the request counts of the whole node.
+   */
+  constructor(
+    limit: RateLimit | undefined,
+    limits: NodeLimits,
+    peers: MemberAddresses,
+    access: Pick<Authenticator, "identify">,
+  ) {
+    this.#access = access;
+    this.#limit = limit;
+    this.#limits = limits;
+    this.#peers = peers;
+  }
+
+  /** Whether the node limits every client, and not only the tokens that have a limit of their own. */
+  get limitsEveryone(): boolean {
+    return this.#limit !== undefined;
+  }
+
+  /**
+   * Counts a request before any other check, if the node limits every client.
+   * @throws {ProblemError} TOO_MANY_REQUESTS.
+   */
+  async admit(context: ApiContext): Promise<void> {
+    if (this.#limit === undefined) return;
+    const incoming = context.env?.incoming;
+    if (incoming !== undefined && (await this.#peers.isForwarded(incoming))) return;
+    const token = tokenOf(context);
+    const caller =
+      token === undefined ? undefined : validCaller(await this.#access.identify(token, "latest"));
+    await this.#charge(context, caller);
+  }
+
+  /**
+   * Counts the request of an authenticated caller, unless {@link admit} has counted it, and then serves it. Without
+   * `--rate-limit`, only the requests of tokens with their own limit pay for the counting.
+   * @throws {ProblemError} TOO_MANY_REQUESTS.
+   */
+  async serve(
+    context: ApiContext,
+    caller: Caller,
+    respond: () => Response | Promise<Response>,
+  ): Promise<Response> {
+    if (!this.#charges.has(context)) await this.#charge(context, caller);
+    return this.mark(await respond(), context);
+  }
+
+  async #charge(context: ApiContext, caller: Caller | undefined): Promise<void> {
+    const limit = caller?.rateLimit ?? this.#limit;
+    if (limit === undefined) return;
+    const address = networkOf(context.env?.incoming?.socket.remoteAddress);
+    const charge = await this.#limits.charge(address, caller?.token, caller?.rateLimit);
+    this.#charges.set(context, { charge, limit });
+    if (!charge.isRefused) return;
+    const { requests, seconds } = limit;
+    const detail = `more than ${requests} requests in ${seconds} s with this ${charge.of}`;
+    throw new ProblemError("TOO_MANY_REQUESTS", detail, { retryAfterMs: charge.resetMs });
+  }
+
+  /** Adds the `RateLimit` and `RateLimit-Policy` headers (draft-ietf-httpapi-ratelimit-headers) to a response. */
+  mark(response: Response, context: ApiContext): Response {
+    const counted = this.#charges.get(context);
+    if (counted === undefined) return response;
+    const { charge, limit } = counted;
+    const { requests, seconds } = limit;
+    response.headers.set("RateLimit-Policy", `"default";q=${requests};w=${seconds}`);
+    const wait = Math.ceil(charge.resetMs / 1_000);
+    response.headers.set("RateLimit", `"default";r=${charge.remaining};t=${wait}`);
+    return response;
+  }
+}

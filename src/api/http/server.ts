@@ -1,0 +1,506 @@
+/** The HTTP server: listening, limits against slow or greedy clients, and graceful shutdown. */
+
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+  STATUS_CODES,
+} from "node:http";
+import type { AddressInfo, Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { TLSSocket } from "node:tls";
+import { getRequestListener, RequestError } from "@hono/node-server";
+import { ERRORS, type ErrorCode, ListenError } from "../../base/index.ts";
+import { type Certificate, SecurePort } from "../../service/index.ts";
+import { SCHEME } from "../steps/forward.ts";
+import { endStreamOf } from "../streams/sse.ts";
+import { type Api, BODY_BYTES_MAX, makeRequestId } from "./call.ts";
+import { FastLane } from "./fast-lane.ts";
+import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
+import { problemResponse, problemText } from "./problem.ts";
+import { Slices } from "./slices.ts";
+import { originForm } from "./target.ts";
+
+export interface ServeOptions {
+  /** The address to listen on, such as 127.0.0.1. */
+  readonly host: string;
+  /** The port to listen on. With 0, the operating system chooses a free port. */
+  readonly port: number;
+  /**
+   * Shares the port with other threads that set this option (SO_REUSEPORT). The OS distributes connections among the
+   * threads.
+   */
+  readonly reusePort?: boolean;
+  /** If set, the port also serves HTTPS. */
+  readonly tls?: ServerTls | undefined;
+  /** Called for errors of the listening socket, such as running out of file descriptors. The server keeps running. */
+  readonly onError?: (error: Error) => void;
+  /** Replaces some of the default limits. */
+  readonly limits?: Partial<ServerLimits>;
+}
+
+export interface ServerTls {
+  readonly certificate: Certificate;
+  /** Redirects plain HTTP to https, except for health checks. */
+  readonly only: boolean;
+}
+
+/** Limits of one connection: times in ms, sizes in bytes. */
+export interface ServerLimits {
+  /** The time limit for receiving all headers, against slowloris attacks. */
+  readonly headersTimeout: number;
+  /** The time limit for receiving the whole request. */
+  readonly requestTimeout: number;
+  /** How often `headersTimeout` and `requestTimeout` are checked. */
+  readonly connectionsCheckingInterval: number;
+  /**
+   * How long an idle connection stays open. This should exceed the usual 60 s of load balancers, so that the balancer
+   * closes first and never sends a request on a closed connection.
+   */
+  readonly keepAliveTimeout: number;
+  /** The maximum size of the request line and the headers together. */
+  readonly maxHeaderSize: number;
+}
+
+export interface ApiServer {
+  readonly port: number;
+  /** Replaces the certificate for new connections. Does nothing without TLS. */
+  renew(certificate: Certificate): void;
+  /**
+   * Stops accepting connections, lets requests in flight finish for up to `graceMs`, closes connections as they become idle, and
+   * then destroys the rest. Resolves when all are closed. A second call waits for the same shutdown.
+   */
+  close(graceMs: number): Promise<void>;
+}
+
+const LIMITS: ServerLimits = {
+  headersTimeout: 10_000,
+  requestTimeout: 30_000,
+  connectionsCheckingInterval: 1_000,
+  keepAliveTimeout: 65_000,
+  maxHeaderSize: 16_384,
+};
+
+/**
+ * Serves `api` over HTTP/1.1, with or without TLS.
+ * @throws {ListenError} if the address cannot be listened on.
+ */
+export async function serveApi(api: Api, options: ServeOptions): Promise<ApiServer> {
+  let closing = false;
+  const latest: LatestRequests = new Map();
+  const { tls } = options;
+  /** Passes each request to `respond` when the earlier requests of its connection have been answered. */
+  const inOrder =
+    (respond: RequestListener): RequestListener =>
+    (incoming, outgoing) => {
+      keepParsing(incoming.socket);
+      // The response to an earlier request will close this connection, so this request must not be executed (RFC 9112,
+      // section 9.6). The request is still queued, so that it counts towards the limit on pipelined requests.
+      if (isOver(incoming.socket, latest))
+        return isQueued(outgoing) ? runInTurn(outgoing, ignore) : undefined;
+      latest.set(incoming.socket, outgoing);
+      if (closing) outgoing.shouldKeepAlive = false;
+      if (!isQueued(outgoing)) return respond(incoming, outgoing);
+      runInTurn(outgoing, () => {
+        const refusal = BROKEN_WHILE_QUEUED.get(outgoing);
+        if (refusal === undefined) respond(incoming, outgoing);
+        else refuseEarly(outgoing, refusal);
+      });
+    };
+  const route = routeTo(api, tls);
+  const serve = inOrder(route);
+  // Node's own check of the Host header sends an error without a body, so `hostProblem` checks it instead.
+  const settings = { ...LIMITS, ...options.limits, noDelay: true, requireHostHeader: false };
+  // Without `httpAllowHalfOpen`, Node would close a connection as soon as the client half-closes it, and drop the
+  // pending responses.
+  const server = Object.assign(createServer(settings, serve), { httpAllowHalfOpen: true });
+  const continueAndRoute: RequestListener = (incoming, outgoing) => {
+    // If the announced body is too large, "100 Continue" is withheld, so the client never sends the body.
+    if (!(Number(incoming.headers["content-length"]) > BODY_BYTES_MAX)) outgoing.writeContinue();
+    route(incoming, outgoing);
+  };
+  server.on("checkContinue", inOrder(continueAndRoute));
+  server.on("checkExpectation", inOrder(refuseExpectation));
+  server.on("clientError", clientErrorListener(latest, settings.requestTimeout));
+  const toNode = connectionListener(server);
+  const lane = new FastLane({
+    serve,
+    toNode,
+    onSilence: (socket) => handleClientError(SILENCE, socket, latest),
+    silenceMs: settings.headersTimeout,
+    idleMs: settings.keepAliveTimeout,
+  });
+  const accept = (socket: Socket): void => {
+    socket.once("close", () => latest.delete(socket));
+    // Plain connections that must be redirected to HTTPS bypass the fast lane.
+    if (tls?.only === true && !(socket instanceof TLSSocket)) toNode(socket);
+    else lane.take(socket);
+  };
+  // With TLS, `SecurePort` calls `accept` only after the handshake, when requests can be read.
+  const secure =
+    tls === undefined
+      ? undefined
+      : new SecurePort({
+          certificate: tls.certificate,
+          handshakeMs: settings.headersTimeout,
+          onPlain: accept,
+          onSecure: accept,
+        });
+  server.on("connection", secure?.accept ?? accept);
+  await listen(server, options);
+  server.on("error", (error) => options.onError?.(error));
+  let closed: Promise<void> | undefined;
+  return {
+    port: (server.address() as AddressInfo).port,
+    renew: (certificate) => secure?.renew(certificate),
+    close: (graceMs) => {
+      closing = true;
+      // Responses whose headers are not sent yet get "Connection: close". Responses whose headers are already sent have
+      // promised keep-alive, so another request may arrive on their connections and must still be served.
+      for (const outgoing of latest.values()) {
+        if (!outgoing.headersSent) outgoing.shouldKeepAlive = false;
+      }
+      closed ??= closeServer(server, graceMs, { latest, lane, secure });
+      return closed;
+    },
+  };
+}
+
+/** Returns a listener that checks a request's Host header, target and scheme, and then passes the request to `api`. */
+function routeTo(api: Api, tls: ServerTls | undefined): RequestListener {
+  const handle = getRequestListener(api.fetch, { hostname: "localhost", errorHandler: adapterErrorResponse });
+  const slices = new Slices();
+  return (incoming, outgoing) => {
+    const host = hostProblem(incoming);
+    if (host !== undefined) return refuseEarly(outgoing, host);
+    if (!prepareTarget(incoming)) return refuseEarly(outgoing, backslashIn(incoming));
+    if (tls !== undefined && !recordScheme(incoming, tls)) return refuseEarly(outgoing, toHttps(incoming));
+    slices.run(() => {
+      // The request may have been queued while other handlers ran. Skip it if the client has disconnected in the
+      // meantime.
+      if (incoming.socket.destroyed) return;
+      // `handle` never rejects: errors become responses, either in the application or in `adapterErrorResponse`.
+      void handle(incoming, outgoing);
+    });
+  };
+}
+
+function refuseExpectation(_: IncomingMessage, outgoing: ServerResponse): void {
+  refuseEarly(outgoing, EXPECTATION_UNKNOWN);
+}
+
+function ignore(): void {
+  // The connection closes without a response to this request.
+}
+
+/** Detaches the connection handler of Node's server and returns it, so that the fast lane sees connections first. */
+function connectionListener(server: Server): (socket: Socket) => void {
+  const listeners = server.listeners("connection") as ((socket: Socket) => void)[];
+  server.removeAllListeners("connection");
+  return (socket) => {
+    for (const listener of listeners) listener.call(server, socket);
+  };
+}
+
+/** These paths stay available over plain HTTP, for load balancers and supervisors. They reveal only the node's health. */
+const PROBES = /^\/(?:livez|readyz)(?:\?|$)/;
+
+/** Records the request's scheme in a header for the routes. Returns false if the request should have used HTTPS. */
+function recordScheme(incoming: IncomingMessage, { only }: ServerTls): boolean {
+  const isSecure = incoming.socket instanceof TLSSocket;
+  incoming.headers[SCHEME] = isSecure ? "https" : "http";
+  return isSecure || !only || PROBES.test(incoming.url ?? "");
+}
+
+/**
+ * Reduces the request target to a path and query. Returns false if the target contains a backslash, which is invalid in
+ * a URI: a `Request` built from such a target would have a different path than the client sent.
+ */
+function prepareTarget(incoming: IncomingMessage): boolean {
+  const target = incoming.url ?? "/";
+  if (target.charCodeAt(0) !== 47) incoming.url = originForm(target);
+  return !target.includes("\\");
+}
+
+/** A refusal that is sent before the request reaches the application. */
+interface EarlyRefusal {
+  readonly code: ErrorCode;
+  readonly detail: string;
+  /** Overrides the error code's usual HTTP status, where HTTP requires a specific status. */
+  readonly status?: number;
+  /** The target of a redirect. */
+  readonly location?: string;
+}
+
+const HOST_MISSING: EarlyRefusal = {
+  code: "INVALID_HEADER",
+  detail: "an HTTP/1.1 request needs a Host header",
+};
+
+const HOST_REPEATED: EarlyRefusal = {
+  code: "INVALID_HEADER",
+  detail: "the Host header is given more than once",
+};
+
+const HOST = /^[\w.:[\]-]{1,255}$/;
+
+/** Redirects to HTTPS on the same port, so that clients that still have an http:// URL keep working. */
+function toHttps({ headers: { host = "" }, url = "/" }: IncomingMessage): EarlyRefusal {
+  const detail = "this node serves only https: use a URL that begins with https://";
+  const refusal = { code: "MALFORMED_REQUEST", detail } as const;
+  return HOST.test(host) ? { ...refusal, status: 307, location: `https://${host}${url}` } : refusal;
+}
+
+const EXPECTATION_UNKNOWN: EarlyRefusal = {
+  code: "INVALID_HEADER",
+  detail: "the only supported Expect header is 100-continue",
+  status: 417,
+};
+
+/**
+ * Checks that a request has exactly one Host header (RFC 9112, section 3.2). An HTTP/1.0 request may omit the header.
+ * Duplicates are refused because Node uses the first one, while a proxy may have used another.
+ */
+function hostProblem({ headers, httpVersion, rawHeaders }: IncomingMessage): EarlyRefusal | undefined {
+  if (headers.host === undefined) return httpVersion === "1.1" ? HOST_MISSING : undefined;
+  let hosts = 0;
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at];
+    if (name?.length === 4 && name.toLowerCase() === "host") hosts += 1;
+  }
+  return hosts > 1 ? HOST_REPEATED : undefined;
+}
+
+function backslashIn(incoming: IncomingMessage): EarlyRefusal {
+  const code = incoming.url?.startsWith("/v1/counters") === true ? "INVALID_KEY" : "ROUTE_NOT_FOUND";
+  return { code, detail: "a backslash in the request target has to be percent-encoded, as %5C" };
+}
+
+function refuseEarly(outgoing: ServerResponse, refusal: EarlyRefusal): void {
+  const { code, detail, status = ERRORS[code].status, location } = refusal;
+  const requestId = makeRequestId();
+  const body = problemText(code, { detail }, { requestId, status });
+  outgoing.shouldKeepAlive = false;
+  if (location !== undefined) outgoing.setHeader("Location", location);
+  outgoing.writeHead(status, {
+    "Content-Type": "application/problem+json",
+    "Content-Length": Buffer.byteLength(body),
+    "X-Request-Id": requestId,
+    // Closing the connection avoids reading the rest of the request.
+    Connection: "close",
+  });
+  outgoing.end(body);
+}
+
+/** Handles errors that the application does not catch: an invalid `Host` header, or a thrown value that is not an `Error`. */
+function adapterErrorResponse(error: unknown): Response {
+  const requestId = makeRequestId();
+  if (error instanceof RequestError) {
+    return problemResponse("INVALID_HEADER", { detail: "the Host header is not valid" }, requestId);
+  }
+  return problemResponse("INTERNAL", { detail: "an unexpected error" }, requestId);
+}
+
+/** Errors of Node's parser and timers that get a more specific response than "malformed request". */
+const CLIENT_ERRORS: Readonly<Record<string, EarlyRefusal>> = {
+  HPE_HEADER_OVERFLOW: {
+    code: "INVALID_HEADER",
+    detail: `request line and headers together are longer than ${LIMITS.maxHeaderSize} bytes`,
+    status: 431,
+  },
+  ERR_HTTP_REQUEST_TIMEOUT: {
+    code: "MALFORMED_REQUEST",
+    detail: "the request timed out before it was complete",
+    status: 408,
+  },
+  HPE_INVALID_URL: {
+    code: "MALFORMED_REQUEST",
+    detail: "the request target must be percent-encoded ASCII",
+  },
+};
+
+/** The error for a client that connects and sends nothing. */
+const SILENCE: ClientError = Object.assign(new Error("no request came"), {
+  code: "ERR_HTTP_REQUEST_TIMEOUT",
+});
+
+/**
+ * The error codes of Node's HTTP parser for an invalid header. Oversized headers are covered by `CLIENT_ERRORS`
+ * instead.
+ */
+const HEADER_ERRORS: ReadonlySet<string> = new Set([
+  "HPE_INVALID_HEADER_TOKEN",
+  "HPE_INVALID_CONTENT_LENGTH",
+  "HPE_UNEXPECTED_CONTENT_LENGTH",
+  "HPE_INVALID_TRANSFER_ENCODING",
+]);
+
+/** An error of Node's server. `reason` is a fixed phrase of the parser, and never contains bytes of the request. */
+type ClientError = Error & { readonly code?: string; readonly reason?: string };
+
+function toEarlyRefusal({ code = "", reason }: ClientError): EarlyRefusal {
+  const known = CLIENT_ERRORS[code];
+  if (known !== undefined) return known;
+  const why = reason === undefined || reason === "" ? "" : `: ${reason}`;
+  if (HEADER_ERRORS.has(code)) return { code: "INVALID_HEADER", detail: `a header cannot be read${why}` };
+  return { code: "MALFORMED_REQUEST", detail: `this is not an HTTP/1.1 request${why}` };
+}
+
+/** For each open connection, the response object of its latest request. */
+type LatestRequests = Map<Duplex, ServerResponse>;
+
+/** Connections that got an error response before any of their requests was parsed. */
+const REFUSED: WeakSet<Duplex> = new WeakSet();
+
+/** Queued requests whose body turned out to be malformed. They are refused when their turn comes. */
+const BROKEN_WHILE_QUEUED: WeakMap<ServerResponse, EarlyRefusal> = new WeakMap();
+
+/**
+ * Whether a response that closes the connection has already been chosen. Requests that arrive afterwards are not
+ * executed.
+ */
+function isOver(socket: Duplex, latest: LatestRequests): boolean {
+  const before = latest.get(socket);
+  return before === undefined ? REFUSED.has(socket) : !before.shouldKeepAlive;
+}
+
+/**
+ * Handles the errors of Node's parser and timers. While earlier requests are queued, the server may stop reading in the
+ * middle of a later request. A timeout is then not the client's fault, so the later request gets another `requestMs` to
+ * arrive.
+ */
+function clientErrorListener(
+  latest: LatestRequests,
+  requestMs: number,
+): (error: ClientError, socket: Duplex) => void {
+  const onError = (error: ClientError, socket: Duplex): void => {
+    if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && hasQueuedRequests(socket)) extend(error, socket);
+    else handleClientError(error, socket, latest);
+  };
+  // Checks the request again after `requestMs`. This needs its own timer, because Node reports a request's timeout only
+  // once.
+  const extend = (error: ClientError, socket: Duplex): void => {
+    const before = latest.get(socket)?.req;
+    const wasComplete = before?.complete;
+    const check = (): void => {
+      const request = latest.get(socket)?.req;
+      if (request === undefined) return;
+      if (request === before && request.complete === wasComplete) onError(error, socket);
+      else if (!request.complete) extend(error, socket);
+    };
+    setTimeout(check, requestMs).unref();
+  };
+  return onError;
+}
+
+/**
+ * Responds to unparsable input, but only if no earlier request is in progress on the connection. Otherwise the client
+ * would mistake the error for the response to the earlier request.
+ */
+function handleClientError(error: ClientError, socket: Duplex, latest: LatestRequests): void {
+  const pending = latest.get(socket);
+  if (error.code === "ECONNRESET" || !socket.writable) {
+    socket.destroy();
+  } else if (pending === undefined || pending.writableFinished) {
+    // Mark the connection as closing. A request that timed out may still arrive, and must not be executed after it was
+    // refused.
+    if (pending === undefined) REFUSED.add(socket);
+    else pending.shouldKeepAlive = false;
+    refuseBytes(toEarlyRefusal(error), socket);
+  } else if (pending.req.complete) {
+    // The error concerns input after the pending request. That request may have been executed, so send its normal
+    // response and then close the connection.
+    pending.shouldKeepAlive = false;
+  } else if (isQueued(pending)) {
+    BROKEN_WHILE_QUEUED.set(pending, toEarlyRefusal(error));
+  } else if (!pending.headersSent) {
+    // The error is in the request's body, so the request has not been executed and no earlier response is pending. The
+    // request is paused, so that the handler never sees the rest of the body if it arrives late.
+    pending.req.pause();
+    pending.shouldKeepAlive = false;
+    refuseBytes(toEarlyRefusal(error), socket);
+  } else {
+    socket.destroy();
+  }
+}
+
+/** How long a client has to close its side of the connection after an error response, in ms. */
+const LINGER_MS = 1_000;
+
+function refuseBytes(refusal: EarlyRefusal, socket: Duplex): void {
+  const { code, detail, status = ERRORS[code].status } = refusal;
+  const requestId = makeRequestId();
+  const body = problemText(code, { detail }, { requestId, status });
+  const head = [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    "Content-Type: application/problem+json",
+    `Content-Length: ${Buffer.byteLength(body)}`,
+    `X-Request-Id: ${requestId}`,
+    "Connection: close",
+  ];
+  socket.end(`${head.join("\r\n")}\r\n\r\n${body}`);
+  // Discard further input for a short time, so that the client can read the response before the socket is destroyed.
+  setTimeout(() => socket.destroy(), LINGER_MS).unref();
+}
+
+/**
+ * The listen backlog. Node's default is 511, and the OS may cap the value (net.core.somaxconn). When a leader dies, all
+ * of its clients connect to the other nodes at once, and a connection that overflows the backlog is retried only after
+ * a second.
+ */
+const BACKLOG = 4_096;
+
+function listen(server: Server, { host, port, reusePort = false }: ServeOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const refuse = (error: Error): void => reject(new ListenError({ host, port }, error));
+    server.once("error", refuse);
+    server.listen({ port, host, backlog: BACKLOG, reusePort }, () => {
+      server.off("error", refuse);
+      resolve();
+    });
+  });
+}
+
+/**
+ * How often a server that is shutting down ends streams and closes idle connections, in ms. Only a few connections need
+ * the repeated check: those with a request in transit, and those whose response headers were sent too early to include
+ * "Connection: close".
+ */
+const IDLE_CHECK_MS = 20;
+
+interface Connections {
+  readonly latest: LatestRequests;
+  readonly lane: FastLane;
+  readonly secure: SecurePort | undefined;
+}
+
+async function closeServer(
+  server: Server,
+  graceMs: number,
+  { latest, lane, secure }: Connections,
+): Promise<void> {
+  const closeIdleAndStreams = (): void => {
+    for (const outgoing of latest.values()) endStreamOf(outgoing);
+    server.closeIdleConnections();
+    lane.closeIdle();
+    secure?.dropWaiting();
+  };
+  // A connection whose request has arrived but has not been read yet would be closed as idle. Wait two turns of the
+  // event loop, so that such requests are read first.
+  for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
+  await new Promise<void>((resolve) => {
+    const idle = setInterval(closeIdleAndStreams, IDLE_CHECK_MS);
+    const cut = setTimeout(() => {
+      server.closeAllConnections();
+      lane.closeAll();
+    }, graceMs);
+    server.close(() => {
+      clearInterval(idle);
+      clearTimeout(cut);
+      resolve();
+    });
+    closeIdleAndStreams();
+  });
+}

@@ -1,0 +1,448 @@
+/** The Prometheus metrics of a node: the name, help text and source of each. */
+
+import type { KeysByToken } from "../../access/index.ts";
+import { addHistograms, type Histogram } from "../../base/index.ts";
+import {
+  COUNTS,
+  type CountMetric,
+  type CountName,
+  type NodeMeasures,
+  type NodeStatus,
+  type ThreadUse,
+} from "../../service/index.ts";
+
+/** The data for one scrape. It is collected once, and all metrics read from it. */
+export interface Scrape extends NodeMeasures {
+  readonly droppedLogLines: number;
+  /** When the next backup is due, in Unix ms; undefined if no backup schedule has been reported. */
+  readonly backupDueMs: number | undefined;
+  /** When the TLS certificate expires, in Unix ms. */
+  readonly certificateEndsMs: number | undefined;
+  /** One element for each thread that serves HTTP. */
+  readonly http: readonly HttpUse[];
+  /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
+  readonly recentKeys: KeysByToken;
+}
+
+/** The request counts and resource use of one front-end thread. */
+export interface HttpUse {
+  readonly recentKeys?: KeysByToken | undefined;
+  readonly thread: ThreadUse;
+  readonly requests: readonly HistogramSeries[];
+  readonly redis?: RedisUse;
+}
+
+/** The connection and command counts of the Redis port. */
+export interface RedisUse {
+  readonly connections: number;
+  readonly commands: ReadonlyMap<string, number>;
+}
+
+/** The value of a metric: a single number, or one number for each set of labels. */
+type GaugeReading = number | readonly { readonly labels: Labels; readonly value: number }[];
+type Labels = Readonly<Record<string, string>>;
+
+export interface NodeMetric {
+  /** The name without the prefix `raftally_`. Names of counters end with `_total`. */
+  readonly name: string;
+  readonly type: "gauge" | "counter";
+  readonly help: string;
+  readonly labels?: readonly string[];
+  readonly read: (scrape: Scrape) => GaugeReading;
+}
+
+function gauge(name: string, help: string, read: NodeMetric["read"], labels?: readonly string[]): NodeMetric {
+  return { name, type: "gauge", help, read, ...(labels === undefined ? {} : { labels }) };
+}
+
+function counter(
+  name: string,
+  help: string,
+  read: NodeMetric["read"],
+  labels?: readonly string[],
+): NodeMetric {
+  return { name: `${name}_total`, type: "counter", help, read, ...(labels === undefined ? {} : { labels }) };
+}
+
+function bit(value: boolean): number {
+  return value ? 1 : 0;
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+/** These metrics have the same names and meanings as in etcd, apart from etcd's prefixes. */
+const AS_IN_ETCD: readonly NodeMetric[] = [
+  gauge("has_leader", "1 if this node knows the current leader, otherwise 0.", ({ status }) =>
+    bit(status.leader !== undefined),
+  ),
+  gauge("is_leader", "1 if this node is the leader, otherwise 0.", ({ status }) =>
+    bit(status.role === "leader"),
+  ),
+  gauge(
+    "is_learner",
+    "1 if this node is a learner (a member that does not vote), otherwise 0.",
+    ({ status }) => bit(status.role === "learner"),
+  ),
+  counter(
+    "proposals_committed",
+    "The index of the last log entry that this node knows to be committed.",
+    ({ status }) => status.commit,
+  ),
+  counter(
+    "proposals_applied",
+    "The index of the last log entry that this node has applied.",
+    ({ status }) => status.applied,
+  ),
+  gauge(
+    "proposals_pending",
+    "The number of uncommitted log entries that this node has proposed as leader.",
+    ({ proposalsPending }) => proposalsPending,
+  ),
+];
+
+const RAFT: readonly NodeMetric[] = [
+  gauge("raft_term", "This node's current Raft term.", ({ status }) => status.term),
+  gauge(
+    "raft_commit_index",
+    "The index of the last log entry that this node knows to be committed.",
+    ({ status }) => status.commit,
+  ),
+  gauge(
+    "raft_applied_index",
+    "The index of the last log entry that this node has applied to its counters.",
+    ({ status }) => status.applied,
+  ),
+  gauge("raft_last_index", "The index of the last entry in this node's log.", ({ status }) => status.last),
+  gauge(
+    "raft_first_index",
+    "The index of the oldest entry that is still in this node's log.",
+    ({ status }) => status.first,
+  ),
+  gauge(
+    "raft_snapshot_index",
+    "The index of the last log entry in this node's latest snapshot, or 0 if the node has no snapshot.",
+    ({ status }) => status.snapshot,
+  ),
+  gauge(
+    "raft_follower_lag_entries",
+    "The number of log entries that a follower or learner has not yet acknowledged. Only the leader reports it.",
+    followerLag,
+    ["peer"],
+  ),
+  gauge(
+    "voters",
+    "The number of voting members in the current configuration.",
+    ({ status }) => allVoters(status).length,
+  ),
+  gauge(
+    "voters_reachable",
+    "The number of voters that this node is connected to, including itself if it is a voter.",
+    votersReachable,
+  ),
+  gauge(
+    "learners",
+    "The number of learners in the current configuration.",
+    ({ status }) => status.configuration.learners.length,
+  ),
+  gauge("peer_reachable", "1 if this node is connected to the peer, otherwise 0.", peerReachable, ["peer"]),
+  gauge(
+    "peer_round_trip_seconds",
+    "The latest round-trip time to the peer. Absent while the peer is disconnected.",
+    peerRoundTrip,
+    ["peer"],
+  ),
+  gauge(
+    "clock_ahead_seconds",
+    "How far this node's clock is ahead of the cluster's time (the time that determines when counters " +
+      "expire). Absent while the difference is unknown.",
+    ({ status: { clockAheadMs } }) =>
+      clockAheadMs === undefined ? [] : [{ labels: {}, value: clockAheadMs / 1_000 }],
+  ),
+];
+
+/** The maximum number of tokens whose idempotency keys are exported. */
+const TOKENS_MAX = 10;
+
+const COUNTERS: readonly NodeMetric[] = [
+  gauge("counters", "The number of counters that this node stores.", ({ status }) => status.counters),
+  gauge("revision", "The revision of the latest change to any counter.", ({ status }) => status.revision),
+  gauge(
+    "idempotency_keys",
+    "The number of idempotency keys that the cluster remembers.",
+    ({ status }) => status.rememberedKeys,
+  ),
+  gauge(
+    "idempotency_window_seconds",
+    "The minimum time for which an idempotency key is remembered.",
+    ({ status }) => status.idempotencyWindowMs / 1_000,
+  ),
+  gauge(
+    "idempotency_keys_recent",
+    `New idempotency keys that clients sent to this node in the last ten minutes, by API token. Only the ${TOKENS_MAX} tokens that sent the most idempotency keys are reported. An empty token name stands for anonymous clients. Shown only to callers who may read every counter.`,
+    ({ recentKeys }) =>
+      [...recentKeys].slice(0, TOKENS_MAX).map(([token, value]) => ({ labels: { token }, value })),
+    ["token"],
+  ),
+];
+
+/**
+ * Metrics of disk and network traffic. Divide them by the leader's `changes_acknowledged` metric to get the cost per
+ * change.
+ */
+const TRAFFIC: readonly NodeMetric[] = [
+  counter(
+    "wal_writes",
+    "Disk writes to this node's write-ahead log (WAL). Each write is synced once and can contain several log entries.",
+    ({ traffic }) => traffic.log.appends,
+  ),
+  counter(
+    "wal_entries",
+    "Log entries written to the write-ahead log, including entries that were later overwritten.",
+    ({ traffic }) => traffic.log.entries,
+  ),
+  counter("wal_written_bytes", "Bytes written to the write-ahead log.", ({ traffic }) => traffic.log.bytes),
+  counter(
+    "peer_sent_bytes",
+    "Bytes sent to the peer, excluding snapshots.",
+    ({ traffic }) => [...traffic.peers].map(([peer, value]) => ({ labels: { peer }, value })),
+    ["peer"],
+  ),
+];
+
+/** The load of the main thread and the HTTP threads. The busiest of them limits the node's throughput. */
+const THREADS: readonly NodeMetric[] = [
+  counter(
+    "event_loop_active_seconds",
+    "The time that the Raft thread has spent running or waiting for a CPU core. Idle time is not counted.",
+    ({ thread }) => thread.activeSeconds,
+  ),
+  counter(
+    "event_loop_cpu_seconds",
+    "The CPU time that the Raft thread has used.",
+    ({ thread }) => thread.cpuSeconds ?? [],
+  ),
+  counter(
+    "http_thread_active_seconds",
+    "The time that the HTTP threads have spent running or waiting for a CPU core. Idle time is not counted.",
+    ({ http }) => sum(http.map(({ thread }) => thread.activeSeconds)),
+  ),
+  counter("http_thread_cpu_seconds", "The CPU time that the HTTP threads have used.", ({ http }) =>
+    http.every(({ thread }) => thread.cpuSeconds !== undefined)
+      ? sum(http.map(({ thread }) => thread.cpuSeconds ?? 0))
+      : [],
+  ),
+];
+
+const REDIS: readonly NodeMetric[] = [
+  gauge("redis_connections", "The number of open connections from Redis clients.", ({ http }) =>
+    sum(http.map(({ redis }) => redis?.connections ?? 0)),
+  ),
+  counter(
+    "redis_commands",
+    "Commands received from Redis clients, by command name.",
+    ({ http }) => {
+      const counts = new Map<string, number>();
+      for (const [command, count] of http.flatMap(({ redis }) => [...(redis?.commands ?? [])]))
+        counts.set(command, (counts.get(command) ?? 0) + count);
+      return [...counts].map(([command, value]) => ({ labels: { command }, value }));
+    },
+    ["command"],
+  ),
+  counter(
+    "redis_refusals",
+    "Redis commands that this node rejected as incompatible: unsupported commands, failed scripts, non-integer values and rejected SELECTs.",
+    ({ status: { redisRefusals = [] } }) =>
+      redisRefusals.map(({ kind, command, count }) => ({ labels: { kind, command }, value: count })),
+    ["kind", "command"],
+  ),
+];
+
+const HEALTH: readonly NodeMetric[] = [
+  gauge(
+    "build_info",
+    "Always 1. The labels identify the version, the node and the cluster.",
+    ({ status }) => [
+      { labels: { version: status.version, node: status.id, cluster: status.clusterId }, value: 1 },
+    ],
+    ["version", "node", "cluster"],
+  ),
+  gauge("uptime_seconds", "The time since this node started.", ({ status }) => status.uptimeMs / 1_000),
+  gauge("ready", "1 if every readiness check of /readyz passes, otherwise 0.", ({ checks }) =>
+    bit(checks.every(({ ok }) => ok)),
+  ),
+  gauge(
+    "check_ok",
+    "1 if the named readiness check of /readyz passes, otherwise 0.",
+    ({ checks }) => checks.map(({ name, ok }) => ({ labels: { check: name }, value: bit(ok) })),
+    ["check"],
+  ),
+  gauge(
+    "state_alarm",
+    "1 if this node has detected that the nodes have different checksums for their data, otherwise 0.",
+    ({ status }) => bit(status.alarm !== undefined),
+  ),
+  counter(
+    "log_lines_dropped",
+    "Lines of log output that were dropped because the program that reads the node's output was too slow.",
+    ({ droppedLogLines }) => droppedLogLines,
+  ),
+  gauge(
+    "backup_due_timestamp_seconds",
+    "The Unix time by which the next scheduled backup is due. Absent until a backup job reports a " +
+      "schedule, as `raftally backup` does when it runs with `--every`.",
+    ({ backupDueMs }) => (backupDueMs === undefined ? [] : [{ labels: {}, value: backupDueMs / 1_000 }]),
+  ),
+  gauge(
+    "certificate_expiry_timestamp_seconds",
+    "The Unix time at which the TLS certificate expires. Absent if the node runs without --tls-cert.",
+    ({ certificateEndsMs }) =>
+      certificateEndsMs === undefined ? [] : [{ labels: {}, value: certificateEndsMs / 1_000 }],
+  ),
+  gauge(
+    "disk_used_bytes",
+    "The disk space used by this node's log, state database and snapshots.",
+    ({ diskBytes }) => diskBytes,
+  ),
+  gauge(
+    "disk_free_bytes",
+    "The free space on the file system that contains the data directory.",
+    ({ diskSpace }) => diskSpace?.freeBytes ?? [],
+  ),
+  gauge(
+    "disk_size_bytes",
+    "The size of the file system that contains the data directory.",
+    ({ diskSpace }) => diskSpace?.totalBytes ?? [],
+  ),
+  gauge(
+    "disk_reserve_bytes",
+    "The free space below which writes that add data are refused. See --disk-reserve-mb.",
+    ({ diskSpace }) => diskSpace?.reserveBytes ?? [],
+  ),
+  gauge(
+    "disk_reusable_bytes",
+    "The free pages of the state database, and temporary snapshot files. They count as free for up to half of the reserve.",
+    ({ diskSpace }) => diskSpace?.reusableBytes ?? [],
+  ),
+  gauge(
+    "disk_level",
+    "0 if the disk has room, 1 if it is below the reserve, and 2 if it is so full that the node stores no writes.",
+    ({ diskSpace }) => (diskSpace === undefined ? [] : { ok: 0, low: 1, full: 2 }[diskSpace.level]),
+  ),
+];
+
+/**
+ * Builds the metrics that the table {@link COUNTS} declares. Rows with the same metric name become one metric, with one
+ * series per `outcome` label.
+ */
+function countMetrics(): readonly NodeMetric[] {
+  const rows = (Object.keys(COUNTS) as CountName[]).flatMap((count) => {
+    const metric: CountMetric | undefined = COUNTS[count];
+    return metric === undefined ? [] : [{ ...metric, count }];
+  });
+  return [...new Map(rows.map((row) => [row.name, row])).values()].map(({ name, help, outcome, count }) => {
+    if (outcome === undefined) return counter(name, help, ({ counts }) => counts[count]);
+    const series = rows.filter((row) => row.name === name);
+    const read: NodeMetric["read"] = ({ counts }) =>
+      series.map((row) => ({ labels: { outcome: row.outcome ?? "" }, value: counts[row.count] }));
+    return counter(name, help, read, ["outcome"]);
+  });
+}
+
+export const NODE_METRICS: readonly NodeMetric[] = [
+  ...countMetrics(),
+  ...AS_IN_ETCD,
+  ...RAFT,
+  ...COUNTERS,
+  ...TRAFFIC,
+  ...THREADS,
+  ...REDIS,
+  ...HEALTH,
+];
+
+export interface HistogramMetric {
+  readonly name: string;
+  readonly help: string;
+  readonly labels: readonly string[];
+  readonly read: (scrape: Scrape) => Iterable<HistogramSeries>;
+}
+
+export interface HistogramSeries {
+  readonly labels: Labels;
+  readonly histogram: Histogram;
+}
+
+function duration(name: string, help: string, of: keyof NodeMeasures["durations"]): HistogramMetric {
+  const read: HistogramMetric["read"] = ({ durations }) => [{ labels: {}, histogram: durations[of] }];
+  return { name: `${name}_seconds`, help, labels: [], read };
+}
+
+export const HTTP_REQUESTS: HistogramMetric = {
+  name: "http_request_duration_seconds",
+  help: "The time to handle an HTTP request, by route. For a stream, the time until the stream starts.",
+  labels: ["route", "method", "status"],
+  read: ({ http }) => mergeSeries(http.flatMap(({ requests }) => requests)),
+};
+
+/** Adds up the series that have the same labels. */
+function mergeSeries(all: readonly HistogramSeries[]): Iterable<HistogramSeries> {
+  const sums = new Map<string, HistogramSeries>();
+  for (const one of all) {
+    const name = JSON.stringify(one.labels);
+    const before = sums.get(name);
+    const histogram = before === undefined ? one.histogram : addHistograms(before.histogram, one.histogram);
+    sums.set(name, { labels: one.labels, histogram });
+  }
+  return sums.values();
+}
+
+export const NODE_DURATIONS: readonly HistogramMetric[] = [
+  duration(
+    "wal_fsync_duration",
+    "The time to write a batch of log entries and sync it to this node's disk.",
+    "fsync",
+  ),
+  duration("apply_duration", "The time to apply a batch of committed log entries to the counters.", "apply"),
+  duration(
+    "commit_duration",
+    "The time from when this node proposes a log entry as leader until a majority has stored the entry.",
+    "commit",
+  ),
+  duration(
+    "election_duration",
+    "The time from when this node notices that it has no leader until it knows of a leader again.",
+    "election",
+  ),
+  duration(
+    "event_loop_delay",
+    "The event loop delay of the Raft thread: how late its timers fire, sampled every 2 ms.",
+    "loopDelay",
+  ),
+];
+
+function followerLag({ status }: Scrape): GaugeReading {
+  return status.peers.flatMap(({ id, match }) =>
+    match === undefined ? [] : [{ labels: { peer: id }, value: Math.max(0, status.last - match) }],
+  );
+}
+
+function allVoters({ configuration }: NodeStatus): readonly string[] {
+  return [...new Set([...configuration.voters, ...configuration.outgoing])];
+}
+
+function votersReachable({ status }: Scrape): number {
+  const reachable = new Set<string>(status.peers.filter((peer) => peer.reachable).map(({ id }) => id));
+  reachable.add(status.id);
+  return allVoters(status).filter((id) => reachable.has(id)).length;
+}
+
+function peerReachable({ status }: Scrape): GaugeReading {
+  return status.peers.map(({ id, reachable }) => ({ labels: { peer: id }, value: bit(reachable) }));
+}
+
+function peerRoundTrip({ status }: Scrape): GaugeReading {
+  return status.peers.flatMap(({ id, roundTripMs }) =>
+    roundTripMs === undefined ? [] : [{ labels: { peer: id }, value: roundTripMs / 1_000 }],
+  );
+}

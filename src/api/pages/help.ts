@@ -1,0 +1,29 @@
+/** The plain-text help at `GET /`, built from the route declarations. */
+
+import { pathTemplate, type RouteDeclaration } from "../route.ts";
+
+/** The width of the column with the method and the path. */
+const REQUEST_WIDTH = 35;
+
+/** @param base - the URL of the node, for the example commands. */
+export function helpText(routes: readonly RouteDeclaration[], base: string): string {
+  return `Raftally: counters that do not lose a count.
+
+${routes.flatMap(helpLines).join("\n")}
+
+Try it (-L follows the redirect to the leader):
+
+  curl -L -X POST ${base}/v1/counters/hits/increment
+  curl -L --json '{"by":5}' -H 'Idempotency-Key: "order-17"' ${base}/v1/counters/hits/increment
+  curl -H 'Accept: text/plain' ${base}/v1/counters/hits
+`;
+}
+
+function helpLines({ method, path, summary, help = summary }: RouteDeclaration): readonly string[] {
+  if (help === false) return [];
+  const { request, text } =
+    typeof help === "string" ? { request: `${method.padEnd(4)} ${pathTemplate(path)}`, text: help } : help;
+  return text
+    .split("\n")
+    .map((line, index) => `  ${(index === 0 ? request : "").padEnd(REQUEST_WIDTH)} ${line}`);
+}

@@ -1,0 +1,148 @@
+/** Parses JSON without rounding. A number that a double cannot hold exactly is never converted to a double. */
+
+import { parseLongIntegers } from "../../base/index.ts";
+import { ProblemError } from "../http/problem.ts";
+import { whyNotJson } from "./unreadable.ts";
+
+/** The source text of a JSON number that has a fraction or an exponent, or is too long for a 64-bit integer. */
+export class NumberToken {
+  readonly source: string;
+
+  constructor(source: string) {
+    this.source = source;
+  }
+}
+
+/**
+ * Matches 16 consecutive digits, which may be a number that a double cannot hold exactly. Shorter integers are always
+ * exact.
+ */
+const LONG = /[0-9]{16}/;
+/** Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits. */
+const NO_INTEGER = /(?:^|[:,[])\s*-?(?:[0-9]{20}|[0-9]+[.eE])/;
+const INTEGER = /^-?[0-9]+$/;
+/** The maximum number of characters in a signed 64-bit integer, including the sign. */
+const INTEGER_CHARACTERS_MAX = 20;
+
+type Reviver = (name: string, value: unknown, context: { readonly source?: string }) => unknown;
+/**
+ * `JSON.parse` with a corrected type. The ES2023 types lack the reviver's third parameter, which holds the source text
+ * of a number.
+ */
+const parseWithSource = JSON.parse as (text: string, reviver: Reviver) => unknown;
+
+/**
+ * Parses JSON. A number becomes a safe integer, a `bigint`, or a {@link NumberToken}. `__proto__` is treated like any
+ * other field name. Duplicate field names are refused, because parsers differ in which value they take (RFC 8259,
+ * section 4).
+ * @throws {ProblemError} INVALID_JSON.
+ */
+export function parseJson(text: string): unknown {
+  const value = parseText(text);
+  const twice = duplicateName(text);
+  if (twice !== undefined) {
+    throw new ProblemError("INVALID_JSON", `the field ${shorten(JSON.stringify(twice))} is given twice`);
+  }
+  return value;
+}
+
+function parseText(text: string): unknown {
+  try {
+    if (NO_INTEGER.test(text)) return parseWithSource(text, reviveNumber);
+    if (!LONG.test(text)) return JSON.parse(text) as unknown;
+    return parseLongIntegers(text) ?? parseWithSource(text, reviveNumber);
+  } catch (error) {
+    if (error instanceof RangeError) throw new ProblemError("INVALID_JSON", "the body is nested too deeply");
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new ProblemError("INVALID_JSON", `the body is not valid JSON: ${whyNotJson(text, reason)}`);
+  }
+}
+
+/** No valid body is nested deeper than this, so deeper objects are not checked for duplicate names. */
+const NAMES_DEPTH_MAX = 8;
+
+const QUOTE = 0x22;
+const COLON = 0x3a;
+const OPEN = 0x7b;
+const CLOSE = 0x7d;
+
+/**
+ * Returns the first field name that occurs twice in one object, or undefined if there is none. JSON.parse silently
+ * keeps the last value of a duplicate field, so this function scans the text itself.
+ * @param text - must be valid JSON. A string that is followed by a colon is then a field name of the innermost object.
+ */
+function duplicateName(text: string): string | undefined {
+  // The names seen so far in each open object, outermost first. The sets are reused.
+  const seen: Set<string>[] = [];
+  let depth = 0;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === OPEN) {
+      if (depth < NAMES_DEPTH_MAX) {
+        const names = seen[depth];
+        if (names === undefined) seen.push(new Set());
+        else names.clear();
+      }
+      depth += 1;
+    } else if (code === CLOSE) {
+      depth -= 1;
+    } else if (code === QUOTE) {
+      const end = endOfString(text, at);
+      const names = seen[depth - 1];
+      if (names !== undefined && isFollowedByColon(text, end)) {
+        const name = decodeName(text, at, end);
+        if (names.has(name)) return name;
+        names.add(name);
+      }
+      at = end;
+    }
+  }
+  return undefined;
+}
+
+/** The position of the closing quote of the string that begins at `start`. */
+function endOfString(text: string, start: number): number {
+  let at = start + 1;
+  while (at < text.length && text.charCodeAt(at) !== QUOTE) at += text[at] === "\\" ? 2 : 1;
+  return at;
+}
+
+function isFollowedByColon(text: string, end: number): boolean {
+  let at = end + 1;
+  // Skip white space. Outside strings, valid JSON contains no other characters up to 0x20.
+  while (text.charCodeAt(at) <= 0x20) at += 1;
+  return text.charCodeAt(at) === COLON;
+}
+
+function decodeName(text: string, start: number, end: number): string {
+  const raw = text.slice(start + 1, end);
+  return raw.includes("\\") ? String(JSON.parse(text.slice(start, end + 1))) : raw;
+}
+
+function reviveNumber(_name: string, value: unknown, context: { readonly source?: string }): unknown {
+  if (typeof value !== "number") return value;
+  const source = context.source ?? String(value);
+  const whole = INTEGER.test(source) && source.length <= INTEGER_CHARACTERS_MAX;
+  return whole ? BigInt(source) : new NumberToken(source);
+}
+
+/** A short description of a JSON value, for error messages. */
+export function describeJson(value: unknown): string {
+  if (value === undefined) return "nothing";
+  if (value === null) return "null";
+  if (value instanceof NumberToken) return shorten(value.source);
+  if (typeof value === "string") return `the string ${shorten(JSON.stringify(value))}`;
+  if (Array.isArray(value)) return "an array";
+  if (typeof value === "object") return "an object";
+  return String(value);
+}
+
+function shorten(text: string): string {
+  return text.length <= 48 ? text : `${text.slice(0, 40)}… (${text.length} characters)`;
+}
+
+/** Returns the own property `name` of `value`, or undefined if `value` is not an object or does not have it. */
+export function ownProperty(value: unknown, name: PropertyKey): unknown {
+  if (typeof value !== "object" || value === null || !Object.hasOwn(value, name)) return undefined;
+  return (value as Readonly<Record<PropertyKey, unknown>>)[name];
+}

@@ -1,0 +1,296 @@
+/**
+ * Serializes response bodies. Bodies with counter values are concatenated by hand, because the values are bigints and
+ * because concatenation is fast. Tests validate those bodies against src/schemas, and the compiler checks all other
+ * bodies.
+ */
+
+import { TIMESTAMP_MS_MAX } from "../../base/index.ts";
+import { type Changed, type CounterRow, eachResult, type Outcome } from "../../counter/index.ts";
+import type { ResponseBody } from "../../schemas/index.ts";
+import type {
+  MemberStatus,
+  MembershipPlan,
+  MembershipResult,
+  NodeId,
+  NodeStatus,
+  ReadResult,
+} from "../../service/index.ts";
+
+export type DoneOutcome = Extract<Outcome, { readonly kind: "done" }>;
+
+type Answer<Kind> = Extract<Extract<ReadResult, { kind: "answer" }>["answer"], { readonly kind: Kind }>;
+type HoldsPage = Answer<"scanHolds">["page"];
+
+/** The position in the Raft log that a response reflects. */
+export interface Position {
+  readonly index: number;
+  readonly term: number;
+}
+
+/** Matches keys that need no escaping in JSON, which is nearly all of them. */
+const PLAIN = /^[ !#-[\]-~]*$/;
+
+function quoted(key: string): string {
+  return PLAIN.test(key) ? `"${key}"` : JSON.stringify(key);
+}
+
+function counterFields({ key, value, revision, expiresAt }: CounterRow): string {
+  return `"key":${quoted(key)},"value":${value},"revision":${revision}${expiryField(expiresAt)}`;
+}
+
+function expiryField(expiresAtMs: number | undefined): string {
+  return expiresAtMs === undefined ? "" : `,"expiresAt":"${formatTimestamp(expiresAtMs)}"`;
+}
+
+const DAY_MS = 86_400_000;
+/** The day that was formatted last, in days since 1970, and the date part of its timestamps. */
+let cachedDay = 0;
+let cachedDate = "1970-01-01T";
+const TWO_DIGITS: readonly string[] = Array.from({ length: 100 }, (_, n) => String(n).padStart(2, "0"));
+
+/**
+ * Formats Unix time in ms as an RFC 3339 timestamp. Up to `TIMESTAMP_MS_MAX`, the result equals that of `Date.toISOString`,
+ * which is too slow to call for every response with a TTL.
+ */
+export function formatTimestamp(ms: number): string {
+  const whole = Math.min(Math.trunc(ms), TIMESTAMP_MS_MAX);
+  const day = Math.floor(whole / DAY_MS);
+  if (day !== cachedDay) {
+    cachedDate = new Date(whole).toISOString().slice(0, -"00:00:00.000Z".length);
+    cachedDay = day;
+  }
+  const time = whole - day * DAY_MS;
+  const digits = (unitMs: number, base: number): string | undefined =>
+    TWO_DIGITS[((time / unitMs) | 0) % base];
+  return `${cachedDate}${digits(3_600_000, 24)}:${digits(60_000, 60)}:${digits(1_000, 60)}.${digits(10, 100)}${time % 10}Z`;
+}
+
+function positionFields(at: Position): string {
+  return `"index":${at.index},"term":${at.term}`;
+}
+
+/** The response to an increment, a set or a delete. */
+export function changedText(changed: Changed, at: Position): string {
+  return `{${counterFields(changed)},"changed":${changed.changed}${optionalFields(changed)},${positionFields(at)}}`;
+}
+
+/** Formats `applied`, which only a saturating increment has, and `hold`. Each starts with a comma. */
+function optionalFields({ applied, hold }: Changed): string {
+  const text = applied === undefined ? "" : `,"applied":${applied}`;
+  return hold === undefined ? text : `${text},"hold":{"by":${hold.by}${expiryField(hold.expiresAt)}}`;
+}
+
+/**
+ * The response to a request that allocates unique numbers. The range has `count` numbers and ends at the counter's new
+ * value.
+ */
+export function allocatedText({ key, value, revision }: Changed, count: bigint, at: Position): string {
+  const range = `"from":${value - count + 1n},"to":${value},"count":${count}`;
+  return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${positionFields(at)}}`;
+}
+
+/** The response to a batch. For 1,000 results, appending piece by piece is faster than nested templates or `join`. */
+export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: Position): string {
+  let list = "";
+  if (outcome.series === undefined) {
+    for (const result of outcome.results) {
+      const { key, value, revision, changed, expiresAt } = result;
+      list += `,{"key":${quoted(key)},"value":${formatValue(value)},"revision":${revision}${expiryField(expiresAt)}`;
+      list += `,"changed":${changed}${optionalFields(result)}}`;
+    }
+  } else {
+    eachResult(
+      outcome.series,
+      (key, revision) => ({
+        before: `,{"key":${quoted(key)},"value":`,
+        after: `,"revision":${revision},"changed":true}`,
+      }),
+      ({ before, after }, value) => {
+        list += before;
+        list += formatValue(value);
+        list += after;
+      },
+    );
+  }
+  return `{"results":[${list.slice(1)}],${positionFields(at)}}`;
+}
+
+/** Formats a value as a `number` if that is exact, because formatting a bigint is slower. */
+function formatValue(value: bigint): string {
+  const small = Number(value);
+  return Number.isSafeInteger(small) ? `${small}` : `${value}`;
+}
+
+/** The response to a read of one counter. @param ageMs - set only for a stale read whose age is known. */
+export function counterText(row: CounterRow, at: Position, ageMs: number | undefined): string {
+  return `{${counterFields(row)},${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+interface PageFields {
+  readonly rows: readonly CounterRow[];
+  /** The cursor of the next page. */
+  readonly next: string | undefined;
+  /** Set only for a stale read whose age is known. */
+  readonly ageMs: number | undefined;
+}
+
+/** The response to a request that lists counters. */
+export function pageText(page: PageFields, at: Position): string {
+  const list = page.rows.map((row) => `{${counterFields(row)}}`);
+  const next = page.next === undefined ? "" : `"next":${JSON.stringify(page.next)},`;
+  return `{"counters":[${list.join(",")}],${next}${positionFields(at)}${ageField(page.ageMs)}}`;
+}
+
+interface SumFields {
+  readonly total: SumGroup;
+  readonly groups: readonly SumGroup[];
+  readonly more: boolean;
+}
+
+/** The total of the counters with one prefix. The sum is exact, and may exceed 64 bits. */
+interface SumGroup {
+  readonly ends?: number;
+  readonly prefix: string;
+  readonly sum: bigint;
+  readonly counters: number;
+}
+
+/** The response to `GET /v1/sum`. */
+export function sumText({ total, groups, more }: SumFields, at: Position, ageMs: number | undefined): string {
+  const list = groups.map((group) => `{${groupFields(group)}}`).join(",");
+  return `{${groupFields(total)},"groups":[${list}],"more":${more},${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+function groupFields({ prefix, sum, counters, ends }: SumGroup): string {
+  return `"prefix":${JSON.stringify(prefix)},"sum":${sum},"counters":${counters}${expiryField(ends)}`;
+}
+
+interface SelectionFields {
+  readonly rows: readonly CounterRow[];
+  readonly more: boolean;
+}
+
+/** The response to `GET /v1/query`. `more` is present only if the result was truncated. */
+export function selectionText(
+  { rows, more }: SelectionFields,
+  at: Position,
+  ageMs: number | undefined,
+): string {
+  const list = rows.map((row) => `{${counterFields(row)}}`).join(",");
+  return `{"counters":[${list}],${more ? '"more":true,' : ""}${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+interface HoldsFields extends HoldsPage {
+  readonly key: string;
+  /** The cursor of the next page. */
+  readonly next: string | undefined;
+}
+
+/** The response to `GET /v1/counters/:key/holds`. */
+export function holdsText(page: HoldsFields, at: Position, ageMs: number | undefined): string {
+  const counter = counterFields(page.row ?? { key: page.key, value: 0n, revision: 0 });
+  const list = page.holds.map(
+    ({ id, by, expiresAt, isExpired }) =>
+      `{"once":${quoted(id)},"by":${by}${expiryField(expiresAt)}${isExpired ? ',"expired":true' : ""}}`,
+  );
+  const next = page.next === undefined ? "" : `"next":"${page.next}",`;
+  const holds = `"held":${page.held},"count":${page.count},"holds":[${list.join(",")}]`;
+  return `{${counter},${holds},${next}${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+/** At least one period, oldest first. All times are in ms since 1970. */
+export interface PeriodRange {
+  readonly periods: readonly { readonly name: string; readonly from: number }[];
+  /** The start of the first period. */
+  readonly from: number;
+  /** The end of the last period. */
+  readonly to: number;
+}
+
+interface HistoryFields {
+  readonly key: string;
+  readonly range: PeriodRange;
+  /** The value of each period; undefined if it has no counter. */
+  readonly values: readonly (bigint | undefined)[];
+}
+
+/** The response to `GET /v1/counters/:key/history`. */
+export function historyText(
+  { key, range, values }: HistoryFields,
+  at: Position,
+  ageMs: number | undefined,
+): string {
+  const total = values.reduce<bigint>((sum, value = 0n) => sum + value, 0n);
+  const list = range.periods.map(
+    ({ name, from }, index) =>
+      `{"period":"${name}","start":"${formatTimestamp(from)}","value":${values[index] ?? 0}}`,
+  );
+  const periods = `"total":${total},"periods":[${list.join(",")}]`;
+  return `{"key":${quoted(key)},${rangeFields(range)},${periods},${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+interface TopFields extends Answer<"top"> {
+  readonly prefix: string;
+  readonly range: PeriodRange;
+}
+
+/** The response to `GET /v1/top`. */
+export function topText(top: TopFields, at: Position, ageMs: number | undefined): string {
+  const list = top.rows.map(({ key, value }) => `{"key":${quoted(key)},"total":${value}}`);
+  const keys = `"total":${top.total},"count":${top.count},"keys":[${list.join(",")}]`;
+  return `{"prefix":${quoted(top.prefix)},${rangeFields(top.range)},${keys},${positionFields(at)}${ageField(ageMs)}}`;
+}
+
+function rangeFields({ from, to }: PeriodRange): string {
+  return `"from":"${formatTimestamp(from)}","to":"${formatTimestamp(to)}"`;
+}
+
+/** The response to a request that opens a session. */
+export function sessionText(session: number, at: Position): string {
+  return `{"session":${session},${positionFields(at)}}`;
+}
+
+/** The response to `GET /v1/cluster`. Undefined fields are left out. */
+export function statusText(status: NodeStatus, accessRequired: boolean, withDigest: boolean): string {
+  return JSON.stringify({
+    ...(withDigest ? status : redactStatus(status)),
+    accessRequired,
+  } satisfies ResponseBody<"NodeStatus">);
+}
+
+/** Hides what only callers who may read every counter may see: the digest, and the names of other clients. */
+export function redactStatus(
+  status: NodeStatus,
+): Omit<NodeStatus, "digest"> & { readonly digest: undefined } {
+  const redisRefusals = status.redisRefusals?.map(({ client: _, ...refusal }) => refusal);
+  return { ...status, digest: undefined, redisRefusals };
+}
+
+function ageField(ageMs: number | undefined): string {
+  return ageMs === undefined ? "" : `,"ageMs":${Math.round(ageMs)}`;
+}
+
+/** The response to `GET /v1/cluster/members`. Undefined fields are left out. */
+export function membersText(members: readonly MemberStatus[], { id, leader }: NodeStatus): string {
+  return JSON.stringify({ members, seenBy: id, leader } satisfies ResponseBody<"Members">);
+}
+
+/** The response to a membership change that has taken effect. */
+export function changeText({ index, configuration }: Extract<MembershipResult, { kind: "changed" }>): string {
+  return JSON.stringify({ index, configuration } satisfies ResponseBody<"MembershipChange">);
+}
+
+/** The response to a membership change with `?dryRun=true`. */
+export function planText({ before, after, refusal }: MembershipPlan): string {
+  return JSON.stringify({
+    dryRun: true,
+    before,
+    after,
+    refusal: refusal && { code: refusal.code, detail: refusal.detail, retryAfterMs: refusal.retryAfterMs },
+  } satisfies ResponseBody<"MembershipPlan">);
+}
+
+/** The response to a leadership transfer. */
+export function transferText(id: NodeId, url: string): string {
+  return JSON.stringify({ leader: { id, url } } satisfies ResponseBody<"Transferred">);
+}

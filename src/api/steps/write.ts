@@ -1,0 +1,163 @@
+/** The steps that all writes share: check the permission, apply the command at the leader, and build the response. */
+
+import { type Caller, needsOfOperation } from "../../access/index.ts";
+import { assertNever, defined } from "../../base/index.ts";
+import {
+  type Change,
+  type Command,
+  changesOf,
+  type IdempotencyToken,
+  type Operation,
+  type Outcome,
+  withTenant,
+} from "../../counter/index.ts";
+import type { Redirect, WriteResult } from "../../service/index.ts";
+import type { Call } from "../http/call.ts";
+import { problemResponse } from "../http/problem.ts";
+import { prefersText } from "../request/headers.ts";
+import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
+import type { NodeAccess } from "./forward.ts";
+import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
+
+/** Builds the response to one kind of write. */
+export interface WriteResponder {
+  /** Whether an error reports the position of the refused operation in the batch. */
+  readonly positions: boolean;
+  done(call: Call, outcome: DoneOutcome, at: Position): Response;
+  /** Replaces the usual response to a refusal by the state machine, unless it returns undefined. */
+  refused?(outcome: RefusedOutcome): Response | undefined;
+}
+
+interface Write {
+  readonly call: Call;
+  readonly command: Command;
+  readonly responder: WriteResponder;
+}
+
+/**
+ * Checks the caller's permissions and applies the write. On a follower, the request is redirected or forwarded to the
+ * leader.
+ */
+export function performWrite(
+  write: Write,
+  { service, toLeader, authenticator }: NodeAccess,
+): Promise<Response> {
+  const { call, command } = write;
+  let authorized: Caller | undefined;
+  // A request that is forwarded is authorized again, and only then may its caller and tenant become known.
+  const authorize = (caller: Caller): void => {
+    authorizeWrite(write, caller);
+    authorized = caller;
+  };
+  // `toLeader` submits nothing for a caller whom the node cannot identify.
+  if (call.caller !== undefined && !("kind" in call.caller)) authorize(call.caller);
+  return toLeader<Exclude<WriteResult, Redirect>>({
+    call,
+    authorize,
+    submit: ({ forward }) => {
+      const owned = withTenant(command, authorized?.tenant);
+      const accessVersion = (authorized ?? call.authorization)?.accessVersion;
+      return forward ? service.forward(owned, accessVersion) : service.write(owned, accessVersion);
+    },
+    respond: (result) => {
+      if (result.kind === "applied")
+        authenticator.idempotencyKeys.count(authorized?.token, command, result.outcome);
+      return respondToWrite(write, result);
+    },
+    repeatable: command.idempotency !== undefined,
+  });
+}
+
+/** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */
+function authorizeWrite({ command: { operation, idempotency }, responder }: Write, caller: Caller): void {
+  if (operation.kind === "setting" || operation.kind === "resetClock")
+    checkRoutePermission(caller, "operator");
+  requirePermissions({ caller }, () => needsOfOperation(operation), responder.positions);
+  if (idempotency?.kind === "session" || operation.kind === "openSession") requireSessionToken({ caller });
+}
+
+export function toCommand(operation: Operation, idempotency: IdempotencyToken | undefined): Command {
+  return idempotency === undefined ? { operation } : { operation, idempotency };
+}
+
+/** The headers of every successful write. */
+export function writeHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
+  const headers: Record<string, string> = {
+    "Content-Type": "application/json",
+    "X-Request-Id": call.requestId(),
+  };
+  if (outcome.replayed) headers["Idempotency-Replayed"] = "true";
+  return headers;
+}
+
+function respondToWrite(
+  { call, command, responder }: Write,
+  result: Exclude<WriteResult, Redirect>,
+): Response {
+  switch (result.kind) {
+    case "applied":
+      if (result.outcome.kind === "done") return responder.done(call, result.outcome, result);
+      return (
+        responder.refused?.(result.outcome) ?? respondToRefusal(result.outcome, { call, command, responder })
+      );
+    case "failed":
+      return problemResponse(result.code, result, call.requestId());
+    default:
+      return assertNever(result);
+  }
+}
+
+const WHOLE_REQUEST_ERROR = /^(?:IDEMPOTENCY|SESSION)_/;
+
+type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
+
+function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }: Write): Response {
+  const { code, detail, position, replayed, limit } = outcome;
+  // An error about the idempotency key or the session concerns the whole batch, so it reports no `position`.
+  const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
+  if (limit === undefined) return problemResponse(code, { detail, replayed, ...where }, call.requestId());
+  const remaining = remainingAmount(changesOf(command.operation)[position], limit.value, detail);
+  return problemResponse(
+    code,
+    { detail, replayed, limit: { remaining, ...limit }, ...where },
+    call.requestId(),
+  );
+}
+
+/**
+ * Returns how far the counter could still move, in the direction of the refused increment, before it reaches `min` or
+ * `max`.
+ */
+function remainingAmount(change: Change | undefined, value: bigint, detail: string): bigint {
+  if (change?.kind !== "resizeHold" && (change?.kind !== "add" || change.by === 0n)) return 0n;
+  const { by, min = value, max = value } = change;
+  // The direction of a resize depends on the old amount, which the request lacks. The text of a refusal never changes.
+  const isUpwards = change.kind === "add" ? by > 0n : detail.includes("above the maximum");
+  const room = isUpwards ? max - value : value - min;
+  return room > 0n ? room : 0n;
+}
+
+export function onlyResult({ results }: DoneOutcome): DoneOutcome["results"][number] {
+  return defined(results[0], "write: a single change has one result");
+}
+
+/** The headers of a write to one counter. A counter that does not exist has no revision, and therefore no ETag. */
+export function counterHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
+  const { revision } = onlyResult(outcome);
+  const headers = writeHeaders(call, outcome);
+  if (revision > 0) headers["ETag"] = `"${revision}"`;
+  return headers;
+}
+
+/** Responds with the changed counter as JSON, or with only its value if the client prefers text/plain. */
+export const CHANGE_RESPONDER: WriteResponder = {
+  positions: false,
+  done(call, outcome, at) {
+    const changed = onlyResult(outcome);
+    const headers = counterHeaders(call, outcome);
+    if (!prefersText(call.header("accept")))
+      return new Response(changedText(changed, at), { status: 200, headers });
+    headers["Content-Type"] = "text/plain; charset=utf-8";
+    return new Response(`${changed.value}\n`, { status: 200, headers });
+  },
+};

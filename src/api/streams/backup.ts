@@ -1,0 +1,103 @@
+/** Streams a backup, which is a consistent copy of this node's state, and reads the settings about backups. */
+
+import type { BackupStream } from "../../node/index.ts";
+import type { Backup, NodeService } from "../../service/index.ts";
+import { ownProperty } from "../request/json.ts";
+
+/** Writes a backup file. Tests pass their own writer so that they need no store. */
+export type BackupWriter = (backup: Backup, createdBy: string) => BackupStream | Promise<BackupStream>;
+
+/**
+ * Writes a backup in the store's format. The store module is imported on first use, because loading it takes a third of
+ * the startup time.
+ */
+export async function writeBackupFile({ manifest, path }: Backup, createdBy: string): Promise<BackupStream> {
+  const { writeBackup } = await import("../../node/index.ts");
+  return writeBackup(manifest, path, createdBy);
+}
+
+export const BACKUP_SETTING = "backup";
+
+/** Returns when the next backup is due, in Unix ms, or undefined if no due time was set. */
+export async function backupDueMs(service: Pick<NodeService, "read">): Promise<number | undefined> {
+  const result = await service.read({ kind: "settings" }, "stale");
+  if (result.kind === "failed" || result.answer.kind !== "settings") return undefined;
+  return parseDueMs(result.answer.settings);
+}
+
+export function parseDueMs(settings: ReadonlyMap<string, string>): number | undefined {
+  const text = settings.get(BACKUP_SETTING);
+  const due = text === undefined ? undefined : ownProperty(JSON.parse(text), "due");
+  return typeof due === "number" ? due : undefined;
+}
+
+/** The last backup has its own setting, because older nodes overwrite `BACKUP_SETTING` with only the due time. */
+export const LAST_BACKUP_SETTING = "last-backup";
+
+export interface LastBackup {
+  readonly clusterId: string;
+  /** When the backup was reported, in Unix ms. */
+  readonly atMs: number;
+  readonly index: number;
+  readonly counters: number;
+}
+
+/** Returns the last backup of this cluster. A restored cluster inherits the record of another cluster, which is ignored. */
+export function parseLastBackup(
+  settings: ReadonlyMap<string, string>,
+  clusterId: string,
+): LastBackup | undefined {
+  const text = settings.get(LAST_BACKUP_SETTING);
+  const last = text === undefined ? undefined : (JSON.parse(text) as LastBackup);
+  return last?.clusterId === clusterId ? last : undefined;
+}
+
+interface StreamCallbacks {
+  release(): void;
+  readonly gone: AbortSignal;
+  /** Called if the backup file cannot be read. Returns true if the callback has aborted the client's connection. */
+  fail(error: unknown): boolean;
+}
+
+/**
+ * Streams the backup file as fast as the client reads it. `release` frees the underlying snapshot after the last chunk,
+ * when the client disconnects, or when reading fails. A read failure also aborts the connection.
+ */
+export function streamBackup(
+  file: BackupStream,
+  { release, gone, fail }: StreamCallbacks,
+): ReadableStream<Uint8Array> {
+  const chunks = file[Symbol.asyncIterator]();
+  let isOver = false;
+  const end = (): void => {
+    if (isOver) return;
+    isOver = true;
+    gone.removeEventListener("abort", leave);
+    release();
+  };
+  const stop = async (): Promise<void> => {
+    try {
+      // Closes the file that the chunks are read from.
+      await chunks.return?.();
+    } finally {
+      end();
+    }
+  };
+  // An error while closing the file is ignored, because the client is already gone.
+  const leave = (): void => void stop().catch(() => undefined);
+  gone.addEventListener("abort", leave);
+  if (gone.aborted) leave();
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    try {
+      const { done, value } = await chunks.next();
+      if (done !== true) return controller.enqueue(value);
+      end();
+      controller.close();
+    } catch (error) {
+      end();
+      if (fail(error)) controller.close();
+      else controller.error(error);
+    }
+  };
+  return new ReadableStream<Uint8Array>({ pull, cancel: stop }, { highWaterMark: 0 });
+}
