@@ -123,17 +123,17 @@ export class Member {
   applies = 0;
   #requests = 0;
 
-  constructor(id: NodeId, initial: SnapshotMeta, setup: Setup, seed: number) {
+  constructor(id: NodeId, initial: SnapshotMeta, setup: Setup, seed: number, log: readonly Entry[] = []) {
     this.id = id;
     this.position = initial;
     this.reducer = new NodeReducer({
       raft: {
         self: id,
         seed,
-        hardState: { term: initial.term, vote: undefined, commit: initial.index },
+        hardState: { term: log.at(-1)?.term ?? initial.term, vote: undefined, commit: initial.index },
         base: initial,
         snapshot: undefined,
-        entries: [],
+        entries: log,
         applied: initial.index,
         settings: { ...RAFT, ...setup.raft },
       },
@@ -182,9 +182,9 @@ export class Cluster {
     this.members = ids.map((id, at) => new Member(id, this.#initial, setup, at + 1));
   }
 
-  /** A new process of the same member without any data. */
-  another(at: number, seed: number): Member {
-    return new Member(this.at(at).id, this.#initial, this.#setup, seed);
+  /** A new process of the same member, which has applied nothing of `log`. */
+  another(at: number, seed: number, log: readonly Entry[] = []): Member {
+    return new Member(this.at(at).id, this.#initial, this.#setup, seed, log);
   }
 
   /** A new node that belongs to no configuration and knows none. It can be added under this id. */

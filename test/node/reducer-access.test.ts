@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import type { Command } from "../../src/counter/index.ts";
 import { setting } from "../counter/commands.ts";
+import { command, entry, payload } from "../sim/fakes.ts";
 import { add, Cluster, type Member } from "./cluster.ts";
 
 const REVOKE: Command = { operation: setting("token:shop", undefined) };
@@ -84,6 +85,22 @@ describe("a read with an access version", () => {
     cluster.tick(10);
     expect(follower.answer(linearizable)).toMatchObject(REFUSED);
     expect(follower.answer(stale)).toMatchObject({ kind: "answer" });
+  });
+});
+
+describe("a restarted node that is cut off", () => {
+  it.each([
+    ["refuses stale reads if its log has an unapplied revocation", REVOKE, "failed"],
+    ["serves stale reads if its log has only increments", add("a"), "answer"],
+  ])("%s", (_, logged, kind) => {
+    const cluster = new Cluster(3);
+    const log = [entry(cluster.at(2).position, 1, payload([command(logged)]))];
+    const restarted = cluster.another(2, 9, log);
+    cluster.members[1] = restarted;
+    cluster.cut.add(restarted.id);
+    const id = cluster.read(restarted, GET, "stale");
+    cluster.settle();
+    expect(restarted.answer(id)).toMatchObject({ kind });
   });
 });
 
