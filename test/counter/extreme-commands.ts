@@ -9,6 +9,7 @@ import {
   type Operation,
   type Outcome,
   type Payload,
+  type RefusalCode,
 } from "../../src/counter/index.ts";
 
 /** A record that always has the fields of `required`, and has each field of `optional` half of the time. */
@@ -93,7 +94,7 @@ const period = record({ name: extremeText, until: extremeCount });
 const periodOptions = { per, at: extremeCount, resolved: fc.array(period, { maxLength: 5 }) };
 const holdFields = { key, id: extremeText };
 
-/** A change with the fields of payload format 3, which no release can encode. */
+/** A change with the fields of payload format 3, which releases before 0.3.0 cannot encode. */
 const billingChange = fc.oneof(
   record<Change>({ kind: kind("add"), key, by: extremeInt64 }, { expiry: expiry(), ...periodOptions }),
   record<Change>(
@@ -160,44 +161,66 @@ export const extremePayload: fc.Arbitrary<Payload> = record(
   },
 );
 
-const result = record(
-  { key, value: extremeInt64, revision: extremeCount, changed: fc.boolean() },
-  { applied: extremeInt64, expiresAt: extremeCount },
-);
 const limit = record({ value: extremeInt64 }, { expiry: record({ at: extremeCount, inMs: extremeCount }) });
-const refusal = record<Outcome>(
-  {
-    kind: kind("refused"),
-    code: fc.constantFrom("LIMIT_REACHED", "HOLD_NOT_FOUND"),
-    detail: extremeText,
-    position: extremeCount,
-  },
-  { limit },
-);
 
-const batchOutcome = fc.array(fc.tuple(change, result), { maxLength: 7 }).chain((pairs) =>
-  fc.tuple(
-    fc.oneof(
-      {
-        weight: 3,
-        arbitrary: record<Outcome>(
-          { kind: kind("done"), results: fc.constant(pairs.map(([, one]) => one)) },
-          { session: extremeCount },
-        ),
-      },
-      refusal,
-    ),
-    fc.constant({ kind: "batch", changes: pairs.map(([one]) => one) } as const),
-  ),
-);
+function outcomesWith(
+  anyChange: fc.Arbitrary<Change>,
+  codes: readonly RefusalCode[],
+  resultFields: object = {},
+): fc.Arbitrary<readonly [Outcome, Operation]> {
+  const result = record(
+    { key, value: extremeInt64, revision: extremeCount, changed: fc.boolean() },
+    { applied: extremeInt64, expiresAt: extremeCount, ...resultFields },
+  );
+  const refusal = record<Outcome>(
+    { kind: kind("refused"), code: fc.constantFrom(...codes), detail: extremeText, position: extremeCount },
+    { limit },
+  );
+  const batchOutcome = fc.array(fc.tuple(anyChange, result), { maxLength: 7 }).chain((pairs) => {
+    const done = record<Outcome>(
+      { kind: kind("done"), results: fc.constant(pairs.map(([, one]) => one)) },
+      { session: extremeCount },
+    );
+    return fc.tuple(
+      fc.oneof({ weight: 3, arbitrary: done }, refusal),
+      fc.constant({ kind: "batch", changes: pairs.map(([one]) => one) } as const),
+    );
+  });
+  return fc.oneof(
+    batchOutcome,
+    fc
+      .tuple(fc.array(batchOutcome, { maxLength: 2 }), extremeCount)
+      .map(([pairs, time]): [Outcome, Operation] => [
+        { kind: "done", results: [], parts: pairs.map(([one]) => one), time, replayed: false },
+        { kind: "list", operations: pairs.map(([, one]) => one) },
+      ]),
+  );
+}
 
 /** An outcome with its operation, which is a batch or a list of batches. */
-export const extremeOutcome: fc.Arbitrary<readonly [Outcome, Operation]> = fc.oneof(
-  batchOutcome,
-  fc
-    .tuple(fc.array(batchOutcome, { maxLength: 2 }), extremeCount)
-    .map(([pairs, time]): [Outcome, Operation] => [
-      { kind: "done", results: [], parts: pairs.map(([one]) => one), time, replayed: false },
-      { kind: "list", operations: pairs.map(([, one]) => one) },
-    ]),
+export const extremeOutcome: fc.Arbitrary<readonly [Outcome, Operation]> = outcomesWith(change, [
+  "LIMIT_REACHED",
+  "HOLD_NOT_FOUND",
+]);
+
+/** Like {@link extremeOutcome}, with the holds and all refusal codes of payload format 3. */
+export const extremeBillingOutcome: fc.Arbitrary<readonly [Outcome, Operation]> = outcomesWith(
+  fc.oneof(change, billingChange),
+  [
+    "COUNTER_OVERFLOW",
+    "LIMIT_REACHED",
+    "REVISION_MISMATCH",
+    "COUNTER_NOT_FOUND",
+    "HOLD_NOT_FOUND",
+    "HOLD_TOO_SMALL",
+    "EXPIRY_PASSED",
+    "EVENT_TOO_LATE",
+    "CLOCK_SKEW",
+    "SETTINGS_LIMIT",
+    "IDEMPOTENCY_KEY_REUSED",
+    "IDEMPOTENCY_CAPACITY",
+    "SESSION_EXPIRED",
+    "INVALID_BODY",
+  ],
+  { hold: record({ by: extremeInt64, expiresAt: extremeCount }) },
 );

@@ -1,8 +1,9 @@
-/** Compares the encoder, the decoder and the fingerprints with those of the latest release, on extreme values. */
+/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 and 0.3.0, on extreme values. */
 
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, describe, expect, it, type TestContext } from "vitest";
+import { needsOfOperation } from "../../src/access/index.ts";
 import { Prng } from "../../src/base/index.ts";
 import { fingerprintOf } from "../../src/counter/fingerprint.ts";
 import * as current from "../../src/counter/index.ts";
@@ -10,9 +11,17 @@ import { mutateBytes } from "../fuzz/bytes.ts";
 import { mutateMsgpack } from "../fuzz/msgpack.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
-import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
-import { WIDE } from "./commands.ts";
-import { extremeOperation, extremeOutcome, extremePayload } from "./extreme-commands.ts";
+import { checkOutRelease, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
+import { anyBillingCommand, leaderPeriods } from "./billing-commands.ts";
+import { anyCommand, WIDE } from "./commands.ts";
+import {
+  extremeBillingCommand,
+  extremeBillingOutcome,
+  extremeCommand,
+  extremeOperation,
+  extremeOutcome,
+  extremePayload,
+} from "./extreme-commands.ts";
 import type { MemoryTable } from "./memory-table.ts";
 
 const SEED = 20_261_225;
@@ -152,4 +161,106 @@ it("stops the release at the command of a tenant", async (context) => {
   const command = { operation: { kind: "openSession" }, tenant: "acme" } as const;
   const bytes = current.encodePayload({ format: 2, elapsed: 0, items: [{ kind: "command", command }] });
   expect(() => released.decodePayload(bytes)).toThrow("neither a run nor a command");
+});
+
+describe("release 0.3.0", () => {
+  let third: ReturnType<typeof checkOutRelease> | undefined;
+  afterAll(() => third?.remove());
+
+  type Program = typeof current & {
+    fingerprintOf: typeof fingerprintOf;
+    needsOfOperation: typeof needsOfOperation;
+  };
+  const ours: Program = { ...current, fingerprintOf, needsOfOperation };
+
+  async function loadThird(context: TestContext): Promise<Program> {
+    requires(context, "history");
+    third ??= checkOutRelease(THIRD_RELEASE.commit);
+    const { folder } = third;
+    const files = ["counter/index.ts", "counter/fingerprint.ts", "access/permissions.ts"];
+    return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, "src", file))))));
+  }
+
+  /** Extreme commands are often invalid, so half of the commands have ordinary values. */
+  const command = fc.oneof(extremeCommand, extremeBillingCommand, anyCommand, anyBillingCommand);
+  const payload = fc
+    .tuple(extremePayload, fc.array(command, { maxLength: 2 }), fc.boolean())
+    .map(([head, commands, hasPeriods]): current.Payload => {
+      const items = commands.map((one) => ({ kind: "command", command: one }) as const);
+      return hasPeriods
+        ? { ...head, format: 3, periods: leaderPeriods(100), items }
+        : { ...head, items: [...head.items, ...items] };
+    });
+
+  async function expectSame<T>(
+    context: TestContext,
+    arbitrary: fc.Arbitrary<T>,
+    observe: (program: Program, value: T) => unknown,
+  ): Promise<void> {
+    const released = await loadThird(context);
+    fc.assert(
+      fc.property(arbitrary, (value) => {
+        expect(observe(ours, value)).toStrictEqual(observe(released, value));
+      }),
+      { seed: SEED, numRuns: cases(2_000) },
+    );
+  }
+
+  it("encodes entries as this program does", (context) =>
+    expectSame(context, payload, (program, one) => hex(program.encodePayload(one))));
+
+  it("decodes intact and damaged entries as this program does", async (context) => {
+    const released = await loadThird(context);
+    const decode = (program: Program, bytes: Uint8Array): unknown => {
+      try {
+        const { items, ...head } = program.decodePayload(bytes);
+        // The reason of an invalid item is not stored, and may be reworded.
+        return { ...head, items: items.map((item) => (item.kind === "invalid" ? item.kind : item)) };
+      } catch (error) {
+        if (error instanceof program.MalformedBytes) return "malformed";
+        throw error;
+      }
+    };
+    const prng = new Prng(SEED);
+    const entries = fc
+      .sample(payload, { seed: SEED, numRuns: cases(2_000) })
+      .map((one) => Buffer.from(current.encodePayload(one)));
+    for (const entry of entries) {
+      const other = prng.pick(entries);
+      for (const bytes of [entry, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
+        // The release knows neither format 4 nor the clock reset, `[17]`.
+        const isNewer = bytes[1] === 4 || /9[1-9a-f]11/.test(hex(bytes));
+        if (bytes.includes(Buffer.alloc(1_000, 0x91)) || (bytes !== entry && isNewer)) continue;
+        expect(decode(ours, bytes), hex(bytes)).toStrictEqual(decode(released, bytes));
+      }
+    }
+  });
+
+  it("gives a command the same fingerprint, version and permissions", (context) =>
+    expectSame(context, command, (program, one) => {
+      if (program.commandProblem(one) !== undefined) return "refused";
+      const operation = program.unpackOperation(program.packOperation(one.operation));
+      return [
+        program.fingerprintOf(operation),
+        program.commandVersion(one),
+        program.needsOfOperation(operation),
+      ];
+    }));
+
+  it("builds the same bundles", (context) =>
+    expectSame(context, fc.array(command, { maxLength: 5 }), (program, commands) => {
+      const combiner = new program.Combiner();
+      for (const one of commands) if (program.commandProblem(one) === undefined) combiner.add(one);
+      const bundle = program.encodeBundle(combiner.take());
+      const tag = { sender: 7, seq: 300, firstItem: 0 };
+      return [bundle, hex(program.joinBundles({ format: 3, elapsed: 1, time: 2 }, [bundle], [tag]))];
+    }));
+
+  it("remembers and packs outcomes in the same bytes", (context) =>
+    expectSame(context, extremeBillingOutcome, (program, [outcome, operation]) => {
+      const { records, text } = program.packOutcomes([
+        { kind: "command", outcome: { ...outcome, replayed: false } },
+      ]);
+      return [hex(program.encodeOutcome(outcome, operation)), hex(new Uint8Array(records)), text];
+    }));
 });

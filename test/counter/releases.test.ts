@@ -6,7 +6,7 @@ import { afterAll, describe, expect, it, type TestContext } from "vitest";
 import * as current from "../../src/counter/index.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
-import { checkOutRelease, RELEASES } from "../support/released.ts";
+import { checkOutRelease, RELEASES, THIRD_RELEASE } from "../support/released.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "./billing-commands.ts";
 import { anyItem, periodsAt, SMALL } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -15,13 +15,17 @@ import { MemoryTable } from "./memory-table.ts";
 const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
 const SEED = 20_261_225;
 
-/** The remembered form of each command's outcome. The digest covers the effects of runs and series. */
+/** The remembered form of each command's outcome. The digest covers the effects of runs. */
 function outcomeBytes(program: typeof current, table: current.WorkingSet, entry: Uint8Array): unknown[] {
   const payload = program.decodePayload(entry);
-  return program.applyPayload(table, payload, LIMITS).map((outcome, at) => {
-    const item = payload.items[at];
-    if (outcome.kind !== "command" || item?.kind !== "command") return outcome.kind;
-    return [outcome.outcome.replayed, program.encodeOutcome(outcome.outcome, item.command.operation)];
+  const outcomes = program.applyPayload(table, payload, LIMITS);
+  return payload.items.map((item, at) => {
+    if (item.kind !== "command") return item.kind;
+    const { operation } = item.command;
+    // The releases compute the results of a batch of plain adds from the batch in its ticket.
+    const ticket = { item: at, offset: 0, ...(operation.kind === "batch" ? { batch: operation } : {}) };
+    const outcome = program.outcomeOf(outcomes, ticket);
+    return [outcome.replayed, program.encodeOutcome(outcome, operation)];
   });
 }
 
@@ -85,4 +89,58 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
       { seed: SEED, numRuns: cases(300) },
     );
   });
+});
+
+/** The tag and the fields of an operation and of the operations in it. */
+function features(operation: current.Operation): string[] {
+  const fields = Object.entries(operation).flatMap(([name, value]) => [
+    name,
+    ...(name === "expiry" ? Object.keys(value ?? {}).map((part) => `${name}.${part}`) : []),
+  ]);
+  const parts =
+    operation.kind === "batch" ? operation.changes : operation.kind === "list" ? operation.operations : [];
+  return [
+    `tag ${current.packOperation(operation)[1]}`,
+    ...fields.map((field) => `${operation.kind}.${field}`),
+    ...parts.flatMap(features),
+  ];
+}
+
+it("compares histories in which every operation and option of release 0.3.0 succeeds", () => {
+  const format = current.payloadFormat(THIRD_RELEASE.clusterVersion);
+  const reached = new Set<string>();
+  for (const history of fc.sample(anyHistoryOfAnyFormat, { seed: SEED, numRuns: 300 })) {
+    const table = new MemoryTable();
+    for (const { items, elapsed, time = 1 } of history) {
+      const periods = new Map([...leaderPeriods(time), ...periodsAt(time)]);
+      const outcomes = current.applyPayload(table, { format, elapsed, time, periods, items }, LIMITS);
+      for (const [at, item] of items.entries()) {
+        const made = outcomes[at];
+        if (item.kind === "run" || (made?.kind === "command" && made.outcome.kind === "refused")) continue;
+        const { operation, idempotency, tenant } = item.command;
+        for (const feature of features(operation)) reached.add(feature);
+        if (idempotency !== undefined)
+          reached.add(`${tenant === undefined ? "shared" : "tenant"}.${idempotency.kind}`);
+      }
+    }
+  }
+  const period = ["per", "at", "resolved"];
+  const expiry = ["expiry.at", "expiry.afterMs"];
+  const options = {
+    add: ["min", "max", "saturate", "once", "strict", "expiry.renews", "expiry.holds", ...expiry, ...period],
+    set: ["ifRevision", "keepExpiry", ...expiry],
+    delete: ["ifRevision"],
+    expire: ["ifRevision", "ifExpiry", ...expiry],
+    resolveHold: ["by", ...period],
+    resizeHold: ["min", "max", ...expiry, ...period],
+    list: ["watched"],
+    setting: ["ifAbsent"],
+    shared: ["key", "session"],
+    tenant: ["key", "session"],
+  };
+  const wanted = [
+    ...Array.from({ length: 17 }, (_, tag) => `tag ${tag}`),
+    ...Object.entries(options).flatMap(([kind, names]) => names.map((name) => `${kind}.${name}`)),
+  ];
+  expect(wanted.filter((feature) => !reached.has(feature))).toEqual([]);
 });
