@@ -16,7 +16,6 @@ import {
 } from "./idempotency.ts";
 import { candidateKeys } from "./period-choice.ts";
 import { currentRevision, expiryField, mismatch, overflow, unchanged } from "./results.ts";
-import { applySeries } from "./series.ts";
 import { applySetting } from "./settings.ts";
 import { storedKey } from "./tenants.ts";
 import { beginTransaction, type CommandRefusal, refused, type Transaction } from "./transaction.ts";
@@ -62,11 +61,6 @@ function applyItem(transaction: Transaction, item: Item | InvalidItem): ItemOutc
     return { kind: "command", outcome: refused({ code: "INVALID_BODY", detail }) };
   }
   if (item.kind === "run") return applyRun(transaction, item.key, item.by, item.count);
-  const { operation, idempotency } = item.command;
-  if (operation.kind === "batch" && idempotency === undefined) {
-    const series = applySeries(transaction, operation);
-    if (series !== undefined) return series;
-  }
   return { kind: "command", outcome: applyCommand(transaction, item.command) };
 }
 

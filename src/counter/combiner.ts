@@ -12,18 +12,13 @@ import { isPlain, optionBytes } from "./add.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
 import { distinctChanges } from "./codec.ts";
 import { hasPer, perBytes, periodsNeeded, resolvedBytes } from "./period-choice.ts";
-import { resultsOf } from "./series.ts";
-import type { Batch, Change, Command, Item, ItemOutcome, Operation, Outcome } from "./types.ts";
+import type { Change, Command, Item, ItemOutcome, Operation, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
 
 /** Locates the outcome of a command: the index of its item, and its offset if the item is a run of combined adds. */
 export interface Ticket {
   readonly item: number;
   readonly offset: number;
-  /**
-   * Set if the command is a batch. The results of a batch of plain adds are computed from its changes (see series.ts).
-   */
-  readonly batch?: Batch;
 }
 
 /** A command for {@link Combiner.addAll}. */
@@ -97,8 +92,7 @@ export class Combiner {
     }
     this.#bytes += commandBytes(command);
     this.#items.push({ kind: "command", command });
-    const ticket = { item: this.#items.length - 1, offset: 0 };
-    return operation.kind === "batch" ? { ...ticket, batch: operation } : ticket;
+    return { item: this.#items.length - 1, offset: 0 };
   }
 
   /** An upper bound for the bytes of the items. */
@@ -159,19 +153,6 @@ function admit(command: Command): void {
 export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket): Outcome {
   const found = defined(itemOutcomes[ticket.item], "combiner: every item has an outcome");
   if (found.kind === "command") return found.outcome;
-  if (found.kind === "series") {
-    const batch = defined(ticket.batch, "combiner: a series is the outcome of a batch");
-    const series = { outcome: found, batch };
-    // `results` is a getter, because storing the results of every batch in a log entry would take a lot of memory.
-    return {
-      kind: "done",
-      get results() {
-        return resultsOf(series);
-      },
-      series,
-      replayed: false,
-    };
-  }
   const { first, by, applied, refusal } = found;
   if (ticket.offset < applied) {
     if (ticket.offset === 0) return { kind: "done", results: [first], replayed: false };

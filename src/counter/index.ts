@@ -103,7 +103,6 @@ export {
   perOf,
 } from "./periods.ts";
 export { ScratchView } from "./scratch.ts";
-export { eachResult } from "./series.ts";
 export { unpackResponses } from "./session-responses.ts";
 export { tenantProblem, withTenant } from "./tenants.ts";
 export {

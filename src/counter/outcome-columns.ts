@@ -7,18 +7,20 @@
  *
  *     record    bytes, characters, done, replays, changes, revisions, body      the four counts are an `OutcomeCounts`
  *     body      RUN + flags, result, (code, detail)?                            `done` adds succeeded
- *               SERIES, length, (value, revision) ...
+ *               SERIES, length, (value, revision) ...                           only from a leader of release 0.3.0
  *               outcome
  *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, outcome ...)?
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?
  *
  * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
- * appends the current period to some keys.
+ * appends the current period to some keys. A leader also sends these records to a follower that has forwarded a bundle,
+ * so they must stay compatible between releases.
  */
 
-import { assert } from "../base/index.ts";
-import type { Changed, Item, ItemOutcome, MetLimit, Outcome, RefusalCode, SeriesOutcome } from "./types.ts";
+import { assert, defined } from "../base/index.ts";
+import { changesOf } from "./codec.ts";
+import type { Changed, Item, ItemOutcome, MetLimit, Outcome, RefusalCode } from "./types.ts";
 
 export interface PackedOutcomes {
   readonly records: ArrayBuffer;
@@ -99,7 +101,6 @@ class Packer {
     this.#changes = 0;
     this.#revisions = 0;
     if (item.kind === "run") this.#run(item);
-    else if (item.kind === "series") this.#series(item);
     else this.#outcome(item.outcome);
     const isReplay = item.kind === "command" && item.outcome.replayed;
     const isRefused = item.kind === "command" && item.outcome.kind === "refused";
@@ -122,19 +123,6 @@ class Packer {
     this.#string(refusal.detail);
   }
 
-  #series({ values, revisions, changes }: SeriesOutcome): void {
-    this.#number(SERIES);
-    this.#number(values.length);
-    let highest = 0;
-    for (let at = 0; at < values.length; at++) {
-      const revision = revisions[at] ?? 0;
-      this.#int64(values[at] ?? 0n);
-      this.#number(revision);
-      highest = this.#countRevision(revision, highest);
-    }
-    this.#changes = changes;
-  }
-
   #outcome(outcome: Outcome): void {
     const replayed = outcome.replayed ? REPLAYED : 0;
     if (outcome.kind === "refused") return this.#refused(outcome, replayed);
@@ -148,7 +136,10 @@ class Packer {
       this.#result(result);
       if (!result.changed) continue;
       this.#changes++;
-      highest = this.#countRevision(result.revision, highest);
+      // A counter that an operation changes twice has the same revision both times, and a new revision is the highest.
+      if (result.revision <= highest) continue;
+      this.#revisions++;
+      highest = result.revision;
     }
     if (session !== undefined) this.#number(session);
     if (time !== undefined) this.#number(time);
@@ -156,16 +147,6 @@ class Packer {
     if (parts === undefined) return;
     this.#number(parts.length);
     for (const part of parts) this.#outcome(part);
-  }
-
-  /**
-   * Counts the revision of a change if it is new, and returns the highest revision of the operation so far. A counter
-   * that an operation changes twice has the same revision both times, and a new revision is higher than all earlier ones.
-   */
-  #countRevision(revision: number, highest: number): number {
-    if (revision <= highest) return highest;
-    this.#revisions++;
-    return revision;
   }
 
   #refused({ code, detail, position, limit }: Refused, replayed: number): void {
@@ -244,7 +225,7 @@ class Unpacker {
     this.#at += BODY_AT;
     const flags = this.#number();
     const kind = flags & KIND_MASK;
-    if (kind === SERIES) return this.#series(this.#view.getFloat64(start + CHANGES_AT, true));
+    if (kind === SERIES) return { kind: "command", outcome: this.#series(item) };
     if (kind !== RUN) return { kind: "command", outcome: this.#outcome(flags) };
     assert(item.kind === "run", "outcomes: only a run has the outcome of a run");
     const applied = this.#view.getFloat64(start + DONE_AT, true);
@@ -253,14 +234,21 @@ class Unpacker {
     return { kind: "run", first, by: item.by, applied, refusal };
   }
 
-  #series(changes: number): SeriesOutcome {
-    const values = new BigInt64Array(this.#number());
-    const revisions = new Float64Array(values.length);
-    for (let at = 0; at < values.length; at++) {
-      values[at] = this.#int64();
-      revisions[at] = this.#number();
-    }
-    return { kind: "series", values, revisions, changes };
+  /** A series answers a batch of plain adds. Each distinct add has its counter's value before the batch, and revision after it. */
+  #series(item: Item): Done {
+    const batch = item.kind === "command" ? item.command.operation : undefined;
+    const length = this.#number();
+    assert(batch?.kind === "batch" && batch.changes.length === length, "outcomes: a series answers a batch");
+    const counters = new Map<string, { value: bigint; revision: number }>();
+    for (const { key } of batch.changes)
+      counters.set(key, { value: this.#int64(), revision: this.#number() });
+    const results = changesOf(batch).map((change): Changed => {
+      assert(change.kind === "add", "outcomes: a series has only adds");
+      const counter = defined(counters.get(change.key), "outcomes: a series has each counter");
+      counter.value += change.by;
+      return { key: change.key, ...counter, changed: true };
+    });
+    return { kind: "done", results, replayed: false };
   }
 
   #outcome(flags: number): Outcome {

@@ -343,8 +343,6 @@ export type Outcome =
       readonly kind: "done";
       /** One per change, in order; empty for openSession and settings. For a clock reset, the next expiries. */
       readonly results: readonly Changed[];
-      /** Set for a successful batch of adds without options. `results` is then computed from this field on access. */
-      readonly series?: Series;
       /** The id of a new session. */
       readonly session?: number;
       /** For a `List` of operations, the outcome of each operation. `results` is then empty. */
@@ -370,7 +368,6 @@ export type Outcome =
 
 export type ItemOutcome =
   | { readonly kind: "command"; readonly outcome: Outcome }
-  | SeriesOutcome
   | {
       readonly kind: "run";
       /**
@@ -383,25 +380,6 @@ export type ItemOutcome =
       readonly applied: number;
       readonly refusal: { readonly code: RefusalCode; readonly detail: string } | undefined;
     };
-
-/** The outcome of a successful batch of adds without options, in a compact form (see series.ts). */
-export interface SeriesOutcome {
-  readonly kind: "series";
-  /**
-   * For each of the batch's `changes`, the counter's value before the batch and its revision after the batch. These are
-   * typed arrays because passing a thousand objects between threads takes longer than applying the batch.
-   */
-  readonly values: BigInt64Array<ArrayBuffer>;
-  readonly revisions: Float64Array<ArrayBuffer>;
-  /** The number of changes in the batch, repeats included. */
-  readonly changes: number;
-}
-
-/** A batch of adds without options, and its outcome. `eachResult` computes the result of each add from the two. */
-export interface Series {
-  readonly outcome: SeriesOutcome;
-  readonly batch: Batch;
-}
 
 export interface CounterRow {
   readonly key: string;

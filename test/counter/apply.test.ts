@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { applyPayload, type Item, type Operation, outcomeOf } from "../../src/counter/index.ts";
-import { add, apply, batch, item, OPEN, place, remove, SMALL, set, ticketOf, WIDE } from "./commands.ts";
+import { add, apply, batch, item, OPEN, place, remove, SMALL, set, ticketAt, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 /** Counts what an entry asks of its table. */
@@ -92,7 +92,7 @@ describe("more ends at once than one entry clears away", () => {
     const outcomes = applyPayload(table, { format: 2, elapsed: 1, time, items }, WIDE);
     expect(table.digestOfRows()).toBe(table.totals().digest);
     return operations.map((one, at) => {
-      const outcome = outcomeOf(outcomes, ticketOf(one, at));
+      const outcome = outcomeOf(outcomes, ticketAt(at));
       return outcome.kind === "done" ? outcome.results[0]?.value : undefined;
     });
   }

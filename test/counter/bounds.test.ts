@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { applyPayload, outcomeOf, type Payload } from "../../src/counter/index.ts";
-import { add, item, SMALL, set, ticketOf } from "./commands.ts";
+import { add, item, SMALL, set, ticketAt } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 type Options = Parameters<typeof add>[2];
@@ -11,7 +11,7 @@ function adding(format: Payload["format"], value: bigint, by: bigint, options: O
   applyPayload(table, { elapsed: 0, items: [item(set("a", value))] }, SMALL);
   const operation = add("a", by, options);
   const payload = { ...(format === undefined ? {} : { format }), elapsed: 0, items: [item(operation)] };
-  const outcome = outcomeOf(applyPayload(table, payload, SMALL), ticketOf(operation));
+  const outcome = outcomeOf(applyPayload(table, payload, SMALL), ticketAt(0));
   if (outcome.kind === "refused") return outcome.code;
   const [{ value: after, applied } = {}] = outcome.results;
   return applied === undefined ? `${after}` : `${after}, by ${applied}`;

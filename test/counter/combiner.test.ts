@@ -33,8 +33,7 @@ import {
   SMALL,
   saidOnce,
   set,
-  ticketOf,
-  told,
+  ticketAt,
 } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -52,7 +51,7 @@ const IN_TIME = { format: 3, time: 150, periods: leaderPeriods(150) } as const;
 function applyApart(table: MemoryTable, commands: readonly Command[]): Outcome[] {
   const items = commands.map((one) => ({ kind: "command" as const, command: one }));
   const outcomes = applyPayload(table, { ...IN_TIME, elapsed: 1, items }, SMALL);
-  return commands.map(({ operation }, at) => outcomeOf(outcomes, ticketOf(operation, at)));
+  return commands.map((_, at) => outcomeOf(outcomes, ticketAt(at)));
 }
 
 function keysOf({ operation }: Command): readonly string[] {
@@ -70,7 +69,7 @@ function inPayloadOrder(commands: readonly Command[], tickets: readonly Ticket[]
 function withoutRevisions(outcome: Outcome): unknown {
   if (outcome.kind === "refused") return outcome;
   const results = outcome.results.map(({ revision: _, ...rest }) => rest);
-  return { ...told(outcome), results, parts: outcome.parts?.map(withoutRevisions) };
+  return { ...outcome, results, parts: outcome.parts?.map(withoutRevisions) };
 }
 
 const mixed = fc.array(

@@ -99,17 +99,8 @@ export function item(operation: Operation, once?: IdempotencyToken): Item {
 }
 
 /** The ticket of a command that is not in a run. */
-export function ticketOf(operation: Operation, at: number = 0): Ticket {
-  return { item: at, offset: 0, ...(operation.kind === "batch" ? { batch: operation } : {}) };
-}
-
-/** The outcome as the caller sees it, without what its results are computed from. */
-export function told<O extends Outcome>(outcome: O): O {
-  if (outcome.kind !== "done" || outcome.series === undefined) return outcome;
-  const { series, ...rest } = outcome;
-  if (series.outcome.changes !== outcome.results.length)
-    throw new Error(`test: ${series.outcome.changes} changes were said`);
-  return rest as O;
+export function ticketAt(at: number): Ticket {
+  return { item: at, offset: 0 };
 }
 
 /** Applies one command in an entry of its own. */
@@ -119,7 +110,7 @@ export function apply(
   rest: { readonly once?: IdempotencyToken; readonly elapsed?: number; readonly limits?: Limits } = {},
 ): Outcome {
   const payload = { elapsed: rest.elapsed ?? 0, periods: periodsAt(0), items: [item(operation, rest.once)] };
-  return outcomeOf(applyPayload(table, payload, rest.limits ?? SMALL), ticketOf(operation));
+  return outcomeOf(applyPayload(table, payload, rest.limits ?? SMALL), ticketAt(0));
 }
 
 export function pass(table: WorkingSet, elapsed: number, limits: Limits = SMALL): ItemOutcome[] {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { applyPayload, type Limits, type Operation, outcomeOf } from "../../src/counter/index.ts";
-import { add, item, remove, ticketOf, WIDE } from "./commands.ts";
+import { add, item, remove, ticketAt, WIDE } from "./commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -26,7 +26,7 @@ class Counters {
     };
     const outcomes = applyPayload(this.table, payload, LIMITS);
     expect(this.table.digestOfRows()).toBe(this.table.totals().digest);
-    return operations.map((one, at) => outcomeOf(outcomes, ticketOf(one, at)));
+    return operations.map((_, at) => outcomeOf(outcomes, ticketAt(at)));
   }
 
   count(id: string): boolean {

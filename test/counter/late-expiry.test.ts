@@ -11,7 +11,7 @@ import {
   outcomeOf,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
-import { add, anyChange, batch, item, periodsAt, ticketOf, WIDE } from "./commands.ts";
+import { add, anyChange, batch, item, periodsAt, ticketAt, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 /**
@@ -74,7 +74,7 @@ it("change no answer and no value, and no change is older than the state", () =>
             expect(revision).toBeLessThanOrEqual(table.totals().revision);
           return items.map((one, at) => {
             if (one.kind === "run") throw new Error("there are no runs here");
-            return withoutRevisions(outcomeOf(outcomes, ticketOf(one.command.operation, at)));
+            return withoutRevisions(outcomeOf(outcomes, ticketAt(at)));
           });
         };
         expect(told([slow, late])).toEqual(told([prompt, WIDE]));

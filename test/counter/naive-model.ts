@@ -26,7 +26,6 @@ import {
   type ResizeHold,
   type ResolveHold,
   type SetSetting,
-  type Ticket,
 } from "../../src/counter/index.ts";
 import { told } from "./commands.ts";
 
@@ -97,8 +96,8 @@ export type Bare = Omit<Extract<Outcome, { kind: "refused" }>, "detail"> | Extra
 
 export function bare(outcome: Outcome): Bare {
   if (outcome.kind === "done" && outcome.parts !== undefined)
-    return { ...told(outcome), parts: outcome.parts.map((part) => bare(part) as Outcome) };
-  if (outcome.kind === "done") return told(outcome);
+    return { ...outcome, parts: outcome.parts.map((part) => bare(part) as Outcome) };
+  if (outcome.kind === "done") return outcome;
   const { detail: _, ...rest } = outcome;
   return rest;
 }
@@ -107,7 +106,7 @@ export function bare(outcome: Outcome): Bare {
 export function bareOutcomes(items: readonly Item[], outcomes: readonly ItemOutcome[]): Bare[] {
   return items.flatMap((item, at) =>
     Array.from({ length: item.kind === "run" ? item.count : 1 }, (_, offset) =>
-      bare(outcomeOf(outcomes, { ...ticketOf(item, at), offset })),
+      bare(outcomeOf(outcomes, { item: at, offset })),
     ),
   );
 }
@@ -646,11 +645,6 @@ function amountThatFits(
   if (largest === undefined) return undefined;
   const isOut = value + largest > INT64_MAX || value + largest < INT64_MIN;
   return isOut ? "COUNTER_OVERFLOW" : largest;
-}
-
-function ticketOf(item: Item, at: number): Ticket {
-  const operation = item.kind === "command" ? item.command.operation : undefined;
-  return { item: at, offset: 0, ...(operation?.kind === "batch" ? { batch: operation } : {}) };
 }
 
 /** Each change as often as it happens. */

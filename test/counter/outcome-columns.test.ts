@@ -44,12 +44,6 @@ function done(keys: readonly string[], from = 1): ItemOutcome {
 
 const KEYS = ["hits", "é", "🧮", "line\nbreak", "", "\ud800", "a".repeat(512), "hits", "x", "y"];
 const MANY = done(KEYS);
-const SERIES: ItemOutcome = {
-  kind: "series",
-  values: BigInt64Array.from({ length: 9 }, (_, at) => -(2n ** 63n) + BigInt(at)),
-  revisions: Float64Array.from({ length: 9 }, (_, at) => 2 ** 52 + at),
-  changes: 12,
-};
 const RUN: ItemOutcome = {
   kind: "run",
   first: { key: "hot", value: -(2n ** 63n), revision: Number.MAX_SAFE_INTEGER - 1, changed: true },
@@ -122,7 +116,6 @@ describe("outcomes on their way between threads", () => {
       "more than the initial buffer holds",
       [Array.from({ length: 2_000 }, (_, at) => done([`k${at}`], at)), [RUN]],
     ],
-    ["series", [[SERIES, MANY], [SERIES]]],
     ["runs among commands, over several bundles", [[MANY, RUN], [], [RUN, done([]), MANY]]],
     [
       "refusals, sessions, replays and saturated adds",
@@ -137,7 +130,6 @@ describe("outcomes on their way between threads", () => {
 
   it.each([
     ["a run that overflows", CUT_RUN, { done: 1, replays: 0, changes: 1, revisions: 1 }],
-    ["a series", SERIES, { done: 1, replays: 0, changes: 12, revisions: 9 }],
     [
       "a batch in which every other result is a change",
       MANY,

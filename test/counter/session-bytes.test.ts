@@ -11,7 +11,7 @@ import {
   WorkingSet,
 } from "../../src/counter/index.ts";
 import { sessionBytes } from "../../src/counter/session-responses.ts";
-import { add, batch, item, OPEN, periodsAt, place, set, ticketOf } from "./commands.ts";
+import { add, batch, item, OPEN, periodsAt, place, set, ticketAt } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 /** Its response names 1,000 keys of 490 bytes. */
@@ -23,7 +23,7 @@ let table: MemoryTable;
 
 function run(operation: Operation, once?: IdempotencyToken, format: 2 | 3 = 3): Outcome {
   const payload = { format, elapsed: 0, time: 1, periods: periodsAt(1), items: [item(operation, once)] };
-  return outcomeOf(applyPayload(table, payload, LIMITS), ticketOf(operation));
+  return outcomeOf(applyPayload(table, payload, LIMITS), ticketAt(0));
 }
 
 function remembered(): number {

@@ -13,7 +13,7 @@ import {
   outcomeOf,
   withTenant,
 } from "../../src/counter/index.ts";
-import { add, command, keyed, OPEN, place, seen, ticketOf, WIDE } from "./commands.ts";
+import { add, command, keyed, OPEN, place, seen, ticketAt, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 let table: MemoryTable;
@@ -26,7 +26,7 @@ beforeEach(() => {
 function send(tenant: string | undefined, operation: Operation, token?: IdempotencyToken): Outcome {
   const items = [{ kind: "command", command: withTenant(command(operation, token), tenant) }] as const;
   const payload = decodePayload(encodePayload({ format: 3, elapsed: 0, items }));
-  return outcomeOf(applyPayload(table, payload, WIDE), ticketOf(operation));
+  return outcomeOf(applyPayload(table, payload, WIDE), ticketAt(0));
 }
 
 describe("an idempotency key", () => {

@@ -5,7 +5,7 @@
  */
 
 import { TIMESTAMP_MS_MAX } from "../../base/index.ts";
-import { type Changed, type CounterRow, eachResult, type Outcome } from "../../counter/index.ts";
+import type { Changed, CounterRow, Outcome } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import type {
   MemberStatus,
@@ -90,27 +90,12 @@ export function allocatedText({ key, value, revision }: Changed, count: bigint, 
 }
 
 /** The response to a batch. For 1,000 results, appending piece by piece is faster than nested templates or `join`. */
-export function batchText(outcome: Pick<DoneOutcome, "results" | "series">, at: Position): string {
+export function batchText({ results }: Pick<DoneOutcome, "results">, at: Position): string {
   let list = "";
-  if (outcome.series === undefined) {
-    for (const result of outcome.results) {
-      const { key, value, revision, changed, expiresAt } = result;
-      list += `,{"key":${quoted(key)},"value":${formatValue(value)},"revision":${revision}${expiryField(expiresAt)}`;
-      list += `,"changed":${changed}${optionalFields(result)}}`;
-    }
-  } else {
-    eachResult(
-      outcome.series,
-      (key, revision) => ({
-        before: `,{"key":${quoted(key)},"value":`,
-        after: `,"revision":${revision},"changed":true}`,
-      }),
-      ({ before, after }, value) => {
-        list += before;
-        list += formatValue(value);
-        list += after;
-      },
-    );
+  for (const result of results) {
+    const { key, value, revision, changed, expiresAt } = result;
+    list += `,{"key":${quoted(key)},"value":${formatValue(value)},"revision":${revision}${expiryField(expiresAt)}`;
+    list += `,"changed":${changed}${optionalFields(result)}}`;
   }
   return `{"results":[${list.slice(1)}],${positionFields(at)}}`;
 }

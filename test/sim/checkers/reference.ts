@@ -148,9 +148,7 @@ export class Reference {
         item.kind === "command" ? item.command : { operation: { kind: "add", key: item.key, by: item.by } };
       const text = textOf(command);
       return Array.from({ length: item.kind === "run" ? item.count : 1 }, (_, offset) => {
-        const { operation } = command;
-        const ticket = { item: place, offset, ...(operation.kind === "batch" ? { batch: operation } : {}) };
-        const outcome = outcomeOf(outcomes, ticket);
+        const outcome = outcomeOf(outcomes, { item: place, offset });
         return { ...at, text, command, outcome, claimed: false };
       });
     });

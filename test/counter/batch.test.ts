@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
-import { type Add, applyPayload, type Batch, type ItemOutcome, outcomeOf } from "../../src/counter/index.ts";
+import { applyPayload, type Batch, type ItemOutcome, outcomeOf } from "../../src/counter/index.ts";
 import { cases, least } from "../support/cases.ts";
 import {
   add,
@@ -13,8 +13,7 @@ import {
   saidOnce,
   seen,
   set,
-  ticketOf,
-  told,
+  ticketAt,
   WIDE,
 } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -32,15 +31,13 @@ function countersOf(table: MemoryTable): unknown {
 }
 
 describe("a batch of plain adds", () => {
-  it("equals its adds one by one, said once or as often as they happen, near overflow too", () => {
-    let series = 0;
+  it("has the same outcome whether or not its repeats are encoded as an order, even near overflow", () => {
     let refused = 0;
     fc.assert(
       fc.property(near, fc.array(anyPlainAdd, { minLength: 1, maxLength: 9 }), (start, adds) => {
         const whole = new MemoryTable();
         apply(whole, set("a", start), { limits: WIDE });
         const [once, apart] = [whole.clone(), whole.clone()];
-        // One with an idempotency key is done change by change.
         const expected = apply(apart, batch(...adds), { once: keyed("k"), limits: WIDE });
         const operations: readonly (readonly [MemoryTable, Batch])[] = [
           [whole, { kind: "batch", changes: adds }],
@@ -48,47 +45,27 @@ describe("a batch of plain adds", () => {
         ];
         for (const [table, operation] of operations) {
           const outcomes = outcomesOf(table, operation);
-          expect(told(outcomeOf(outcomes, ticketOf(operation)))).toEqual(expected);
+          expect(outcomeOf(outcomes, ticketAt(0))).toEqual(expected);
           expect(countersOf(table)).toEqual(countersOf(apart));
           expect(table.digestOfRows()).toBe(table.totals().digest);
-          series += outcomes[0]?.kind === "series" ? 1 : 0;
           refused += expected.kind === "refused" ? 1 : 0;
         }
       }),
       { numRuns: cases(1_000) },
     );
-    expect(series).toBeGreaterThan(least(200));
     expect(refused).toBeGreaterThan(least(200));
   });
 
   it("tells the value after each add, and one revision for each counter", () => {
     const operation = saidOnce([add("b", 5n), add("a"), add("b", 5n), add("b", -2n), add("a")]);
     expect(operation.changes).toHaveLength(3);
-    const outcome = outcomeOf(outcomesOf(new MemoryTable(), operation), ticketOf(operation));
+    const outcome = outcomeOf(outcomesOf(new MemoryTable(), operation), ticketAt(0));
     expect(outcome.kind === "done" && outcome.results).toEqual([
       { key: "b", value: 5n, revision: 1, changed: true },
       { key: "a", value: 1n, revision: 2, changed: true },
       { key: "b", value: 10n, revision: 1, changed: true },
       { key: "b", value: 8n, revision: 1, changed: true },
       { key: "a", value: 2n, revision: 2, changed: true },
-    ]);
-  });
-
-  it("takes as many rows as it has different changes, however many there are", () => {
-    const operation = saidOnce(Array.from({ length: 1_000 }, (_, at) => add(`k${at % 10}`)));
-    expect(outcomesOf(new MemoryTable(), operation)).toMatchObject([
-      { kind: "series", values: { length: 10 } },
-    ]);
-  });
-
-  it.each<readonly [string, Add]>([
-    ["an add of 0", add("a", 0n)],
-    ["a bound", add("a", 1n, { max: 9n })],
-    ["a member", add("a", 1n, { once: "m" })],
-    ["a bound that saturates", add("a", 1n, { max: 9n, saturate: true })],
-  ])("is tried change by change if one has %s", (_name, change) => {
-    expect(outcomesOf(new MemoryTable(), { kind: "batch", changes: [add("b"), change] })).toMatchObject([
-      { kind: "command", outcome: { kind: "done" } },
     ]);
   });
 
