@@ -1,7 +1,7 @@
 /** Defines the permissions, and which of them each command and query needs. */
 
-import { compileGlob, defined } from "../base/index.ts";
-import type { Change, ListedOperation, Operation } from "../counter/index.ts";
+import { compileGlob } from "../base/index.ts";
+import { type Change, definitionOf, type ListedOperation, type Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 
 /**
@@ -115,7 +115,7 @@ const READ_ANY_KEY: Need = { permission: "read", start: undefined };
  * counter.
  */
 export function needsOfOperation(operation: Operation): readonly Need[] {
-  const needs = needsOfParts(operation);
+  const needs = definitionOf(operation).needs(operation);
   return needs.some(isChange) ? needs : [...needs, COUNT_ANY_KEY];
 }
 
@@ -123,37 +123,8 @@ function isChange({ permission }: Need): boolean {
   return permission !== "read";
 }
 
-function needsOfParts(operation: Operation): readonly Need[] {
-  switch (operation.kind) {
-    case "openSession":
-      return [];
-    case "setting":
-    case "resetClock":
-      return [{ permission: "operate", start: undefined }];
-    case "list": {
-      const watched = (operation.watched ?? []).map(({ key }): Need => ({ permission: "read", start: key }));
-      return [...operation.operations.flatMap(needsOfListed), ...watched];
-    }
-    default:
-      return needsOfListed(operation);
-  }
-}
-
 export function needsOfListed(operation: ListedOperation): readonly Need[] {
-  if (operation.kind === "read") return [{ permission: "read", start: operation.key }];
-  if (operation.kind !== "batch") return [needOf(operation)];
-  const { changes, order } = operation;
-  if (order === undefined) return changes.map(needOf);
-  return Array.from(order, (index) => needOf(defined(changes[index], "batch: each index names a change")));
-}
-
-function needOf(change: Change): Need {
-  const { kind, key } = change;
-  return {
-    permission: kind === "add" || kind === "resolveHold" || kind === "resizeHold" ? "count" : "write",
-    start: key,
-    change,
-  };
+  return definitionOf(operation).needs(operation);
 }
 
 export function needsOfQuery(query: Query): readonly Need[] {

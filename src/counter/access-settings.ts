@@ -1,7 +1,8 @@
 /** The cluster settings that hold the access rules, and how to find a change of these rules in the log. */
 
 import { decodePayload } from "./codec.ts";
-import type { Operation } from "./types.ts";
+import type { Operation } from "./operations/all.ts";
+import { SETTING_TAG } from "./operations/setting.ts";
 import { MalformedBytes } from "./wire.ts";
 
 /**
@@ -15,8 +16,7 @@ export const TOKEN_SETTING = "token:";
  */
 export const ACCESS_SETTING = "access";
 
-/** The tag of a setting operation, and the MessagePack type bytes of arrays with 2 to 4 elements (see codec.ts). */
-const SETTING_TAG = 13;
+/** The MessagePack type bytes of arrays with 2 to 4 elements. */
 const SHORT_ARRAY = { min: 0x92, max: 0x94 } as const;
 
 /** Whether the payload of a log entry may take a permission away. Creating a token does not. */

@@ -6,10 +6,11 @@
 import { NEWEST_VERSION } from "../base/index.ts";
 import { addsData } from "./admission.ts";
 import type { BundleTag } from "./bundle-tags.ts";
-import { decodePayload, distinctChanges, encodePayloadWith, payloadFormat, writeItem } from "./codec.ts";
+import { decodePayload, encodePayloadWith, payloadFormat, writeItem } from "./codec.ts";
 import type { Combined } from "./combiner.ts";
+import { distinctChanges } from "./operations/all.ts";
 import { hasPer } from "./period-choice.ts";
-import type { Payload } from "./types.ts";
+import type { PayloadHead } from "./types.ts";
 import { WireWriter } from "./wire-writer.ts";
 
 export interface Bundle extends Omit<Combined, "items"> {
@@ -40,7 +41,7 @@ export function encodeBundle(combined: Combined): Bundle {
  * @param tags - identify the bundles that followers have forwarded. Only allowed from cluster version 4 on.
  */
 export function joinBundles(
-  head: Omit<Payload, "items">,
+  head: PayloadHead,
   bundles: readonly Bundle[],
   tags: readonly BundleTag[] = [],
 ): Uint8Array {

@@ -7,12 +7,15 @@
  * that the commands on one key keep their order and get increasing revisions.
  */
 
-import { assert, assertNever, defined } from "../base/index.ts";
-import { isPlain, optionBytes } from "./add.ts";
+import { assert, defined } from "../base/index.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
-import { distinctChanges } from "./codec.ts";
-import { hasPer, perBytes, periodsNeeded, resolvedBytes } from "./period-choice.ts";
-import type { Change, Command, Item, ItemOutcome, Operation, Outcome } from "./types.ts";
+import type { Command, Item } from "./commands.ts";
+import { isPlain } from "./operations/add.ts";
+import { definitionOf, distinctChanges } from "./operations/all.ts";
+import { periodsNeeded } from "./operations/changes.ts";
+import { ITEM_BYTES } from "./operations/fields.ts";
+import { hasPer } from "./period-choice.ts";
+import type { ItemOutcome, Outcome } from "./types.ts";
 import { utf8Bytes } from "./validate.ts";
 
 /** Locates the outcome of a command: the index of its item, and its offset if the item is a run of combined adds. */
@@ -42,9 +45,6 @@ export interface Combined {
 
 /** A run to which further adds can be joined. */
 type OpenRun = Extract<Item, { readonly kind: "run" }> & { count: number };
-
-/** An upper bound for the encoded size of an item or a change, not counting its strings. */
-const ITEM_BYTES = 48;
 
 export class Combiner {
   #items: Item[] = [];
@@ -80,7 +80,7 @@ export class Combiner {
       return this.#addToRun(operation.key, operation.by, times);
     assert(times === 1, "combiner: only a plain add is repeated");
     if (operation.kind === "resetClock") this.#resetsClock = true;
-    for (const key of keysRead(operation)) this.#open.delete(key);
+    for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
       if (!hasPer(change)) this.#open.delete(change.key);
       else {
@@ -164,64 +164,7 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   return { kind: "refused", ...refusal, position: 0, replayed: false };
 }
 
-/** The keys that an operation reads or watches without changing them. */
-function keysRead(operation: Operation): readonly string[] {
-  if (operation.kind === "read") return [operation.key];
-  if (operation.kind !== "list") return [];
-  return [...operation.operations.flatMap(keysRead), ...(operation.watched ?? []).map(({ key }) => key)];
-}
-
 function commandBytes({ operation, idempotency, tenant = "" }: Command): number {
   const keyBytes = idempotency?.kind === "key" ? utf8Bytes(idempotency.key) : 0;
-  return ITEM_BYTES + keyBytes + tenant.length + operationBytes(operation);
-}
-
-function operationBytes(operation: Operation): number {
-  switch (operation.kind) {
-    case "openSession":
-    case "resetClock":
-      return 0;
-    case "setting":
-      return utf8Bytes(operation.name) + utf8Bytes(operation.value ?? "");
-    case "read":
-      return keyBytes(operation);
-    case "list":
-      return sum(operation.operations, operationBytes) + sum(operation.watched ?? [], keyBytes);
-    case "batch":
-      // A repeated change is encoded in a byte or two, but takes as long to apply as any other change. Counting it at
-      // full size means that a limit on bytes also limits the work.
-      return sum(operation.changes, changeBytes) + ITEM_BYTES * (operation.order?.length ?? 0);
-    default:
-      return changeBytes(operation);
-  }
-}
-
-function sum<T>(parts: readonly T[], bytesOf: (part: T) => number): number {
-  let bytes = 0;
-  for (const part of parts) bytes += bytesOf(part);
-  return bytes;
-}
-
-function keyBytes({ key }: { readonly key: string }): number {
-  return ITEM_BYTES + utf8Bytes(key);
-}
-
-function changeBytes(change: Change): number {
-  switch (change.kind) {
-    case "add":
-      return keyBytes(change) + optionBytes(change);
-    case "set":
-    case "delete":
-    case "expire":
-      return keyBytes(change);
-    case "resolveHold":
-    case "resizeHold": {
-      const { id, per, resolved = [] } = change;
-      // The change may need two periods in the log entry: the current and the previous one.
-      const periodBytes = (per === undefined ? 0 : 2 * perBytes(per)) + resolvedBytes(resolved);
-      return keyBytes(change) + utf8Bytes(id) + periodBytes;
-    }
-    default:
-      return assertNever(change);
-  }
+  return ITEM_BYTES + keyBytes + tenant.length + definitionOf(operation).bytes(operation);
 }

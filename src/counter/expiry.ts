@@ -2,15 +2,15 @@
 
 import { defined } from "../base/index.ts";
 import { ownerOf } from "./id-sets.ts";
-import type { Transaction } from "./transaction.ts";
+import type { OpenCounter } from "./open-counters.ts";
+import type { CounterTransaction, Transaction } from "./transaction.ts";
 import type { Expiry, ExpiryRow } from "./types.ts";
 import { clampToInt64 } from "./validate.ts";
-import type { OpenCounter } from "./write-set.ts";
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 
 /** Converts an expiry to a timestamp, ms since 1970. A TTL starts at the time of the current log entry. */
-export function expiryTime({ totals }: Transaction, expiry: Expiry): number {
+export function expiryTime({ totals }: CounterTransaction, expiry: Expiry): number {
   return "at" in expiry ? expiry.at : totals.time + expiry.afterMs;
 }
 
@@ -39,7 +39,7 @@ export function removeExpired(transaction: Transaction, budget: number): void {
  * and `max` of the original add do not apply, and the new value is clamped to 64 bits.
  */
 export function releaseHold(
-  { writeSet, totals }: Transaction,
+  { writeSet, totals }: CounterTransaction,
   counter: OpenCounter,
   { hold }: ExpiryRow,
   revision: number,
@@ -48,9 +48,4 @@ export function releaseHold(
   writeSet.write(counter, clampToInt64(counter.value - by), revision);
   writeSet.putId(counter, id, { isPresent: false, hold: undefined });
   totals.holdsEnded++;
-}
-
-export function expiryParts(expiry: Expiry | undefined): (number | string)[] {
-  if (expiry === undefined) return ["never", 0];
-  return "at" in expiry ? ["at", expiry.at] : ["after", expiry.afterMs];
 }

@@ -4,20 +4,14 @@
  */
 
 import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
-import { outcomeRowHash, sessionResponse, sessionRowHash } from "./digest.ts";
-import { fingerprintOf } from "./fingerprint.ts";
+import type { IdempotencyToken } from "./commands.ts";
+import { outcomeRowHash, sessionResponse } from "./digest.ts";
+import { fingerprintOf, type Operation, perform } from "./operations/all.ts";
 import { decodeOutcome, encodeOutcome, isBeforeReset, OutcomeMismatch } from "./outcome-codec.ts";
 import { sessionBytes } from "./session-responses.ts";
+import { liveSession } from "./sessions.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
-import type {
-  IdempotencyToken,
-  Limits,
-  Operation,
-  Outcome,
-  RememberedOutcome,
-  SessionRow,
-  Totals,
-} from "./types.ts";
+import type { Limits, Outcome, RememberedOutcome, Totals } from "./types.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
 /**
@@ -26,10 +20,9 @@ import type { WorkingSet } from "./working-set/working-set.ts";
  */
 export function performKeyed(
   transaction: Transaction,
-  request: { readonly key: string; readonly operation: Operation },
-  perform: (transaction: Transaction, operation: Operation) => Outcome,
+  request: { readonly key: string; readonly tenant: string | undefined; readonly operation: Operation },
 ): Outcome {
-  const { key, operation } = request;
+  const { key, tenant, operation } = request;
   const fingerprint = fingerprintOf(operation);
   const known = remembered(transaction, key);
   if (known !== undefined) {
@@ -41,7 +34,7 @@ export function performKeyed(
     const detail = "The memory for idempotency keys is full of keys that are too young to be forgotten.";
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
-  const outcome = perform(transaction, operation);
+  const outcome = perform(transaction, operation, tenant);
   if (isRemembered(outcome))
     remember(transaction, {
       key,
@@ -143,7 +136,6 @@ export function performInSession(
     readonly tenant: string | undefined;
     readonly operation: Operation;
   },
-  perform: (transaction: Transaction, operation: Operation) => Outcome,
 ): Outcome {
   const { token, tenant, operation } = request;
   const found = liveSession(transaction, token.session);
@@ -171,7 +163,7 @@ export function performInSession(
       "This session remembers too many bytes of responses. Retry when earlier requests are answered.";
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
-  const outcome = perform(transaction, operation);
+  const outcome = perform(transaction, operation, tenant);
   if (isRemembered(outcome)) {
     session.outcomes.set(
       token.seq,
@@ -187,99 +179,12 @@ function isFull({ format, limits }: Transaction, session: OpenSessionRow): boole
   return format >= 3 && sessionBytes(session) >= limits.sessionBytesMax;
 }
 
-function liveSession(transaction: Transaction, id: number): OpenSessionRow | undefined {
-  const open = transaction.sessions.get(id);
-  if (open !== undefined) return open;
-  const stored = transaction.table.sessionRows.get(id);
-  if (stored === undefined) return undefined;
-  if (isSessionExpired(transaction, stored)) {
-    removeSession(transaction, stored);
-    return undefined;
-  }
-  const { tenant, usedAt, firstUnanswered } = stored;
-  const outcomes = new Map(stored.outcomes);
-  const session: OpenSessionRow = { id, tenant, stored, usedAt, firstUnanswered, outcomes, changed: false };
-  transaction.sessions.set(id, session);
-  return session;
-}
-
 function use(transaction: Transaction, session: OpenSessionRow, firstUnanswered: number): void {
   session.changed = true;
   session.usedAt = transaction.now;
   if (firstUnanswered === session.firstUnanswered) return;
   session.firstUnanswered = firstUnanswered;
   for (const seq of session.outcomes.keys()) if (seq < firstUnanswered) session.outcomes.delete(seq);
-}
-
-/** Opens a session. At `sessionsMax`, evicts a session that has been idle for `floorMs`, or else refuses. */
-export function openSession(transaction: Transaction, tenant: string | undefined): Outcome {
-  const { totals } = transaction;
-  if (totals.sessions >= transaction.limits.sessionsMax && !evictSession(transaction)) {
-    const detail = "There are too many client sessions, all in use.";
-    return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
-  }
-  totals.sessions++;
-  totals.sessionsOpened++;
-  const id = totals.sessionsOpened;
-  transaction.sessions.set(id, {
-    id,
-    tenant,
-    stored: undefined,
-    usedAt: transaction.now,
-    firstUnanswered: 0,
-    outcomes: new Map(),
-    changed: true,
-  });
-  return { kind: "done", results: [], session: id, replayed: false };
-}
-
-/** Removes the least recently used session if it was not used for `floorMs`. */
-function evictSession(transaction: Transaction): boolean {
-  // Write the sessions that this log entry has used first, or the table could pick one of them as the oldest.
-  storeSessions(transaction);
-  const oldest = transaction.table.sessionRows.oldest();
-  if (oldest === undefined || transaction.now - oldest.usedAt <= transaction.limits.floorMs) return false;
-  removeSession(transaction, oldest);
-  return true;
-}
-
-/** Removes at most `budget` expired sessions. Must run before the items of an entry. */
-export function expireSessions(transaction: Transaction, budget: number): void {
-  for (let left = budget; left > 0; left--) {
-    if (!isSessionExpired(transaction, { usedAt: transaction.table.sessionRows.usedSince })) return;
-    const oldest = transaction.table.sessionRows.oldest();
-    if (oldest === undefined || !isSessionExpired(transaction, oldest)) return;
-    removeSession(transaction, oldest);
-  }
-}
-
-function removeSession(transaction: Transaction, row: SessionRow): void {
-  const { table, totals } = transaction;
-  table.sessionRows.delete(row);
-  transaction.sessions.delete(row.id);
-  totals.digest = digestRemove(totals.digest, sessionRowHash(row));
-  totals.sessions--;
-}
-
-function isSessionExpired(transaction: Transaction, session: Pick<SessionRow, "usedAt">): boolean {
-  return transaction.now - session.usedAt > transaction.limits.windowMs;
-}
-
-/** Writes the changed sessions of the entry to the table. */
-export function storeSessions(transaction: Transaction): void {
-  const { table, totals } = transaction;
-  for (const session of transaction.sessions.values()) {
-    if (!session.changed) continue;
-    const { id, tenant, stored, usedAt, firstUnanswered } = session;
-    // Copy the outcomes, because later commands of this entry may change the session again.
-    const fields = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
-    const row: SessionRow = tenant === undefined ? fields : { ...fields, tenant };
-    if (stored !== undefined) totals.digest = digestRemove(totals.digest, sessionRowHash(stored));
-    table.sessionRows.put(row);
-    totals.digest = digestAdd(totals.digest, sessionRowHash(row));
-    session.stored = row;
-    session.changed = false;
-  }
 }
 
 function expired(detail: string): Outcome {

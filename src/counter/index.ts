@@ -46,32 +46,20 @@
  */
 
 export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
-export { isPlain } from "./add.ts";
-export {
-  addsData,
-  commandProblem,
-  commandVersion,
-  InvalidCommand,
-  LIST_BYTES_MAX,
-  listBytes,
-  listLength,
-  requiredVersion,
-} from "./admission.ts";
+export { addsData, commandProblem, commandVersion, InvalidCommand, requiredVersion } from "./admission.ts";
 export { applyPayload } from "./apply.ts";
 export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./bundle.ts";
 export { type BundleTag, readTags } from "./bundle-tags.ts";
 export {
-  changesOf,
   decodePayload,
-  EXPIRY_MS_MAX,
   encodePayload,
   hasClockReset,
-  LIST_MAX,
   packOperation,
   payloadFormat,
   unpackOperation,
 } from "./codec.ts";
 export { type Combined, Combiner, outcomeOf, type RepeatedCommand, type Ticket } from "./combiner.ts";
+export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
 export {
   counterRowHash,
@@ -85,6 +73,27 @@ export {
 export { entryPeriods } from "./entry-periods.ts";
 export { idSetName, NOTHING_LEFT } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
+export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
+export { changesOf, definitionOf, type Operation } from "./operations/all.ts";
+export { type Batch, BATCH_MAX } from "./operations/batch.ts";
+export type { Change } from "./operations/changes.ts";
+export type { Delete } from "./operations/delete.ts";
+export type { SetExpiry } from "./operations/expire.ts";
+export { EXPIRY_MS_MAX } from "./operations/fields.ts";
+export {
+  type List,
+  LIST_BYTES_MAX,
+  LIST_MAX,
+  listBytes,
+  type ListedOperation,
+  listLength,
+  type Watched,
+} from "./operations/list.ts";
+export type { Read } from "./operations/read.ts";
+export type { ResizeHold } from "./operations/resize-hold.ts";
+export type { ResolveHold } from "./operations/resolve-hold.ts";
+export type { SetValue } from "./operations/set.ts";
+export type { SetSetting } from "./operations/setting.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
 export {
   countOutcomes,
@@ -95,56 +104,30 @@ export {
   unpackOutcomes,
 } from "./outcome-columns.ts";
 export { findResolved } from "./period-choice.ts";
-export {
-  keyInPeriod,
-  PERIOD_UNITS,
-  type PeriodUnit,
-  periodBytes,
-  perOf,
-} from "./periods.ts";
+export { keyInPeriod, PERIOD_UNITS, periodBytes, type PeriodUnit, perOf } from "./periods.ts";
 export { ScratchView } from "./scratch.ts";
 export { unpackResponses } from "./session-responses.ts";
 export { tenantProblem, withTenant } from "./tenants.ts";
 export {
-  type Add,
-  type Batch,
-  type Change,
   type Changed,
-  type Command,
   type CounterRow,
-  type DecodedPayload,
-  type Delete,
   EMPTY_TOTALS,
   type ExpectedRevision,
   type Expiry,
   type ExpiryRow,
-  type IdempotencyToken,
-  type Item,
   type ItemOutcome,
   LIMITS,
   type Limits,
-  type List,
-  type ListedOperation,
-  type Operation,
   type Outcome,
-  type Payload,
   type Period,
   type PeriodChoice,
-  type Read,
   type RefusalCode,
   type RememberedOutcome,
-  type ResizeHold,
-  type ResolveHold,
   type SessionRow,
-  type SetExpiry,
-  type SetSetting,
   type SettingRow,
-  type SetValue,
   type Totals,
-  type Watched,
 } from "./types.ts";
 export {
-  BATCH_MAX,
   hasLoneSurrogate,
   idempotencyKeyProblem,
   idProblem,

@@ -12,12 +12,14 @@
  */
 
 import { defined } from "../base/index.ts";
-import { changesOf } from "./codec.ts";
+import { changesOf, type Operation } from "./operations/all.ts";
+import type { Change } from "./operations/changes.ts";
+import type { Read } from "./operations/read.ts";
 import { hasPer } from "./period-choice.ts";
-import type { Change, Changed, Operation, Outcome, Read, RefusalCode } from "./types.ts";
+import type { Changed, Outcome, RefusalCode } from "./types.ts";
+import { WireWriter } from "./wire-writer.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes } from "./wire.ts";
-import { WireWriter } from "./wire-writer.ts";
 
 const OUTCOME_FORMAT = 1;
 
@@ -126,9 +128,8 @@ function writeDone(
   if (hasExpiries) for (const { expiresAt } of results) out.value(expiresAt);
   if (length > 6) startOptionalArray(out, keys);
   if (keys > 0)
-    for (let at = 0; at < changes.length; at++)
-      if (hasPer(changes[at] as Change))
-        out.string(defined(results[at], "outcome: each change has a result").key);
+    for (const [at, change] of changes.entries())
+      if (hasPer(change)) out.string(defined(results[at], "outcome: each change has a result").key);
   if (holds > 0) writeHolds(out, results, holds);
 }
 

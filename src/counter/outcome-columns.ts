@@ -19,8 +19,10 @@
  */
 
 import { assert, defined } from "../base/index.ts";
-import { changesOf } from "./codec.ts";
-import type { Changed, Item, ItemOutcome, MetLimit, Outcome, RefusalCode } from "./types.ts";
+import type { Item } from "./commands.ts";
+import { changesOf } from "./operations/all.ts";
+import type { Changed, ItemOutcome, MetLimit, Outcome, RefusalCode } from "./types.ts";
+import type { Draft } from "./wire.ts";
 
 export interface PackedOutcomes {
   readonly records: ArrayBuffer;
@@ -38,7 +40,6 @@ export interface OutcomeCounts {
   revisions: number;
 }
 
-type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
 type RunOutcome = Extract<ItemOutcome, { readonly kind: "run" }>;
 type Done = Extract<Outcome, { readonly kind: "done" }>;
 type Refused = Extract<Outcome, { readonly kind: "refused" }>;

@@ -2,10 +2,8 @@
 
 import { defined, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
 import { keyInPeriod, periodBytes } from "./periods.ts";
-import type { CommandRefusal, Transaction } from "./transaction.ts";
-import type { Add, Change, Operation, Period, PeriodChoice, ResizeHold, ResolveHold } from "./types.ts";
-
-type PeriodicChange = Add | ResolveHold | ResizeHold;
+import type { CommandRefusal, CounterTransaction } from "./transaction.ts";
+import type { KeyedChange, Period, PeriodChoice } from "./types.ts";
 
 /** In a log entry's table of periods, "previous day utc" is the day before "day utc". */
 export const PREVIOUS_PREFIX = "previous ";
@@ -15,18 +13,12 @@ export const CLOCK_SKEW: CommandRefusal = {
   detail: "The node's clock is too far from the cluster's time to find the period.",
 };
 
-export function hasPer(operation: Operation): operation is PeriodicChange & { readonly per: string } {
-  return (operation as PeriodChoice).per !== undefined;
-}
-
-/** The names of the periods that the leader must add to the log entry for this change. */
-export function periodsNeeded({ kind, per, resolved }: PeriodicChange): string[] {
-  if (per === undefined || resolved !== undefined) return [];
-  return kind === "add" ? [per] : [per, PREVIOUS_PREFIX + per];
+export function hasPer(change: KeyedChange): boolean {
+  return change.per !== undefined;
 }
 
 /** The period of the event or of the log entry. Undefined without `per`, or if the resolved periods miss the entry's time. */
-export function currentPeriod(transaction: Transaction, choice: PeriodChoice): Period | undefined {
+export function currentPeriod(transaction: CounterTransaction, choice: PeriodChoice): Period | undefined {
   const { per, at, resolved } = choice;
   if (per === undefined) return undefined;
   if (resolved === undefined) return namedPeriod(transaction, per);
@@ -34,7 +26,7 @@ export function currentPeriod(transaction: Transaction, choice: PeriodChoice): P
 }
 
 /** The periods in which a hold is searched: the current and the previous period, or only the period of an event. */
-function holdPeriods(transaction: Transaction, choice: PeriodChoice): readonly Period[] {
+function holdPeriods(transaction: CounterTransaction, choice: PeriodChoice): readonly Period[] {
   const { per, at, resolved } = choice;
   if (per === undefined) return [];
   if (resolved !== undefined)
@@ -42,7 +34,7 @@ function holdPeriods(transaction: Transaction, choice: PeriodChoice): readonly P
   return [namedPeriod(transaction, per), namedPeriod(transaction, PREVIOUS_PREFIX + per)];
 }
 
-function namedPeriod({ periods }: Transaction, name: string): Period {
+function namedPeriod({ periods }: CounterTransaction, name: string): Period {
   return defined(periods?.get(name), "apply: an entry names the periods of its commands");
 }
 
@@ -53,10 +45,15 @@ export function findResolved(resolved: readonly Period[], time: number): Period[
 }
 
 /** The keys of all counters that a change may use. */
-export function candidateKeys(transaction: Transaction, change: Change): string[] {
+export function candidateKeys(
+  transaction: CounterTransaction,
+  change: KeyedChange,
+  { usesPreviousPeriod }: { readonly usesPreviousPeriod?: true },
+): string[] {
   if (!hasPer(change)) return [change.key];
-  const periods =
-    change.kind === "add" ? [currentPeriod(transaction, change)] : holdPeriods(transaction, change);
+  const periods = usesPreviousPeriod
+    ? holdPeriods(transaction, change)
+    : [currentPeriod(transaction, change)];
   return periods.flatMap((period) => (period === undefined ? [] : [keyInPeriod(change.key, period)]));
 }
 

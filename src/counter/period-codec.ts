@@ -1,4 +1,4 @@
-/** Encodes and decodes the fields that select the period of a change. codec.ts describes the format. */
+/** The fields that select the period of a change: `per?, [name, until, name, until, ...]?, at?`. */
 
 import type { Period, PeriodChoice } from "./types.ts";
 import * as wire from "./wire.ts";

@@ -3,15 +3,15 @@
  * must be equal on all nodes, so do not reword them.
  */
 
-import type { CommandRefusal, Transaction } from "./transaction.ts";
+import type { OpenCounter } from "./open-counters.ts";
+import type { CommandRefusal, CounterTransaction } from "./transaction.ts";
 import type { Changed, ExpectedRevision, Period } from "./types.ts";
-import type { OpenCounter } from "./write-set.ts";
 
 /**
  * The revision for a change to `counter`. A command gives each counter at most one new revision.
  * @param base - the latest revision before the command.
  */
-export function nextRevision(transaction: Transaction, counter: OpenCounter, base: number): number {
+export function nextRevision(transaction: CounterTransaction, counter: OpenCounter, base: number): number {
   if (counter.revision > base) return counter.revision;
   transaction.totals.revision++;
   return transaction.totals.revision;
@@ -23,7 +23,7 @@ export function currentRevision(counter: OpenCounter): number {
 }
 
 /** The result of a change. If the change set an expiry that has already passed, this also removes the counter. */
-export function changedTo({ writeSet, totals }: Transaction, counter: OpenCounter): Changed {
+export function changedTo({ writeSet, totals }: CounterTransaction, counter: OpenCounter): Changed {
   const { revision, expiry } = counter;
   const result = toResult(counter, revision, true);
   if (expiry !== undefined && expiry <= totals.time) writeSet.expire(counter, revision);
@@ -46,7 +46,7 @@ function toResult({ key, value, expiry }: OpenCounter, revision: number, changed
 
 /** Adds the hold that the ID has now, if any, to a result. */
 export function withHold(
-  { writeSet }: Transaction,
+  { writeSet }: CounterTransaction,
   counter: OpenCounter,
   id: string,
   result: Changed,
@@ -67,6 +67,10 @@ export function eventTooLate({ name }: Period): CommandRefusal {
 export function overflow(value: bigint, by: bigint): CommandRefusal {
   const detail = `The counter is at ${value}; adding ${by} would leave the signed 64-bit range.`;
   return { code: "COUNTER_OVERFLOW", detail };
+}
+
+export function isAt(counter: OpenCounter, expected: ExpectedRevision): boolean {
+  return expected === "any" ? counter.exists : expected === currentRevision(counter);
 }
 
 export function mismatch(counter: OpenCounter, expected: ExpectedRevision): CommandRefusal {

@@ -3,28 +3,15 @@
  * compute their effects before anything is proposed. It knows nothing of `once` IDs, holds or periods.
  */
 
-import { perform } from "./apply.ts";
-import { EXPIRY_MS_MAX } from "./codec.ts";
-import type { Transaction } from "./transaction.ts";
-import type { Change, CounterRow, ListedOperation, OpenTotals, Outcome } from "./types.ts";
-import type { WorkingSet } from "./working-set/working-set.ts";
-import { type OpenCounter, WriteSet } from "./write-set.ts";
+import { InvariantViolation, NEWEST_FORMATS } from "../base/index.ts";
+import { type OpenCounter, OpenCounters } from "./open-counters.ts";
+import type { Change } from "./operations/changes.ts";
+import { EXPIRY_MS_MAX } from "./operations/fields.ts";
+import { listedDefinition, type ListedOperation } from "./operations/list.ts";
+import type { CounterTransaction } from "./transaction.ts";
+import type { CounterRow, Outcome } from "./types.ts";
 
-/** A write set that takes its counters from a function. It has no table, and is never finished. */
-class DetachedWriteSet extends WriteSet {
-  readonly #load: (key: string) => OpenCounter;
-
-  constructor(totals: OpenTotals, load: (key: string) => OpenCounter) {
-    super({} as WorkingSet, totals, 0);
-    this.#load = load;
-  }
-
-  override at(key: string): OpenCounter {
-    return this.#load(key);
-  }
-}
-
-export class ScratchView {
+export class ScratchView extends OpenCounters {
   /** The keys outside the view that were used. Their counters were taken to be absent, so all later results are guesses. */
   readonly missing: Set<string> = new Set();
   /** The keys that were used since {@link begin}. */
@@ -33,22 +20,24 @@ export class ScratchView {
   readonly #counters = new Map<string, OpenCounter>();
   /** The state of each used counter at the last {@link begin} before a key was missing. */
   readonly #before = new Map<OpenCounter, OpenCounter>();
-  readonly #transaction: Transaction;
+  readonly #transaction: CounterTransaction;
 
   /** @param rows - the counters as of `time`. A counter that does not exist has revision 0. */
   constructor(rows: readonly CounterRow[], time: number) {
+    super();
     this.#rows = rows;
     let revision = 0;
     for (const row of rows) {
       this.#counters.set(row.key, openCounter(row));
       revision = Math.max(revision, row.revision);
     }
-    const totals = { time, revision, ends: 0, holdsEnded: 0 } as OpenTotals;
-    const writeSet: WriteSet = new DetachedWriteSet(totals, (key) => this.#load(key));
-    this.#transaction = { format: 2, totals, writeSet } as Transaction;
+    // Only the net effect is replicated, so a script can follow the newest rules whatever the cluster's version.
+    const format = NEWEST_FORMATS.payload;
+    const totals = { time, revision, ends: 0, holdsEnded: 0 };
+    this.#transaction = { format, periods: undefined, totals, writeSet: this };
   }
 
-  #load(key: string): OpenCounter {
+  at(key: string): OpenCounter {
     let counter = this.#counters.get(key);
     if (counter === undefined) {
       counter = openCounter({ key, value: 0n, revision: 0 });
@@ -60,8 +49,12 @@ export class ScratchView {
     return counter;
   }
 
+  protected storedId(): never {
+    throw new InvariantViolation("scratch: no command of a script uses a once ID");
+  }
+
   perform(operation: ListedOperation): Outcome {
-    return perform(this.#transaction, operation);
+    return listedDefinition(operation).apply(this.#transaction, operation);
   }
 
   /** Begins a job. A job takes effect only if no key is {@link missing} at its end. */

@@ -1,6 +1,6 @@
 /** Tenants: groups of clients whose idempotency keys and sessions are private. */
 
-import type { Command } from "./types.ts";
+import type { Command } from "./commands.ts";
 
 /**
  * Separates the tenant from the idempotency key in a stored key. Neither may contain this character, so a stored key

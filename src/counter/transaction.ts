@@ -1,12 +1,14 @@
 /** The working state while one log entry is applied: its time, the totals, and the counters changed so far. */
 
 import { assert, type PayloadFormat } from "../base/index.ts";
+import type { OpenCounters } from "./open-counters.ts";
 import type {
+  Changed,
   Limits,
   MetLimit,
   OpenTotals,
   Outcome,
-  Payload,
+  PayloadHead,
   RefusalCode,
   SessionResponse,
   SessionRow,
@@ -14,11 +16,17 @@ import type {
 import type { WorkingSet } from "./working-set/working-set.ts";
 import { WriteSet } from "./write-set.ts";
 
-export interface Transaction {
+/** All that an operation on counters may use. Both a log entry and a script's `ScratchView` provide it. */
+export interface CounterTransaction {
+  readonly format: PayloadFormat;
+  readonly periods: PayloadHead["periods"];
+  readonly totals: Pick<OpenTotals, "time" | "revision" | "ends" | "holdsEnded">;
+  readonly writeSet: OpenCounters;
+}
+
+export interface Transaction extends CounterTransaction {
   readonly table: WorkingSet;
   readonly limits: Limits;
-  readonly format: PayloadFormat;
-  readonly periods: Payload["periods"];
   /** The log time of this entry: the sum of `Payload.elapsed` over all entries up to and including this one, ms. */
   readonly now: number;
   readonly totals: OpenTotals;
@@ -28,7 +36,7 @@ export interface Transaction {
 
 export function beginTransaction(
   table: WorkingSet,
-  { format: timedFormat, elapsed, time = 0, periods }: Omit<Payload, "items">,
+  { format: timedFormat, elapsed, time = 0, periods }: PayloadHead,
   limits: Limits,
 ): Transaction {
   const format = timedFormat ?? 1;
@@ -60,6 +68,10 @@ export interface CommandRefusal {
    */
   readonly detail: string;
   readonly limit?: MetLimit;
+}
+
+export function done(results: readonly Changed[]): Outcome {
+  return { kind: "done", results, replayed: false };
 }
 
 export function refused({ code, detail, limit }: CommandRefusal, position: number = 0): Outcome {

@@ -1,4 +1,4 @@
-/** Commands, outcomes, and the rows that the state machine stores. */
+/** The values that operations share, their outcomes, and the rows that the state machine stores. */
 
 import {
   assert,
@@ -29,39 +29,9 @@ export interface PeriodChoice {
   readonly resolved?: readonly Period[];
 }
 
-/** Add `by` to a counter; an absent counter counts as 0. With `per`, a TTL starts at the end of the period. */
-export interface Add extends PeriodChoice {
-  readonly kind: "add";
+/** The fields that every change has. */
+export interface KeyedChange extends PeriodChoice {
   readonly key: string;
-  readonly by: bigint;
-  /** The add is refused with LIMIT_REACHED if the result would be lower than this. */
-  readonly min?: bigint;
-  /** The add is refused with LIMIT_REACHED if the result would be higher than this. */
-  readonly max?: bigint;
-  /**
-   * Adds as much as `min` and `max` allow, possibly nothing, instead of refusing. At least one of these limits must be
-   * set. A counter outside the limits changes only if the add brings it back inside. The add can still overflow if no
-   * limit is set in the direction that it moves.
-   */
-  readonly saturate?: true;
-  /**
-   * A deduplication ID of 1 to 512 bytes of UTF-8: the counter applies only the first add with this ID. An add with a
-   * new ID creates the counter even if `by` is 0, so that an ID never exists without its counter. If a saturating add
-   * adds nothing, the ID is not recorded and may count later.
-   */
-  readonly once?: string;
-  /**
-   * Sets the counter's expiry if the counter has none. With `renews`, replaces an existing expiry too.
-   *
-   * With `holds`, the add itself expires instead of the counter, and is called a hold. On expiry, its amount is
-   * subtracted again and its `once` ID is forgotten. If a hold with this ID exists, `renews` moves that hold's expiry.
-   */
-  readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
-  /**
-   * Follows Redis's INCREX. An ordinary add checks only the limit that it moves towards; a strict add checks both. Adding 0
-   * creates the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
-   */
-  readonly strict?: true;
 }
 
 /** A span of time that has its own counter, such as a day in a time zone. */
@@ -72,170 +42,11 @@ export interface Period {
   readonly until: number;
 }
 
-/** Sets the value of a counter. This removes its expiry, unless `expiry` or `keepExpiry` is given. */
-export interface SetValue {
-  readonly kind: "set";
-  readonly key: string;
-  readonly value: bigint;
-  readonly expiry?: Expiry;
-  readonly keepExpiry?: true;
-  /** The change is refused with REVISION_MISMATCH if the counter has a different revision. */
-  readonly ifRevision?: ExpectedRevision;
-}
-
-/**
- * Removes a counter and its deduplication (`once`) IDs. Deleting a counter that does not exist succeeds and changes
- * nothing.
- */
-export interface Delete {
-  readonly kind: "delete";
-  readonly key: string;
-  readonly ifRevision?: ExpectedRevision;
-}
-
-/** Changes the expiry of a counter, but not its value. Refused with COUNTER_NOT_FOUND if the counter does not exist. */
-export interface SetExpiry {
-  readonly kind: "expire";
-  readonly key: string;
-  /** Undefined removes the expiry. */
-  readonly expiry: Expiry | undefined;
-  readonly ifRevision?: ExpectedRevision;
-  /**
-   * A condition like those of Redis's EXPIRE, refused with REVISION_MISMATCH if it fails. `none`: the counter has no
-   * expiry. `some`: it has one. `later` and `earlier` compare the new expiry with the current one, where no expiry
-   * counts as infinitely late. `sooner` is `some` and `earlier` together.
-   */
-  readonly ifExpiry?: "none" | "some" | "later" | "earlier" | "sooner";
-}
-
-/**
- * Confirms or releases a hold, which is a temporary add. Confirming makes the add permanent, and releasing undoes it.
- * Refused with HOLD_NOT_FOUND if there is no such hold. With `per`, the hold may be in the current or the previous period.
- */
-export interface ResolveHold extends PeriodChoice {
-  readonly kind: "resolveHold";
-  readonly key: string;
-  readonly id: string;
-  readonly confirms: boolean;
-  /** Only for a confirmation: the part of the held amount that stays. The rest is released. */
-  readonly by?: bigint;
-}
-
-/** Changes the amount of a hold. The difference is added to the counter, within `min` and `max`. */
-export interface ResizeHold extends PeriodChoice {
-  readonly kind: "resizeHold";
-  readonly key: string;
-  readonly id: string;
-  /** The new amount of the hold. */
-  readonly by: bigint;
-  readonly min?: bigint;
-  readonly max?: bigint;
-  /** The new expiry of the hold. By default the expiry does not change. */
-  readonly expiry?: Expiry;
-}
-
 /** The revision that a counter must have. 0 means that the counter must not exist, and "any" that it must exist. */
 export type ExpectedRevision = number | "any";
 
-export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold | ResizeHold;
-
-/** 1 to 1,000 changes that are applied in order, all or none. `changesOf` lists them one by one. */
-export interface Batch {
-  readonly kind: "batch";
-  /** The changes in order. If `order` is set, only the distinct changes, in the order of their first use. */
-  readonly changes: readonly Change[];
-  /** Set only if a change repeats: the sequence of the batch, as indexes into `changes`. */
-  readonly order?: Uint16Array<ArrayBuffer>;
-}
-
-/**
- * Opens a client session. The outcome has the session's id. Refused with IDEMPOTENCY_CAPACITY if there are too many
- * sessions.
- */
-export interface OpenSession {
-  readonly kind: "openSession";
-}
-
-/** Reads a counter between the other operations of a list. */
-export interface Read {
-  readonly kind: "read";
-  readonly key: string;
-}
-
-/** Operations that run in order and independently: a refused one does not undo the others. */
-export interface List {
-  readonly kind: "list";
-  readonly operations: readonly ListedOperation[];
-  /**
-   * The revisions that counters must have, as with Redis's WATCH; 0 means that the counter must not exist. If any
-   * revision differs, the whole list is refused with REVISION_MISMATCH.
-   */
-  readonly watched?: readonly Watched[];
-}
-
-export type ListedOperation = Change | Batch | Read;
-
-export interface Watched {
-  readonly key: string;
-  readonly revision: number;
-}
-
-/**
- * Changes a cluster setting: a named text that the state machine stores for other parts of the program. A setting has
- * no revision. `settingTooLong` limits the length of names and values.
- */
-export interface SetSetting {
-  readonly kind: "setting";
-  readonly name: string;
-  /** Undefined removes the setting. */
-  readonly value: string | undefined;
-  /** The change is refused with REVISION_MISMATCH if a setting with this name exists. */
-  readonly ifAbsent?: true;
-}
-
-/**
- * Sets the cluster time back to `Payload.resetTo`, at the end of the log entry. Refused with CLOCK_SKEW while expired
- * rows remain, or if the entry has no such time. Its outcome is never remembered, because repeating it is harmless.
- */
-interface ResetClock {
-  readonly kind: "resetClock";
-}
-
-export type Operation = ListedOperation | List | OpenSession | SetSetting | ResetClock;
-
-/**
- * Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome
- * again.
- */
-export type IdempotencyToken =
-  /** An idempotency key, chosen by the client: 1 to 255 characters. */
-  | { readonly kind: "key"; readonly key: string }
-  /**
-   * A request number in a client session. The client never repeats numbers below `firstUnanswered`, so their outcomes
-   * are forgotten.
-   */
-  | {
-      readonly kind: "session";
-      readonly session: number;
-      readonly seq: number;
-      readonly firstUnanswered: number;
-    };
-
-export interface Command {
-  readonly operation: Operation;
-  readonly idempotency?: IdempotencyToken;
-  /**
-   * The tenant that owns the command's idempotency key or session, including a session that the command opens. Only
-   * commands of the same tenant can use them. Needs cluster version 4.
-   */
-  readonly tenant?: string;
-}
-
-/**
- * The contents of one log entry: a group of commands in order. Adds without options that add the same amount to the
- * same key are combined into one item, a `Run`. The results are the same as for separate adds.
- */
-export interface Payload {
+/** The fields of a log entry other than its items. */
+export interface PayloadHead {
   /**
    * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
    * and `max` both apply to every add, whatever its sign. Formats from 3 on enforce `Limits.sessionBytesMax`, refuse an add
@@ -249,31 +60,10 @@ export interface Payload {
    * `resetTo` moves the cluster time back.
    */
   readonly time?: number;
-  /** The time for the entry's {@link ResetClock}, by the wall clocks of a majority; only from cluster version 5 on. */
+  /** The time for the entry's `ResetClock`, by the wall clocks of a majority; only from cluster version 5 on. */
   readonly resetTo?: number | undefined;
   /** The periods that the items need, by their names in `periodsNeeded`. "day utc" is the day that contains `time`. */
   readonly periods?: ReadonlyMap<string, Period>;
-  readonly items: readonly Item[];
-}
-
-/** A payload as it is read from the log. */
-export interface DecodedPayload extends Omit<Payload, "items"> {
-  readonly items: readonly (Item | InvalidItem)[];
-}
-
-/** A known operation with an out-of-range field, which an earlier release let into the log. Every node refuses it. */
-export interface InvalidItem {
-  readonly kind: "invalid";
-  readonly reason: string;
-}
-
-export type Item = Run | { readonly kind: "command"; readonly command: Command };
-
-interface Run {
-  readonly kind: "run";
-  readonly key: string;
-  readonly by: bigint;
-  readonly count: number;
 }
 
 export interface Changed {

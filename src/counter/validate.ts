@@ -5,13 +5,8 @@
 
 import { INT64_MAX, INT64_MIN, KEY_BYTES_MAX } from "../base/index.ts";
 
-/** Maximum number of changes in a batch. */
-export const BATCH_MAX = 1_000;
 /** Maximum number of characters in an idempotency key. */
 const IDEMPOTENCY_KEY_MAX = 255;
-/** Maximum number of characters in the name and the value of a setting. */
-const SETTING_NAME_MAX = 255;
-const SETTING_VALUE_MAX = 4_096;
 const PRINTABLE_ASCII = /^[\x20-\x7e]+$/;
 
 /** Returns why the key is invalid, phrased to follow "The key", or undefined if it is valid. */
@@ -54,20 +49,6 @@ export function idempotencyKeyProblem(key: string): string | undefined {
   }
   if (!/^[\x20-\x7e]*$/.test(key)) return "must consist of printable ASCII characters";
   if (key.startsWith(" ") || key.endsWith(" ")) return "must not begin or end with a space";
-  return undefined;
-}
-
-/**
- * Returns why a setting's name or value is too long, or undefined. The state machine calls this, so the limits and
- * messages must be the same on all nodes.
- */
-export function settingTooLong(name: string, value: string): string | undefined {
-  if (name.length > SETTING_NAME_MAX) {
-    return `The name of a setting has at most ${SETTING_NAME_MAX} characters, not ${name.length}.`;
-  }
-  if (value.length > SETTING_VALUE_MAX) {
-    return `The value of a setting has at most ${SETTING_VALUE_MAX} characters, not ${value.length}.`;
-  }
   return undefined;
 }
 

@@ -21,6 +21,9 @@ export class MalformedBytes extends Error {
 
 export type Wire = number | bigint | string | boolean | null | undefined | Uint8Array | readonly Wire[];
 
+/** A value that is being decoded. Assigning its optional fields is much faster than spreading them. */
+export type Draft<T> = { -readonly [Field in keyof T]: T[Field] };
+
 // msgpackr's record extension is off, because it would make the bytes of a value depend on the values packed before it.
 const packr: Packr = new Packr({ useRecords: false, structuredClone: false });
 
@@ -57,7 +60,7 @@ export function wireString(value: string): Wire {
 }
 
 /** Drops trailing `undefined` values, and replaces any other `undefined` with null. */
-export function wireTuple(values: readonly Wire[]): Wire {
+export function wireTuple(values: readonly Wire[]): readonly Wire[] {
   let length = values.length;
   while (length > 0 && values[length - 1] === undefined) length--;
   return values.slice(0, length).map((value) => (value === undefined ? null : value));

@@ -3,60 +3,16 @@
 import { assert, digestAdd, digestRemove } from "../base/index.ts";
 import { expiryRowHash, idRowHash } from "./digest.ts";
 import { idSetName, NOTHING_LEFT } from "./id-sets.ts";
+import { type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
 import type { ExpiryRow, OpenTotals } from "./types.ts";
 import type { CounterRows } from "./working-set/counter-rows.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
 /**
- * The state of a `once` ID. `isPresent` and `hold` include the commands applied so far. `isStored` and `storedHold` are
- * what the table contains.
- */
-interface IdState {
-  readonly isPresent: boolean;
-  /** Set if the add with this ID is temporary (a hold): its amount is subtracted again when the hold expires. */
-  readonly hold: ExpiryRow | undefined;
-  readonly isStored: boolean;
-  readonly storedHold: ExpiryRow | undefined;
-}
-
-/** A counter as changed by the commands of the current log entry so far. Only {@link WriteSet} changes it. */
-export interface OpenCounter {
-  readonly key: string;
-  /** The counter's row in the working set. Until the entry is finished, the row has the state from before the entry. */
-  readonly slot: number;
-  /** Whether the counter existed before this log entry. */
-  readonly existed: boolean;
-  exists: boolean;
-  /** 0 if the counter does not exist. */
-  value: bigint;
-  /** The revision of the latest change, deletions included; 0 if there was none. */
-  revision: number;
-  /** Whether the counter was deleted during this log entry. If so, its `once` IDs in the table no longer count. */
-  cleared: boolean;
-  /** The `once` IDs that this log entry has changed. Reset when the counter is deleted. */
-  ids: Map<string, IdState> | undefined;
-  /** Whether the counter was removed because it expired. */
-  expired: boolean;
-  /** When the counter expires, ms since 1970; undefined if it has no expiry. */
-  expiry: number | undefined;
-  /** The name of the counter's ID set in the table, cached after the first lookup. */
-  set: string | undefined;
-}
-
-type Undo =
-  | { readonly kind: "row"; readonly counter: OpenCounter; readonly before: OpenCounter }
-  | {
-      readonly kind: "id";
-      readonly counter: OpenCounter;
-      readonly name: string;
-      readonly before: IdState | undefined;
-    };
-
-/**
  * A log entry looks each counter up once per command, and updates the counter's row once, however many commands change
- * it. The changes of a batch can be undone.
+ * it.
  */
-export class WriteSet {
+export class WriteSet extends OpenCounters {
   readonly #table: WorkingSet;
   readonly #rows: CounterRows;
   readonly #totals: OpenTotals;
@@ -65,8 +21,6 @@ export class WriteSet {
    * replicated behaviour. Each row knows its position here.
    */
   readonly #journal: OpenCounter[] = [];
-  /** The undo log of the batch that is being applied; undefined outside a batch. */
-  #undoLog: Undo[] | undefined;
   /** How many more deduplication (`once`) IDs of deleted counters this log entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
@@ -76,6 +30,7 @@ export class WriteSet {
    * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
    */
   constructor(table: WorkingSet, totals: OpenTotals, idsRemovable: number) {
+    super();
     this.#table = table;
     this.#rows = table.counterRows;
     this.#totals = totals;
@@ -110,81 +65,19 @@ export class WriteSet {
     rows.setJournalPosition(slot, this.#journal.length);
     this.#journal.push(counter);
     if (expiry !== undefined && expiry <= this.#totals.time) {
-      assert(this.#undoLog === undefined, "counter: expired counters are removed before a batch begins");
+      assert(!this.isInBatch, "counter: expired counters are removed before a batch begins");
       this.#totals.revision++;
       this.expire(counter, this.#totals.revision);
     }
     return counter;
   }
 
-  /** Removes a counter that has expired. */
-  expire(counter: OpenCounter, revision: number): void {
-    this.remove(counter, revision);
-    counter.expired = true;
-  }
-
-  /** Sets the value and revision of a counter, and creates the counter if it does not exist. */
-  write(counter: OpenCounter, value: bigint, revision: number): void {
-    assert(revision > 0, "counter: a change has a revision");
-    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
-    counter.exists = true;
-    counter.value = value;
-    counter.revision = revision;
-  }
-
-  /** Removes the counter and all its `once` IDs. */
-  remove(counter: OpenCounter, revision: number): void {
-    assert(counter.exists, "counter: only an existing counter is removed");
-    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
-    counter.exists = false;
-    counter.value = 0n;
-    counter.revision = revision;
-    counter.expiry = undefined;
-    counter.expired = false;
-    counter.cleared = true;
-    // Drop the map of IDs instead of emptying it, because undoing a refused batch restores the same map object.
-    counter.ids = undefined;
-  }
-
-  /** Sets or removes the counter's expiry. The caller must also call `write`, so that the change gets a revision. */
-  setExpiry(counter: OpenCounter, expiry: number | undefined): void {
-    assert(counter.exists, "counter: only an existing counter gets an expiry");
-    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
-    counter.expiry = expiry;
-  }
-
-  id(counter: OpenCounter, name: string): IdState {
-    const known = counter.ids?.get(name);
-    if (known !== undefined) return known;
+  protected storedId(counter: OpenCounter, name: string): IdState {
     const { idRows, expiryRows } = this.#table;
-    const isStored = !counter.cleared && counter.existed && idRows.has(this.#setOf(counter), name);
+    const isStored = idRows.has(this.#setOf(counter), name);
     const storedHold =
       isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
     return { isPresent: isStored, hold: storedHold, isStored, storedHold };
-  }
-
-  /**
-   * Records or removes a deduplication (`once`) ID. The caller must also call `write` for the counter, unless the only
-   * change is the expiry of a hold (a temporary add).
-   */
-  putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
-    assert(counter.exists, "counter: an ID belongs to a counter that exists");
-    const before = counter.ids?.get(name);
-    const { isStored, storedHold } = this.id(counter, name);
-    this.#undoLog?.push({ kind: "id", counter, name, before });
-    if (counter.ids === undefined) counter.ids = new Map();
-    counter.ids.set(name, { isPresent, hold, isStored, storedHold });
-  }
-
-  /** Runs `act`, and undoes all its changes if it returns false. */
-  atomically(act: () => boolean): boolean {
-    assert(this.#undoLog === undefined, "counter: batches do not nest");
-    const undoLog: Undo[] = [];
-    this.#undoLog = undoLog;
-    const kept = act();
-    this.#undoLog = undefined;
-    if (!kept) for (let at = undoLog.length - 1; at >= 0; at--) undo(undoLog[at] as Undo);
-    return kept;
   }
 
   /**
@@ -345,12 +238,6 @@ export class WriteSet {
     }
     return true;
   }
-}
-
-function undo(step: Undo): void {
-  if (step.kind === "row") Object.assign(step.counter, step.before);
-  else if (step.before === undefined) step.counter.ids?.delete(step.name);
-  else step.counter.ids?.set(step.name, step.before);
 }
 
 function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {

@@ -145,9 +145,9 @@ it("counts how writes and reads ended", async () => {
   const first = { key: "a", value: 2n, revision: 2, changed: true };
   const refusal = { code: "COUNTER_OVERFLOW", detail: "" } as const;
   const run = { kind: "run", first, by: 1n, applied: 5, refusal } as const;
-  const [values, revisions] = [BigInt64Array.of(7n), Float64Array.of(8)];
-  const series = { kind: "series", values, revisions, changes: 4 } as const;
-  answered(8, { kind: "applied", outcomes: packOutcomes([run, series]), index: 2, term: 1 });
+  const results = [8n, 9n, 10n, 11n].map((value) => ({ key: "b", value, revision: 8, changed: true }));
+  const batch = { kind: "command", outcome: { kind: "done", results, replayed: false } } as const;
+  answered(8, { kind: "applied", outcomes: packOutcomes([run, batch]), index: 2, term: 1 });
   const families = await scrape();
   const outcomes = Object.fromEntries(
     samplesOf(families, "raftally_writes_total").map(({ labels, value }) => [labels["outcome"], value]),

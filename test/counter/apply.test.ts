@@ -91,7 +91,7 @@ describe("more ends at once than one entry clears away", () => {
     const items = operations.map((one) => item(one));
     const outcomes = applyPayload(table, { format: 2, elapsed: 1, time, items }, WIDE);
     expect(table.digestOfRows()).toBe(table.totals().digest);
-    return operations.map((one, at) => {
+    return operations.map((_, at) => {
       const outcome = outcomeOf(outcomes, ticketAt(at));
       return outcome.kind === "done" ? outcome.results[0]?.value : undefined;
     });

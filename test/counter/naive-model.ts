@@ -27,7 +27,6 @@ import {
   type ResolveHold,
   type SetSetting,
 } from "../../src/counter/index.ts";
-import { told } from "./commands.ts";
 
 interface Counter {
   value: bigint;

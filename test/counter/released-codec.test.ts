@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { afterAll, describe, expect, it, type TestContext } from "vitest";
 import { needsOfOperation } from "../../src/access/index.ts";
 import { Prng } from "../../src/base/index.ts";
-import { fingerprintOf } from "../../src/counter/fingerprint.ts";
+import { fingerprintOf } from "../../src/counter/operations/all.ts";
 import * as current from "../../src/counter/index.ts";
 import { mutateBytes } from "../fuzz/bytes.ts";
 import { mutateMsgpack } from "../fuzz/msgpack.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { decodePayload, encodePayload, type Outcome, requiredVersion } from "../../src/counter/index.ts";
-import { settingTooLong } from "../../src/counter/validate.ts";
+import { settingTooLong } from "../../src/counter/operations/setting.ts";
 import { add, apply, item, keyed, setting } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 

@@ -9,6 +9,7 @@ import {
   type IdempotencyToken,
   type Operation,
   type Outcome,
+  parseExceededLimit,
   withTenant,
 } from "../../counter/index.ts";
 import type { Redirect, WriteResult } from "../../service/index.ts";
@@ -124,16 +125,10 @@ function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }:
   );
 }
 
-/**
- * Returns how far the counter could still move, in the direction of the refused increment, before it reaches `min` or
- * `max`.
- */
+/** How far the counter could still move before it reaches the limit that refused the change. */
 function remainingAmount(change: Change | undefined, value: bigint, detail: string): bigint {
-  if (change?.kind !== "resizeHold" && (change?.kind !== "add" || change.by === 0n)) return 0n;
-  const { by, min = value, max = value } = change;
-  // The direction of a resize depends on the old amount, which the request lacks. The text of a refusal never changes.
-  const isUpwards = change.kind === "add" ? by > 0n : detail.includes("above the maximum");
-  const room = isUpwards ? max - value : value - min;
+  const { min = value, max = value }: { kind?: string; min?: bigint; max?: bigint } = change ?? {};
+  const room = parseExceededLimit(detail) === "max" ? max - value : value - min;
   return room > 0n ? room : 0n;
 }
 

@@ -128,7 +128,6 @@ export class Coverage {
     const operations = items.map((item) => (item.kind === "run" ? undefined : item.command.operation));
     for (const [at, item] of items.entries()) {
       const made = outcomes[at];
-      this.note("batch of plain adds", made?.kind === "series");
       if (item.kind === "run" || made?.kind !== "command") continue;
       this.#noteOperation(item.command.operation, made.outcome);
       this.#noteToken(item.command, made.outcome);

@@ -1,17 +1,44 @@
 /**
- * Sets the cluster time back. Expired rows are removed lazily and would be valid again at an earlier time, so the time
+ * Sets the cluster time back: `[17]`. Expired rows are removed lazily and would be valid again at an earlier time, so the time
  * moves only when none is left. Each entry removes a limited number of them, and the caller repeats the reset.
  */
 
-import { NOTHING_LEFT, ownerOf } from "./id-sets.ts";
-import { refused, type Transaction } from "./transaction.ts";
-import type { Changed, ItemOutcome, Outcome } from "./types.ts";
+import { CLOCK_RESET_VERSION } from "../../base/index.ts";
+import { NOTHING_LEFT, ownerOf } from "../id-sets.ts";
+import { refused, type Transaction } from "../transaction.ts";
+import type { Changed, ItemOutcome, Outcome } from "../types.ts";
+import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
+
+/**
+ * Sets the cluster time back to `Payload.resetTo`, at the end of the log entry. Refused with CLOCK_SKEW while expired
+ * rows remain, or if the entry has no such time. Its outcome is never remembered, because repeating it is harmless.
+ */
+export interface ResetClock {
+  readonly kind: "resetClock";
+}
+
+const TAG = 17;
+
+export const RESET_CLOCK: Definition<ResetClock> = {
+  tags: [TAG],
+  version: () => CLOCK_RESET_VERSION,
+  bytes: () => 0,
+  textProblem: () => undefined,
+  ...tupleCodec<ResetClock>(
+    () => [TAG],
+    () => ({ kind: "resetClock" }),
+  ),
+  fingerprint: () => ["resetClock"],
+  ...NO_KEYS,
+  needs: () => [{ permission: "operate", start: undefined }],
+  apply: () => RESET_PENDING,
+};
 
 /** The outcome of a reset names at most this many counters and holds. */
 const LISTED_EXPIRIES_MAX = 10;
 
 /** The outcome of a `ResetClock`, unless {@link resetClock} replaces it. */
-export const RESET_PENDING: Outcome = refused({
+const RESET_PENDING: Outcome = refused({
   code: "CLOCK_SKEW",
   detail: "Expired counters are still being removed, or a majority of the voters has not reported its clock.",
 });

@@ -1,0 +1,58 @@
+/** Commands, and the log entries that hold them. */
+
+import type { Operation } from "./operations/all.ts";
+import type { PayloadHead } from "./types.ts";
+
+/**
+ * Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome
+ * again.
+ */
+export type IdempotencyToken =
+  /** An idempotency key, chosen by the client: 1 to 255 characters. */
+  | { readonly kind: "key"; readonly key: string }
+  /**
+   * A request number in a client session. The client never repeats numbers below `firstUnanswered`, so their outcomes
+   * are forgotten.
+   */
+  | {
+      readonly kind: "session";
+      readonly session: number;
+      readonly seq: number;
+      readonly firstUnanswered: number;
+    };
+
+export interface Command {
+  readonly operation: Operation;
+  readonly idempotency?: IdempotencyToken;
+  /**
+   * The tenant that owns the command's idempotency key or session, including a session that the command opens. Only
+   * commands of the same tenant can use them. Needs cluster version 4.
+   */
+  readonly tenant?: string;
+}
+
+/** The contents of one log entry. */
+export interface Payload extends PayloadHead {
+  readonly items: readonly Item[];
+}
+
+/** A payload as it is read from the log. */
+export interface DecodedPayload extends PayloadHead {
+  readonly items: readonly (Item | InvalidItem)[];
+}
+
+/** A known operation with an out-of-range field, which an earlier release let into the log. Every node refuses it. */
+export interface InvalidItem {
+  readonly kind: "invalid";
+  readonly reason: string;
+}
+
+export type Item = Run | { readonly kind: "command"; readonly command: Command };
+
+/** Adds without options that add the same amount to the same key. The results are the same as for separate adds. */
+interface Run {
+  readonly kind: "run";
+  readonly key: string;
+  readonly by: bigint;
+  readonly count: number;
+}

@@ -1,0 +1,46 @@
+/** The table of all operations. It does not compile while a kind of `Operation` lacks its row. */
+
+import { hash52, type Hash52 } from "../../base/index.ts";
+import type { Transaction } from "../transaction.ts";
+import type { Outcome } from "../types.ts";
+import type { Change } from "./changes.ts";
+import { Decoder } from "./decoder.ts";
+import type { Definition } from "./definition.ts";
+import { type List, LIST, LISTED, type ListedOperation } from "./list.ts";
+import { OPEN_SESSION, type OpenSession } from "./open-session.ts";
+import { RESET_CLOCK, type ResetClock } from "./reset-clock.ts";
+import { type SetSetting, SETTING } from "./setting.ts";
+
+export type Operation = ListedOperation | List | OpenSession | SetSetting | ResetClock;
+
+type Row<Kind> = Definition<Extract<Operation, { readonly kind: Kind }>, Change>;
+
+const OPERATIONS: { readonly [Kind in Operation["kind"]]: Row<Kind> } = {
+  ...LISTED,
+  list: LIST,
+  openSession: OPEN_SESSION,
+  setting: SETTING,
+  resetClock: RESET_CLOCK,
+};
+
+export const OPERATION_DECODER: Decoder<Operation> = new Decoder<Operation>(OPERATIONS);
+
+export function definitionOf<Kind extends Operation["kind"]>(operation: { readonly kind: Kind }): Row<Kind> {
+  return OPERATIONS[operation.kind];
+}
+
+export function changesOf(operation: Operation): readonly Change[] {
+  return definitionOf(operation).changes(operation);
+}
+
+export function distinctChanges(operation: Operation): readonly Change[] {
+  return definitionOf(operation).distinctChanges(operation);
+}
+
+export function fingerprintOf(operation: Operation): Hash52 {
+  return hash52(definitionOf(operation).fingerprint(operation));
+}
+
+export function perform(transaction: Transaction, operation: Operation, tenant: string | undefined): Outcome {
+  return definitionOf(operation).apply(transaction, operation, tenant);
+}

@@ -1,0 +1,119 @@
+/** What each kind of operation declares about itself. changes.ts, list.ts and all.ts collect the definitions. */
+
+import {
+  type CommandRefusal,
+  type CounterTransaction,
+  done,
+  refused,
+  type Transaction,
+} from "../transaction.ts";
+import type { Changed, KeyedChange, Outcome } from "../types.ts";
+import type { WireWriter } from "../wire-writer.ts";
+import * as wire from "../wire.ts";
+import type { Wire } from "../wire.ts";
+
+/** The values that are hashed into a fingerprint. */
+export type Parts = (number | string)[];
+
+/** A permission that an operation needs for the key `start`, or for no particular key. */
+interface Access<Change> {
+  readonly permission: "read" | "count" | "write" | "operate";
+  readonly start: string | undefined;
+  readonly change?: Change;
+}
+
+interface Codec<Op> {
+  readonly write: (out: WireWriter, operation: Op) => void;
+  /** @param fields - start with one of the tags. @throws {MalformedBytes} */
+  readonly decode: (fields: readonly unknown[]) => Op;
+  /** Throws the error that `decode` would throw for the encoded operation. */
+  readonly check: (operation: Op) => void;
+}
+
+interface Basics<Op> extends Codec<Op> {
+  /** The numbers that start the operation's encodings. A released tag keeps its meaning permanently (see codec.ts). */
+  readonly tags: readonly number[];
+  /** The oldest cluster version whose nodes all understand the operation. */
+  readonly version: (operation: Op) => number;
+  /** An upper bound for the encoded size. */
+  readonly bytes: (operation: Op) => number;
+  /** Why a key, ID or other text must not enter the log. */
+  readonly textProblem: (operation: Op) => string | undefined;
+  /**
+   * Tells a retry from a different request with the same idempotency key. Fingerprints are replicated state, so they
+   * must never change. The first part names the kind and form, so that different operations never give the same sequence.
+   */
+  readonly fingerprint: (operation: Op) => Parts;
+}
+
+interface Keys<Op, Change> {
+  /** All changes in order, including the repeats in a batch. */
+  readonly changes: (operation: Op) => readonly Change[];
+  readonly distinctChanges: (operation: Op) => readonly Change[];
+  /** The keys that the operation reads or watches without changing them. */
+  readonly keysRead: (operation: Op) => readonly string[];
+}
+
+/** `Change` is the type of the operation's changes, and `Scope` the part of the state that the operation may use. */
+export interface Definition<Op, Change = never, Scope = Transaction> extends Basics<Op>, Keys<Op, Change> {
+  /** For a group of operations: their decoder. The group's first field after the tag must be their array. */
+  readonly inner?: { assertKnown(value: unknown): void };
+  /** For a group of operations: the limit that it exceeds. This check runs before the group is expanded. */
+  readonly sizeProblem?: (operation: Op) => string | undefined;
+  readonly needs: (operation: Op) => readonly Access<Change>[];
+  readonly apply: (transaction: Scope, operation: Op, tenant?: string) => Outcome;
+}
+
+interface ChangeRules<Change> extends Basics<Change> {
+  readonly permission: "count" | "write";
+  /** Whether the change may create a counter or an ID. Only the state machine knows which counters exist already. */
+  readonly addsData: boolean;
+  /** With `per`, the change may affect the previous period as well as the current one. */
+  readonly usesPreviousPeriod?: true;
+  /** @param base - the latest revision before the command. A command gives each counter at most one new revision. */
+  readonly effect: (
+    transaction: CounterTransaction,
+    change: Change,
+    base: number,
+  ) => Changed | CommandRefusal;
+}
+
+export interface ChangeDefinition<Change>
+  extends ChangeRules<Change>,
+    Definition<Change, Change, CounterTransaction> {}
+
+const none = (): readonly never[] => [];
+
+/** For an operation that uses no counter. */
+export const NO_KEYS: Keys<unknown, never> = { changes: none, distinctChanges: none, keysRead: none };
+
+/** Defines a change: an operation on one counter, which can be part of a batch. */
+export function defineChange<Change extends KeyedChange>(
+  rules: ChangeRules<Change>,
+): ChangeDefinition<Change> {
+  const { permission, effect } = rules;
+  const itself = (change: Change): readonly Change[] => [change];
+  return {
+    ...rules,
+    changes: itself,
+    distinctChanges: itself,
+    keysRead: none,
+    needs: (change) => [{ permission, start: change.key, change }],
+    apply(transaction, change) {
+      const result = effect(transaction, change, transaction.totals.revision);
+      return "code" in result ? refused(result) : done([result]);
+    },
+  };
+}
+
+/** The codec of an operation that can afford to build an array of its fields. Absent fields at the end are left out. */
+export function tupleCodec<Op>(
+  encode: (operation: Op) => readonly Wire[],
+  decode: Codec<Op>["decode"],
+): Codec<Op> {
+  return {
+    write: (out, operation) => out.value(wire.wireTuple(encode(operation))),
+    decode,
+    check: (operation) => decode(wire.wireTuple(encode(operation))),
+  };
+}

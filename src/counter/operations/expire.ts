@@ -1,0 +1,100 @@
+/** Sets or removes an expiry: `[9, key, expiry?, ifRevision?, ifExpiry?]`. `ifExpiry` is an index into `EXPIRY_CONDITIONS`. */
+
+import { TIMED_VERSION } from "../../base/index.ts";
+import { expiryTime, NEVER } from "../expiry.ts";
+import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
+import type { Changed, ExpectedRevision, Expiry } from "../types.ts";
+import * as wire from "../wire.ts";
+import { type Draft, isSet, type Wire } from "../wire.ts";
+import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
+import {
+  badKey,
+  decodeExpected,
+  decodeExpiry,
+  encodeExpected,
+  encodeExpiry,
+  expiryParts,
+  keyBytes,
+} from "./fields.ts";
+
+/** Changes the expiry of a counter, but not its value. Refused with COUNTER_NOT_FOUND if the counter does not exist. */
+export interface SetExpiry {
+  readonly kind: "expire";
+  readonly key: string;
+  /** Undefined removes the expiry. */
+  readonly expiry: Expiry | undefined;
+  readonly ifRevision?: ExpectedRevision;
+  /**
+   * A condition like those of Redis's EXPIRE, refused with REVISION_MISMATCH if it fails. `none`: the counter has no
+   * expiry. `some`: it has one. `later` and `earlier` compare the new expiry with the current one, where no expiry
+   * counts as infinitely late. `sooner` is `some` and `earlier` together.
+   */
+  readonly ifExpiry?: "none" | "some" | "later" | "earlier" | "sooner";
+}
+
+const TAG = 9;
+const EXPIRY_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as const;
+
+export const EXPIRE: ChangeDefinition<SetExpiry> = defineChange({
+  tags: [TAG],
+  version: () => TIMED_VERSION,
+  permission: "write",
+  addsData: false,
+  bytes: keyBytes,
+  textProblem: badKey,
+  ...tupleCodec(encodeSetExpiry, decodeSetExpiry),
+  fingerprint({ key, expiry, ifRevision, ifExpiry }) {
+    const parts = ["end", key, ...expiryParts(expiry), ifRevision ?? "none"];
+    return ifExpiry === undefined ? parts : [...parts, ifExpiry];
+  },
+  effect: trySetExpiry,
+});
+
+function encodeSetExpiry({ key, expiry, ifRevision, ifExpiry }: SetExpiry): Wire[] {
+  const condition = ifExpiry === undefined ? undefined : EXPIRY_CONDITIONS.indexOf(ifExpiry);
+  return [TAG, wire.wireString(key), encodeExpiry(expiry), encodeExpected(ifRevision), condition];
+}
+
+function decodeSetExpiry(fields: readonly unknown[]): SetExpiry {
+  const ifRevision = wire.decodeOptional(fields[3], decodeExpected);
+  const ifExpiry = isSet(fields[4]) ? EXPIRY_CONDITIONS[wire.decodeCount(fields[4])] : undefined;
+  const key = wire.decodeString(fields[1]);
+  const change: Draft<SetExpiry> = {
+    kind: "expire",
+    key,
+    expiry: wire.decodeOptional(fields[2], decodeExpiry),
+  };
+  if (ifRevision !== undefined) change.ifRevision = ifRevision;
+  if (ifExpiry !== undefined) change.ifExpiry = ifExpiry;
+  return change;
+}
+
+function trySetExpiry(
+  transaction: CounterTransaction,
+  { key, expiry, ifRevision, ifExpiry }: SetExpiry,
+  base: number,
+): Changed | CommandRefusal {
+  const counter = transaction.writeSet.at(key);
+  if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
+  if (!counter.exists) return { code: "COUNTER_NOT_FOUND", detail: "There is no such counter." };
+  const expiresAt = expiry === undefined ? undefined : expiryTime(transaction, expiry);
+  if (ifExpiry !== undefined && !meetsCondition(counter.expiry, ifExpiry, expiresAt)) {
+    return { code: "REVISION_MISMATCH", detail: "The counter has another end than was expected." };
+  }
+  if (counter.expiry === expiresAt) return unchanged(counter);
+  transaction.writeSet.write(counter, counter.value, nextRevision(transaction, counter, base));
+  transaction.writeSet.setExpiry(counter, expiresAt);
+  return changedTo(transaction, counter);
+}
+
+function meetsCondition(
+  before: number | undefined,
+  condition: NonNullable<SetExpiry["ifExpiry"]>,
+  after: number = NEVER,
+): boolean {
+  if (condition === "none") return before === undefined;
+  if (condition === "some") return before !== undefined;
+  if (condition === "sooner") return before !== undefined && after < before;
+  return condition === "later" ? after > (before ?? NEVER) : after < (before ?? NEVER);
+}

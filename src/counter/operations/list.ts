@@ -1,0 +1,162 @@
+/** Runs several operations in one command: `[11, [operation ...], [key, revision, key, revision, ...]?]`. */
+
+import { TIMED_VERSION } from "../../base/index.ts";
+import { currentRevision, mismatch } from "../results.ts";
+import { type CounterTransaction, refused, type Transaction } from "../transaction.ts";
+import type { Outcome } from "../types.ts";
+import { utf8Bytes } from "../validate.ts";
+import * as wire from "../wire.ts";
+import { MalformedBytes } from "../wire.ts";
+import { type Batch, BATCH } from "./batch.ts";
+import { type Change, CHANGES } from "./changes.ts";
+import { Decoder } from "./decoder.ts";
+import type { Definition } from "./definition.ts";
+import { badKey, keyBytes } from "./fields.ts";
+import { firstProblem, sumBytes, writeGroup } from "./group.ts";
+import { type Read, READ } from "./read.ts";
+
+/** Operations that run in order and independently: a refused one does not undo the others. */
+export interface List {
+  readonly kind: "list";
+  readonly operations: readonly ListedOperation[];
+  /**
+   * The revisions that counters must have, as with Redis's WATCH; 0 means that the counter must not exist. If any
+   * revision differs, the whole list is refused with REVISION_MISMATCH.
+   */
+  readonly watched?: readonly Watched[];
+}
+
+export type ListedOperation = Change | Batch | Read;
+
+export interface Watched {
+  readonly key: string;
+  readonly revision: number;
+}
+
+const TAG = 11;
+/** The maximum number of operations in a list. */
+export const LIST_MAX = 10_000;
+/**
+ * The maximum size of a `List` of operations, as {@link listBytes} counts it. A larger log entry would delay the
+ * leader's heartbeats.
+ */
+export const LIST_BYTES_MAX = 700_000;
+/** The overhead that {@link listBytes} counts for each operation, in addition to the bytes of its key. */
+const OPERATION_BYTES = 16;
+
+type Row<Kind> = Definition<Extract<ListedOperation, { readonly kind: Kind }>, Change, CounterTransaction>;
+
+export const LISTED: { readonly [Kind in ListedOperation["kind"]]: Row<Kind> } = {
+  ...CHANGES,
+  batch: BATCH,
+  read: READ,
+};
+
+export function listedDefinition<Kind extends ListedOperation["kind"]>(operation: {
+  readonly kind: Kind;
+}): Row<Kind> {
+  return LISTED[operation.kind];
+}
+
+const decoder = new Decoder<ListedOperation>(LISTED);
+
+export const LIST: Definition<List, Change> = {
+  tags: [TAG],
+  inner: decoder,
+  version: ({ operations }) =>
+    operations.reduce((version, one) => Math.max(version, listedDefinition(one).version(one)), TIMED_VERSION),
+  bytes: ({ operations, watched = [] }) =>
+    sumBytes(operations, (one) => listedDefinition(one).bytes(one)) + sumBytes(watched, keyBytes),
+  sizeProblem({ operations, watched = [] }) {
+    if (listLength(operations) > LIST_MAX) return `at most ${LIST_MAX} operations`;
+    if (listBytes(operations) + sumBytes(watched, listedKeyBytes) > LIST_BYTES_MAX)
+      return `at most ${LIST_BYTES_MAX / 1_000} KB of keys`;
+    return firstProblem(operations, (one) => listedDefinition(one).sizeProblem?.(one));
+  },
+  textProblem: ({ operations, watched = [] }) =>
+    firstProblem(operations, (one) => listedDefinition(one).textProblem(one)) ??
+    firstProblem(watched, badKey),
+  write(out, { operations, watched }) {
+    const last = watched?.flatMap(({ key, revision }) => [wire.wireString(key), revision]);
+    writeGroup(out, { tag: TAG, parts: operations, last }, (one) => listedDefinition(one).write(out, one));
+  },
+  decode: decodeList,
+  check({ operations, watched = [] }) {
+    for (const one of operations) listedDefinition(one).check(one);
+    checkListSize(operations);
+    for (const { revision } of watched) wire.decodeCount(revision);
+  },
+  fingerprint({ operations, watched = [] }) {
+    const listed = operations.flatMap((one) => {
+      const parts = listedDefinition(one).fingerprint(one);
+      return [parts.length, ...parts];
+    });
+    return ["list", watched.length, ...watched.flatMap(({ key, revision }) => [key, revision]), ...listed];
+  },
+  changes: ({ operations }) => operations.flatMap((one) => listedDefinition(one).changes(one)),
+  distinctChanges({ operations }) {
+    // This runs for each decoded list, and `flatMap` is slower.
+    const changes: Change[] = [];
+    for (const one of operations) changes.push(...listedDefinition(one).distinctChanges(one));
+    return changes;
+  },
+  keysRead: ({ operations, watched = [] }) => [
+    ...operations.flatMap((one) => listedDefinition(one).keysRead(one)),
+    ...watched.map(({ key }) => key),
+  ],
+  needs: ({ operations, watched = [] }) => [
+    ...operations.flatMap((one) => listedDefinition(one).needs(one)),
+    ...watched.map(({ key }) => ({ permission: "read", start: key }) as const),
+  ],
+  apply: applyList,
+};
+
+/**
+ * The number of operations that count towards `LIST_MAX`. A batch with repeated changes counts as its total number of
+ * changes. Any other batch counts as its number of adds, and at least 1. So the batch for one Redis command (`MSETNX`,
+ * `INCREX … PERSIST`) counts as 1, which followers on the previous release expect.
+ */
+export function listLength(operations: List["operations"]): number {
+  let length = 0;
+  for (const operation of operations) length += operation.kind === "batch" ? batchWeight(operation) : 1;
+  return length;
+}
+
+function batchWeight({ changes, order }: Batch): number {
+  return order?.length ?? Math.max(1, changes.filter(({ kind }) => kind === "add").length);
+}
+
+/** The approximate number of bytes that the operations take in a list. */
+export function listBytes(operations: readonly ListedOperation[]): number {
+  return sumBytes(operations, (one) =>
+    one.kind === "batch" ? sumBytes(one.changes, listedKeyBytes) : listedKeyBytes(one),
+  );
+}
+
+function listedKeyBytes({ key }: { readonly key: string }): number {
+  return OPERATION_BYTES + utf8Bytes(key);
+}
+
+function checkListSize({ length }: List["operations"]): void {
+  if (length > LIST_MAX) throw new MalformedBytes("a list that is too long");
+}
+
+function decodeList([, list, watched]: readonly unknown[]): List {
+  const operations = wire.decodeArray(list).map((one) => decoder.decode(one));
+  checkListSize(operations);
+  const pairs = wire.decodeOptional(watched, wire.decodeArray);
+  if (pairs === undefined) return { kind: "list", operations };
+  const revisions: Watched[] = [];
+  for (let at = 0; at < pairs.length; at += 2)
+    revisions.push({ key: wire.decodeString(pairs[at]), revision: wire.decodeCount(pairs[at + 1]) });
+  return { kind: "list", operations, watched: revisions };
+}
+
+function applyList(transaction: Transaction, { operations, watched = [] }: List): Outcome {
+  for (const { key, revision } of watched) {
+    const counter = transaction.writeSet.at(key);
+    if (currentRevision(counter) !== revision) return refused(mismatch(counter, revision));
+  }
+  const parts = operations.map((one) => listedDefinition(one).apply(transaction, one));
+  return { kind: "done", results: [], parts, time: transaction.totals.time, replayed: false };
+}

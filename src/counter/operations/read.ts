@@ -1,0 +1,31 @@
+/** Reads a counter between the other operations of a list: `[12, key]`. */
+
+import { TIMED_VERSION } from "../../base/index.ts";
+import { unchanged } from "../results.ts";
+import { type CounterTransaction, done } from "../transaction.ts";
+import * as wire from "../wire.ts";
+import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
+import { badKey, keyBytes } from "./fields.ts";
+
+export interface Read {
+  readonly kind: "read";
+  readonly key: string;
+}
+
+const TAG = 12;
+
+export const READ: Definition<Read, never, CounterTransaction> = {
+  tags: [TAG],
+  version: () => TIMED_VERSION,
+  bytes: keyBytes,
+  textProblem: badKey,
+  ...tupleCodec<Read>(
+    ({ key }) => [TAG, wire.wireString(key)],
+    ([, key]) => ({ kind: "read", key: wire.decodeString(key) }),
+  ),
+  fingerprint: ({ key }) => ["look", key],
+  ...NO_KEYS,
+  keysRead: ({ key }) => [key],
+  needs: ({ key }) => [{ permission: "read", start: key }],
+  apply: ({ writeSet }, { key }) => done([unchanged(writeSet.at(key))]),
+};

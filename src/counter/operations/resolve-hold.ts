@@ -1,0 +1,101 @@
+/**
+ * Confirms or releases a hold.
+ *
+ *     [10, key, id, confirms]
+ *     [15, key, id, confirms, by?, ...period]   with an amount or a period
+ */
+
+import { METERING_VERSION, TIMED_VERSION } from "../../base/index.ts";
+import { releaseHold } from "../expiry.ts";
+import { CLOCK_SKEW } from "../period-choice.ts";
+import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
+import { changedTo, nextRevision, unchanged } from "../results.ts";
+import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
+import type { Changed, PeriodChoice } from "../types.ts";
+import { clampToInt64 } from "../validate.ts";
+import * as wire from "../wire.ts";
+import { type Draft, isSet, MalformedBytes, type Wire } from "../wire.ts";
+import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
+import { encodeAmount } from "./fields.ts";
+import { findCounter, heldAmount, HOLD_RULES, NO_HOLD, periodParts } from "./holds.ts";
+
+/**
+ * Confirms or releases a hold, which is a temporary add. Confirming makes the add permanent, and releasing undoes it.
+ * Refused with HOLD_NOT_FOUND if there is no such hold. With `per`, the hold may be in the current or the previous period.
+ */
+export interface ResolveHold extends PeriodChoice {
+  readonly kind: "resolveHold";
+  readonly key: string;
+  readonly id: string;
+  readonly confirms: boolean;
+  /** Only for a confirmation: the part of the held amount that stays. The rest is released. */
+  readonly by?: bigint;
+}
+
+const BASIC_TAG = 10;
+const EXTENDED_TAG = 15;
+
+export const RESOLVE_HOLD: ChangeDefinition<ResolveHold> = defineChange({
+  tags: [BASIC_TAG, EXTENDED_TAG],
+  version: ({ by, per }) => ((by ?? per) === undefined ? TIMED_VERSION : METERING_VERSION),
+  ...HOLD_RULES,
+  ...tupleCodec(encodeResolveHold, decodeResolveHold),
+  fingerprint(change) {
+    const parts = ["settle", change.key, change.id, change.confirms ? "kept" : "given back"];
+    if (change.by === undefined && change.per === undefined) return parts;
+    return ["extended", ...parts, `${change.by ?? "all"}`, ...periodParts(change)];
+  },
+  effect: tryResolveHold,
+});
+
+function encodeResolveHold(change: ResolveHold): Wire[] {
+  const extras = [encodeAmount(change.by), ...encodePeriodChoice(change)];
+  const tag = extras.some(isSet) ? EXTENDED_TAG : BASIC_TAG;
+  return [tag, wire.wireString(change.key), wire.wireString(change.id), change.confirms, ...extras];
+}
+
+function decodeResolveHold([tag, key, id, confirms, by, ...period]: readonly unknown[]): ResolveHold {
+  if (typeof confirms !== "boolean") throw new MalformedBytes("a hold must be confirmed or released");
+  const change: Draft<ResolveHold> = {
+    kind: "resolveHold",
+    key: wire.decodeString(key),
+    id: wire.decodeString(id),
+    confirms,
+  };
+  if (tag === BASIC_TAG) return change;
+  Object.assign(change, decodePeriodChoice(period));
+  if (!isSet(by)) return change;
+  if (!confirms) throw new MalformedBytes("a release has no amount");
+  change.by = wire.decodeInt64(by);
+  return change;
+}
+
+const NOT_RELEASABLE: CommandRefusal = {
+  code: "HOLD_NOT_FOUND",
+  detail: "This member was confirmed, or never held anything, so it cannot be given back.",
+};
+
+function tryResolveHold(
+  transaction: CounterTransaction,
+  change: ResolveHold,
+  base: number,
+): Changed | CommandRefusal {
+  const { id, confirms } = change;
+  const counter = findCounter(transaction, change);
+  if (counter === undefined) return CLOCK_SKEW;
+  const { isPresent, hold } = transaction.writeSet.id(counter, id);
+  // Repeating a confirm or release changes nothing.
+  if (hold === undefined && isPresent === confirms) return unchanged(counter);
+  if (hold === undefined) return confirms ? NO_HOLD : NOT_RELEASABLE;
+  if (confirms && hold.at <= transaction.totals.time) return NO_HOLD;
+  const held = heldAmount(hold);
+  const kept = confirms ? (change.by ?? held) : 0n;
+  if (held < 0n ? kept < held || kept > 0n : kept > held || kept < 0n)
+    return { code: "HOLD_TOO_SMALL", detail: `The hold is for ${held}, so ${kept} cannot be confirmed.` };
+  const revision = nextRevision(transaction, counter, base);
+  if (confirms) {
+    transaction.writeSet.write(counter, clampToInt64(counter.value - (held - kept)), revision);
+    transaction.writeSet.putId(counter, id, { isPresent: true, hold: undefined });
+  } else releaseHold(transaction, counter, hold, revision);
+  return changedTo(transaction, counter);
+}

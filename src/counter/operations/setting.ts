@@ -1,0 +1,93 @@
+/** Changes a cluster setting: `[13, name, value?, ifAbsent?]`. */
+
+import { digestAdd, digestRemove, TIMED_VERSION } from "../../base/index.ts";
+import { settingRowHash } from "../digest.ts";
+import { done, refused, type Transaction } from "../transaction.ts";
+import type { Outcome } from "../types.ts";
+import { hasLoneSurrogate, utf8Bytes } from "../validate.ts";
+import * as wire from "../wire.ts";
+import type { Wire } from "../wire.ts";
+import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
+
+/**
+ * Changes a cluster setting: a named text that the state machine stores for other parts of the program. A setting has
+ * no revision. `settingTooLong` limits the length of names and values.
+ */
+export interface SetSetting {
+  readonly kind: "setting";
+  readonly name: string;
+  /** Undefined removes the setting. */
+  readonly value: string | undefined;
+  /** The change is refused with REVISION_MISMATCH if a setting with this name exists. */
+  readonly ifAbsent?: true;
+}
+
+export const SETTING_TAG = 13;
+
+/* The state machine checks these limits, so they and their messages must be the same on all nodes. */
+const SETTINGS_MAX = 1_000;
+/** Maximum number of characters in the name and the value of a setting. */
+const SETTING_NAME_MAX = 255;
+const SETTING_VALUE_MAX = 4_096;
+
+export const SETTING: Definition<SetSetting> = {
+  tags: [SETTING_TAG],
+  version: () => TIMED_VERSION,
+  bytes: ({ name, value = "" }) => utf8Bytes(name) + utf8Bytes(value),
+  textProblem: ({ name, value = "" }) =>
+    hasLoneSurrogate(name) || hasLoneSurrogate(value) ? "a setting must be valid Unicode" : undefined,
+  ...tupleCodec(encodeSetting, decodeSetting),
+  fingerprint({ name, value, ifAbsent }) {
+    const text = value === undefined ? ["gone"] : ["text", value];
+    return ["setting", name, ...text, ifAbsent === true ? "new" : "any"];
+  },
+  ...NO_KEYS,
+  needs: () => [{ permission: "operate", start: undefined }],
+  apply: applySetting,
+};
+
+function encodeSetting({ name, value, ifAbsent }: SetSetting): Wire[] {
+  return [SETTING_TAG, wire.wireString(name), value && wire.wireString(value), ifAbsent];
+}
+
+function decodeSetting([, name, value, ifAbsent]: readonly unknown[]): SetSetting {
+  const setting = { name: wire.decodeString(name), value: wire.decodeOptional(value, wire.decodeString) };
+  return { kind: "setting", ...setting, ...(ifAbsent === true ? { ifAbsent } : {}) };
+}
+
+export function settingTooLong(name: string, value: string): string | undefined {
+  if (name.length > SETTING_NAME_MAX) {
+    return `The name of a setting has at most ${SETTING_NAME_MAX} characters, not ${name.length}.`;
+  }
+  if (value.length > SETTING_VALUE_MAX) {
+    return `The value of a setting has at most ${SETTING_VALUE_MAX} characters, not ${value.length}.`;
+  }
+  return undefined;
+}
+
+function applySetting({ table, totals }: Transaction, operation: SetSetting): Outcome {
+  const { name, value, ifAbsent } = operation;
+  const before = table.settingRows.get(name);
+  if (ifAbsent === true && before !== undefined) {
+    return refused({ code: "REVISION_MISMATCH", detail: "There is a setting of this name." });
+  }
+  if (before === value) return done([]);
+  if (value !== undefined) {
+    const isFull = before === undefined && totals.settings >= SETTINGS_MAX;
+    const problem = isFull
+      ? `There are ${SETTINGS_MAX} settings, the most possible.`
+      : settingTooLong(name, value);
+    if (problem !== undefined) return refused({ code: "SETTINGS_LIMIT", detail: problem });
+  }
+  if (before !== undefined) {
+    totals.digest = digestRemove(totals.digest, settingRowHash({ name, value: before }));
+    totals.settings--;
+  }
+  if (value !== undefined) {
+    totals.digest = digestAdd(totals.digest, settingRowHash({ name, value }));
+    totals.settings++;
+  }
+  table.settingRows.set(name, value);
+  totals.settingsChanged++;
+  return done([]);
+}
