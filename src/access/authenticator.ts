@@ -102,7 +102,6 @@ export class Authenticator {
   readonly #uses: Map<string, LastUse> = new Map();
   readonly #others: () => Promise<readonly TokenUses[]>;
 
-  /** Counts refused requests for the node's log. */
   readonly refusals: Refusals;
   readonly idempotencyKeys: IdempotencyKeyCounts = new IdempotencyKeyCounts();
 

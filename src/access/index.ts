@@ -1,15 +1,6 @@
 /**
  * Authentication and permissions: API tokens, and the permissions of anonymous clients. Both are stored in the replicated state as
  * cluster settings, so they apply on every node.
- *
- * | file | contents |
- * |---|---|
- * | permissions.ts | what a permission allows, and which permissions a command or query needs |
- * | tokens.ts | creates tokens, and encodes them as settings |
- * | authenticator.ts | identifies the client of a request |
- * | fairness.ts | names the client for the fair queues of scripts and scans |
- * | idempotency-key-counts.ts | counts the new idempotency keys of each token |
- * | refusals.ts | counts refusals for the log |
  */
 
 export {

@@ -6,7 +6,7 @@ import type { NodeService } from "../service/index.ts";
 
 /**
  * `read` allows reading values, sums, lists and changes. `increment` allows only small positive increments, and is meant
- * for untrusted clients. `count` allows all increments, decrements, holds (temporary increments) and client sessions.
+ * for untrusted clients. `count` allows all increments, decrements, holds and client sessions.
  * `write` allows every change to counters. `operate` allows membership changes, leadership transfers and backups.
  */
 export type Permission = "read" | "increment" | "count" | "write" | "operate";

@@ -58,7 +58,6 @@ export const MEMBER_NAME = "a member";
 
 const NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 
-/** Returns why a token name is invalid, or undefined if it is valid. */
 export function tokenNameProblem(name: string): string | undefined {
   if (name === OPERATOR_NAME)
     return "is reserved for the operator token, which is derived from the cluster secret";

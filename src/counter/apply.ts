@@ -18,11 +18,11 @@ import type { WorkingSet } from "./working-set/working-set.ts";
  * order. Returns the outcome of each item.
  *
  * If this throws, the working set is incomplete: the caller must discard it, and never flush it.
- * @throws {InvariantViolation} if the table or the payload is not what this program writes.
+ * @throws {InvariantViolation} if the state or the payload is not what this program writes.
  * @throws {MalformedBytes} if an outcome that was stored for retries cannot be read.
  */
-export function applyPayload(table: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
-  const transaction = beginTransaction(table, payload, limits);
+export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
+  const transaction = beginTransaction(workingSet, payload, limits);
   const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
@@ -51,11 +51,11 @@ function applyCommand(transaction: Transaction, { operation, idempotency, tenant
 }
 
 function finish(transaction: Transaction): void {
-  const { table, totals } = transaction;
+  const { workingSet, totals } = transaction;
   storeSessions(transaction);
-  totals.idempotencyWindowMs = effectiveWindow(table, totals, transaction.limits);
-  table.putTotals(totals);
-  table.evict();
+  totals.idempotencyWindowMs = effectiveWindow(workingSet, totals, transaction.limits);
+  workingSet.putTotals(totals);
+  workingSet.evict();
 }
 
 /**

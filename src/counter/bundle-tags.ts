@@ -19,7 +19,6 @@ export interface BundleTag {
   readonly note?: string;
 }
 
-/** The number of fields of a payload that has tags. */
 export const TAGGED_FIELDS = 7;
 /** The MessagePack type bytes of a short array and of a uint32. */
 const FIXARRAY = 0x90;

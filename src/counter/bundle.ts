@@ -16,7 +16,6 @@ import { WireWriter } from "./wire-writer.ts";
 export interface Bundle extends Omit<Combined, "items"> {
   /** The encoded items, one after the other. */
   readonly data: Uint8Array;
-  /** The number of items in `data`. */
   readonly items: number;
   /** If set, the bundle is refused at once while no leader is known, instead of waiting for a leader. */
   readonly failFast?: true;

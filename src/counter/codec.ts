@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the payloads of log entries, as MessagePack arrays.
  *
- *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 4: see `Payload`
+ *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 4: see `PayloadHead`
  *               [format, elapsed, [item ...], time, periods?, tags, size]   with forwarded bundles: see bundle-tags.ts
  *     elapsed   ms, or [ms, resetTo] in an entry that resets the clock
  *     periods   [per, name, until, per, name, until, ...]
@@ -131,7 +131,6 @@ function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | I
   }
 }
 
-/** Checks only the kinds of an item and its operations. @throws {MalformedBytes} */
 function assertKnownItem(value: unknown): void {
   const [tag, operation] = wire.decodeArray(value);
   if (tag === COMMAND || tag === TENANT_COMMAND) OPERATION_DECODER.assertKnown(operation);

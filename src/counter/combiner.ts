@@ -1,5 +1,5 @@
 /**
- * Collects commands that arrive together, and combines equal plain adds (adds without options) to one key into a single
+ * Collects commands that arrive together, and combines equal plain adds to one key into a single
  * item, called a run. The items are then encoded as a bundle (bundle.ts).
  *
  * An add joins the run of its key even if commands on other keys came in between. No caller can notice: the commands of
@@ -30,7 +30,6 @@ export interface RepeatedCommand extends Command {
   readonly times?: number | undefined;
 }
 
-/** The commands that a combiner has collected. */
 export interface Combined {
   readonly items: readonly Item[];
   /** The number of commands, counting each of the adds that were combined. */
@@ -39,7 +38,7 @@ export interface Combined {
   readonly bytes: number;
   /** The periods that the leader must add to the log entry (see `periodsNeeded`); absent if there are none. */
   readonly periods?: readonly string[];
-  /** Set if a command resets the clock. The leader must then add `Payload.resetTo` to the log entry. */
+  /** Set if a command resets the clock. The leader must then add `PayloadHead.resetTo` to the log entry. */
   readonly resetsClock?: true;
 }
 
@@ -95,12 +94,10 @@ export class Combiner {
     return { item: this.#items.length - 1, offset: 0 };
   }
 
-  /** An upper bound for the bytes of the items. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The number of commands, counting each of the adds that were combined. */
   get commands(): number {
     return this.#commands;
   }

@@ -3,10 +3,7 @@
 import type { Operation } from "./operations/all.ts";
 import type { PayloadHead } from "./types.ts";
 
-/**
- * Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome
- * again.
- */
+/** Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome again. */
 export type IdempotencyToken =
   /** An idempotency key, chosen by the client: 1 to 255 characters. */
   | { readonly kind: "key"; readonly key: string }
@@ -31,12 +28,10 @@ export interface Command {
   readonly tenant?: string;
 }
 
-/** The contents of one log entry. */
 export interface Payload extends PayloadHead {
   readonly items: readonly Item[];
 }
 
-/** A payload as it is read from the log. */
 export interface DecodedPayload extends PayloadHead {
   readonly items: readonly (Item | InvalidItem)[];
 }

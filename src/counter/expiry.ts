@@ -1,4 +1,4 @@
-/** The expiry of counters with a TTL, and of holds (temporary adds that are undone unless they are confirmed). */
+/** The expiry of counters with a TTL, and of holds. */
 
 import { defined } from "../base/index.ts";
 import { ownerOf } from "./id-sets.ts";
@@ -15,13 +15,13 @@ export function expiryTime({ totals }: CounterTransaction, expiry: Expiry): numb
 }
 
 /**
- * Removes at most `budget` expired counters and holds (temporary adds). Expired counters that remain are hidden from
+ * Removes at most `budget` expired counters and holds. Expired counters that remain are hidden from
  * reads. They are removed by a later log entry, or as soon as a command uses them.
  */
 export function removeExpired(transaction: Transaction, budget: number): void {
-  const { table, totals, writeSet } = transaction;
+  const { workingSet, totals, writeSet } = transaction;
   if (totals.ends === 0 || totals.nextEnd > totals.time) return;
-  for (const row of table.expiryRows.upTo(totals.time, budget)) {
+  for (const row of workingSet.expiryRows.upTo(totals.time, budget)) {
     if (row.generation !== undefined) writeSet.removeEarlierIds(row);
     else if (row.hold === undefined) writeSet.at(row.key);
     else {
@@ -35,7 +35,7 @@ export function removeExpired(transaction: Transaction, budget: number): void {
 }
 
 /**
- * Undoes a hold (a temporary add): subtracts its amount from the counter and forgets its deduplication ID. The `min`
+ * Undoes a hold: subtracts its amount from the counter and forgets its `once` ID. The `min`
  * and `max` of the original add do not apply, and the new value is clamped to 64 bits.
  */
 export function releaseHold(

@@ -1,4 +1,4 @@
-/** Names the sets in which the deduplication (`once`) IDs of counters are stored. */
+/** Names the sets in which the `once` IDs of counters are stored. */
 
 import type { ExpiryRow } from "./types.ts";
 
@@ -22,7 +22,6 @@ export function idSetName(key: string, row: ExpiryRow | undefined): string {
   return since === undefined ? key : `${key}${SEPARATOR}${String(since).padStart(REVISION_DIGITS, "0")}`;
 }
 
-/** The key of the counter that owns this set of IDs. */
 export function ownerOf(set: string): string {
   const separator = set.indexOf(SEPARATOR);
   return separator === -1 ? set : set.slice(0, separator);

@@ -46,7 +46,7 @@ export function performKeyed(
 
 /** The outcome that is remembered for this idempotency key. An expired outcome is removed instead of returned. */
 function remembered(transaction: Transaction, key: string): RememberedOutcome | undefined {
-  const row = transaction.table.outcomeRows.get(key);
+  const row = transaction.workingSet.outcomeRows.get(key);
   if (row === undefined || !isExpired(transaction, row)) return row;
   forget(transaction, row);
   return undefined;
@@ -58,7 +58,7 @@ function remembered(transaction: Transaction, key: string): RememberedOutcome | 
  */
 function hasRoom(transaction: Transaction): boolean {
   while (transaction.totals.rememberedKeys >= transaction.limits.capacity) {
-    const oldest = transaction.table.outcomeRows.oldest();
+    const oldest = transaction.workingSet.outcomeRows.oldest();
     if (oldest === undefined || transaction.now - oldest.at <= transaction.limits.floorMs) return false;
     forget(transaction, oldest);
   }
@@ -69,7 +69,7 @@ function remember(
   transaction: Transaction,
   { key, fingerprint, outcome }: Pick<RememberedOutcome, "key" | "fingerprint" | "outcome">,
 ): void {
-  const { table, totals } = transaction;
+  const { workingSet, totals } = transaction;
   totals.outcomeSerial++;
   const row: RememberedOutcome = {
     key,
@@ -78,14 +78,14 @@ function remember(
     at: transaction.now,
     serial: totals.outcomeSerial,
   };
-  table.outcomeRows.add(row);
+  workingSet.outcomeRows.add(row);
   totals.digest = digestAdd(totals.digest, outcomeRowHash(row));
   totals.rememberedKeys++;
 }
 
 function forget(transaction: Transaction, row: RememberedOutcome): void {
-  const { table, totals } = transaction;
-  table.outcomeRows.delete(row);
+  const { workingSet, totals } = transaction;
+  workingSet.outcomeRows.delete(row);
   totals.digest = digestRemove(totals.digest, outcomeRowHash(row));
   totals.rememberedKeys--;
 }
@@ -93,7 +93,7 @@ function forget(transaction: Transaction, row: RememberedOutcome): void {
 /** Removes at most `budget` expired outcomes, oldest first. */
 export function expireOutcomes(transaction: Transaction, budget: number): void {
   for (let left = budget; left > 0; left--) {
-    const oldest = transaction.table.outcomeRows.oldest();
+    const oldest = transaction.workingSet.outcomeRows.oldest();
     if (oldest === undefined || !isExpired(transaction, oldest)) return;
     forget(transaction, oldest);
   }
@@ -110,9 +110,9 @@ function isExpired(transaction: Transaction, row: RememberedOutcome): boolean {
  * The result is exact, because outcomes are removed oldest first. The table only drops below capacity when outcomes
  * expire, and by then all outcomes that were evicted early would have expired too.
  */
-export function effectiveWindow(table: WorkingSet, totals: Totals, limits: Limits): number {
+export function effectiveWindow(workingSet: WorkingSet, totals: Totals, limits: Limits): number {
   if (totals.rememberedKeys < limits.capacity) return limits.windowMs;
-  const age = totals.logTime - (table.outcomeRows.oldest()?.at ?? totals.logTime);
+  const age = totals.logTime - (workingSet.outcomeRows.oldest()?.at ?? totals.logTime);
   return Math.min(limits.windowMs, Math.max(limits.floorMs, age));
 }
 

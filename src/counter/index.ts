@@ -1,10 +1,11 @@
 /**
- * The counters as a deterministic state machine: commands, their bytes, and what they do. Pure.
+ * The counters as a deterministic state machine: commands, their bytes, and what they do. Each operation is a file in
+ * operations/.
  *
  *     const ticket = combiner.add(command)                   // front end: collect commands
  *     const bundle = encodeBundle(combiner.take())           // front end: encode them once
  *     raft.propose(joinBundles({ elapsed }, bundles))        // leader: one log entry for the waiting bundles
- *     applyPayload(table, decodePayload(bytes), LIMITS)      // every node, in log order
+ *     applyPayload(workingSet, decodePayload(bytes), LIMITS) // every node, in log order
  *     outcomeOf(itemOutcomes, ticket)                        // front end: the response to each caller
  *
  * Equal states and equal payloads give equal outcomes and equal states on every node. So there is no clock (log time is
@@ -15,30 +16,8 @@
  *   - Round `elapsed` down and carry the rest over to the next entry, so that nothing expires early.
  *   - Write each flush and the applied index in one transaction. If applyPayload throws, stop without a flush: the
  *     same entry would fail again.
- *   - Put the whole table into snapshots.
+ *   - Put every table into snapshots.
  *   - Compare `Totals.digest` between nodes only at the same index.
- *
- * | file | contents |
- * |---|---|
- * | types.ts | commands, outcomes, rows, limits |
- * | validate.ts | checks of keys, `once` IDs, settings and idempotency keys |
- * | admission.ts | which commands may enter the log, and the cluster version that each needs |
- * | combiner.ts | combines equal adds to one key into a single log item, a run |
- * | codec.ts, outcome-codec.ts | the bytes of payloads; the bytes of remembered outcomes |
- * | wire.ts, wire-reader.ts, wire-writer.ts | MessagePack |
- * | bundle.ts | encodes the commands that arrive together, and joins them into a log entry |
- * | outcome-columns.ts | packs outcomes for other threads |
- * | apply.ts, transaction.ts, write-set.ts | applies an entry; the state while it is applied |
- * | working-set/ | the rows in memory, and what to write back |
- * | id-sets.ts, key-order.ts | names the sets of `once` IDs; sorts keys as SQLite does |
- * | add.ts, changes.ts, results.ts | what an add does; what the other changes do; their results |
- * | series.ts | the fast path for batches of adds without options |
- * | expiry.ts | TTLs and holds |
- * | idempotency.ts, fingerprint.ts, session-responses.ts | idempotency keys and client sessions |
- * | tenants.ts | keeps the idempotency keys of tenants apart |
- * | periods.ts | counters of calendar periods |
- * | settings.ts | cluster settings |
- * | digest.ts | row hashes, and the digest that is their sum |
  *
  * The bytes of outcomes, the texts of remembered refusals, row hashes, fingerprints and limits are part of the
  * replicated state. Nodes that differ in any of them must not replicate the same log. A change needs a new payload

@@ -5,11 +5,11 @@ import type { ExpiryRow } from "./types.ts";
 
 /**
  * The state of a `once` ID. `isPresent` and `hold` include the commands applied so far. `isStored` and `storedHold` are
- * what the table contains.
+ * what the working set contains.
  */
 export interface IdState {
   readonly isPresent: boolean;
-  /** Set if the add with this ID is temporary (a hold): its amount is subtracted again when the hold expires. */
+  /** Set if the add with this ID is a hold. */
   readonly hold: ExpiryRow | undefined;
   readonly isStored: boolean;
   readonly storedHold: ExpiryRow | undefined;
@@ -29,7 +29,7 @@ export interface OpenCounter {
   value: bigint;
   /** The revision of the latest change, deletions included; 0 if there was none. */
   revision: number;
-  /** Whether the counter was deleted during this log entry. If so, its `once` IDs in the table no longer count. */
+  /** Whether the counter was deleted during this log entry. If so, its stored `once` IDs no longer count. */
   cleared: boolean;
   /** The `once` IDs that this log entry has changed. Reset when the counter is deleted. */
   ids: Map<string, IdState> | undefined;
@@ -37,7 +37,7 @@ export interface OpenCounter {
   expired: boolean;
   /** When the counter expires, ms since 1970; undefined if it has no expiry. */
   expiry: number | undefined;
-  /** The name of the counter's ID set in the table, cached after the first lookup. */
+  /** The name of the counter's stored ID set, cached after the first lookup. */
   set: string | undefined;
 }
 
@@ -64,7 +64,6 @@ export abstract class OpenCounters {
     return this.#undoLog !== undefined;
   }
 
-  /** Removes a counter that has expired. */
   expire(counter: OpenCounter, revision: number): void {
     this.remove(counter, revision);
     counter.expired = true;
@@ -107,8 +106,8 @@ export abstract class OpenCounters {
   }
 
   /**
-   * Records or removes a deduplication (`once`) ID. The caller must also call `write` for the counter, unless the only
-   * change is the expiry of a hold (a temporary add).
+   * Records or removes a `once` ID. The caller must also call `write` for the counter, unless the only
+   * change is the expiry of a hold.
    */
   putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
     assert(counter.exists, "counter: an ID belongs to a counter that exists");

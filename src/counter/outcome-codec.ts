@@ -88,7 +88,6 @@ function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation, c
   } else writeDone(out, outcome.results, outcome.session, changesOf(operation));
 }
 
-/** Starts an outcome of `length` fields. */
 function writeHead(out: WireWriter, kind: number, length: number): void {
   out.array(length);
   out.number(OUTCOME_FORMAT);
@@ -202,7 +201,6 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
   return { kind: "refused", ...refusal, limit };
 }
 
-/** The operation, and the optional fields of its encoded outcome. */
 interface Extras {
   readonly operation: Operation;
   /** How much each saturating add added. */

@@ -31,7 +31,6 @@ export interface PackedOutcomes {
 
 /** The sums that the metrics need. */
 export interface OutcomeCounts {
-  /** The commands that succeeded. */
   done: number;
   /** The commands that got the remembered outcome of an earlier attempt. Their changes are not counted again. */
   replays: number;

@@ -44,7 +44,6 @@ function toResult({ key, value, expiry }: OpenCounter, revision: number, changed
     : { key, value, revision, changed, expiresAt: expiry };
 }
 
-/** Adds the hold that the ID has now, if any, to a result. */
 export function withHold(
   { writeSet }: CounterTransaction,
   counter: OpenCounter,

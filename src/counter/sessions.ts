@@ -8,7 +8,7 @@ import type { SessionRow } from "./types.ts";
 export function liveSession(transaction: Transaction, id: number): OpenSessionRow | undefined {
   const open = transaction.sessions.get(id);
   if (open !== undefined) return open;
-  const stored = transaction.table.sessionRows.get(id);
+  const stored = transaction.workingSet.sessionRows.get(id);
   if (stored === undefined) return undefined;
   if (isSessionExpired(transaction, stored)) {
     removeSession(transaction, stored);
@@ -25,7 +25,7 @@ export function liveSession(transaction: Transaction, id: number): OpenSessionRo
 export function evictSession(transaction: Transaction): boolean {
   // Write the sessions that this log entry has used first, or the table could pick one of them as the oldest.
   storeSessions(transaction);
-  const oldest = transaction.table.sessionRows.oldest();
+  const oldest = transaction.workingSet.sessionRows.oldest();
   if (oldest === undefined || transaction.now - oldest.usedAt <= transaction.limits.floorMs) return false;
   removeSession(transaction, oldest);
   return true;
@@ -34,16 +34,16 @@ export function evictSession(transaction: Transaction): boolean {
 /** Removes at most `budget` expired sessions. Must run before the items of an entry. */
 export function expireSessions(transaction: Transaction, budget: number): void {
   for (let left = budget; left > 0; left--) {
-    if (!isSessionExpired(transaction, { usedAt: transaction.table.sessionRows.usedSince })) return;
-    const oldest = transaction.table.sessionRows.oldest();
+    if (!isSessionExpired(transaction, { usedAt: transaction.workingSet.sessionRows.usedSince })) return;
+    const oldest = transaction.workingSet.sessionRows.oldest();
     if (oldest === undefined || !isSessionExpired(transaction, oldest)) return;
     removeSession(transaction, oldest);
   }
 }
 
 function removeSession(transaction: Transaction, row: SessionRow): void {
-  const { table, totals } = transaction;
-  table.sessionRows.delete(row);
+  const { workingSet, totals } = transaction;
+  workingSet.sessionRows.delete(row);
   transaction.sessions.delete(row.id);
   totals.digest = digestRemove(totals.digest, sessionRowHash(row));
   totals.sessions--;
@@ -53,9 +53,8 @@ function isSessionExpired(transaction: Transaction, session: Pick<SessionRow, "u
   return transaction.now - session.usedAt > transaction.limits.windowMs;
 }
 
-/** Writes the changed sessions of the entry to the table. */
 export function storeSessions(transaction: Transaction): void {
-  const { table, totals } = transaction;
+  const { workingSet, totals } = transaction;
   for (const session of transaction.sessions.values()) {
     if (!session.changed) continue;
     const { id, tenant, stored, usedAt, firstUnanswered } = session;
@@ -63,7 +62,7 @@ export function storeSessions(transaction: Transaction): void {
     const fields = { id, usedAt, firstUnanswered, outcomes: new Map(session.outcomes) };
     const row: SessionRow = tenant === undefined ? fields : { ...fields, tenant };
     if (stored !== undefined) totals.digest = digestRemove(totals.digest, sessionRowHash(stored));
-    table.sessionRows.put(row);
+    workingSet.sessionRows.put(row);
     totals.digest = digestAdd(totals.digest, sessionRowHash(row));
     session.stored = row;
     session.changed = false;

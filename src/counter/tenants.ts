@@ -10,7 +10,6 @@ const SEPARATOR = "\n";
 
 const TENANT_NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 
-/** Returns why the name of a tenant is invalid, or undefined if it is valid. */
 export function tenantProblem(tenant: string): string | undefined {
   return TENANT_NAME.test(tenant)
     ? undefined

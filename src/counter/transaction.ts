@@ -25,9 +25,9 @@ export interface CounterTransaction {
 }
 
 export interface Transaction extends CounterTransaction {
-  readonly table: WorkingSet;
+  readonly workingSet: WorkingSet;
   readonly limits: Limits;
-  /** The log time of this entry: the sum of `Payload.elapsed` over all entries up to and including this one, ms. */
+  /** The log time of this entry: the sum of `PayloadHead.elapsed` over all entries up to and including this one, ms. */
   readonly now: number;
   readonly totals: OpenTotals;
   readonly writeSet: WriteSet;
@@ -35,28 +35,31 @@ export interface Transaction extends CounterTransaction {
 }
 
 export function beginTransaction(
-  table: WorkingSet,
+  workingSet: WorkingSet,
   { format: timedFormat, elapsed, time = 0, periods }: PayloadHead,
   limits: Limits,
 ): Transaction {
   const format = timedFormat ?? 1;
   assert(Number.isSafeInteger(elapsed) && elapsed >= 0, "apply: log time does not run backwards");
-  const before = table.totals();
+  const before = workingSet.totals();
   const now = before.logTime + elapsed;
   const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
-  const writeSet = new WriteSet(table, totals, format === 1 ? Number.POSITIVE_INFINITY : limits.idsRemoved);
-  return { table, limits, format, periods, now, totals, writeSet, sessions: new Map() };
+  const writeSet = new WriteSet(
+    workingSet,
+    totals,
+    format === 1 ? Number.POSITIVE_INFINITY : limits.idsRemoved,
+  );
+  return { workingSet, limits, format, periods, now, totals, writeSet, sessions: new Map() };
 }
 
 export interface OpenSessionRow {
   readonly id: number;
   readonly tenant: string | undefined;
-  /** The session as the table has it; undefined for a new session. */
+  /** The session as it is stored; undefined for a new session. */
   stored: SessionRow | undefined;
   usedAt: number;
   firstUnanswered: number;
   readonly outcomes: Map<number, SessionResponse>;
-  /** Whether the row must be written. */
   changed: boolean;
 }
 

@@ -9,7 +9,7 @@ import {
 } from "../base/index.ts";
 
 /**
- * When a counter or a hold (a temporary add) expires, on the cluster's clock (`Totals.time`): at a timestamp (ms since
+ * When a counter or a hold expires, on the cluster's clock (`Totals.time`): at a timestamp (ms since
  * 1970), or after a TTL that starts at the log entry's time. An expired counter does not exist, and the next change
  * creates a new counter.
  */
@@ -70,9 +70,7 @@ export interface Changed {
   readonly key: string;
   /** The value after the change; 0 for a deleted counter. */
   readonly value: bigint;
-  /**
-   * The revision after the change. A deleted counter reports the revision of the deletion, or 0 if it did not exist.
-   */
+  /** The revision after the change. A deleted counter reports the revision of the deletion, or 0 if it did not exist. */
   readonly revision: number;
   /** False if nothing changed, for example because the add was a duplicate or the counter already had this value. */
   readonly changed: boolean;
@@ -147,7 +145,6 @@ export type Outcome =
   | {
       readonly kind: "refused";
       readonly code: RefusalCode;
-      /** A human-readable explanation. */
       readonly detail: string;
       /** The index of the refused change within its batch. */
       readonly position: number;
@@ -227,7 +224,6 @@ export interface RememberedOutcome {
   readonly at: number;
   /** A sequence number that increases with each remembered outcome. */
   readonly serial: number;
-  /** The encoded outcome. */
   readonly outcome: Uint8Array;
 }
 
@@ -251,7 +247,7 @@ export interface SessionResponse extends Pick<RememberedOutcome, "fingerprint" |
 export interface Totals {
   /** The latest revision of any counter; 0 before the first change. */
   readonly revision: number;
-  /** The log time: the sum of `Payload.elapsed` over all entries, ms. */
+  /** The log time: the sum of `PayloadHead.elapsed` over all entries, ms. */
   readonly logTime: number;
   /** The sum of the hashes of all rows, see digestAdd. */
   readonly digest: Hash52;
@@ -272,28 +268,22 @@ export interface Totals {
    */
   readonly ends: number;
   /**
-   * The number of holds (temporary adds) undone so far. Holds also expire by themselves, so an increase means that a
+   * The number of holds undone so far. Holds also expire by themselves, so an increase means that a
    * counter may have changed without a command.
    */
   readonly holdsEnded: number;
   /** The earliest time in the table of expiries, ms since 1970; 0 if the table is empty. */
   readonly nextEnd: number;
   readonly settings: number;
-  /**
-   * The number of changes to settings so far. Code that caches the settings reloads them when this number increases.
-   */
+  /** The number of changes to settings so far. Code that caches the settings reloads them when this number increases. */
   readonly settingsChanged: number;
   /** How often `time` has been set back; absent before the first reset. Copies of the time are stale once it changes. */
   readonly clockResets?: number;
 }
 
-/** The totals while a log entry is being applied. */
 export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };
 
-/**
- * Limits of the state machine, mostly on what it remembers for retries. Times are in ms, on the clock of
- * `Totals.logTime`.
- */
+/** Limits of the state machine, mostly on what it remembers for retries. Times are in ms, on the clock of `Totals.logTime`. */
 export interface Limits {
   /** How long an outcome is remembered for its idempotency key, and how long a session is kept after its last use. */
   readonly windowMs: number;
@@ -311,7 +301,7 @@ export interface Limits {
    */
   readonly sessionBytesMax: number;
   /**
-   * The maximum number of deduplication (`once`) IDs of deleted counters that one log entry removes. The remaining IDs
+   * The maximum number of `once` IDs of deleted counters that one log entry removes. The remaining IDs
    * are left for later entries, and no longer deduplicate adds.
    */
   readonly idsRemoved: number;

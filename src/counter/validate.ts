@@ -1,11 +1,7 @@
-/**
- * Input checks for the API and the command line. They run before a command is proposed: the state machine trusts the
- * log.
- */
+/** Input checks for the API and the command line. They run before a command is proposed: the state machine trusts the log. */
 
 import { INT64_MAX, INT64_MIN, KEY_BYTES_MAX } from "../base/index.ts";
 
-/** Maximum number of characters in an idempotency key. */
 const IDEMPOTENCY_KEY_MAX = 255;
 const PRINTABLE_ASCII = /^[\x20-\x7e]+$/;
 

@@ -13,7 +13,6 @@ export class WireWriter {
   #view: DataView = new DataView(this.#bytes.buffer);
   #length = 0;
 
-  /** The number of bytes written so far. */
   get length(): number {
     return this.#length;
   }

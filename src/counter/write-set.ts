@@ -8,12 +8,9 @@ import type { ExpiryRow, OpenTotals } from "./types.ts";
 import type { CounterRows } from "./working-set/counter-rows.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
-/**
- * A log entry looks each counter up once per command, and updates the counter's row once, however many commands change
- * it.
- */
+/** A log entry looks each counter up once per command, and updates the counter's row once, however many commands change it. */
 export class WriteSet extends OpenCounters {
-  readonly #table: WorkingSet;
+  readonly #workingSet: WorkingSet;
   readonly #rows: CounterRows;
   readonly #totals: OpenTotals;
   /**
@@ -21,7 +18,7 @@ export class WriteSet extends OpenCounters {
    * replicated behaviour. Each row knows its position here.
    */
   readonly #journal: OpenCounter[] = [];
-  /** How many more deduplication (`once`) IDs of deleted counters this log entry may remove. */
+  /** How many more `once` IDs of deleted counters this log entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
 
@@ -29,10 +26,10 @@ export class WriteSet extends OpenCounters {
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
    * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
    */
-  constructor(table: WorkingSet, totals: OpenTotals, idsRemovable: number) {
+  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number) {
     super();
-    this.#table = table;
-    this.#rows = table.counterRows;
+    this.#workingSet = workingSet;
+    this.#rows = workingSet.counterRows;
     this.#totals = totals;
     this.#idsRemovable = idsRemovable;
   }
@@ -73,7 +70,7 @@ export class WriteSet extends OpenCounters {
   }
 
   protected storedId(counter: OpenCounter, name: string): IdState {
-    const { idRows, expiryRows } = this.#table;
+    const { idRows, expiryRows } = this.#workingSet;
     const isStored = idRows.has(this.#setOf(counter), name);
     const storedHold =
       isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
@@ -88,7 +85,7 @@ export class WriteSet extends OpenCounters {
     const { key } = row;
     const limit = this.#removable();
     let left = limit;
-    for (const set of this.#table.idRows.setsBefore(key, idSetName(key, row))) {
+    for (const set of this.#workingSet.idRows.setsBefore(key, idSetName(key, row))) {
       left -= this.#removeIds(set, left);
       if (left === 0) break;
     }
@@ -110,9 +107,9 @@ export class WriteSet extends OpenCounters {
   heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
     const { id = "" } = hold ?? {};
     if (key === this.#setOf(counter)) return this.id(counter, id).hold;
-    // The hold (a temporary add) dates from before the counter was deleted, so there is nothing to undo. Delete its
+    // The hold dates from before the counter was deleted, so there is nothing to undo. Delete its
     // expiry row, if the cleanup of old IDs has not already done so.
-    this.#replaceExpiry(this.#table.expiryRows.hold(key, id), undefined);
+    this.#replaceExpiry(this.#workingSet.expiryRows.hold(key, id), undefined);
     return undefined;
   }
 
@@ -131,8 +128,8 @@ export class WriteSet extends OpenCounters {
       latest = counter.revision;
     }
     if (!isSorted) changed.sort((a, b) => a.revision - b.revision);
-    for (const { slot, expired } of changed) this.#table.history.record(slot, expired);
-    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#table.expiryRows.firstTime() ?? 0;
+    for (const { slot, expired } of changed) this.#workingSet.history.record(slot, expired);
+    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.expiryRows.firstTime() ?? 0;
   }
 
   /**
@@ -170,9 +167,9 @@ export class WriteSet extends OpenCounters {
   /** Removes at most `limit` IDs from a set, lowest first, along with their holds. Returns the number removed. */
   #removeIds(set: string, limit: number): number {
     const totals = this.#totals;
-    const removed = this.#table.idRows.deleteLowest(set, limit, (id) => {
+    const removed = this.#workingSet.idRows.deleteLowest(set, limit, (id) => {
       totals.digest = digestRemove(totals.digest, idRowHash(set, id));
-      const hold = totals.ends === 0 ? undefined : this.#table.expiryRows.hold(set, id);
+      const hold = totals.ends === 0 ? undefined : this.#workingSet.expiryRows.hold(set, id);
       if (hold !== undefined) this.#replaceExpiry(hold, undefined);
     });
     this.#idsRemovable -= removed;
@@ -180,10 +177,9 @@ export class WriteSet extends OpenCounters {
   }
 
   #generationOf(key: string): ExpiryRow | undefined {
-    return this.#totals.ends === 0 ? undefined : this.#table.expiryRows.generation(key);
+    return this.#totals.ends === 0 ? undefined : this.#workingSet.expiryRows.generation(key);
   }
 
-  /** The name of the counter's ID set in the table. */
   #setOf(counter: OpenCounter): string {
     counter.set ??= idSetName(counter.key, this.#generationOf(counter.key));
     return counter.set;
@@ -192,10 +188,10 @@ export class WriteSet extends OpenCounters {
   #storeId(set: string, name: string, { isPresent, hold, isStored, storedHold }: IdState): void {
     const totals = this.#totals;
     if (isPresent && !isStored) {
-      this.#table.idRows.add(set, name);
+      this.#workingSet.idRows.add(set, name);
       totals.digest = digestAdd(totals.digest, idRowHash(set, name));
     } else if (!isPresent && isStored) {
-      this.#table.idRows.delete(set, name);
+      this.#workingSet.idRows.delete(set, name);
       totals.digest = digestRemove(totals.digest, idRowHash(set, name));
     }
     if (hold !== storedHold)
@@ -207,12 +203,12 @@ export class WriteSet extends OpenCounters {
     const totals = this.#totals;
     this.#haveExpiriesChanged = true;
     if (before !== undefined) {
-      if (after === undefined) this.#table.expiryRows.delete(before);
+      if (after === undefined) this.#workingSet.expiryRows.delete(before);
       totals.digest = digestRemove(totals.digest, expiryRowHash(before));
       totals.ends--;
     }
     if (after === undefined) return;
-    this.#table.expiryRows.put(after);
+    this.#workingSet.expiryRows.put(after);
     totals.digest = digestAdd(totals.digest, expiryRowHash(after));
     totals.ends++;
   }

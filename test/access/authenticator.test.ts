@@ -29,7 +29,7 @@ describe("while access is not required", () => {
   it("everybody may do everything, with any token and without one", async () => {
     const authenticator = deskFor(new MemoryService());
     expect(rightsOf(await authenticator.identify(undefined))).toBe(EVERYTHING);
-    expect(rightsOf(await authenticator.identify("of a proxy in front"))).toBe(EVERYTHING);
+    expect(rightsOf(await authenticator.identify("proxy-token"))).toBe(EVERYTHING);
   });
 
   it("only those with a token for it are operators", async () => {
@@ -50,7 +50,7 @@ it("finds a token that was made a moment ago, also while access is open", async 
   await authenticator.identify(undefined);
   await setting(service, "token:new", { hash: hashOfToken("new"), may: {} });
   expect(await authenticator.find("new")).toMatchObject({ token: "new" });
-  expect(await authenticator.find("of a proxy in front")).toMatchObject({ token: undefined });
+  expect(await authenticator.find("proxy-token")).toMatchObject({ token: undefined });
 });
 
 it("lets members pass counters on, and nothing that operators do", async () => {

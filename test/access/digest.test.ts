@@ -72,7 +72,7 @@ describe("the state digest", () => {
   });
 
   it.each([
-    ["a token that may read everything", "required", bearer("reader")],
+    ["a reader of all keys", "required", bearer("reader")],
     ["the operator", "required", bearer(OPERATOR)],
     ["everybody while access is open", "open", {}],
   ] as const)("is shown to %s", async (_, access, headers) => {

@@ -65,7 +65,8 @@ describe("over HTTP", () => {
     const bench = await publicBench();
     const batch = (length: number): Promise<Response> =>
       send(bench, "/v1/batch", { operations: Array.from({ length }, () => ({ key: "views:a", by: 2 })) });
-    const problem = await expectRefusal(await batch(1_000), "TOKEN_REQUIRED", /may add 1 to 100 per request/);
+    const problem = await expectRefusal(await batch(1_000), "TOKEN_REQUIRED");
+    expect(problem["detail"]).toBeMessage("batch over the total of the increment permission", 100);
     expect(problem["position"]).toBe(50);
     expect((await batch(50)).status).toBe(200);
     expect(bench.service.counter("views:a")?.value).toBe(100n);
@@ -93,7 +94,7 @@ it.each<[object, boolean]>([
   [{ at: 1 }, false],
   [{ resolved: [] }, false],
   [{ futureOption: true }, false],
-  [{ kind: "futureChange" }, false],
+  [{ kind: "resizeHold" }, false],
 ])("an add with %j is allowed: %s", (fields, isAllowed) => {
   const operation = { kind: "add", key: "views:a", by: 1n, ...fields } as Operation;
   expect(unmet(VIEWS, needsOfOperation(operation)) === undefined).toBe(isAllowed);
@@ -145,8 +146,10 @@ it("cannot be granted before every member knows it", async () => {
     });
   const create = (): Promise<Response> => send(bench, "/v1/tokens", { name: "page", may: VIEWS }, headers);
   bench.service.about = { clusterVersion: 3 };
-  await expectRefusal(await open(), "UPGRADE_PENDING", /increment permission/);
-  await expectRefusal(await create(), "UPGRADE_PENDING", /increment permission/);
+  for (const response of [await open(), await create()]) {
+    const { detail } = await expectRefusal(response, "UPGRADE_PENDING");
+    expect(detail).toBeMessage("increment permission before the upgrade");
+  }
   bench.service.about = { clusterVersion: 4 };
   expect([(await open()).status, (await create()).status]).toEqual([200, 201]);
 });

@@ -62,12 +62,15 @@ describe("a right", () => {
 
   it("tells what is allowed when more was asked for", () => {
     const shop = { permissions: { count: ["stock:", "views:"] }, token: "shop" };
-    expect(refusalText(shop, { permission: "count", start: "x" })).toBe(
-      'the token shop may only count in keys that begin with "stock:" or "views:"',
+    expect(refusalText(shop, { permission: "count", start: "x" })).toBeMessage(
+      "token with other prefixes",
+      "shop",
+      "stock:",
+      "views:",
     );
-    expect(refusalText({ permissions: {}, token: undefined }, { permission: "read", start: "x" })).toBe(
-      "this needs a token with the read permission",
-    );
+    expect(
+      refusalText({ permissions: {}, token: undefined }, { permission: "read", start: "x" }),
+    ).toBeMessage("anonymous client without the permission", "read");
   });
 });
 

@@ -26,7 +26,8 @@ describe("a token with a rate limit", () => {
   it("needs cluster version 4, and is listed with its limit", async () => {
     const bench = makeBench();
     bench.service.about = { clusterVersion: 3 };
-    await expectRefusal(await create(bench, TWO), "UPGRADE_PENDING", /rate limit/);
+    const { detail } = await expectRefusal(await create(bench, TWO), "UPGRADE_PENDING");
+    expect(detail).toBeMessage("rate limit before the upgrade");
     bench.service.about = { clusterVersion: 4 };
     expect(await bodyOf(await create(bench, TWO))).toMatchObject({ rateLimit: TWO });
     const listed = await bodyOf(await get(bench, "/v1/tokens", bearer(OPERATOR)));
@@ -70,7 +71,8 @@ describe("a token with a rate limit", () => {
     const refused = await increment();
     expect(refused.headers.get("ratelimit-policy")).toBe('"default";q=1;w=3600');
     expect(Number(refused.headers.get("retry-after"))).toBeGreaterThan(3_000);
-    await expectRefusal(refused, "TOO_MANY_REQUESTS", "more than 1 requests in 3600 s with this token");
+    const { detail } = await expectRefusal(refused, "TOO_MANY_REQUESTS");
+    expect(detail).toBeMessage("token over its rate limit", 1, 3_600);
   });
 
   it("shares its limit between HTTP and the Redis port, from the command after AUTH", async () => {
@@ -82,8 +84,12 @@ describe("a token with a rate limit", () => {
     const replies = await exchange(server.port, "AUTH a\r\nINCR k\r\nINCR k\r\nAUTH writer\r\nINCR k\r\n");
     expect(replies.split("\r\n")).toEqual([
       ...["+OK", ":1"],
-      expect.stringMatching(
-        /^-TOOMANYREQUESTS more than 2 commands in 3600 s with this token; retry in \d+ s$/,
+      expect.toBeMessage(
+        "token over its rate limit on the Redis port",
+        /^-TOOMANYREQUESTS/,
+        2,
+        3_600,
+        /\d+(?= s$)/,
       ),
       ...["+OK", ":2", ""],
     ]);
@@ -113,7 +119,8 @@ describe("the streams of a node", () => {
     };
     const [first, second] = [await watch("a1"), await watch("a2")];
     expect([first.status, second.status]).toEqual([200, 200]);
-    await expectRefusal(await watch("a1"), "TOO_MANY_REQUESTS", /the tenant a has used its share/);
+    const { detail } = await expectRefusal(await watch("a1"), "TOO_MANY_REQUESTS");
+    expect(detail).toBeMessage("tenant over its share of streams", "a");
     await first.body?.cancel();
     const statuses: number[] = [];
     for (const token of ["a2", "b", "b", "plain", "plain"]) statuses.push((await watch(token)).status);

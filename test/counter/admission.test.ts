@@ -92,7 +92,7 @@ describe("the length of a list", () => {
     const eleven = (changes: Change[]): Command =>
       command({ kind: "list", operations: Array.from({ length: 11 }, () => ({ kind: "batch", changes })) });
     expect(commandProblem(eleven(keys.map((key) => set(key, 1n, 0))))).toBeUndefined();
-    expect(commandProblem(eleven(keys.map((key) => add(key))))).toMatch(/at most 10000 operations/);
+    expect(commandProblem(eleven(keys.map((key) => add(key))))).toBeMessage("list too long", LIST_MAX);
   });
 
   it("counts INCREX with PERSIST as one operation", () => {
@@ -100,7 +100,7 @@ describe("the length of a list", () => {
     const of = (length: number): Command =>
       command({ kind: "list", operations: Array.from({ length }, () => persisting) });
     expect(commandProblem(of(LIST_MAX))).toBeUndefined();
-    expect(commandProblem(of(LIST_MAX + 1))).toMatch(/at most 10000 operations/);
+    expect(commandProblem(of(LIST_MAX + 1))).toBeMessage("list too long", LIST_MAX);
   });
 });
 

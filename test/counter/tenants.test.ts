@@ -97,6 +97,6 @@ describe("a command", () => {
   });
 
   it.each(["", "a\nb", "é", "a".repeat(65)])("is not admitted with the tenant %j", (tenant) => {
-    expect(commandProblem({ operation: OPEN, tenant })).toMatch(/^the tenant must/);
+    expect(commandProblem({ operation: OPEN, tenant })).toBeMessage("invalid tenant");
   });
 });

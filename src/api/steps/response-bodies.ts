@@ -89,7 +89,7 @@ export function allocatedText({ key, value, revision }: Changed, count: bigint, 
   return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${positionFields(at)}}`;
 }
 
-/** The response to a batch. For 1,000 results, appending piece by piece is faster than nested templates or `join`. */
+/** For 1,000 results, appending piece by piece is faster than nested templates or `join`. */
 export function batchText({ results }: Pick<DoneOutcome, "results">, at: Position): string {
   let list = "";
   for (const result of results) {
@@ -119,7 +119,6 @@ interface PageFields {
   readonly ageMs: number | undefined;
 }
 
-/** The response to a request that lists counters. */
 export function pageText(page: PageFields, at: Position): string {
   const list = page.rows.map((row) => `{${counterFields(row)}}`);
   const next = page.next === undefined ? "" : `"next":${JSON.stringify(page.next)},`;
@@ -230,7 +229,6 @@ function rangeFields({ from, to }: PeriodRange): string {
   return `"from":"${formatTimestamp(from)}","to":"${formatTimestamp(to)}"`;
 }
 
-/** The response to a request that opens a session. */
 export function sessionText(session: number, at: Position): string {
   return `{"session":${session},${positionFields(at)}}`;
 }
@@ -275,7 +273,6 @@ export function planText({ before, after, refusal }: MembershipPlan): string {
   } satisfies ResponseBody<"MembershipPlan">);
 }
 
-/** The response to a leadership transfer. */
 export function transferText(id: NodeId, url: string): string {
   return JSON.stringify({ leader: { id, url } } satisfies ResponseBody<"Transferred">);
 }

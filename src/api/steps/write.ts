@@ -20,7 +20,6 @@ import { checkRoutePermission, requirePermissions, requireSessionToken } from ".
 import type { NodeAccess } from "./forward.ts";
 import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
 
-/** Builds the response to one kind of write. */
 export interface WriteResponder {
   /** Whether an error reports the position of the refused operation in the batch. */
   readonly positions: boolean;
@@ -81,7 +80,6 @@ export function toCommand(operation: Operation, idempotency: IdempotencyToken | 
   return idempotency === undefined ? { operation } : { operation, idempotency };
 }
 
-/** The headers of every successful write. */
 export function writeHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
   const headers: Record<string, string> = {
     "Content-Type": "application/json",

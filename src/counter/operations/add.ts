@@ -38,7 +38,7 @@ import { type Draft, isSet, MalformedBytes, wireInt64 } from "../wire.ts";
 import { type ChangeDefinition, defineChange, type Parts } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, expiryParts, keyBytes } from "./fields.ts";
 
-/** Add `by` to a counter; an absent counter counts as 0. With `per`, a TTL starts at the end of the period. */
+/** An absent counter counts as 0. With `per`, a TTL starts at the end of the period. */
 export interface Add extends PeriodChoice {
   readonly kind: "add";
   readonly key: string;
@@ -385,7 +385,6 @@ function isRefusedAsPast({ format, totals }: CounterTransaction, { strict, expir
   return format >= 3 && strict !== true && expiry !== undefined && "at" in expiry && expiry.at <= totals.time;
 }
 
-/** The result of a saturating add also has the amount that was added. */
 function report({ saturate }: Add, result: Changed, applied: bigint): Changed {
   return saturate === true ? Object.assign(result, { applied }) : result;
 }
@@ -425,7 +424,7 @@ export function resolve(
   const applied = goal - value;
   const isBackwards = by > 0n ? applied < 0n : applied > 0n;
   const isWithin = (min === undefined || goal >= min) && (max === undefined || goal <= max);
-  // If the limits allow no change, report "unchanged". The add's deduplication ID (`once`) is then not recorded, so a
+  // If the limits allow no change, report "unchanged". The add's `once` ID is then not recorded, so a
   // later add can still use that ID.
   const isNothing = !isWithin || isBackwards || (applied === 0n && by !== 0n);
   return isNothing || (by === 0n && add.once === undefined) ? "unchanged" : goal;
@@ -446,7 +445,7 @@ function limitsInForce(
 }
 
 /**
- * Whether an add with this deduplication ID (`once`) has already been counted. If that add was temporary (a hold) and
+ * Whether an add with this `once` ID has already been counted. If that add was a hold and
  * expired before this log entry, it is undone first and no longer counts.
  */
 function isCounted(transaction: CounterTransaction, counter: OpenCounter, id: string, base: number): boolean {
@@ -457,7 +456,7 @@ function isCounted(transaction: CounterTransaction, counter: OpenCounter, id: st
 }
 
 /**
- * Handles a repeated add whose `once` ID belongs to a hold (a temporary add). Without the `holds` option, the repeat
+ * Handles a repeated add whose `once` ID belongs to a hold. Without the `holds` option, the repeat
  * makes the hold permanent. With `holds` and `renews`, the repeat moves the hold's expiry.
  */
 function updateHold(

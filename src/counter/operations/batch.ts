@@ -18,7 +18,7 @@ import type { Definition } from "./definition.ts";
 import { ITEM_BYTES } from "./fields.ts";
 import { firstProblem, sumBytes, writeGroup } from "./group.ts";
 
-/** 1 to 1,000 changes that are applied in order, all or none. `changesOf` lists them one by one. */
+/** 1 to 1,000 changes that are applied in order, all or none. */
 export interface Batch {
   readonly kind: "batch";
   /** The changes in order. If `order` is set, only the distinct changes, in the order of their first use. */

@@ -1,4 +1,4 @@
-/** Deletes a counter: `[2, key, ifRevision?]`. */
+/** Deletes a counter and its `once` IDs: `[2, key, ifRevision?]`. Deleting an absent counter changes nothing. */
 
 import { FIRST_VERSION } from "../../base/index.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
@@ -9,10 +9,6 @@ import { type Draft, isSet } from "../wire.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
 import { badKey, decodeExpected, encodeExpected, keyBytes } from "./fields.ts";
 
-/**
- * Removes a counter and its deduplication (`once`) IDs. Deleting a counter that does not exist succeeds and changes
- * nothing.
- */
 export interface Delete {
   readonly kind: "delete";
   readonly key: string;

@@ -18,7 +18,7 @@ import {
   keyBytes,
 } from "./fields.ts";
 
-/** Changes the expiry of a counter, but not its value. Refused with COUNTER_NOT_FOUND if the counter does not exist. */
+/** Refused with COUNTER_NOT_FOUND if the counter does not exist. */
 export interface SetExpiry {
   readonly kind: "expire";
   readonly key: string;

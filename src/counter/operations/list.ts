@@ -34,7 +34,6 @@ export interface Watched {
 }
 
 const TAG = 11;
-/** The maximum number of operations in a list. */
 export const LIST_MAX = 10_000;
 /**
  * The maximum size of a `List` of operations, as {@link listBytes} counts it. A larger log entry would delay the

@@ -10,7 +10,7 @@ import type { Changed, ItemOutcome, Outcome } from "../types.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 
 /**
- * Sets the cluster time back to `Payload.resetTo`, at the end of the log entry. Refused with CLOCK_SKEW while expired
+ * Sets the cluster time back to `PayloadHead.resetTo`, at the end of the log entry. Refused with CLOCK_SKEW while expired
  * rows remain, or if the entry has no such time. Its outcome is never remembered, because repeating it is harmless.
  */
 export interface ResetClock {
@@ -65,8 +65,8 @@ export function resetClock(transaction: Transaction, to: number, outcomes: ItemO
 }
 
 /** The counters and holds that expire first. Their values and revisions are not reported. */
-function nextExpiries({ table }: Transaction): Changed[] {
-  return table.expiryRows.upTo(NOTHING_LEFT - 1, LISTED_EXPIRIES_MAX).map(({ key, at, hold }) => ({
+function nextExpiries({ workingSet }: Transaction): Changed[] {
+  return workingSet.expiryRows.upTo(NOTHING_LEFT - 1, LISTED_EXPIRIES_MAX).map(({ key, at, hold }) => ({
     key: ownerOf(key),
     value: 0n,
     revision: 0,

@@ -14,7 +14,7 @@ import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts
 import { decodeExpiry, encodeAmount, encodeExpiry, expiryParts } from "./fields.ts";
 import { findCounter, heldAmount, HOLD_RULES, NO_HOLD, periodParts } from "./holds.ts";
 
-/** Changes the amount of a hold. The difference is added to the counter, within `min` and `max`. */
+/** The difference between the new and the old amount is added to the counter, within `min` and `max`. */
 export interface ResizeHold extends PeriodChoice {
   readonly kind: "resizeHold";
   readonly key: string;

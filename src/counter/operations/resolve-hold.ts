@@ -20,7 +20,7 @@ import { encodeAmount } from "./fields.ts";
 import { findCounter, heldAmount, HOLD_RULES, NO_HOLD, periodParts } from "./holds.ts";
 
 /**
- * Confirms or releases a hold, which is a temporary add. Confirming makes the add permanent, and releasing undoes it.
+ * Confirming makes the add permanent, and releasing undoes it.
  * Refused with HOLD_NOT_FOUND if there is no such hold. With `per`, the hold may be in the current or the previous period.
  */
 export interface ResolveHold extends PeriodChoice {

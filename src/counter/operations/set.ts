@@ -24,7 +24,7 @@ import {
   keyBytes,
 } from "./fields.ts";
 
-/** Sets the value of a counter. This removes its expiry, unless `expiry` or `keepExpiry` is given. */
+/** A set removes the expiry, unless `expiry` or `keepExpiry` is given. */
 export interface SetValue {
   readonly kind: "set";
   readonly key: string;

@@ -10,7 +10,7 @@ import type { Wire } from "../wire.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 
 /**
- * Changes a cluster setting: a named text that the state machine stores for other parts of the program. A setting has
+ * A setting is a named text that the state machine stores for other parts of the program. A setting has
  * no revision. `settingTooLong` limits the length of names and values.
  */
 export interface SetSetting {
@@ -24,9 +24,8 @@ export interface SetSetting {
 
 export const SETTING_TAG = 13;
 
-/* The state machine checks these limits, so they and their messages must be the same on all nodes. */
+/* The state machine checks these limits (lengths are in characters), so they and their messages must be the same on all nodes. */
 const SETTINGS_MAX = 1_000;
-/** Maximum number of characters in the name and the value of a setting. */
 const SETTING_NAME_MAX = 255;
 const SETTING_VALUE_MAX = 4_096;
 
@@ -65,9 +64,9 @@ export function settingTooLong(name: string, value: string): string | undefined 
   return undefined;
 }
 
-function applySetting({ table, totals }: Transaction, operation: SetSetting): Outcome {
+function applySetting({ workingSet, totals }: Transaction, operation: SetSetting): Outcome {
   const { name, value, ifAbsent } = operation;
-  const before = table.settingRows.get(name);
+  const before = workingSet.settingRows.get(name);
   if (ifAbsent === true && before !== undefined) {
     return refused({ code: "REVISION_MISMATCH", detail: "There is a setting of this name." });
   }
@@ -87,7 +86,7 @@ function applySetting({ table, totals }: Transaction, operation: SetSetting): Ou
     totals.digest = digestAdd(totals.digest, settingRowHash({ name, value }));
     totals.settings++;
   }
-  table.settingRows.set(name, value);
+  workingSet.settingRows.set(name, value);
   totals.settingsChanged++;
   return done([]);
 }
