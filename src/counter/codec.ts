@@ -21,13 +21,13 @@
 import { isKnownFormat, NEWEST_FORMATS, plainFault, versionFormats } from "../base/index.ts";
 import { type BundleTag, TAGGED_FIELDS, writeTags } from "./bundle-tags.ts";
 import type { Command, DecodedPayload, IdempotencyToken, InvalidItem, Item, Payload } from "./commands.ts";
-import { definitionOf, distinctChanges, type Operation, OPERATION_DECODER } from "./operations/all.ts";
+import { definitionOf, distinctChanges, OPERATION_DECODER, type Operation } from "./operations/all.ts";
 import { periodsNeeded } from "./operations/changes.ts";
 import { hasPer } from "./period-choice.ts";
 import type { PayloadHead, Period } from "./types.ts";
-import { WireWriter } from "./wire-writer.ts";
 import * as wire from "./wire.ts";
 import { type Draft, isSet, MalformedBytes, type Wire } from "./wire.ts";
+import { WireWriter } from "./wire-writer.ts";
 
 /** The payload format without a time. The later formats share one encoding, and differ in the rules for applying commands. */
 const FORMAT = 1;

@@ -54,17 +54,17 @@ export { idSetName, NOTHING_LEFT } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
 export { changesOf, definitionOf, type Operation } from "./operations/all.ts";
-export { type Batch, BATCH_MAX } from "./operations/batch.ts";
+export { BATCH_MAX, type Batch } from "./operations/batch.ts";
 export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";
 export type { SetExpiry } from "./operations/expire.ts";
 export { EXPIRY_MS_MAX } from "./operations/fields.ts";
 export {
-  type List,
   LIST_BYTES_MAX,
   LIST_MAX,
-  listBytes,
+  type List,
   type ListedOperation,
+  listBytes,
   listLength,
   type Watched,
 } from "./operations/list.ts";
@@ -83,7 +83,7 @@ export {
   unpackOutcomes,
 } from "./outcome-columns.ts";
 export { findResolved } from "./period-choice.ts";
-export { keyInPeriod, PERIOD_UNITS, periodBytes, type PeriodUnit, perOf } from "./periods.ts";
+export { keyInPeriod, PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "./periods.ts";
 export { ScratchView } from "./scratch.ts";
 export { unpackResponses } from "./session-responses.ts";
 export { tenantProblem, withTenant } from "./tenants.ts";

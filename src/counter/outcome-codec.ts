@@ -17,9 +17,9 @@ import type { Change } from "./operations/changes.ts";
 import type { Read } from "./operations/read.ts";
 import { hasPer } from "./period-choice.ts";
 import type { Changed, Outcome, RefusalCode } from "./types.ts";
-import { WireWriter } from "./wire-writer.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes } from "./wire.ts";
+import { WireWriter } from "./wire-writer.ts";
 
 const OUTCOME_FORMAT = 1;
 

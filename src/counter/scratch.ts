@@ -7,7 +7,7 @@ import { InvariantViolation, NEWEST_FORMATS } from "../base/index.ts";
 import { type OpenCounter, OpenCounters } from "./open-counters.ts";
 import type { Change } from "./operations/changes.ts";
 import { EXPIRY_MS_MAX } from "./operations/fields.ts";
-import { listedDefinition, type ListedOperation } from "./operations/list.ts";
+import { type ListedOperation, listedDefinition } from "./operations/list.ts";
 import type { CounterTransaction } from "./transaction.ts";
 import type { CounterRow, Outcome } from "./types.ts";
 

@@ -22,8 +22,8 @@ import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
 import { keyInPeriod } from "../periods.ts";
 import {
   changedTo,
-  eventTooLate,
   EXPIRY_PASSED,
+  eventTooLate,
   nextRevision,
   overflow,
   unchanged,
@@ -32,9 +32,9 @@ import {
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, Expiry, Period, PeriodChoice } from "../types.ts";
 import { isInt64, utf8Bytes } from "../validate.ts";
-import type { WireWriter } from "../wire-writer.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet, MalformedBytes, wireInt64 } from "../wire.ts";
+import type { WireWriter } from "../wire-writer.ts";
 import { type ChangeDefinition, defineChange, type Parts } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, expiryParts, keyBytes } from "./fields.ts";
 

@@ -1,15 +1,15 @@
 /** The table of all operations. It does not compile while a kind of `Operation` lacks its row. */
 
-import { hash52, type Hash52 } from "../../base/index.ts";
+import { type Hash52, hash52 } from "../../base/index.ts";
 import type { Transaction } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import type { Change } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
-import { type List, LIST, LISTED, type ListedOperation } from "./list.ts";
+import { LIST, LISTED, type List, type ListedOperation } from "./list.ts";
 import { OPEN_SESSION, type OpenSession } from "./open-session.ts";
 import { RESET_CLOCK, type ResetClock } from "./reset-clock.ts";
-import { type SetSetting, SETTING } from "./setting.ts";
+import { SETTING, type SetSetting } from "./setting.ts";
 
 export type Operation = ListedOperation | List | OpenSession | SetSetting | ResetClock;
 

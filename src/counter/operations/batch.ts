@@ -12,7 +12,7 @@ import { type CommandRefusal, type CounterTransaction, done, refused } from "../
 import type { Changed, Outcome } from "../types.ts";
 import * as wire from "../wire.ts";
 import { MalformedBytes } from "../wire.ts";
-import { type Change, changeDefinition, CHANGES } from "./changes.ts";
+import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
 import { ITEM_BYTES } from "./fields.ts";

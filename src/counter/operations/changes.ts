@@ -2,9 +2,9 @@
 
 import { PREVIOUS_PREFIX } from "../period-choice.ts";
 import type { KeyedChange } from "../types.ts";
-import { type Add, ADD } from "./add.ts";
+import { ADD, type Add } from "./add.ts";
 import type { ChangeDefinition } from "./definition.ts";
-import { type Delete, DELETE } from "./delete.ts";
+import { DELETE, type Delete } from "./delete.ts";
 import { EXPIRE, type SetExpiry } from "./expire.ts";
 import { RESIZE_HOLD, type ResizeHold } from "./resize-hold.ts";
 import { RESOLVE_HOLD, type ResolveHold } from "./resolve-hold.ts";

@@ -8,9 +8,9 @@ import {
   type Transaction,
 } from "../transaction.ts";
 import type { Changed, KeyedChange, Outcome } from "../types.ts";
-import type { WireWriter } from "../wire-writer.ts";
-import * as wire from "../wire.ts";
 import type { Wire } from "../wire.ts";
+import * as wire from "../wire.ts";
+import type { WireWriter } from "../wire-writer.ts";
 
 /** The values that are hashed into a fingerprint. */
 export type Parts = (number | string)[];

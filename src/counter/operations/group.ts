@@ -1,7 +1,7 @@
 /** What batches and lists, the two groups of operations, have in common. */
 
-import type { WireWriter } from "../wire-writer.ts";
 import type { Wire } from "../wire.ts";
+import type { WireWriter } from "../wire-writer.ts";
 
 export function sumBytes<T>(parts: readonly T[], bytesOf: (part: T) => number): number {
   let bytes = 0;

@@ -7,13 +7,13 @@ import type { Outcome } from "../types.ts";
 import { utf8Bytes } from "../validate.ts";
 import * as wire from "../wire.ts";
 import { MalformedBytes } from "../wire.ts";
-import { type Batch, BATCH } from "./batch.ts";
-import { type Change, CHANGES } from "./changes.ts";
+import { BATCH, type Batch } from "./batch.ts";
+import { CHANGES, type Change } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
 import { badKey, keyBytes } from "./fields.ts";
 import { firstProblem, sumBytes, writeGroup } from "./group.ts";
-import { type Read, READ } from "./read.ts";
+import { READ, type Read } from "./read.ts";
 
 /** Operations that run in order and independently: a refused one does not undo the others. */
 export interface List {

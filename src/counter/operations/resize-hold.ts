@@ -12,7 +12,7 @@ import { type Draft, isSet, type Wire } from "../wire.ts";
 import { type Add, limitReached, resolve } from "./add.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
 import { decodeExpiry, encodeAmount, encodeExpiry, expiryParts } from "./fields.ts";
-import { findCounter, heldAmount, HOLD_RULES, NO_HOLD, periodParts } from "./holds.ts";
+import { findCounter, HOLD_RULES, heldAmount, NO_HOLD, periodParts } from "./holds.ts";
 
 /** The difference between the new and the old amount is added to the counter, within `min` and `max`. */
 export interface ResizeHold extends PeriodChoice {

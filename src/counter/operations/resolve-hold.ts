@@ -17,7 +17,7 @@ import * as wire from "../wire.ts";
 import { type Draft, isSet, MalformedBytes, type Wire } from "../wire.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
 import { encodeAmount } from "./fields.ts";
-import { findCounter, heldAmount, HOLD_RULES, NO_HOLD, periodParts } from "./holds.ts";
+import { findCounter, HOLD_RULES, heldAmount, NO_HOLD, periodParts } from "./holds.ts";
 
 /**
  * Confirming makes the add permanent, and releasing undoes it.

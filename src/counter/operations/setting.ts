@@ -5,8 +5,8 @@ import { settingRowHash } from "../digest.ts";
 import { done, refused, type Transaction } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../validate.ts";
-import * as wire from "../wire.ts";
 import type { Wire } from "../wire.ts";
+import * as wire from "../wire.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 
 /**
