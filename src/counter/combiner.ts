@@ -24,12 +24,6 @@ export interface Ticket {
   readonly offset: number;
 }
 
-/** A command for {@link Combiner.addAll}. */
-export interface RepeatedCommand extends Command {
-  /** How many times to apply the command; 1 by default. Only a plain add may be repeated. */
-  readonly times?: number | undefined;
-}
-
 export interface Combined {
   readonly items: readonly Item[];
   /** The number of commands, counting each of the adds that were combined. */
@@ -60,24 +54,23 @@ export class Combiner {
    */
   add(command: Command): Ticket {
     admit(command);
-    return this.#add(command, 1);
+    return this.#add(command);
   }
 
   /**
-   * Adds all of the commands or none. The ticket of a repeated add points to its first repetition.
+   * Adds all of the commands or none.
    * @throws {InvalidCommand} if one of the commands must not enter the log.
    */
-  addAll(commands: readonly RepeatedCommand[]): Ticket[] {
+  addAll(commands: readonly Command[]): Ticket[] {
     for (const command of commands) admit(command);
-    return commands.map((command) => this.#add(command, command.times ?? 1));
+    return commands.map((command) => this.#add(command));
   }
 
-  #add(command: Command, times: number): Ticket {
-    this.#commands += times;
+  #add(command: Command): Ticket {
+    this.#commands += 1;
     const { operation, idempotency } = command;
     if (idempotency === undefined && operation.kind === "add" && isPlain(operation))
-      return this.#addToRun(operation.key, operation.by, times);
-    assert(times === 1, "combiner: only a plain add is repeated");
+      return this.#addToRun(operation.key, operation.by);
     if (operation.kind === "resetClock") this.#resetsClock = true;
     for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
@@ -125,18 +118,18 @@ export class Combiner {
     return { ...combined, periods };
   }
 
-  #addToRun(key: string, by: bigint, count: number): Ticket {
+  #addToRun(key: string, by: bigint): Ticket {
     const item = this.#open.get(key);
     if (item !== undefined) {
       const run = this.#items[item] as OpenRun;
       if (run.by === by) {
-        run.count += count;
-        return { item, offset: run.count - count };
+        run.count += 1;
+        return { item, offset: run.count - 1 };
       }
     }
     this.#bytes += ITEM_BYTES + utf8Bytes(key);
     this.#open.set(key, this.#items.length);
-    this.#items.push({ kind: "run", key, by, count });
+    this.#items.push({ kind: "run", key, by, count: 1 });
     return { item: this.#items.length - 1, offset: 0 };
   }
 }

@@ -37,7 +37,7 @@ export {
   payloadFormat,
   unpackOperation,
 } from "./codec.ts";
-export { type Combined, Combiner, outcomeOf, type RepeatedCommand, type Ticket } from "./combiner.ts";
+export { type Combined, Combiner, outcomeOf, type Ticket } from "./combiner.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
 export {

@@ -6,7 +6,7 @@
 
 import { randomInt } from "node:crypto";
 import { formatBytes } from "../base/index.ts";
-import type { Bundle, Command, RepeatedCommand } from "../counter/index.ts";
+import type { Bundle, Command } from "../counter/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type {
   AccessVersion,
@@ -132,7 +132,7 @@ export class LocalService implements NodeService, NodeView {
     return this.#writers.forward(command, accessVersion);
   }
 
-  writeNow(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult> {
+  writeNow(commands: readonly Command[], accessVersion?: AccessVersion): Promise<WritesResult> {
     return this.#writers.writeNow(commands, accessVersion);
   }
 

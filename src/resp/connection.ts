@@ -9,7 +9,7 @@ import { ProtocolError, RequestParser } from "./parser.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
 import type { RateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
-import { isPlainAdd, type Runner } from "./runner.ts";
+import type { Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
 
 /** The maximum number of operations that run as one batch. */
@@ -65,11 +65,8 @@ export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
   readonly limiter: Pick<RateLimiter, "applies" | "admit">;
-  /**
-   * Called for the statistics with the name of each command, and the number of times that the command was repeated in a
-   * row.
-   */
-  readonly count: (name: string, times: number) => void;
+  /** Called with the name of each command, for the statistics. */
+  readonly count: (name: string) => void;
   readonly onErrorReply: OnErrorReply;
   readonly onError: (failure: Error) => void;
   /** {@link AUTH_TIMEOUT_MS} by default. */
@@ -215,7 +212,7 @@ export class Connection {
     while (!this.#mustDrain && !this.#isOver) {
       const request = this.#nextRequest();
       if (request === undefined || this.#needsCheck(request)) return request;
-      this.#plan(request, true);
+      this.#plan(request);
     }
     return undefined;
   }
@@ -230,7 +227,7 @@ export class Connection {
     const { session } = this.#parts;
     this.#begin();
     const isKnown = await session.runner.prepare(() => session.keyspace.databases.check("linearizable"));
-    if (isKnown) return this.#plan(request, false);
+    if (isKnown) return this.#plan(request);
     this.#push(session.refuse(request, DATABASES_UNKNOWN));
     if (isSelect(request)) this.#endAfterFailedSelect();
   }
@@ -263,7 +260,7 @@ export class Connection {
       const refusal = refusals[at];
       if (refusal !== undefined) this.#push(session.refuse(request, refusal));
       else if (this.#needsCheck(request)) await this.#checkAndPlan(request);
-      else this.#plan(request, false);
+      else this.#plan(request);
       if (refusal !== undefined && isSelect(request)) {
         await session.keyspace.databases.check("stale");
         if (session.keyspace.databases.isEnabled) this.#endAfterFailedSelect();
@@ -292,8 +289,7 @@ export class Connection {
     this.#socket.destroy();
   }
 
-  /** @param mayCombine - whether the parser has just returned the request, so that its repetitions can be taken too. */
-  #plan(request: readonly string[], mayCombine: boolean): void {
+  #plan(request: readonly string[]): void {
     const { session, runner } = this.#parts;
     // The queue is full. Normally the socket would be paused, but a paused socket does not report a disconnect. While
     // commands wait for a leader, the socket is therefore still read, and excess commands are refused.
@@ -305,17 +301,14 @@ export class Connection {
       return;
     }
     const { name, plan } = session.plan(request);
-    // Identical consecutive increments are queued as one entry with a repeat count.
-    const combines = mayCombine && isPlainAdd(plan);
-    const times = combines ? 1 + this.#parser.repeats(BATCH_OPERATIONS_MAX - 1) : 1;
-    this.#parts.count(name, times);
-    this.#push(times === 1 ? plan : { ...(plan as OperationPlan), times }, name);
+    this.#parts.count(name);
+    this.#push(plan, name);
     if (session.isOver) this.#isOver = true;
     if (CHANGES_IDENTITY.test(name) || session.isSelectPending) this.#mustDrain = true;
   }
 
   #push(plan: Plan, name: string = ""): void {
-    this.#errors.queued(name, timesOf(plan));
+    this.#errors.queued(name);
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
     // OVERLOADED replies all share one string, so they do not count towards the limit on reply bytes. Reaching that
@@ -393,10 +386,9 @@ export class Connection {
     for (const plan of this.#plans) {
       if (!isBatchable(plan) || replyBytes >= QUEUED_REPLY_BYTES_MAX) break;
       replyBytes += replyBytesOf(plan);
-      const times = timesOf(plan);
       if (typeof plan === "object") {
-        size += plan.operations.length * times;
-        bytes += listBytes(plan.operations) * times;
+        size += plan.operations.length;
+        bytes += listBytes(plan.operations);
       }
       // The first command is always taken, even if it alone exceeds the limits of a batch.
       if (group.length > 0 && (size > BATCH_OPERATIONS_MAX || bytes > LIST_BYTES_MAX)) break;
@@ -472,14 +464,10 @@ export class Connection {
   }
 }
 
-function timesOf(plan: Plan): number {
-  return typeof plan === "object" && plan.kind === "count" ? (plan.times ?? 1) : 1;
-}
-
-/** How much a command counts towards `WAITING_MAX`: once for each of its operations and repetitions. */
+/** How much a command counts towards `WAITING_MAX`: once for each of its operations. */
 function weightOf(plan: Plan): number {
   if (typeof plan === "string" || plan.kind !== "count") return 1;
-  return Math.max(1, plan.operations.length) * timesOf(plan);
+  return Math.max(1, plan.operations.length);
 }
 
 /** The size in bytes of the part of a command's reply that is built before the command runs. */

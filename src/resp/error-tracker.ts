@@ -8,33 +8,27 @@ export type OnErrorReply = (command: string, message: string) => void;
 
 export class ErrorTracker {
   readonly #onError: OnErrorReply;
-  /** The name of each queued command, and the number of its consecutive repetitions. */
+  /** The name of each queued command. */
   #names: string[] = [];
-  #repeats: number[] = [];
 
   constructor(onError: OnErrorReply) {
     this.#onError = onError;
   }
 
-  queued(name: string, times: number): void {
+  queued(name: string): void {
     this.#names.push(name);
-    this.#repeats.push(times);
   }
 
   /** @param text - the replies to all queued commands but the last `remaining`. */
   replied(text: string, remaining: number): void {
     const count = this.#names.length - remaining;
     if (text.startsWith("-") || text.includes("\n-")) this.#search(text, count);
-    if (remaining === 0) this.#names.length = this.#repeats.length = 0;
-    else [this.#names, this.#repeats] = [this.#names.slice(count), this.#repeats.slice(count)];
+    this.#names = this.#names.slice(count);
   }
 
   #search(text: string, count: number): void {
     let at = 0;
-    for (let command = 0; command < count; command++) {
-      for (let left = this.#repeats[command] ?? 1; left > 0; left--)
-        at = this.#readReply(text, at, this.#names[command] ?? "");
-    }
+    for (const name of this.#names.slice(0, count)) at = this.#readReply(text, at, name);
     // SUBSCRIBE has several replies, and a protocol error has no command.
     while (at < text.length) at = this.#readReply(text, at, "");
   }

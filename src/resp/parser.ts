@@ -38,8 +38,6 @@ export class RequestParser {
    */
   #text = "";
   #at = 0;
-  /** The offset in `#text` at which the latest request starts. Undefined if that request began in an earlier chunk. */
-  #start: number | undefined;
   /** The arguments parsed so far of an incomplete request. */
   #arguments: string[] = [];
   #missing = 0;
@@ -54,7 +52,6 @@ export class RequestParser {
     const text = chunk.toString("latin1");
     this.#text = this.#at === this.#text.length ? text : this.#text.slice(this.#at) + text;
     this.#at = 0;
-    this.#start = undefined;
   }
 
   /**
@@ -69,19 +66,8 @@ export class RequestParser {
     }
   }
 
-  /** Skips up to `max` requests that have the same bytes as the latest one, and returns their number. */
-  repeats(max: number): number {
-    if (this.#start === undefined || this.bufferedBytes === 0) return 0;
-    const request = this.#text.slice(this.#start, this.#at);
-    let count = 0;
-    for (; count < max && this.#text.slice(this.#at, this.#at + request.length) === request; count++)
-      this.#at += request.length;
-    return count;
-  }
-
   #begin(needsAuth: boolean): readonly string[] | undefined {
     const start = this.#at;
-    this.#start = start;
     if (start >= this.#text.length) return undefined;
     const isArray = this.#text.charCodeAt(start) === STAR;
     const end = this.#lineEnd(isArray ? "too big mbulk count string" : "too big inline request");

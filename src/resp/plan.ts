@@ -25,8 +25,7 @@ export interface OperationPlan {
   readonly idempotency?: IdempotencyToken;
   /** Whether the plan is a transaction, whose reply is an array. */
   readonly isTransaction?: true;
-  /** The number of identical consecutive increments that this plan stands for; 1 by default. */
-  readonly times?: number;
+
   /**
    * For a transaction: the size in bytes of the replies that are built before the transaction runs, such as those of
    * ECHO.

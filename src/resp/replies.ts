@@ -30,24 +30,6 @@ export function integer(value: bigint | number): string {
   return `:${Number.isSafeInteger(small) ? small : value}\r\n`;
 }
 
-/** Encodes `count` integer replies, starting at `first` and increasing by `by`. */
-export function integers(first: bigint, by: bigint, count: number): string {
-  let text = "";
-  const last = first + by * BigInt(count);
-  if (isSafe(first) && isSafe(last)) {
-    // Use plain numbers where they are exact, because they are several times faster than bigints.
-    const step = Number(by);
-    for (let value = Number(first), left = count; left > 0; left--, value += step) text += `:${value}\r\n`;
-    return text;
-  }
-  for (let value = first, left = count; left > 0; left--, value += by) text += integer(value);
-  return text;
-}
-
-function isSafe(value: bigint): boolean {
-  return value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER;
-}
-
 /**
  * Encodes a bulk string.
  * @param bytes - a latin1 string with one character per byte, as {@link bytesOf} returns it.

@@ -12,21 +12,18 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
-import { assert, defined, LEADER_WAIT_MS, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
+import { defined, LEADER_WAIT_MS, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
 import {
   addsData,
   type Command,
   type CounterRow,
   commandProblem,
   commandVersion,
-  type ItemOutcome,
   isPlain,
   type ListedOperation,
   type Outcome,
   outcomeOf,
   type Read,
-  type RepeatedCommand,
-  type Ticket,
   type Watched,
   withTenant,
 } from "../counter/index.ts";
@@ -42,8 +39,8 @@ import {
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
-import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
-import { error, integers } from "./replies.ts";
+import { CommandError, type OperationPlan } from "./plan.ts";
+import { error } from "./replies.ts";
 
 type Query = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
@@ -123,8 +120,7 @@ export class Runner {
   }
 
   /**
-   * Runs a batch of commands. Returns one string for each plan. For a repeated command, the string holds the replies to
-   * all repetitions.
+   * Runs a batch of commands, and returns the reply to each.
    * @param given - either all or none of the plans have an idempotency key.
    */
   async run(given: readonly OperationPlan[]): Promise<readonly string[]> {
@@ -192,17 +188,11 @@ export class Runner {
     const allowed = given.filter((_, at) => problems[at] === undefined);
     const replies = allowed.length === 0 ? [] : await this.#runAll(allowed);
     let at = 0;
-    return problems.map((problem, index) =>
-      problem === undefined ? (replies[at++] ?? "") : error(problem).repeat(given[index]?.times ?? 1),
-    );
+    return problems.map((problem) => (problem === undefined ? (replies[at++] ?? "") : error(problem)));
   }
 
   #runAll(given: readonly OperationPlan[]): Promise<readonly string[]> {
-    return given.every(isPlainAdd) ? this.#add(given) : this.#runExpanded(given);
-  }
-
-  async #runExpanded(given: readonly OperationPlan[]): Promise<readonly string[]> {
-    return joinRepeats(given, await this.#run(given.flatMap(expandRepeats)));
+    return given.every(isPlainAdd) ? this.#add(given) : this.#run(given);
   }
 
   async #run(plans: readonly OperationPlan[]): Promise<readonly string[]> {
@@ -398,11 +388,10 @@ export class Runner {
       const commands = plans.map(toAddCommand);
       const result = await this.#withRetries(() => this.#service.writeNow(commands, this.#accessVersion));
       // Nothing was applied. The HTTP API of an older leader takes the increments only as a `list` operation.
-      if (result.kind === "redirect") return await this.#runExpanded(plans);
+      if (result.kind === "redirect") return await this.#run(plans);
       return plans.map((plan, at) => {
         const ticket = defined(result.tickets[at], "resp: each add has a ticket");
-        if (plan.times === undefined) return plan.reply([outcomeOf(result.outcomes, ticket)], 0);
-        return repliesOf(plan, plan.times, result.outcomes, ticket);
+        return plan.reply([outcomeOf(result.outcomes, ticket)], 0);
       });
     } catch (refusal) {
       return errorReplies(plans, refusal);
@@ -539,51 +528,15 @@ function isRead(operation: ListedOperation): operation is Read {
 }
 
 /** Whether a command is a single, simple increment that can be merged with identical increments. */
-export function isPlainAdd(plan: Plan): plan is OperationPlan {
-  if (typeof plan === "string" || plan.kind !== "count") return false;
+function isPlainAdd(plan: OperationPlan): boolean {
   if (plan.idempotency !== undefined || plan.isTransaction === true) return false;
   const [operation] = plan.operations;
   return plan.operations.length === 1 && operation?.kind === "add" && isPlain(operation);
 }
 
-/**
- * Concatenates the replies to the repetitions of each command, so that there is one string per plan.
- * @param replies - one for each repetition of each plan.
- */
-function joinRepeats(plans: readonly OperationPlan[], replies: readonly string[]): readonly string[] {
-  if (plans.length === replies.length) return replies;
-  let at = 0;
-  return plans.map(({ times = 1 }) => {
-    at += times;
-    return replies.slice(at - times, at).join("");
-  });
-}
-
-function expandRepeats(plan: OperationPlan): readonly OperationPlan[] {
-  const { times, ...one } = plan;
-  return times === undefined ? [plan] : Array.from({ length: times }, () => one);
-}
-
-/** Returns the concatenated replies to an increment that was repeated `times` times. */
-function repliesOf(
-  plan: OperationPlan,
-  times: number,
-  outcomes: readonly ItemOutcome[],
-  ticket: Ticket,
-): string {
-  const run = outcomes[ticket.item];
-  assert(run?.kind === "run", "resp: plain adds are a run");
-  const { first, by } = run;
-  const applied = Math.min(Math.max(run.applied - ticket.offset, 0), times);
-  const done = integers(first.value + by * BigInt(ticket.offset), by, applied);
-  if (applied === times) return done;
-  const refused = outcomeOf(outcomes, { item: ticket.item, offset: run.applied });
-  return done + plan.reply([refused], 0).repeat(times - applied);
-}
-
 /** The command for a plan that {@link isPlainAdd} accepts. */
-function toAddCommand({ operations, times }: OperationPlan): RepeatedCommand {
-  return { operation: defined(operations[0], "resp: an increment has an operation"), times };
+function toAddCommand({ operations }: OperationPlan): Command {
+  return { operation: defined(operations[0], "resp: an increment has an operation") };
 }
 
 /**
@@ -601,7 +554,7 @@ function toListCommand({ operations, idempotency }: OperationPlan): Command {
 function errorReplies(plans: readonly OperationPlan[], refusal: unknown): readonly string[] {
   if (!(refusal instanceof CommandError)) throw refusal;
   const reply = error(refusal.message);
-  return plans.map(({ times = 1 }) => reply.repeat(times));
+  return plans.map(() => reply);
 }
 
 function listResult(outcome: Outcome): ListDone {

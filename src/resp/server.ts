@@ -90,7 +90,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       session,
       runner,
       limiter: new RateLimiter(socket.remoteAddress, options.rateLimit, identity, options.access),
-      count: (name, times) => commands.set(name, (commands.get(name) ?? 0) + times),
+      count: (name) => commands.set(name, (commands.get(name) ?? 0) + 1),
       onErrorReply: (name, message) =>
         errors.countReply(name, message, identity.needsAuth ? undefined : describeClient(session, address)),
       onError: options.onError,

@@ -10,7 +10,6 @@ import {
   type Item,
   type ItemOutcome,
   outcomeOf,
-  type RepeatedCommand,
   type Ticket,
   unpackOutcomes,
 } from "../counter/index.ts";
@@ -94,7 +93,7 @@ export class Bundler {
   }
 
   /** Submits commands that must share a bundle. They may be merged with other callers' writes. */
-  writeAll(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult> {
+  writeAll(commands: readonly Command[], accessVersion?: AccessVersion): Promise<WritesResult> {
     this.#useAccessVersion(accessVersion);
     return new Promise((resolve) => {
       try {

@@ -4,14 +4,7 @@
  */
 
 import type { ErrorCode } from "../base/index.ts";
-import type {
-  Command,
-  ItemOutcome,
-  Outcome,
-  PackedOutcomes,
-  RepeatedCommand,
-  Ticket,
-} from "../counter/index.ts";
+import type { Command, ItemOutcome, Outcome, PackedOutcomes, Ticket } from "../counter/index.ts";
 import type { Configuration, Member, NodeId } from "../raft/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { Query, QueryAnswer, SnapshotManifest } from "../store/index.ts";
@@ -38,7 +31,7 @@ export interface NodeService {
    * Like `forward`, for commands that share a log entry and whose caller waits for a leader itself. The call fails at once
    * with NO_LEADER while no leader is known. The caller must check that the cluster version supports each command.
    */
-  writeNow(commands: readonly RepeatedCommand[], accessVersion?: AccessVersion): Promise<WritesResult>;
+  writeNow(commands: readonly Command[], accessVersion?: AccessVersion): Promise<WritesResult>;
   /**
    * Runs Redis scripts atomically and at most once. While no leader is known, a read-only job waits like a read, and any
    * other job fails at once. The caller must check that the cluster has `SCRIPTS_VERSION`.

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { Authenticator, hashOfToken, operatorToken } from "../../src/access/index.ts";
 import { createApi } from "../../src/api/index.ts";
-import type { Command, RepeatedCommand } from "../../src/counter/index.ts";
+import type { Command } from "../../src/counter/index.ts";
 import { ACCESS_CHANGED, noLeader } from "../../src/node/decide/refusals.ts";
 import type { AccessVersion, Consistency, ReadResult } from "../../src/service/index.ts";
 import type { Query } from "../../src/store/index.ts";
@@ -43,7 +43,7 @@ class OutdatedNode extends MemoryService {
     return this.write(command, version);
   }
 
-  override async writeNow(commands: readonly RepeatedCommand[], version?: AccessVersion) {
+  override async writeNow(commands: readonly Command[], version?: AccessVersion) {
     return this.#isOutdated(version) ? ACCESS_CHANGED : super.writeNow(commands);
   }
 

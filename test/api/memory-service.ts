@@ -17,7 +17,6 @@ import {
   type Outcome,
   outcomeOf,
   payloadFormat,
-  type RepeatedCommand,
 } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
 import { ScriptCache } from "../../src/node/scripts/cache.ts";
@@ -163,7 +162,7 @@ export class MemoryService implements NodeService {
     return { kind: "applied", outcome: this.#apply(command), index: this.#index, term: TERM };
   }
 
-  async writeNow(commands: readonly RepeatedCommand[]): Promise<WritesResult> {
+  async writeNow(commands: readonly Command[]): Promise<WritesResult> {
     const combiner = new Combiner();
     const tickets = combiner.addAll(commands);
     const outcomes = this.#applyAll(combiner.take());

@@ -80,10 +80,7 @@ describe("the Redis port", () => {
 it("errors are matched to their commands across partial flushes, and are not found inside strings", () => {
   const found: string[] = [];
   const tracker = new ErrorTracker((command, message) => found.push(`${command}: ${message}`));
-  tracker.queued("echo", 1);
-  tracker.queued("incr", 2);
-  tracker.queued("exec", 1);
-  tracker.queued("get", 1);
+  for (const name of ["echo", "incr", "incr", "exec", "get"]) tracker.queued(name);
   tracker.replied("$7\r\n\r\n-ERR \r\n:1\r\n-ERR a\r\n", 2);
   tracker.replied("*3\r\n$-1\r\n%1\r\n+k\r\n*-1\r\n-ERR b\r\n-ERR c\r\n", 0);
   expect(found).toEqual(["incr: ERR a", "exec: ERR b", "get: ERR c"]);

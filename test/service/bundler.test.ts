@@ -93,7 +93,7 @@ describe("the writes of one turn", () => {
 it("admits the commands of one call all or none, and locates each of them among other callers' writes", async () => {
   const bundler = new Bundler(new Machine().take);
   const [, invalid, second] = await Promise.all([
-    bundler.writeAll([{ ...add("a"), times: 3 }]),
+    bundler.writeAll([add("a"), add("a"), add("a")]),
     bundler.writeAll([add("a"), add("a", 2n ** 63n)]),
     bundler.writeAll([add("b"), add("a")]),
   ]);
