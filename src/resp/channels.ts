@@ -4,6 +4,7 @@
  */
 
 import { CommandError, type CommandInput } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, integer, nil, type Protocol } from "./replies.ts";
 
 /**
@@ -30,9 +31,7 @@ export class Channels {
   /** Returns the error for a command that is not allowed while the client has subscriptions, or undefined. */
   checkCommand(command: string, protocol: Protocol): string | undefined {
     if (protocol === 3 || this.#count === 0 || SUBSCRIBER_COMMANDS.has(command)) return undefined;
-    const allowed =
-      "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
-    return `ERR Can't execute '${command}': ${allowed}`;
+    return REDIS_ERRORS.subscribed(command);
   }
 
   /**

@@ -5,13 +5,28 @@
 
 import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
-import { CommandError, type CommandInput, type Plan, SHOWN_MAX, shown, unknownSubcommand } from "./plan.ts";
+import {
+  arityError,
+  CommandError,
+  type CommandInput,
+  type OperationPlan,
+  type Plan,
+  SHOWN_MAX,
+  shown,
+  unknownSubcommand,
+} from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, bytesOf, integer, map, type Protocol, simple } from "./replies.ts";
 import * as scripts from "./script-commands.ts";
 import type { Session } from "./session.ts";
 import { findDataType, ONLY_INTEGERS } from "./unsupported.ts";
 
-export interface CommandRow {
+type Planner = (input: CommandInput, session: Session) => Plan;
+
+/** Plans a command on counters. Such a command needs no session, so scripts can call it. */
+type CounterPlanner = (input: CommandInput) => OperationPlan;
+
+export interface CommandRow<P extends Planner = Planner> {
   readonly name: string;
   /** The number of arguments including the command's name, as in `COMMAND`. A negative number is a minimum. */
   readonly arity: number;
@@ -20,9 +35,8 @@ export interface CommandRow {
   readonly keys: readonly [first: number, last: number, step: number];
   /** The permissions that the command needs on its keys. Some options need more, such as `GET` in `SET`. */
   readonly needs: readonly Permission[];
-  /** A short description for the documentation. */
   readonly description: string;
-  readonly plan: (input: CommandInput, session: Session) => Plan;
+  readonly plan: P;
 }
 
 type Group = "counting" | "keys" | "connection" | "transactions" | "server";
@@ -35,13 +49,13 @@ const WRITE = ["write", "denyoom", "fast"] as const;
 const READ = ["readonly", "fast"] as const;
 const FREE = ["loading", "fast"] as const;
 
-function row(
+function row<P extends Planner>(
   name: string,
   arity: number,
   [flags, keys, ...needs]: readonly [CommandRow["flags"], CommandRow["keys"], ...CommandRow["needs"]],
   description: string,
-  plan: CommandRow["plan"],
-): CommandRow {
+  plan: P,
+): CommandRow<P> {
   return { name, arity, flags, keys, needs, description, plan };
 }
 
@@ -53,83 +67,93 @@ const read = [READ, ONE_KEY, "read"] as const;
 const script = [["noscript"], NO_KEYS] as const;
 const free = [FREE, NO_KEYS] as const;
 
+const COUNTING: readonly CommandRow<CounterPlanner>[] = [
+  row("incr", 2, increment, "Adds 1.", counting.incr),
+  row("decr", 2, count, "Subtracts 1.", counting.decr),
+  row(
+    "incrby",
+    3,
+    increment,
+    "Adds an amount. An amount below 1 or above 100 needs the `count` permission.",
+    counting.incrby,
+  ),
+  row("decrby", 3, count, "Subtracts an amount.", counting.decrby),
+  row(
+    "increx",
+    -2,
+    increment,
+    "Adds an amount, and returns the new value and the amount added. Options: `BYINT LBOUND UBOUND SATURATE EX PX EXAT PXAT PERSIST ENX IDMP`. You need the `count` permission to set a limit or a TTL, or to add an amount below 1 or above 100.",
+    counting.increx,
+  ),
+  row("get", 2, read, "Returns the value.", counting.get),
+  row("set", -3, write, "Sets the value. Options: `NX XX GET EX PX EXAT PXAT KEEPTTL`.", counting.set),
+  row("setnx", 3, write, "Sets the value if the key does not exist.", counting.setnx),
+  row("setex", 4, write, "Sets the value and a TTL in seconds.", counting.setex),
+  row("psetex", 4, write, "Sets the value and a TTL in milliseconds.", counting.psetex),
+  row("getset", 3, exchange, "Sets the value, and returns the old value.", counting.getset),
+  row("getdel", 2, exchange, "Deletes the key, and returns its value.", counting.getdel),
+  row(
+    "getex",
+    -2,
+    [WRITE, ONE_KEY, "read"],
+    "Returns the value. Setting or removing the TTL also needs the `write` permission.",
+    counting.getex,
+  ),
+  row("mget", -2, [READ, ALL_KEYS, "read"], "Reads several keys atomically.", counting.mget),
+  row("mset", -3, [WRITE, PAIRS, "write"], "Sets several keys atomically.", counting.mset),
+  row("msetnx", -3, [WRITE, PAIRS, "write"], "Sets several keys if none of them exists.", counting.msetnx),
+  row(
+    "strlen",
+    2,
+    read,
+    "Returns the number of characters in the value, including any minus sign.",
+    counting.strlen,
+  ),
+];
+
+const ON_KEYS: readonly CommandRow<CounterPlanner>[] = [
+  row("del", -2, [["write"], ALL_KEYS, "write"], "Deletes keys.", counting.del),
+  row("unlink", -2, [["write", "fast"], ALL_KEYS, "write"], "Deletes keys, like `DEL`.", counting.del),
+  row("exists", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
+  row("touch", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
+  row("type", 2, read, "Returns `string`, or `none` if the key does not exist.", counting.type),
+  row(
+    "expire",
+    -3,
+    write,
+    "Sets the TTL in seconds. Options: `NX XX GT LT`.",
+    counting.expire("EX", "expire"),
+  ),
+  row("pexpire", -3, write, "Sets the TTL in milliseconds.", counting.expire("PX", "pexpire")),
+  row(
+    "expireat",
+    -3,
+    write,
+    "Sets the expiry as a Unix time in seconds.",
+    counting.expire("EXAT", "expireat"),
+  ),
+  row(
+    "pexpireat",
+    -3,
+    write,
+    "Sets the expiry as a Unix time in milliseconds.",
+    counting.expire("PXAT", "pexpireat"),
+  ),
+  row("persist", 2, write, "Removes the TTL.", counting.persist),
+  row("ttl", 2, read, "Returns the remaining TTL in seconds.", counting.ttl),
+  row("pttl", 2, read, "Returns the remaining TTL in milliseconds.", counting.pttl),
+  row("expiretime", 2, read, "Returns the expiry as a Unix time in seconds.", counting.expiretime),
+  row("pexpiretime", 2, read, "Returns the expiry as a Unix time in milliseconds.", counting.pexpiretime),
+];
+
+export const COUNTER_COMMANDS: ReadonlyMap<string, CommandRow<CounterPlanner>> = new Map(
+  [...COUNTING, ...ON_KEYS].map((command) => [command.name, command]),
+);
+
 export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
-  counting: [
-    row("incr", 2, increment, "Adds 1.", counting.incr),
-    row("decr", 2, count, "Subtracts 1.", counting.decr),
-    row(
-      "incrby",
-      3,
-      increment,
-      "Adds an amount. An amount below 1 or above 100 needs the `count` permission.",
-      counting.incrby,
-    ),
-    row("decrby", 3, count, "Subtracts an amount.", counting.decrby),
-    row(
-      "increx",
-      -2,
-      increment,
-      "Adds an amount, and returns the new value and the amount added. Options: `BYINT LBOUND UBOUND SATURATE EX PX EXAT PXAT PERSIST ENX IDMP`. You need the `count` permission to set a limit or a TTL, or to add an amount below 1 or above 100.",
-      counting.increx,
-    ),
-    row("get", 2, read, "Returns the value.", counting.get),
-    row("set", -3, write, "Sets the value. Options: `NX XX GET EX PX EXAT PXAT KEEPTTL`.", counting.set),
-    row("setnx", 3, write, "Sets the value if the key does not exist.", counting.setnx),
-    row("setex", 4, write, "Sets the value and a TTL in seconds.", counting.setex),
-    row("psetex", 4, write, "Sets the value and a TTL in milliseconds.", counting.psetex),
-    row("getset", 3, exchange, "Sets the value, and returns the old value.", counting.getset),
-    row("getdel", 2, exchange, "Deletes the key, and returns its value.", counting.getdel),
-    row(
-      "getex",
-      -2,
-      [WRITE, ONE_KEY, "read"],
-      "Returns the value. Setting or removing the TTL also needs the `write` permission.",
-      counting.getex,
-    ),
-    row("mget", -2, [READ, ALL_KEYS, "read"], "Reads several keys atomically.", counting.mget),
-    row("mset", -3, [WRITE, PAIRS, "write"], "Sets several keys atomically.", counting.mset),
-    row("msetnx", -3, [WRITE, PAIRS, "write"], "Sets several keys if none of them exists.", counting.msetnx),
-    row(
-      "strlen",
-      2,
-      read,
-      "Returns the number of characters in the value, including any minus sign.",
-      counting.strlen,
-    ),
-  ],
+  counting: COUNTING,
   keys: [
-    row("del", -2, [["write"], ALL_KEYS, "write"], "Deletes keys.", counting.del),
-    row("unlink", -2, [["write", "fast"], ALL_KEYS, "write"], "Deletes keys, like `DEL`.", counting.del),
-    row("exists", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
-    row("touch", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
-    row("type", 2, read, "Returns `string`, or `none` if the key does not exist.", counting.type),
-    row(
-      "expire",
-      -3,
-      write,
-      "Sets the TTL in seconds. Options: `NX XX GT LT`.",
-      counting.expire("EX", "expire"),
-    ),
-    row("pexpire", -3, write, "Sets the TTL in milliseconds.", counting.expire("PX", "pexpire")),
-    row(
-      "expireat",
-      -3,
-      write,
-      "Sets the expiry as a Unix time in seconds.",
-      counting.expire("EXAT", "expireat"),
-    ),
-    row(
-      "pexpireat",
-      -3,
-      write,
-      "Sets the expiry as a Unix time in milliseconds.",
-      counting.expire("PXAT", "pexpireat"),
-    ),
-    row("persist", 2, write, "Removes the TTL.", counting.persist),
-    row("ttl", 2, read, "Returns the remaining TTL in seconds.", counting.ttl),
-    row("pttl", 2, read, "Returns the remaining TTL in milliseconds.", counting.pttl),
-    row("expiretime", 2, read, "Returns the expiry as a Unix time in seconds.", counting.expiretime),
-    row("pexpiretime", 2, read, "Returns the expiry as a Unix time in milliseconds.", counting.pexpiretime),
+    ...ON_KEYS,
     row(
       "scan",
       -2,
@@ -248,7 +272,7 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
         const [what = "", name = ""] = args;
         if (what.toLowerCase() === "get" && args.length > 1) return map(protocol, []);
         if (what.toLowerCase() !== "set") throw unknownSubcommand("CONFIG", what);
-        throw new CommandError(`ERR Unknown option or number of arguments for CONFIG SET - '${shown(name)}'`);
+        throw new CommandError(REDIS_ERRORS.unknownSetting(shown(name)));
       },
     ),
     row("time", 1, free, "Returns the time on this node's clock.", () => {
@@ -274,10 +298,6 @@ const BY_NAME: ReadonlyMap<string, CommandRow> = new Map(
     .map((command) => [command.name, command]),
 );
 
-function arityError(name: string): CommandError {
-  return new CommandError(`ERR wrong number of arguments for '${name}' command`, true);
-}
-
 /** The commands by their names in upper and in lower case, so that the usual spellings need no conversion. */
 const BY_SPELLING: ReadonlyMap<string, CommandRow> = new Map(
   [...BY_NAME].flatMap(([name, command]) => [
@@ -296,11 +316,15 @@ export function findCommand(request: readonly string[]): CommandRow {
   if (found === undefined) {
     const type = findDataType(name.toLowerCase());
     if (type !== undefined)
-      throw new CommandError(`ERR unknown command '${name}': ${ONLY_INTEGERS}, not ${type}`, true);
+      throw new CommandError(
+        `ERR unknown command '${name}': ${ONLY_INTEGERS}, not ${type}`,
+        "unknownCommand",
+        true,
+      );
     let list = "";
     for (const argument of request.slice(1))
       if (list.length < SHOWN_MAX) list += `'${shown(argument).slice(0, SHOWN_MAX - list.length)}' `;
-    throw new CommandError(`ERR unknown command '${shown(name)}', with args beginning with: ${list}`, true);
+    throw new CommandError(REDIS_ERRORS.unknownCommand(shown(name), list), "unknownCommand", true);
   }
   const fits = found.arity > 0 ? request.length === found.arity : request.length >= -found.arity;
   if (!fits) throw arityError(found.name);

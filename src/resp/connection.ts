@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
 import { LIST_BYTES_MAX, listBytes } from "../counter/index.ts";
 import { isSelect } from "./databases.ts";
-import { ErrorTracker, type OnErrorReply } from "./error-tracker.ts";
+import { ErrorTracker, type Faults, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
 import type { RateLimiter } from "./rate-limit.ts";
@@ -12,7 +12,6 @@ import { error } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
 
-/** The maximum number of operations that run as one batch. */
 const BATCH_OPERATIONS_MAX = 10_000;
 /** The maximum number of commands with an idempotency key that run as one batch. */
 const BATCH_IDEMPOTENT_MAX = 256;
@@ -81,7 +80,6 @@ export class Connection {
   readonly #parts: ConnectionParts;
   readonly #parser = new RequestParser();
   readonly #errors: ErrorTracker;
-  /** Whether the parser may hold a complete request. */
   #hasInput = false;
   #isParsing = false;
   /** Whether the socket is paused until the parser has caught up. */
@@ -98,7 +96,6 @@ export class Connection {
   #isOver = false;
   #authTimer: NodeJS.Timeout | undefined;
   #plans: Plan[] = [];
-  /** The size of the queue `#plans`: the sum of `weightOf` over its commands. */
   #waiting = 0;
   #refused = 0;
   #isBusy = false;
@@ -207,7 +204,6 @@ export class Connection {
     if (this.#isEnding || this.#isOver) this.end();
   }
 
-  /** Queues the buffered requests. Stops at a request that needs `#checkAndPlan`, and returns that request. */
   #planBuffered(): readonly string[] | undefined {
     while (!this.#mustDrain && !this.#isOver) {
       const request = this.#nextRequest();
@@ -300,15 +296,15 @@ export class Connection {
       if (this.#refused > REFUSED_MAX) this.#socket.destroy();
       return;
     }
-    const { name, plan } = session.plan(request);
+    const { name, plan, faults } = session.plan(request);
     this.#parts.count(name);
-    this.#push(plan, name);
+    this.#push(plan, name, faults);
     if (session.isOver) this.#isOver = true;
     if (CHANGES_IDENTITY.test(name) || session.isSelectPending) this.#mustDrain = true;
   }
 
-  #push(plan: Plan, name: string = ""): void {
-    this.#errors.queued(name);
+  #push(plan: Plan, name: string = "", faults?: Faults): void {
+    this.#errors.queued(name, faults);
     this.#waiting += weightOf(plan);
     this.#plans.push(plan);
     // OVERLOADED replies all share one string, so they do not count towards the limit on reply bytes. Reaching that
@@ -399,7 +395,6 @@ export class Connection {
     return group;
   }
 
-  /** Dequeues the commands at the front of the queue that have an idempotency key. */
   #takeIdempotent(): readonly OperationPlan[] {
     const group: OperationPlan[] = [];
     for (const plan of this.#plans) {

@@ -1,5 +1,3 @@
-/** The commands that increment, set, read and expire counters. */
-
 import { createHash } from "node:crypto";
 import {
   type Add,
@@ -22,17 +20,16 @@ import {
   type OperationPlan,
   parseInt64,
   parseValue,
-  SYNTAX,
 } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
 
-const OVERFLOW = error("ERR increment or decrement would overflow");
+const OVERFLOW = error(REDIS_ERRORS.overflow);
 
 function read(key: string): Read {
   return { kind: "read", key };
 }
 
-/** The generic error reply for a refused operation. Commands use it when they have no more specific reply. */
 function refusalReply(outcome: Outcome | undefined): string {
   if (outcome?.kind !== "refused") return error("ERR the operation returned no result");
   return outcome.code === "COUNTER_OVERFLOW" ? OVERFLOW : error(`${outcome.code} ${outcome.detail}`);
@@ -73,7 +70,7 @@ export function incrby(input: CommandInput): OperationPlan {
 
 export function decrby(input: CommandInput): OperationPlan {
   const by = parseInt64(input.args[1]);
-  if (by === -(2n ** 63n)) throw new CommandError("ERR decrement would overflow");
+  if (by === -(2n ** 63n)) throw new CommandError(REDIS_ERRORS.decrementOverflow);
   return addCommand(input, -by);
 }
 
@@ -93,7 +90,7 @@ export function increx({ args, database }: CommandInput): OperationPlan {
   let expiry: Expiry | undefined;
   let idempotency: OperationPlan["idempotency"];
   const setOption = (name: string, value: string): void => {
-    if (options.has(name)) throw new CommandError(SYNTAX);
+    if (options.has(name)) throw new CommandError(REDIS_ERRORS.syntax);
     options.set(name, value);
   };
   for (let at = 1; at < args.length; at++) {
@@ -101,7 +98,7 @@ export function increx({ args, database }: CommandInput): OperationPlan {
     const value = args[at + 1];
     if (word === "SATURATE" || word === "ENX") setOption(word, "");
     else if (word === "PERSIST") setOption("end", word);
-    else if (value === undefined) throw new CommandError(SYNTAX);
+    else if (value === undefined) throw new CommandError(REDIS_ERRORS.syntax);
     else if (word === "BYINT" || word === "LBOUND" || word === "UBOUND") {
       setOption(word, value);
       at++;
@@ -113,16 +110,16 @@ export function increx({ args, database }: CommandInput): OperationPlan {
       setOption(word, value);
       idempotency = idempotencyToken(value, args[at + 2] ?? "");
       at += 2;
-    } else throw new CommandError(SYNTAX);
+    } else throw new CommandError(REDIS_ERRORS.syntax);
   }
   const [isPersisting, isNew] = [options.get("end") === "PERSIST", options.has("ENX")];
-  if (isNew && isPersisting) throw new CommandError(SYNTAX);
-  if (isNew && expiry === undefined) throw new CommandError("ERR ENX flag requires an expiration");
+  if (isNew && isPersisting) throw new CommandError(REDIS_ERRORS.syntax);
+  if (isNew && expiry === undefined) throw new CommandError(REDIS_ERRORS.enxWithoutExpiry);
   const parseLimit = (name: string): bigint | undefined =>
     options.has(name) ? parseInt64(options.get(name)) : undefined;
   const [min, max] = [parseLimit("LBOUND"), parseLimit("UBOUND")];
   if (min !== undefined && max !== undefined && min > max)
-    throw new CommandError("ERR LBOUND can't be greater than UBOUND");
+    throw new CommandError(REDIS_ERRORS.boundsReversed);
   const by = parseInt64(options.get("BYINT") ?? "1");
   const add: Add = {
     kind: "add",
@@ -141,7 +138,7 @@ export function increx({ args, database }: CommandInput): OperationPlan {
     if (outcome?.kind === "refused" && outcome.limit !== undefined)
       return array([integer(outcome.limit.value), integer(0)]);
     return outcome?.kind === "refused" && outcome.code === "COUNTER_OVERFLOW"
-      ? error("ERR applied increment would overflow")
+      ? error(REDIS_ERRORS.appliedOverflow)
       : refusalReply(outcome);
   });
   return idempotency === undefined ? plan : { ...plan, idempotency };
@@ -186,7 +183,7 @@ export function set({ args, protocol, database }: CommandInput): OperationPlan {
     else if (isUnit(word) && !keepExpiry && (unit ?? word) === word && at + 1 < args.length) {
       unit = word;
       expiry = args[++at];
-    } else throw new CommandError(SYNTAX);
+    } else throw new CommandError(REDIS_ERRORS.syntax);
   }
   const parsedExpiry = unit === undefined ? undefined : parseExpiry(unit, expiry, "set");
   const change = makeSet(key, parseValue(args[1]), {
@@ -222,7 +219,7 @@ export function getset({ args, protocol, database }: CommandInput): OperationPla
 }
 
 function parsePairs({ args, database }: CommandInput, command: string): readonly SetValue[] {
-  if (args.length % 2 !== 0) throw new CommandError(`ERR wrong number of arguments for '${command}' command`);
+  if (args.length % 2 !== 0) throw new CommandError(REDIS_ERRORS.arity(command), "arity");
   // If a key is repeated, its last value wins.
   const values = new Map<string, bigint>();
   for (let at = 0; at < args.length; at += 2)
@@ -271,16 +268,17 @@ export function getex({ args, protocol, database }: CommandInput): OperationPlan
   if (args.length === 1) return count([read(key)], reply);
   if (word === "PERSIST" && args.length === 2)
     return count([read(key), { kind: "expire", key, expiry: undefined }], reply);
-  if (!isUnit(word) || args.length !== 3) throw new CommandError(SYNTAX);
+  if (!isUnit(word) || args.length !== 3) throw new CommandError(REDIS_ERRORS.syntax);
   try {
     return count([read(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex") }], reply);
   } catch (refusal) {
     if (!(refusal instanceof CommandError)) throw refusal;
     // Redis looks the key up before it validates the expiry, so a missing key returns nil instead of the error.
     const refused = error(refusal.message);
-    return count([read(key)], ([before]) =>
+    const plan = count([read(key)], ([before]) =>
       before !== undefined && exists(before) ? refused : nil(protocol),
     );
+    return { ...plan, error: refusal };
   }
 }
 
@@ -331,12 +329,10 @@ export function expire(
     const key = parseKey(args[0], database);
     const words = args.slice(2).map((word) => word.toUpperCase());
     const unknown = words.findIndex((word) => !Object.hasOwn(CONDITIONS, word));
-    if (unknown >= 0) throw new CommandError(`ERR Unsupported option ${args[unknown + 2]}`);
+    if (unknown >= 0) throw new CommandError(REDIS_ERRORS.unsupportedOption(args[unknown + 2] ?? ""));
     const options = new Set(words);
-    if (options.has("NX") && options.size > 1)
-      throw new CommandError("ERR NX and XX, GT or LT options at the same time are not compatible");
-    if (options.has("GT") && options.has("LT"))
-      throw new CommandError("ERR GT and LT options at the same time are not compatible");
+    if (options.has("NX") && options.size > 1) throw new CommandError(REDIS_ERRORS.nxWithOthers);
+    if (options.has("GT") && options.has("LT")) throw new CommandError(REDIS_ERRORS.gtWithLt);
     const expiry = parseAnyExpiry(unit, args[1], command);
     const ifExpiry =
       options.has("XX") && options.has("LT")

@@ -1,5 +1,3 @@
-/** Counts the keys of each database, for DBSIZE and INFO. */
-
 import { setTimeout as sleep } from "node:timers/promises";
 import { DATABASE_PREFIX } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
@@ -14,7 +12,7 @@ const REUSE_FACTOR = 30;
 
 /** Counts the counters whose name starts with `prefix`. The cost is proportional to their number. */
 export async function countKeys(read: Runner["read"], prefix: string): Promise<number> {
-  // A short listing is much cheaper than a scan, which waits for a commit to state.db.
+  // A short listing is much cheaper than a scan, which waits for a flush to state.db.
   const page = await read({ kind: "list", prefix, after: undefined, limit: 100 });
   if (page.kind === "list" && !page.more) return page.rows.length;
   const answer = await read({ kind: "sum", prefix, depth: 0, limit: 1, countsOnly: true });

@@ -9,10 +9,10 @@ import {
 } from "../service/index.ts";
 import { DATABASE_COUNT } from "./keys.ts";
 import { CommandError, parseInt64 } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 
 type Service = Pick<NodeService, "cluster" | "read" | "status">;
 
-const OUT_OF_RANGE = "ERR DB index is out of range";
 /** The commands that can reach keys that are not among their arguments. */
 const FINDS_KEYS = /^(?:(scan|keys|dbsize|select)|eval\w*)$/i;
 const OTHER_DATABASE = /^(?:[1-9]|1[0-5])$/;
@@ -57,9 +57,9 @@ export class Databases {
   /** Parses the argument of SELECT. @throws {CommandError} if there is no such database. */
   parseIndex(argument: string | undefined): number {
     if (argument === "0") return 0;
-    if (!this.#isEnabled) throw new CommandError(OUT_OF_RANGE);
+    if (!this.#isEnabled) throw new CommandError(REDIS_ERRORS.noSuchDatabase);
     const index = Number(parseInt64(argument));
-    if (index < 0 || index >= DATABASE_COUNT) throw new CommandError(OUT_OF_RANGE);
+    if (index < 0 || index >= DATABASE_COUNT) throw new CommandError(REDIS_ERRORS.noSuchDatabase);
     return index;
   }
 }

@@ -1,6 +1,8 @@
 /** Counts the error replies of one thread for `INFO`, and reports those that show an incompatible client to the node. */
 
 import type { NodeService, RedisRefusal } from "../service/index.ts";
+import type { Fault } from "./error-tracker.ts";
+import { parseErrorCode, parseScriptError } from "./redis-errors.ts";
 import { refusalLabel } from "./unsupported.ts";
 
 /** As in Redis, further error codes are not listed, because a script can invent them. */
@@ -9,12 +11,17 @@ const CODES_MAX = 128;
 const REPORT_MS = 250;
 const CLIENT_CHARACTERS_MAX = 80;
 
+/** The errors that every command can get before it runs. */
+const UNAVAILABLE = ["NOAUTH", "CLUSTERDOWN", "OVERLOADED", "TOOMANYREQUESTS"];
 /** The errors of commands that Redis counts as rejected instead of failed, because they never began to run. */
-const REJECTED = /^(?:NOAUTH|NOPERM|CLUSTERDOWN|OVERLOADED|TOOMANYREQUESTS|ERR wrong number of arguments)/;
+const REJECTED: ReadonlySet<string> = new Set([...UNAVAILABLE, "NOPERM"]);
 /** The errors that say nothing about the script: clients handle them, or every other command gets them too. */
-const NOT_THE_SCRIPT = /^(?:NOSCRIPT|NOTBUSY|NOAUTH|CLUSTERDOWN|OVERLOADED|TOOMANYREQUESTS|UNKNOWNOUTCOME)/;
-/** The errors of commands that a script may not call. */
-const FORBIDDEN = /^(?:NOPERM|NOAUTH)|not allowed from/;
+const NOT_THE_SCRIPT: ReadonlySet<string> = new Set([
+  ...UNAVAILABLE,
+  "NOSCRIPT",
+  "NOTBUSY",
+  "UNKNOWNOUTCOME",
+]);
 const SCRIPT_COMMAND = /^(?:eval(?:sha)?(?:_ro)?|script)$/;
 
 export interface ErrorCounts {
@@ -42,24 +49,25 @@ export class ErrorStats implements ErrorCounts {
    * @param command - the name in the table of commands, "unknown", or "" if the request was refused unread.
    * @param client - names the client; undefined if it has not authenticated, and so is not an application.
    */
-  countReply(command: string, message: string, client: string | undefined): void {
+  countReply(command: string, message: string, fault: Fault | undefined, client: string | undefined): void {
     this.total++;
-    const code = /^[A-Z_]{1,32}(?= |$)/.exec(message)?.[0] ?? "ERR";
+    const code = parseErrorCode(message);
+    const kind = fault?.kind ?? (SCRIPT_COMMAND.test(command) ? parseScriptError(message) : undefined);
     if (this.byCode.has(code) || this.byCode.size < CODES_MAX)
       this.byCode.set(code, (this.byCode.get(code) ?? 0) + 1);
     const calls = this.byCommand.get(command) ?? { rejected: 0, failed: 0 };
-    calls[REJECTED.test(message) ? "rejected" : "failed"]++;
+    calls[REJECTED.has(code) || kind === "arity" ? "rejected" : "failed"]++;
     this.byCommand.set(command, calls);
-    if (client !== undefined) this.#countRefusal(findCause(command, message), client);
+    if (client !== undefined) this.#countRefusal(findCause(command, code, fault), client);
   }
 
   /** Counts the error of a command inside a script, which the script may have caught. @param name - in any case. */
   countInScript(name: string, message: string, client: string): void {
     const command = name.toLowerCase();
-    if (FORBIDDEN.test(message))
-      return this.#countRefusal({ kind: "failed_script", command: "redis.call" }, client);
-    const isUnknown = /unknown (?:redis )?command/i.test(message);
-    this.#countRefusal(isUnknown ? unsupported(command) : nonInteger(command, message), client);
+    const kind = parseScriptError(message);
+    if (kind === "forbidden") this.#countRefusal({ kind: "failed_script", command: "redis.call" }, client);
+    else if (kind === "unknownCommand") this.#countRefusal(unsupported(command), client);
+    else if (kind === "notInteger") this.#countRefusal({ kind: "non_integer_value", command }, client);
   }
 
   #countRefusal(cause: Cause | undefined, client: string): void {
@@ -71,7 +79,6 @@ export class ErrorStats implements ErrorCounts {
     this.#timer ??= setTimeout(() => this.report(), REPORT_MS).unref();
   }
 
-  /** Sends the unreported refusals to the node now. */
   report(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
@@ -80,22 +87,16 @@ export class ErrorStats implements ErrorCounts {
   }
 }
 
-function findCause(command: string, message: string): Cause | undefined {
+function findCause(command: string, code: string, fault: Fault | undefined): Cause | undefined {
   if (SCRIPT_COMMAND.test(command))
-    return NOT_THE_SCRIPT.test(message) ? undefined : { kind: "failed_script", command };
-  if (command === "select") return REJECTED.test(message) ? undefined : { kind: "refused_select", command };
-  if (command === "exec" && message.includes("script")) return { kind: "failed_script", command };
-  const unknown = command === "unknown" ? /^ERR unknown command '([^']*)'/.exec(message)?.[1] : undefined;
-  return unknown === undefined ? nonInteger(command, message) : unsupported(unknown.toLowerCase());
+    return NOT_THE_SCRIPT.has(code) ? undefined : { kind: "failed_script", command };
+  if (command === "select") return REJECTED.has(code) ? undefined : { kind: "refused_select", command };
+  if (fault?.kind === "script") return { kind: "failed_script", command };
+  if (fault?.kind === "unknownCommand") return unsupported(fault.command.toLowerCase());
+  return fault?.kind === "notInteger" ? { kind: "non_integer_value", command } : undefined;
 }
 
 function unsupported(name: string): Cause | undefined {
   const command = refusalLabel(name);
   return command === undefined ? undefined : { kind: "unsupported_command", command };
-}
-
-function nonInteger(command: string, message: string): Cause | undefined {
-  return message.startsWith("ERR value is not an integer")
-    ? { kind: "non_integer_value", command }
-    : undefined;
 }

@@ -3,45 +3,59 @@
  * may contain an error, so successful commands cost almost nothing.
  */
 
-/** Receives the name of a command and the text of its error. */
-export type OnErrorReply = (command: string, message: string) => void;
+import type { ErrorKind } from "./plan.ts";
+
+/** An error that was found when a command was planned. `command` is the name that the client sent. */
+export interface Fault {
+  readonly kind: ErrorKind | undefined;
+  readonly command: string;
+}
+
+/** The faults that a reply may contain, by their text. */
+export type Faults = ReadonlyMap<string, Fault>;
+
+export type OnErrorReply = (command: string, message: string, fault: Fault | undefined) => void;
+
+interface Queued {
+  readonly name: string;
+  readonly faults: Faults | undefined;
+}
 
 export class ErrorTracker {
   readonly #onError: OnErrorReply;
-  /** The name of each queued command. */
-  #names: string[] = [];
+  #queued: Queued[] = [];
 
   constructor(onError: OnErrorReply) {
     this.#onError = onError;
   }
 
-  queued(name: string): void {
-    this.#names.push(name);
+  queued(name: string, faults?: Faults): void {
+    this.#queued.push({ name, faults });
   }
 
   /** @param text - the replies to all queued commands but the last `remaining`. */
   replied(text: string, remaining: number): void {
-    const count = this.#names.length - remaining;
+    const count = this.#queued.length - remaining;
     if (text.startsWith("-") || text.includes("\n-")) this.#search(text, count);
-    this.#names = this.#names.slice(count);
+    this.#queued = this.#queued.slice(count);
   }
 
   #search(text: string, count: number): void {
     let at = 0;
-    for (const name of this.#names.slice(0, count)) at = this.#readReply(text, at, name);
+    for (const command of this.#queued.slice(0, count)) at = this.#readReply(text, at, command);
     // SUBSCRIBE has several replies, and a protocol error has no command.
-    while (at < text.length) at = this.#readReply(text, at, "");
+    while (at < text.length) at = this.#readReply(text, at, { name: "", faults: undefined });
   }
 
   /** Reports the errors in one reply, including those inside it, and returns where the reply ends. */
-  #readReply(text: string, start: number, command: string): number {
+  #readReply(text: string, start: number, { name, faults }: Queued): number {
     let at = start;
     for (let values = 1; values > 0 && at < text.length; values--) {
       const end = text.indexOf("\r\n", at);
       if (end < 0) return text.length;
       const [type = "", line] = [text[at], text.slice(at + 1, end)];
       at = end + 2;
-      if (type === "-") this.#onError(command, line);
+      if (type === "-") this.#onError(name, line, faults?.get(line));
       else if (line === "-1") continue;
       else if ("$=".includes(type)) at += Number(line) + 2;
       else if ("*~>%".includes(type)) values += Number(line) * (type === "%" ? 2 : 1);

@@ -1,8 +1,7 @@
-/** Parses the expiry options of commands, and computes the TTLs for replies. */
-
 import { INT64_MIN } from "../base/index.ts";
 import { EXPIRY_MS_MAX, type Expiry } from "../counter/index.ts";
-import { CommandError, parseInt64, SYNTAX } from "./plan.ts";
+import { CommandError, parseInt64 } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 
 /** A timestamp far in the past. Setting an expiry in the past deletes the counter. */
 const LONG_AGO: Expiry = { at: 1 };
@@ -25,7 +24,7 @@ export function isUnit(word: string): word is Unit {
  * @throws {CommandError} if the value is missing or not positive.
  */
 export function parseExpiry(unit: Unit, argument: string | undefined, command: string): Expiry {
-  if (argument === undefined) throw new CommandError(SYNTAX);
+  if (argument === undefined) throw new CommandError(REDIS_ERRORS.syntax);
   const expiry = parseAnyExpiry(unit, argument, command);
   if (parseInt64(argument) <= 0n) throw invalid(command);
   return expiry;
@@ -43,7 +42,7 @@ export function parseAnyExpiry(unit: Unit, argument: string | undefined, command
 }
 
 function invalid(command: string): CommandError {
-  return new CommandError(`ERR invalid expire time in '${command}' command`);
+  return new CommandError(REDIS_ERRORS.invalidExpiry(command));
 }
 
 /** The TTL at `time`, in ms. As in Redis, it is -1 for a counter without an expiry and -2 for a missing counter. */

@@ -1,5 +1,3 @@
-/** The authentication state of a connection, and the checks of its permissions. */
-
 import {
   type Authenticator,
   type Caller,
@@ -16,12 +14,10 @@ import {
 import type { Command, Outcome } from "../counter/index.ts";
 import type { NodeRefusal } from "../service/index.ts";
 import { CommandError, type OperationPlan } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { bytesOf } from "./replies.ts";
 
-const WRONG = "WRONGPASS invalid username-password pair or user is disabled.";
 const NOT_YET = "CLUSTERDOWN This node cannot verify the token right now";
-const NO_PASSWORD =
-  "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
 type Access = Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
 
@@ -44,9 +40,9 @@ export class Identity {
    */
   async signIn(token: string): Promise<void> {
     const caller = await this.#access.find(token);
-    if (caller === "unknown") throw new CommandError(WRONG);
+    if (caller === "unknown") throw new CommandError(REDIS_ERRORS.wrongPassword);
     if ("kind" in caller) throw new CommandError(NOT_YET);
-    if (caller.token === undefined) throw new CommandError(NO_PASSWORD);
+    if (caller.token === undefined) throw new CommandError(REDIS_ERRORS.noPassword);
     this.#token = token;
   }
 
@@ -103,7 +99,6 @@ export class Identity {
     return caller !== "unknown" && !("kind" in caller) && mayReadStatus(caller);
   }
 
-  /** Counts a command that is refused because of {@link needsAuth}. */
   countRefusal(): void {
     this.#access.refusals.count("withoutToken");
   }
@@ -142,7 +137,6 @@ export class Identity {
 
 export type Restricted = Restrictions | NodeRefusal | undefined;
 
-export const NOAUTH = "NOAUTH Authentication required.";
 /**
  * The maximum length of a NOPERM message. The message lists the token's key prefixes, and is repeated for every command
  * of a pipeline.
@@ -199,6 +193,6 @@ export class Restrictions {
 
   #refuseAnonymous(): string {
     this.#refusals.count("withoutToken");
-    return NOAUTH;
+    return REDIS_ERRORS.noAuth;
   }
 }

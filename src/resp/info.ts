@@ -1,5 +1,3 @@
-/** `INFO`, with the fields that clients and exporters look for. */
-
 import type { NodeService } from "../service/index.ts";
 import type { ErrorCounts } from "./error-stats.ts";
 import type { Keyspace } from "./keyspace.ts";

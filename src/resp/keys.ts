@@ -1,5 +1,3 @@
-/** Maps the keys of Redis clients to the names of counters. */
-
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import { KEY_BYTES_MAX } from "../base/index.ts";
@@ -16,7 +14,6 @@ const ASCII = /^[\x20-\x7e]*$/;
 /** Matches one byte, or what may be one multi-byte UTF-8 character. */
 const CHARACTER = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|./gs;
 
-/** The prefix of the names of a database's counters. It is empty for database 0. */
 export function databasePrefix(database: number): string {
   return database > 0 ? (PREFIXES[database] ?? "") : "";
 }

@@ -9,11 +9,11 @@ import type { NodeService } from "../service/index.ts";
 import { countKeys, DatabaseSizes } from "./database-sizes.ts";
 import { Databases } from "./databases.ts";
 import { databasePrefix } from "./keys.ts";
-import { type AsyncPlan, CommandError, type CommandInput, SYNTAX } from "./plan.ts";
+import { type AsyncPlan, CommandError, type CommandInput } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, bytesOf, integer } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
-/** The maximum number of keys that `KEYS` returns. */
 const KEYS_MAX = 100_000;
 const PAGE_DEFAULT = 10;
 /**
@@ -22,7 +22,6 @@ const PAGE_DEFAULT = 10;
  */
 const CURSORS_MAX = 10_000;
 
-/** Runs reads with the client's permissions. */
 type Reader = Pick<Runner, "read">;
 
 interface Pattern {
@@ -40,7 +39,6 @@ export class Keyspace {
   readonly databases: Databases;
   readonly #sizes: DatabaseSizes;
   readonly #service: Pick<NodeService, "status">;
-  /** Maps each recent `SCAN` cursor to the key after which the scan continues. */
   readonly #cursors = new Map<number, string>();
 
   constructor(service: Pick<NodeService, "cluster" | "read" | "status">) {
@@ -96,15 +94,15 @@ export class Keyspace {
    */
   scan({ args, database }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
-    if (!Number.isSafeInteger(cursor)) throw new CommandError("ERR invalid cursor");
+    if (!Number.isSafeInteger(cursor)) throw new CommandError(REDIS_ERRORS.invalidCursor);
     let [pattern, count, matchesType] = [parsePattern("*", database), PAGE_DEFAULT, true];
     for (let at = 1; at < args.length; at += 2) {
       const [word, value] = [(args[at] ?? "").toUpperCase(), args[at + 1]];
-      if (value === undefined) throw new CommandError(SYNTAX);
+      if (value === undefined) throw new CommandError(REDIS_ERRORS.syntax);
       if (word === "MATCH") pattern = parsePattern(value, database);
       else if (word === "TYPE") matchesType = value.toLowerCase() === "string";
       else if (word === "COUNT" && /^[1-9][0-9]{0,9}$/.test(value)) count = Math.min(Number(value), PAGE_MAX);
-      else throw new CommandError(SYNTAX);
+      else throw new CommandError(REDIS_ERRORS.syntax);
     }
     return {
       kind: "ask",

@@ -8,7 +8,7 @@ import type { ClusterView, NodeService } from "../service/index.ts";
  * to be part of `cluster.view`, so each refresh costs a call of `status()`.
  */
 const CLOCK_CACHE_MS = 200;
-/** The shortest and the longest pause before commands that found no leader are retried, ms. */
+/** The pause before commands that found no leader are retried. */
 const RETRY_MS_MIN = 20;
 const RETRY_MS_MAX = 200;
 

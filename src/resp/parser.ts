@@ -1,11 +1,11 @@
 /**
  * Parses requests from the bytes of a connection: arrays of bulk strings, as clients send them, or inline commands, as people type
  * them. Arguments are latin1 strings, with one character per byte, so no data is lost before their type is known.
- *
- * The limits are Raftally's own. The error texts are those of Redis 7 (src/networking.c), because some clients match on them.
  */
 
-/** The maximum number of arguments in a request, including the command's name. */
+import { PROTOCOL_ERRORS } from "./redis-errors.ts";
+
+/** Includes the command's name. These limits are Raftally's own. */
 const ARGUMENTS_MAX = 20_000;
 const ARGUMENT_BYTES_MAX = 65_536;
 const REQUEST_BYTES_MAX = 1_048_576;
@@ -43,7 +43,6 @@ export class RequestParser {
   #missing = 0;
   #requestBytes = 0;
 
-  /** Bytes that were fed and are not parsed yet. */
   get bufferedBytes(): number {
     return this.#text.length - this.#at;
   }
@@ -70,13 +69,13 @@ export class RequestParser {
     const start = this.#at;
     if (start >= this.#text.length) return undefined;
     const isArray = this.#text.charCodeAt(start) === STAR;
-    const end = this.#lineEnd(isArray ? "too big mbulk count string" : "too big inline request");
+    const end = this.#lineEnd(isArray ? PROTOCOL_ERRORS.longArrayHeader : PROTOCOL_ERRORS.longInline);
     if (end === undefined) return undefined;
     if (!isArray) return splitInline(this.#text.slice(start, end));
     const count = parseLength(this.#text, start + 1, end);
     if (needsAuth && count > UNAUTHENTICATED_ARGUMENTS_MAX)
-      throw new ProtocolError("unauthenticated multibulk length");
-    if (!(count <= ARGUMENTS_MAX)) throw new ProtocolError("invalid multibulk length");
+      throw new ProtocolError(PROTOCOL_ERRORS.unauthenticatedArray);
+    if (!(count <= ARGUMENTS_MAX)) throw new ProtocolError(PROTOCOL_ERRORS.arrayLength);
     if (count <= 0) return [];
     this.#missing = count;
     this.#requestBytes = 0;
@@ -89,19 +88,19 @@ export class RequestParser {
       if (start >= this.#text.length) return undefined;
       if (this.#text.charCodeAt(start) !== DOLLAR) {
         const shown = this.#text.charAt(start).replace(/[^ -~]/, "?");
-        throw new ProtocolError(`expected '$', got '${shown}'`);
+        throw new ProtocolError(PROTOCOL_ERRORS.notBulk(shown));
       }
-      const lineEnd = this.#lineEnd("too big bulk count string");
+      const lineEnd = this.#lineEnd(PROTOCOL_ERRORS.longBulkHeader);
       if (lineEnd === undefined) return undefined;
       const length = parseLength(this.#text, start + 1, lineEnd);
       if (needsAuth && length > UNAUTHENTICATED_ARGUMENT_BYTES_MAX)
-        throw new ProtocolError("unauthenticated bulk length");
+        throw new ProtocolError(PROTOCOL_ERRORS.unauthenticatedBulk);
       if (!(length >= 0 && (length <= ARGUMENT_BYTES_MAX || this.#isAtScript())))
-        throw new ProtocolError("invalid bulk length");
-      if (this.#requestBytes + length > REQUEST_BYTES_MAX) throw new ProtocolError("invalid bulk length");
+        throw new ProtocolError(PROTOCOL_ERRORS.bulkLength);
+      if (this.#requestBytes + length > REQUEST_BYTES_MAX)
+        throw new ProtocolError(PROTOCOL_ERRORS.bulkLength);
       const end = this.#at + length;
       if (this.#text.length < end + 2) {
-        // Rewind, and parse this argument again when more input has arrived.
         this.#at = start;
         return undefined;
       }
@@ -200,5 +199,5 @@ function hexCharacter(digits = "0"): string {
 }
 
 function unbalanced(): ProtocolError {
-  return new ProtocolError("unbalanced quotes in request");
+  return new ProtocolError(PROTOCOL_ERRORS.quotes);
 }

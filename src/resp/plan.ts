@@ -5,6 +5,7 @@
 
 import { INT64_MAX, INT64_MIN } from "../base/index.ts";
 import type { IdempotencyToken, ListedOperation, Outcome } from "../counter/index.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import type { Protocol } from "./replies.ts";
 import type { ScriptCall } from "./scripting/job.ts";
 import { ONLY_INTEGERS } from "./unsupported.ts";
@@ -19,13 +20,13 @@ export interface OperationPlan {
    * @param time - the cluster's time when the operations ran, ms since 1970.
    */
   readonly reply: (outcomes: readonly Outcome[], time: number) => string;
-  /** Whether `reply` uses its `time` argument. */
   readonly needsTime?: true;
   /** Makes the command take effect only once, however often it is sent. */
   readonly idempotency?: IdempotencyToken;
   /** Whether the plan is a transaction, whose reply is an array. */
   readonly isTransaction?: true;
-
+  /** An error in the arguments that `reply` returns only for some outcomes. */
+  readonly error?: CommandError;
   /**
    * For a transaction: the size in bytes of the replies that are built before the transaction runs, such as those of
    * ECHO.
@@ -56,43 +57,44 @@ export interface ScriptPlan {
 /** A plan that is a string is the finished reply. */
 export type Plan = string | OperationPlan | AsyncPlan | ScriptPlan;
 
+/** The errors that the statistics and scripts tell apart. `script` is any refusal to run a script. */
+export type ErrorKind = "unknownCommand" | "arity" | "notInteger" | "script";
+
 /** Fails one command. The connection stays open. */
 export class CommandError extends Error {
   override readonly name: string = "CommandError";
-  /** Whether the command is unknown or has the wrong number of arguments. Such an error aborts a transaction. */
-  readonly isUnknown: boolean;
+  readonly kind: ErrorKind | undefined;
+  /** Whether the error aborts an open transaction. Other errors become part of the reply to EXEC. */
+  readonly aborts: boolean;
 
   /** @param text - starts with the error code, as in `ERR syntax error`. */
-  constructor(text: string, isUnknown: boolean = false) {
+  constructor(text: string, kind?: ErrorKind, aborts: boolean = false) {
     super(text);
-    this.isUnknown = isUnknown;
+    this.kind = kind;
+    this.aborts = aborts;
   }
 }
 
-/** The arguments and the connection's state that a command's implementation receives. */
 export interface CommandInput {
   /** The arguments after the command's name. */
   readonly args: readonly string[];
   readonly protocol: Protocol;
-  /** The selected database, for `parseKey`. */
   readonly database: number;
 }
-
-export const SYNTAX = "ERR syntax error";
-const NO_INTEGER = "ERR value is not an integer or out of range";
 
 const CANONICAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
 
 /** @throws {CommandError} unless the argument is a 64-bit integer in canonical form, as Redis requires. */
-export function parseInt64(argument = "", otherwise: string = NO_INTEGER): bigint {
+export function parseInt64(argument = "", otherwise: string = REDIS_ERRORS.notInteger): bigint {
   const value = CANONICAL.test(argument) ? BigInt(argument) : undefined;
-  if (value === undefined || value < INT64_MIN || value > INT64_MAX) throw new CommandError(otherwise);
+  if (value === undefined || value < INT64_MIN || value > INT64_MAX)
+    throw new CommandError(otherwise, "notInteger");
   return value;
 }
 
 /** Parses a value to store. Redis would store any text, so the error explains the difference. */
 export function parseValue(argument: string | undefined): bigint {
-  return parseInt64(argument, `${NO_INTEGER}: ${ONLY_INTEGERS}`);
+  return parseInt64(argument, `${REDIS_ERRORS.notInteger}: ${ONLY_INTEGERS}`);
 }
 
 /** The first counter in an operation's outcome; undefined if the operation was refused. */
@@ -117,5 +119,9 @@ export function shown(argument: string): string {
 }
 
 export function unknownSubcommand(command: string, what: string): CommandError {
-  return new CommandError(`ERR unknown subcommand '${shown(what)}'. Try ${command} HELP.`, true);
+  return new CommandError(REDIS_ERRORS.unknownSubcommand(command, shown(what)), undefined, true);
+}
+
+export function arityError(command: string): CommandError {
+  return new CommandError(REDIS_ERRORS.arity(command), "arity", true);
 }

@@ -59,7 +59,6 @@ export class RateLimiter {
     return Promise.all(charges);
   }
 
-  /** Counts one command, and returns the error reply if it is refused. */
   async #charge(caller: Caller | undefined): Promise<string | undefined> {
     const own = caller?.rateLimit;
     const limit = own ?? this.#options.limit;

@@ -5,10 +5,7 @@ export type Protocol = 2 | 3;
 
 const ASCII = /^[\x20-\x7e]*$/;
 
-/**
- * Converts text to its UTF-8 bytes, as a latin1 string with one character per byte. Replies and arguments are
- * represented this way.
- */
+/** Converts text to its UTF-8 bytes, as a latin1 string with one character per byte. */
 export function bytesOf(text: string): string {
   return ASCII.test(text) ? text : Buffer.from(text, "utf8").toString("latin1");
 }
@@ -30,10 +27,7 @@ export function integer(value: bigint | number): string {
   return `:${Number.isSafeInteger(small) ? small : value}\r\n`;
 }
 
-/**
- * Encodes a bulk string.
- * @param bytes - a latin1 string with one character per byte, as {@link bytesOf} returns it.
- */
+/** @param bytes - a latin1 string, as {@link bytesOf} returns it. */
 export function bulk(bytes: string): string {
   return `$${bytes.length}\r\n${bytes}\r\n`;
 }

@@ -2,9 +2,9 @@
  * Executes the operations of commands. Leaders and followers run the same code, because a follower's `writeNow`
  * forwards writes to the leader.
  *
- * Identical simple increments, including those from HTTP, are merged into one operation with a repeat count.
- * Read-only commands bypass the log. All other commands of a batch become one `list` operation in one log entry, which
- * takes about as long as a single operation.
+ * Identical simple increments, including those from HTTP, are merged into one run. Read-only commands bypass the log.
+ * All other commands of a batch become one `list` operation in one log entry, which takes about as long as a single
+ * operation.
  *
  * A connection has at most one call of `writeNow` in flight, and the node accepts or refuses that call as a whole. A
  * retry therefore cannot change the order of the connection's commands.
@@ -101,7 +101,6 @@ export class Runner {
     "restrictions" | "caller" | "countKey" | "fairnessKey" | "latestRestrictions"
   >;
 
-  /** @param isGone - returns whether the client has disconnected. */
   constructor(
     { service, forwardOverHttp, leadership }: RunnerParts,
     identity: Pick<Identity, "restrictions" | "caller" | "countKey" | "fairnessKey" | "latestRestrictions">,
@@ -114,7 +113,6 @@ export class Runner {
     this.#isGone = isGone;
   }
 
-  /** Whether any command is waiting for a leader to be elected. */
   get waitsForLeader(): boolean {
     return this.#leadership.isAwaited;
   }
@@ -380,8 +378,8 @@ export class Runner {
   }
 
   /**
-   * Runs simple increments. Identical increments are merged into one operation with a repeat count, which costs as much
-   * as one increment. A failed increment does not affect the others.
+   * Runs simple increments as separate commands, so that identical ones join a run. A failed increment does not affect
+   * the others.
    */
   async #add(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     try {
@@ -527,14 +525,13 @@ function isRead(operation: ListedOperation): operation is Read {
   return operation.kind === "read";
 }
 
-/** Whether a command is a single, simple increment that can be merged with identical increments. */
+/** Whether a command is a single increment without options. */
 function isPlainAdd(plan: OperationPlan): boolean {
   if (plan.idempotency !== undefined || plan.isTransaction === true) return false;
   const [operation] = plan.operations;
   return plan.operations.length === 1 && operation?.kind === "add" && isPlain(operation);
 }
 
-/** The command for a plan that {@link isPlainAdd} accepts. */
 function toAddCommand({ operations }: OperationPlan): Command {
   return { operation: defined(operations[0], "resp: an increment has an operation") };
 }
@@ -550,7 +547,6 @@ function toListCommand({ operations, idempotency }: OperationPlan): Command {
   };
 }
 
-/** Returns the error of a `CommandError` as the reply to each plan. Throws any other error again. */
 function errorReplies(plans: readonly OperationPlan[], refusal: unknown): readonly string[] {
   if (!(refusal instanceof CommandError)) throw refusal;
   const reply = error(refusal.message);

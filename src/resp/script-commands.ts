@@ -1,6 +1,7 @@
 /** Parses EVAL, EVALSHA, their read-only forms, and SCRIPT. Built-in scripts (scripts.ts) take precedence over Lua. */
 
 import {
+  arityError,
   CommandError,
   type CommandInput,
   type Plan,
@@ -8,8 +9,8 @@ import {
   type ScriptPlan,
   unknownSubcommand,
 } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, integer, OK } from "./replies.ts";
-import { NOSCRIPT } from "./script-runner.ts";
 import { isBuiltIn, planBuiltIn } from "./scripts.ts";
 import type { Session } from "./session.ts";
 
@@ -31,14 +32,14 @@ export function evalText(isReadOnly: boolean): Planner {
 export function evalHash(isReadOnly: boolean): Planner {
   return (input, session) => {
     const sha = (input.args[0] ?? "").toLowerCase();
-    if (sha.length !== 40) throw new CommandError(NOSCRIPT);
+    if (sha.length !== 40) throw new CommandError(REDIS_ERRORS.noScript, "script");
     return planCall({ sha, text: undefined, isReadOnly }, input, session);
   };
 }
 
 function hashScript(text: string, { scripts }: Session): string {
   if (text.length > SCRIPT_BYTES_MAX)
-    throw new CommandError(`ERR a script may have at most ${SCRIPT_BYTES_MAX} bytes`);
+    throw new CommandError(`ERR a script may have at most ${SCRIPT_BYTES_MAX} bytes`, "script");
   return scripts.texts.hash(text);
 }
 
@@ -48,17 +49,15 @@ function planCall(
   session: Session,
 ): Plan {
   const count = Number(parseInt64(input.args[1]));
-  if (count > input.args.length - 2)
-    throw new CommandError("ERR Number of keys can't be greater than number of args");
-  if (count < 0) throw new CommandError("ERR Number of keys can't be negative");
+  if (count > input.args.length - 2) throw new CommandError(REDIS_ERRORS.tooManyKeys);
+  if (count < 0) throw new CommandError(REDIS_ERRORS.negativeKeys);
   if (isBuiltIn(sha)) {
     const plan = planBuiltIn(sha, input.args.slice(1), { ...input, runner: session.runner });
-    if (isReadOnly && !onlyReads(plan))
-      throw new CommandError("ERR Write commands are not allowed from read-only scripts.");
+    if (isReadOnly && !onlyReads(plan)) throw new CommandError(REDIS_ERRORS.callWrites, "script");
     return plan;
   }
-  if (session.isInTransaction) throw new CommandError(NOT_IN_MULTI);
-  if (!SHA1.test(sha)) throw new CommandError(NOSCRIPT);
+  if (session.isInTransaction) throw new CommandError(NOT_IN_MULTI, "script");
+  if (!SHA1.test(sha)) throw new CommandError(REDIS_ERRORS.noScript, "script");
   const [keys, args] = [input.args.slice(2, 2 + count), input.args.slice(2 + count)];
   const call = isReadOnly ? { sha, keys, args, isReadOnly } : { sha, keys, args };
   return { kind: "script", call, text, protocol: input.protocol, database: input.database };
@@ -73,23 +72,21 @@ function onlyReads(plan: Plan): boolean {
 /** `SCRIPT LOAD | EXISTS | FLUSH | KILL` */
 export function script({ args: [what = "", ...rest] }: CommandInput, session: Session): Plan {
   const word = what.toLowerCase();
-  const arityError = (): CommandError =>
-    new CommandError(`ERR wrong number of arguments for 'script|${word}' command`, true);
   switch (word) {
     case "load":
-      if (rest.length !== 1) throw arityError();
+      if (rest.length !== 1) throw arityError(`script|${word}`);
       return load(rest[0] ?? "", session);
     case "exists":
-      if (rest.length === 0) throw arityError();
+      if (rest.length === 0) throw arityError(`script|${word}`);
       return exists(rest, session);
     case "flush":
       if (rest.length > 1 || !/^a?sync$/i.test(rest[0] ?? "sync"))
-        throw new CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        throw new CommandError(REDIS_ERRORS.flushOption);
       return { kind: "ask", ask: () => session.scripts.flush().then(() => OK) };
     case "kill":
-      if (rest.length > 0) throw arityError();
+      if (rest.length > 0) throw arityError(`script|${word}`);
       // A script that exceeds its budget is stopped without this command.
-      throw new CommandError("NOTBUSY No scripts in execution right now.");
+      throw new CommandError(REDIS_ERRORS.notBusy, "script");
     default:
       throw unknownSubcommand("SCRIPT", what);
   }
@@ -98,7 +95,7 @@ export function script({ args: [what = "", ...rest] }: CommandInput, session: Se
 function load(text: string, session: Session): Plan {
   const sha = hashScript(text, session);
   if (isBuiltIn(sha)) return bulk(sha);
-  if (session.isInTransaction) throw new CommandError(NOT_IN_MULTI);
+  if (session.isInTransaction) throw new CommandError(NOT_IN_MULTI, "script");
   return ifPermitted(session, () => session.scripts.load(sha, text));
 }
 

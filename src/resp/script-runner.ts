@@ -7,23 +7,19 @@ import { SCRIPT_KEYS_MAX } from "../service/index.ts";
 import type { Restrictions } from "./identity.ts";
 import { parseKey } from "./keys.ts";
 import { CommandError, type Plan, type ScriptPlan } from "./plan.ts";
+import { parseErrorCode, parseScriptError, REDIS_ERRORS } from "./redis-errors.ts";
 import { bulk, error } from "./replies.ts";
 import { Inadmissible, type Runner } from "./runner.ts";
 import type { ScriptTexts } from "./script-texts.ts";
 import { decodeJob, encodeJob, type ScriptResponse } from "./scripting/job.ts";
-
-export const NOSCRIPT = "NOSCRIPT No matching script. Please use EVAL.";
-const COMPILE_ERROR = "-ERR Error compiling script";
 
 /** The limits of one job. A single call may exceed `JOB_BYTES_MAX`, but its encoding not `REQUEST_BYTES_MAX`. */
 const JOB_CALLS_MAX = 256;
 const JOB_BYTES_MAX = 262_144;
 const REQUEST_BYTES_MAX = 4_000_000;
 
-/** A call whose script has been found. */
 type Runnable = ScriptPlan & { readonly text: string };
 
-/** Receives the name and the error of a command that was refused inside a script. */
 type OnRefusal = (command: string, message: string) => void;
 
 export class ScriptRunner {
@@ -59,7 +55,7 @@ export class ScriptRunner {
     const sent = new Map<string, string>();
     let next = 0;
     for (const [at, plan] of resolved.entries()) {
-      const reply = plan === undefined ? error(NOSCRIPT) : results[next++];
+      const reply = plan === undefined ? error(REDIS_ERRORS.noScript) : results[next++];
       if (reply === undefined) break;
       replies.push(reply);
       const { call, text } = defined(plans[at], "resp: each script has a plan");
@@ -180,5 +176,7 @@ function declaredKeys(plans: readonly ScriptPlan[], restrictions: Restrictions |
 
 /** As in Redis, a script is cached if it compiles, even if it then fails. */
 function isCacheable(reply: string): boolean {
-  return !reply.startsWith(COMPILE_ERROR) && !/^-(?:UPGRADEPENDING|NOAUTH) /.test(reply);
+  if (!reply.startsWith("-")) return true;
+  const text = reply.slice(1);
+  return parseScriptError(text) !== "compile" && !["UPGRADEPENDING", "NOAUTH"].includes(parseErrorCode(text));
 }

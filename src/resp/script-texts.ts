@@ -65,7 +65,6 @@ export class ScriptTexts {
     return this.#service.flushScripts();
   }
 
-  /** Copies scripts, unless the node's cache has been flushed since it had the flush count `flushes`. */
   #keep(sources: ScriptSources, flushes: number | undefined): void {
     if (this.#dropIfOutdated() !== flushes) return;
     for (const [sha, text] of Object.entries(sources)) this.#texts.add(sha, text);

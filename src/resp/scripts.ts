@@ -17,6 +17,7 @@ import {
   type Plan,
   parseInt64,
 } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import { acquireInWindow, slidingWindow } from "./sliding-window.ts";
@@ -87,7 +88,7 @@ function valueAndTtl([outcome]: Parameters<OperationPlan["reply"]>[0], time: num
 }
 
 function overflow(): string {
-  return error("ERR increment or decrement would overflow");
+  return error(REDIS_ERRORS.overflow);
 }
 
 /** The sliding-window scripts of the Python package `limits`, which take two keys. */
@@ -114,7 +115,8 @@ export function planBuiltIn(
   const { protocol, database } = context;
   const script = SCRIPTS.get(sha);
   const count = script === undefined ? 2 : 1;
-  if (args[0] !== String(count)) throw new CommandError(`ERR this script has ${countOf(count, "key")}`);
+  if (args[0] !== String(count))
+    throw new CommandError(`ERR this script has ${countOf(count, "key")}`, "script");
   const [keys, rest] = [args.slice(1, 1 + count), args.slice(1 + count)];
   if (script !== undefined) return script(parseKey(keys[0], database), rest, protocol);
   return sha === SLIDING.read ? slidingWindow(keys, rest, context) : acquireInWindow(keys, rest, context);

@@ -1,5 +1,3 @@
-/** The server for Redis clients. */
-
 import { createServer, type Socket } from "node:net";
 import type { Authenticator } from "../access/index.ts";
 import { lazyRedisForwarder } from "../legacy-forwarding/index.ts";
@@ -50,7 +48,6 @@ const CUT_OFF_MS = 5_000;
 /** The time that the clients of a cut-off node get to read their replies, in addition to the write timeout, ms. */
 const CUT_OFF_GRACE_MS = 5_000;
 
-/** The timeout for a TLS handshake, ms. */
 const HANDSHAKE_MS = 10_000;
 
 /** @throws {ListenError} */
@@ -91,8 +88,13 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       runner,
       limiter: new RateLimiter(socket.remoteAddress, options.rateLimit, identity, options.access),
       count: (name) => commands.set(name, (commands.get(name) ?? 0) + 1),
-      onErrorReply: (name, message) =>
-        errors.countReply(name, message, identity.needsAuth ? undefined : describeClient(session, address)),
+      onErrorReply: (name, message, fault) =>
+        errors.countReply(
+          name,
+          message,
+          fault,
+          identity.needsAuth ? undefined : describeClient(session, address),
+        ),
       onError: options.onError,
       authTimeoutMs: options.authTimeoutMs,
     });

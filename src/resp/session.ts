@@ -2,18 +2,20 @@
 
 import type { Watched } from "../counter/index.ts";
 import { Channels } from "./channels.ts";
-import { type Identity, NOAUTH } from "./identity.ts";
+import type { Fault, Faults } from "./error-tracker.ts";
+import type { Identity } from "./identity.ts";
 import { parseKey, SINGLE_DATABASE } from "./keys.ts";
 import type { Keyspace } from "./keyspace.ts";
 import {
+  arityError,
   CommandError,
   type CommandInput,
   firstResult,
   type OperationPlan,
   type Plan,
-  SYNTAX,
   unknownSubcommand,
 } from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import type { ScriptRunner } from "./script-runner.ts";
@@ -22,7 +24,6 @@ import type { ScriptRunner } from "./script-runner.ts";
 const TRANSACTION_MAX = 10_000;
 /** The maximum total size of a transaction's replies that are built before EXEC, such as the replies to ECHO. */
 const KNOWN_BYTES_MAX = 1_048_576;
-/** The maximum number of watched keys. */
 const WATCHED_MAX = 10_000;
 /**
  * The Redis version that this server reports. Clients use the version to decide which commands they can send. Valkey,
@@ -44,16 +45,12 @@ export interface SessionParts {
   readonly info: (sections: readonly string[]) => Promise<string>;
 }
 
-const ABORTED = "EXECABORT Transaction discarded because of previous errors.";
 /** These commands concern the connection's state, so in a transaction they are not evaluated until EXEC. */
 const DEFERRED: ReadonlySet<string> = new Set(["hello", "ping", "auth"]);
 /** These commands run at once inside a transaction, instead of being queued. */
 const NEVER_QUEUED: ReadonlySet<string> = new Set(["exec", "discard", "multi", "watch", "quit", "reset"]);
 /** The commands that Redis allows before authentication. */
 const BEFORE_AUTH: ReadonlySet<string> = new Set(["auth", "hello", "quit", "reset"]);
-const HELLO_NEEDS_AUTH =
-  "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be " +
-  "used to authenticate the client and select the RESP protocol version at the same time";
 
 export class Session {
   readonly keyspace: Keyspace;
@@ -75,10 +72,11 @@ export class Session {
   #size = 0;
   #knownBytes = 0;
   #isBroken = false;
+  /** The errors that the reply to EXEC may contain. */
+  #faults = new Map<string, Fault>();
   /** Whether the client has sent WATCH since the latest transaction. That WATCH may not have run yet. */
   #watches = false;
   readonly #watched = new Map<string, number>();
-  /** Whether the connection ends with the next reply. */
   isOver = false;
 
   constructor(parts: SessionParts) {
@@ -94,7 +92,6 @@ export class Session {
     return this.#name === "" ? this.#library : this.#name;
   }
 
-  /** The selected database, for `parseKey`. */
   get database(): number {
     if (!this.keyspace.databases.isEnabled) return SINGLE_DATABASE;
     return this.#queued === undefined ? this.#database : this.#queuedDatabase;
@@ -110,7 +107,11 @@ export class Session {
   }
 
   /** Turns a request into a plan, which is a finished reply or the work to execute. Also returns the command's name. */
-  plan(request: readonly string[]): { readonly name: string; readonly plan: Plan } {
+  plan(request: readonly string[]): {
+    readonly name: string;
+    readonly plan: Plan;
+    readonly faults?: Faults | undefined;
+  } {
     let name = "unknown";
     try {
       const command = this.#parts.findCommand(request);
@@ -120,15 +121,19 @@ export class Session {
       const problem = this.channels.checkCommand(name, this.#protocol);
       if (problem !== undefined) throw new CommandError(problem);
       const input = { args: request.slice(1), protocol: this.#protocol, database: this.database };
-      if (this.#queued === undefined || NEVER_QUEUED.has(name))
-        return { name, plan: command.plan(input, this) };
+      if (this.#queued === undefined || NEVER_QUEUED.has(name)) {
+        const plan = command.plan(input, this);
+        if (name === "exec") return { name, plan, faults: this.#faults };
+        const known = typeof plan === "object" && plan.kind === "count" ? plan.error : undefined;
+        return { name, plan, faults: known && toFaults(name, known) };
+      }
       // A deferred command keeps its arguments in memory until EXEC, so the arguments count towards `KNOWN_BYTES_MAX`.
       if (DEFERRED.has(name)) this.#knownBytes += input.args.reduce((sum, { length }) => sum + length, 0);
       return { name, plan: this.#queue(name, () => command.plan(input, this)) };
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
-      if (refusal.isUnknown) this.#isBroken = true;
-      return { name, plan: error(refusal.message) };
+      if (refusal.aborts) this.#isBroken = true;
+      return { name, plan: error(refusal.message), faults: toFaults(request[0] ?? "", refusal) };
     }
   }
 
@@ -159,38 +164,58 @@ export class Session {
   #refuseUnauthenticated(name: string): Plan {
     this.identity.countRefusal();
     this.#isBroken = true;
-    if (name !== "exec" && name !== "discard") return error(NOAUTH);
+    if (name !== "exec" && name !== "discard") return error(REDIS_ERRORS.noAuth);
     this.#queued = undefined;
-    const text = name === "exec" ? `EXECABORT Transaction discarded because of: ${NOAUTH}` : NOAUTH;
+    const text = name === "exec" ? REDIS_ERRORS.execNeedsAuth : REDIS_ERRORS.noAuth;
     return this.#unwatchThenReply(error(text));
   }
 
   #queue(name: string, make: () => Plan): string {
     const queued = this.#queued ?? [];
-    let plan: Plan | (() => string);
-    try {
-      plan = DEFERRED.has(name) ? () => this.#runDeferred(make) : make();
-    } catch (refusal) {
-      // As in Redis, invalid arguments are reported by EXEC, and the other commands still run.
-      if (!(refusal instanceof CommandError) || refusal.isUnknown) throw refusal;
-      plan = error(refusal.message);
-    }
-    if (typeof plan === "object" && (plan.kind !== "count" || plan.idempotency !== undefined))
-      plan = error(`ERR '${name}' is not possible in a transaction`);
-    this.#size += typeof plan === "object" && plan.kind === "count" ? Math.max(1, plan.operations.length) : 1;
+    const plan = DEFERRED.has(name) ? () => this.#runDeferred(name, make) : this.#planQueued(name, make);
+    this.#size += typeof plan === "object" ? Math.max(1, plan.operations.length) : 1;
     this.#knownBytes += typeof plan === "string" ? plan.length : 0;
     if (this.#size > TRANSACTION_MAX || this.#knownBytes > KNOWN_BYTES_MAX)
-      throw new CommandError(`ERR a transaction has at most ${TRANSACTION_MAX} operations, and 1 MB`, true);
-    queued.push(plan as string | OperationPlan | (() => string));
+      throw new CommandError(
+        `ERR a transaction has at most ${TRANSACTION_MAX} operations, and 1 MB`,
+        undefined,
+        true,
+      );
+    queued.push(plan);
     return simple("QUEUED");
   }
 
-  #runDeferred(make: () => Plan): string {
+  #planQueued(name: string, make: () => Plan): string | OperationPlan {
+    try {
+      const plan = make();
+      if (typeof plan === "string") return plan;
+      if (plan.kind !== "count" || plan.idempotency !== undefined)
+        throw new CommandError(
+          `ERR '${name}' is not possible in a transaction`,
+          name === "script" ? name : undefined,
+        );
+      if (plan.error !== undefined) this.#addFault(name, plan.error);
+      return plan;
+    } catch (refusal) {
+      // As in Redis, invalid arguments are reported by EXEC, and the other commands still run.
+      if (!(refusal instanceof CommandError) || refusal.aborts) throw refusal;
+      this.#addFault(name, refusal);
+      return error(refusal.message);
+    }
+  }
+
+  #addFault(command: string, { message, kind }: CommandError): void {
+    // A broken transaction accepts any number of further commands, and replies to none of them.
+    if (!this.#isBroken) this.#faults.set(message, { kind, command });
+  }
+
+  #runDeferred(name: string, make: () => Plan): string {
     try {
       const plan = make();
       return typeof plan === "string" ? plan : error("ERR not in a transaction");
     } catch (refusal) {
       if (!(refusal instanceof CommandError)) throw refusal;
+      this.#addFault(name, refusal);
       return error(refusal.message);
     }
   }
@@ -198,20 +223,21 @@ export class Session {
   /* Transactions. */
 
   multi(): string {
-    if (this.#queued !== undefined) throw new CommandError("ERR MULTI calls can not be nested");
+    if (this.#queued !== undefined) throw new CommandError(REDIS_ERRORS.nestedMulti);
     this.#queued = [];
     this.#queuedDatabase = this.#database;
     this.#size = 0;
     this.#knownBytes = 0;
     this.#isBroken = false;
+    this.#faults = new Map();
     return OK;
   }
 
   exec({ protocol }: CommandInput): Plan {
     const queued = this.#queued;
-    if (queued === undefined) throw new CommandError("ERR EXEC without MULTI");
+    if (queued === undefined) throw new CommandError(REDIS_ERRORS.withoutMulti("EXEC"));
     this.#queued = undefined;
-    if (this.#isBroken) return this.#unwatchThenReply(error(ABORTED));
+    if (this.#isBroken) return this.#unwatchThenReply(error(REDIS_ERRORS.execAborted));
     // Evaluate the queued `DEFERRED` commands now, and not when the transaction runs. A HELLO among them can change the
     // protocol version, which the pipelined requests after EXEC already depend on.
     const plans = queued.map((plan) => (typeof plan === "function" ? plan() : plan));
@@ -286,13 +312,13 @@ export class Session {
   }
 
   discard(): string | Plan {
-    if (this.#queued === undefined) throw new CommandError("ERR DISCARD without MULTI");
+    if (this.#queued === undefined) throw new CommandError(REDIS_ERRORS.withoutMulti("DISCARD"));
     this.#queued = undefined;
     return this.unwatch();
   }
 
   watch({ args, database }: CommandInput): Plan {
-    if (this.#queued !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
+    if (this.#queued !== undefined) throw new CommandError(REDIS_ERRORS.watchInMulti);
     const keys = args.map((argument) => parseKey(argument, database));
     this.#watches = true;
     return {
@@ -325,7 +351,7 @@ export class Session {
 
   auth({ args }: CommandInput): Plan {
     const [, , rest] = args;
-    if (rest !== undefined) throw new CommandError(SYNTAX);
+    if (rest !== undefined) throw new CommandError(REDIS_ERRORS.syntax);
     return {
       kind: "ask",
       ask: async () => {
@@ -339,9 +365,9 @@ export class Session {
   hello({ args }: CommandInput): Plan {
     const [version, ...options] = args;
     if (version !== undefined && !/^[0-9]{1,10}$/.test(version))
-      throw new CommandError("ERR Protocol version is not an integer or out of range");
+      throw new CommandError(REDIS_ERRORS.protocolNotInteger);
     if (version !== undefined && version !== "2" && version !== "3")
-      throw new CommandError("NOPROTO unsupported protocol version");
+      throw new CommandError(REDIS_ERRORS.unsupportedProtocol);
     let [name, token]: (string | undefined)[] = [];
     for (let at = 0; at < options.length; at++) {
       const word = (options[at] ?? "").toUpperCase();
@@ -349,11 +375,11 @@ export class Session {
       else if (word === "AUTH" && options[at + 2] !== undefined) {
         token = options[at + 2];
         at += 2;
-      } else throw new CommandError(`ERR Syntax error in HELLO option '${(options[at] ?? "").slice(0, 64)}'`);
+      } else throw new CommandError(REDIS_ERRORS.helloOption((options[at] ?? "").slice(0, 64)));
     }
     if (token === undefined && this.identity.needsAuth) {
       this.identity.countRefusal();
-      throw new CommandError(HELLO_NEEDS_AUTH);
+      throw new CommandError(REDIS_ERRORS.helloNeedsAuth);
     }
     const before = [this.#name, this.#protocol] as const;
     if (name !== undefined) this.#name = name;
@@ -390,8 +416,7 @@ export class Session {
 
   client({ args, protocol }: CommandInput): string {
     const [what = "", ...rest] = args;
-    const wrong = (): CommandError =>
-      new CommandError(`ERR wrong number of arguments for 'client|${what.toLowerCase()}' command`, true);
+    const wrong = (): CommandError => arityError(`client|${what.toLowerCase()}`);
     switch (what.toLowerCase()) {
       case "id":
         if (rest.length !== 0) throw wrong();
@@ -401,8 +426,7 @@ export class Session {
         return this.#name === "" ? nil(protocol) : bulk(this.#name);
       case "setname":
         if (rest.length !== 1) throw wrong();
-        if (!/^[!-~]*$/.test(rest[0] ?? ""))
-          throw new CommandError("ERR Client names cannot contain spaces, newlines or special characters.");
+        if (!/^[!-~]*$/.test(rest[0] ?? "")) throw new CommandError(REDIS_ERRORS.invalidClientName);
         this.#name = rest[0] ?? "";
         return OK;
       case "setinfo":
@@ -444,4 +468,8 @@ export class Session {
   wait(): Plan {
     return { kind: "ask", ask: async () => integer(this.runner.followers()) };
   }
+}
+
+function toFaults(command: string, { message, kind }: CommandError): Faults {
+  return new Map([[message, { kind, command }]]);
 }

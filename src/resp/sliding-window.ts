@@ -45,7 +45,6 @@ function parseLengthMs(seconds: string | undefined): number {
   return Number(parseInt64(seconds)) * 1_000;
 }
 
-/** Returns the count and the TTL of both windows. */
 export function slidingWindow(
   keys: readonly string[],
   [seconds]: readonly string[],

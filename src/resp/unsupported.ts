@@ -1,6 +1,5 @@
 /** The Redis commands that this port lacks and that applications use for their data. */
 
-/** The commands of each data type other than integers. */
 const BY_TYPE: Readonly<Record<string, string>> = {
   floats: "incrbyfloat",
   strings: "append getrange setrange substr lcs",

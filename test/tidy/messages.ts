@@ -12,7 +12,7 @@ const FROZEN = [
   // The state machine stores these texts with remembered responses.
   /^src\/counter\//,
   // Redis clients match these texts.
-  /^src\/resp\/scripting\/driver\.ts$/,
+  /^src\/resp\/(?:redis-errors|scripting\/driver)\.ts$/,
 ];
 
 const TITLED = /^(?:it|test|describe)\b/;

@@ -9,6 +9,7 @@ import {
   type ScriptRound,
   threadCpuUsage,
 } from "../../service/index.ts";
+import { REDIS_ERRORS } from "../redis-errors.ts";
 import { error } from "../replies.ts";
 import { callCommand, FAILURES_MAX, type JobContext } from "./calls.ts";
 import type { LuaResult, LuaTask } from "./interpreter.ts";
@@ -50,7 +51,6 @@ export class Attempt {
     this.#cutoff = cutoff;
   }
 
-  /** The keys that the current job has used. */
   get used(): string[] {
     return [...(this.#view?.used ?? [])];
   }
@@ -132,7 +132,7 @@ function toTask(job: JobContext, call: ScriptCall, seed: number): LuaTask {
 function formatResult({ request, failures }: JobContext, { sha }: ScriptCall, result: LuaResult): string {
   if (result.kind === "reply") return result.reply;
   failures.push({ kind: result.kind });
-  if (result.kind === "compile") return error(`ERR Error compiling script (new function): ${result.message}`);
+  if (result.kind === "compile") return error(REDIS_ERRORS.compile(result.message));
   const line = result.line || tailCallLine(request.sources[sha] ?? "");
   return error(`${result.message} script: ${sha}, on @user_script:${line}.`);
 }

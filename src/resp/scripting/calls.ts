@@ -3,11 +3,10 @@
 import { needsOfListed, refusalText, unmet } from "../../access/index.ts";
 import { commandProblem, type ScratchView } from "../../counter/index.ts";
 import { SCRIPT_KEYS_MAX } from "../../service/index.ts";
-import { COMMANDS, type CommandRow, findCommand } from "../commands.ts";
-import { NOAUTH } from "../identity.ts";
-import { CommandError, type OperationPlan, shown } from "../plan.ts";
+import { COUNTER_COMMANDS, type CommandRow, findCommand } from "../commands.ts";
+import { arityError, CommandError, type OperationPlan, shown } from "../plan.ts";
+import { REDIS_ERRORS } from "../redis-errors.ts";
 import { array, bulk, bytesOf, error, simple } from "../replies.ts";
-import type { Session } from "../session.ts";
 import { findDataType, ONLY_INTEGERS } from "../unsupported.ts";
 import type { ScriptFailure, ScriptRequest } from "./job.ts";
 
@@ -15,13 +14,6 @@ import type { ScriptFailure, ScriptRequest } from "./job.ts";
 export const FAILURES_MAX = 100;
 const ERROR_CHARACTERS_MAX = 200;
 
-/** The commands on counters. Their plans do not use the session. */
-const ON_COUNTERS: ReadonlySet<CommandRow> = new Set(
-  [...COMMANDS.counting, ...COMMANDS.keys].filter(({ keys }) => keys[0] > 0),
-);
-const NO_SESSION = undefined as unknown as Session;
-
-/** The state that the scripts of one job share. */
 export interface JobContext {
   readonly view: ScratchView;
   readonly time: number;
@@ -46,20 +38,18 @@ export function callCommand(job: JobContext, request: readonly string[], isReadO
 }
 
 function execute(job: JobContext, request: readonly string[], isReadOnly: boolean): string {
-  const command = findScriptCommand(request);
+  const { name } = findScriptCommand(request);
   const args = request.slice(1);
   const { view, time } = job;
-  if (command.name === "time")
-    return array([bulk(`${Math.floor(time / 1_000)}`), bulk(`${(time % 1_000) * 1_000}`)]);
-  if (command.name === "ping" && args.length === 0) return simple("PONG");
-  if (command.name === "ping" && args.length > 1)
-    throw new CommandError("ERR wrong number of arguments for 'ping' command");
-  if (command.name === "ping" || command.name === "echo") return bulk(args[0] ?? "");
-  if (!ON_COUNTERS.has(command)) throw new CommandError("ERR This Redis command is not allowed from script");
-  if (isReadOnly && command.flags.includes("write"))
-    throw new CommandError("ERR Write commands are not allowed from read-only scripts.");
+  if (name === "time") return array([bulk(`${Math.floor(time / 1_000)}`), bulk(`${(time % 1_000) * 1_000}`)]);
+  if (name === "ping" && args.length === 0) return simple("PONG");
+  if (name === "ping" && args.length > 1) throw arityError(name);
+  if (name === "ping" || name === "echo") return bulk(args[0] ?? "");
+  const command = COUNTER_COMMANDS.get(name);
+  if (command === undefined) throw new CommandError(REDIS_ERRORS.callForbidden);
+  if (isReadOnly && command.flags.includes("write")) throw new CommandError(REDIS_ERRORS.callWrites);
   const input = { args, protocol: 2, database: job.request.database } as const;
-  const plan = command.plan(input, NO_SESSION) as OperationPlan;
+  const plan = command.plan(input);
   checkPlan(plan, job.request.caller);
   // The scheduler refuses a job with this many keys, so there is no use in collecting more.
   if (view.missing.size > SCRIPT_KEYS_MAX) throw new CommandError("ERR too many keys");
@@ -69,18 +59,15 @@ function execute(job: JobContext, request: readonly string[], isReadOnly: boolea
 
 /** Looks a command up, with the errors that Redis gives inside a script. */
 function findScriptCommand(request: readonly string[]): CommandRow {
-  if (request.length === 0)
-    throw new CommandError("ERR Please specify at least one argument for this redis lib call");
+  if (request.length === 0) throw new CommandError(REDIS_ERRORS.callWithoutCommand);
   try {
     return findCommand(request);
   } catch (refusal) {
     if (!(refusal instanceof CommandError)) throw refusal;
-    if (refusal.message.startsWith("ERR wrong number"))
-      throw new CommandError("ERR Wrong number of args calling Redis command from script");
-    if (!refusal.message.startsWith("ERR unknown command")) throw refusal;
+    if (refusal.kind === "arity") throw new CommandError(REDIS_ERRORS.callArity);
     const type = findDataType(request[0]?.toLowerCase() ?? "");
     const reason = type === undefined ? "" : `: ${ONLY_INTEGERS}, not ${type}.`;
-    throw new CommandError(`ERR Unknown Redis command called from script${reason}`);
+    throw new CommandError(REDIS_ERRORS.callUnknown + reason);
   }
 }
 
@@ -88,10 +75,10 @@ function findScriptCommand(request: readonly string[]): CommandRow {
 function checkPlan({ operations, idempotency }: OperationPlan, caller: ScriptRequest["caller"]): void {
   const missing = caller && unmet(caller.permissions, operations.flatMap(needsOfListed));
   if (caller !== undefined && missing !== undefined) {
-    if (caller.token === undefined) throw new CommandError(NOAUTH);
+    if (caller.token === undefined) throw new CommandError(REDIS_ERRORS.noAuth);
     throw new CommandError(`NOPERM ${bytesOf(refusalText(caller, missing).slice(0, ERROR_CHARACTERS_MAX))}`);
   }
-  if (idempotency !== undefined) throw new CommandError("ERR IDMP is not allowed from script");
+  if (idempotency !== undefined) throw new CommandError(REDIS_ERRORS.callIdempotent);
   for (const operation of operations) {
     const problem = commandProblem({ operation });
     if (problem !== undefined) throw new CommandError(`ERR ${problem}`);

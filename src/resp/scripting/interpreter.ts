@@ -29,7 +29,6 @@ export type LuaResult =
   /** `line` is 0 if it is unknown. */
   | { readonly kind: "compile" | "runtime"; readonly message: string; readonly line: number };
 
-/** Yields tasks, and receives the result of each. */
 export type LuaTasks = Iterator<LuaTask, void, LuaResult>;
 
 /** The limit that ended a sequence of tasks. `memory` includes the C stack. */
@@ -119,10 +118,8 @@ class Instance {
   }
 }
 
-/** The host's side of one run of the driver. */
 class Sequence {
   end: "done" | Interruption | undefined;
-  /** An unexpected exception in a call from Lua. */
   bug: unknown;
   readonly #tasks: LuaTasks;
   readonly #startMs = performance.now();

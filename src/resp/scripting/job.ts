@@ -3,7 +3,7 @@
 import type { Caller } from "../../access/index.ts";
 import type { Protocol } from "../replies.ts";
 
-/** All strings but those of `caller` are latin1 strings, with one character per byte. */
+/** All strings but those of `caller` are latin1 strings. */
 export interface ScriptRequest {
   /** The text of each script, by its SHA-1. */
   readonly sources: Readonly<Record<string, string>>;

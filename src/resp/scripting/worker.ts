@@ -1,5 +1,3 @@
-/** The entry module of the script thread: runs each round that it receives, and posts the results. */
-
 import { parentPort } from "node:worker_threads";
 import type { ScriptRound } from "../../service/index.ts";
 import { LuaScriptEngine } from "./engine.ts";
