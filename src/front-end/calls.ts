@@ -1,5 +1,3 @@
-/** The calls between the main thread and a front-end thread. */
-
 import type { RefusalCounts, TokenUses } from "../access/index.ts";
 import type {
   AnsweredRequest,
@@ -30,7 +28,7 @@ import type {
 export interface FrontEndSettings {
   readonly id: NodeId;
   readonly version: string;
-  /** The initial information about the cluster's leader, members and version. Updates arrive through `setView`. */
+  /** Updates arrive through `setView`. */
   readonly view: ClusterView;
   readonly api: Pick<
     ApiOptions,
@@ -60,10 +58,7 @@ interface HeldBackup extends Omit<Backup, "release"> {
 
 /** The calls that a front-end thread makes to the main thread. */
 export interface NodeCalls extends ForwardedMethods {
-  /**
-   * Submits a batch of writes (a bundle). The reply only means that the next bundle may be sent. The result follows
-   * later, in a `writeResult` call.
-   */
+  /** The reply only means that the next bundle may be sent. The result follows in a `writeResult` call. */
   readonly write: (id: number, bundle: Bundle) => void;
   readonly read: NodeService["read"];
   readonly backup: () => Promise<HeldBackup | NodeRefusal>;
@@ -74,9 +69,7 @@ export interface NodeCalls extends ForwardedMethods {
   readonly charge: NodeLimits["charge"];
   readonly enter: NodeLimits["enter"];
   readonly leave: NodeLimits["leave"];
-  /** The usage statistics of the other front-end threads. */
   readonly otherUses: () => Promise<readonly HttpUse[]>;
-  /** When each token was last used in the other front-end threads. */
   readonly otherTokenUses: () => Promise<readonly TokenUses[]>;
   /** The text of `/metrics`, rendered by the first front-end thread. */
   readonly metrics: (withCounters: boolean) => Promise<string>;
@@ -88,7 +81,6 @@ export interface NodeCalls extends ForwardedMethods {
   readonly logRefusals: (counts: RefusalCounts) => void;
   /** Reports an error that occurred while serving a request or while listening on a port. */
   readonly reportError: (error: Error, requestId?: string) => void;
-  /** Reports a violated invariant, which is fatal. */
   readonly reportViolation: (error: Error) => void;
 }
 
@@ -103,7 +95,6 @@ export interface FrontEndCalls {
   readonly listen: () => Promise<number | ListenFailure>;
   readonly listenRedis: () => Promise<number | ListenFailure>;
   readonly renew: (certificate: Certificate) => void;
-  /** Replaces the operator tokens. */
   readonly trust: (operatorTokens: readonly string[]) => void;
   readonly setView: (view: ClusterView) => void;
   readonly ping: () => void;

@@ -15,7 +15,6 @@ import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 export interface FrontEndOptions
   extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities"> {
   readonly hooks: FrontEndHooks;
-  /** See {@link FrontEndSettings}. Empty by default. */
   readonly operatorTokens?: readonly string[];
   /**
    * The number of front-end threads; 1 by default. More than one requires an OS that distributes a port's connections
@@ -53,7 +52,6 @@ export interface FrontEnd extends ApiServer {
   silentMs(): number;
 }
 
-/** State that is shared by all front-end threads. */
 interface SharedState {
   readonly limits: NodeLimits;
   readonly links: Link<FrontEndCalls>[];
@@ -155,7 +153,7 @@ export async function connectThread(
   let isClosing = false;
   const exited = new Promise<void>((resolve) => {
     const lost = (why: string, cause?: unknown): void => {
-      const error = new Error(`the HTTP thread has exited: ${why}`, { cause });
+      const error = new Error(`the front-end thread has exited: ${why}`, { cause });
       frontEnd.fail(error);
       if (!isClosing) hooks.onFatal(error);
       isClosing = true;

@@ -3,7 +3,6 @@
 import { assert } from "../base/index.ts";
 import type { AccessVersion, ReadResult } from "../service/index.ts";
 
-/** The maximum number of counters in one query. */
 const KEYS_MAX = 256;
 
 interface PendingGet {

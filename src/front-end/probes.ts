@@ -93,6 +93,6 @@ function probeResponse(
 
 function httpCheck(silentMs: number): Check {
   const ok = silentMs < HUNG_MS;
-  const detail = ok ? "" : `the HTTP thread has not responded for ${Math.round(silentMs / 1_000)} s`;
+  const detail = ok ? "" : `the front-end thread has not responded for ${Math.round(silentMs / 1_000)} s`;
   return { name: "http", ok, detail };
 }

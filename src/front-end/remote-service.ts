@@ -15,7 +15,6 @@ import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 import { GetBatcher } from "./get-batcher.ts";
 
 export interface RemoteService extends NodeService {
-  /** Handles what the main thread sends to this service. */
   readonly handlers: Pick<FrontEndCalls, "setView" | "writeResult" | "telemetryUpdate">;
 }
 
@@ -58,8 +57,7 @@ function remoteWrites(
   let lastId = 0;
   const writers = createWriters(cluster, (bundle, onResult, isFull) => {
     pending.set(++lastId, onResult);
-    // A full batch of writes is sent with `call`, whose reply tells the `Bundler` that the main thread is ready for
-    // the next batch. Other batches need no reply.
+    // The reply to a full bundle tells the `Bundler` that the main thread is ready for the next one.
     const accepted = isFull ? node.call("write", lastId, bundle) : node.notify("write", lastId, bundle);
     node.flush();
     return accepted;

@@ -6,11 +6,11 @@
  * forwarded at most once: if the receiving node is not the leader, that node responds with a redirect.
  */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { ERRORS, type ErrorCode } from "../base/index.ts";
 import type { NodeId, Redirect } from "../service/index.ts";
 import { Relay, type RelayResponse, type RelayResult } from "./relay.ts";
 
-/** The header that names the forwarding node, on both the request and the response. */
 const FORWARDED_BY = "Raftally-Forwarded-By";
 
 /** The parts of the client's request that are forwarded. */
@@ -34,9 +34,7 @@ interface LeaderRequest {
 }
 
 interface ForwardOptions {
-  /** This node's id. */
   readonly self: NodeId;
-  /** Returns the leader that this node currently knows. */
   readonly leader: () => NodeId | undefined;
   /** How long to keep trying to find a leader that accepts the request, ms. */
   readonly holdMs: number;
@@ -56,7 +54,6 @@ export function isRelayed(response: Response): boolean {
   return relayed.has(response);
 }
 
-/** The request headers that are forwarded to the leader. */
 const FORWARDED_HEADERS = [
   "accept",
   "authorization",
@@ -79,7 +76,6 @@ const PAUSE_MS_MAX = 160;
 /** While a response is outstanding, the timeout and the current leader are checked at this interval, ms. */
 const CHECK_MS = 250;
 
-/** The state of one request across its forwarding attempts. */
 interface ForwardProgress {
   readonly startedMs: number;
   rounds: number;
@@ -271,7 +267,6 @@ export class HttpForwarder {
   }
 }
 
-/** Extracts the leader from another node's redirect response. */
 function parseRedirect({ headers, body }: RelayResponse, call: Call): Redirect | undefined {
   const location = headers.get("location");
   if (location?.endsWith(call.target) !== true) return undefined;
@@ -299,10 +294,4 @@ function parseProblem(text: string): {
   } catch {
     return {};
   }
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
 }

@@ -60,7 +60,6 @@ function parseHost(url: string): string {
   return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
-/** Converts an IPv4-mapped IPv6 address to the plain IPv4 address. */
 function unmapIPv4(address: string): string {
   return /^::ffff:([0-9.]+)$/i.exec(address)?.[1] ?? address;
 }

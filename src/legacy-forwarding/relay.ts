@@ -11,7 +11,6 @@ interface RelayRequest {
   readonly body: Buffer | undefined;
 }
 
-/** A complete response. */
 export interface RelayResponse {
   readonly kind: "answer";
   readonly status: number;
@@ -28,9 +27,7 @@ export type RelayResult =
   | { readonly kind: "lost"; readonly reason: string };
 
 interface RelayOptions {
-  /** The base URL of the other node. */
   readonly base: string;
-  /** Aborts the request. */
   readonly signal: AbortSignal;
 }
 
@@ -57,11 +54,10 @@ const HOP_HEADERS: ReadonlySet<string> = new Set([
   "date",
 ]);
 
-/** Sends requests to other nodes over pooled connections. Idle connections do not keep the process alive. */
 export class Relay {
   #agent: Promise<Agent | undefined> | undefined;
 
-  /** Loads the HTTP client library undici on first use, because loading it would slow down every start. */
+  /** undici is loaded on first use, because loading it would slow down every start. */
   #load(): Promise<Agent | undefined> {
     this.#agent ??= newAgent().catch(() => {
       // The import can fail temporarily, for example while the program's files are being replaced. The next request tries again.

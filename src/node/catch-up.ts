@@ -45,7 +45,6 @@ export function learnersBehind(
   return behind;
 }
 
-/** The catch-up rate is averaged over this many ms. */
 const WINDOW_MS = 5_000;
 /** Samples must span at least this many ms to give a meaningful rate. */
 const SPAN_MS_MIN = 200;

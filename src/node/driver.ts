@@ -51,11 +51,10 @@ export interface DriverOptions {
   readonly totals: Totals;
   /** The digests of this node's state that were stored before this start, oldest first. */
   readonly digests: readonly StateDigest[];
-  /** The length of a tick, in ms. */
   readonly tickMs: number;
   /**
-   * Called when the cluster has been upgraded beyond `FIRST_VERSION`, the oldest cluster version. Resolves once the new
-   * version is recorded in the data directory.
+   * Called when the cluster has been upgraded beyond `FIRST_VERSION`. Resolves once the data directory records the new
+   * version.
    */
   readonly onLaterVersion: (version: number) => Promise<void>;
   readonly telemetry: Telemetry;
@@ -117,19 +116,15 @@ export class NodeDriver {
   readonly #reachable: Map<NodeId, number> = new Map();
   /** The peers whose first clock packet on the current link has been answered with this node's own wall clock. */
   readonly #clockReplied: Set<NodeId> = new Set();
-  /** Which compacted entries the store was last told to keep on disk. */
   #retention: LogRetention | undefined;
   #totals: Totals;
   /** The index of the last snapshot that had no room on the disk. The leader repeats its offer, but the alarm is raised once. */
   #tooLargeSnapshot: number | undefined;
-  /** The latest digest (hash) of this node's state. It is sent to each peer that connects. */
+  /** Sent to each peer that connects. */
   #latestDigest: StateDigest | undefined;
   #timer: NodeJS.Timeout | undefined;
   #tickedMs = performance.now();
-  /**
-   * When the driver last handled an event other than a tick, a heartbeat or similar background traffic (see
-   * `isRoutine`).
-   */
+  /** When the driver last handled an event that is not routine (see `isRoutine`). */
   #workedMs = performance.now();
   /**
    * Whether the node is idle. The driver then sleeps through several ticks, and passes them to the reducer together.
@@ -141,7 +136,6 @@ export class NodeDriver {
   #steppedMs = performance.now();
   #drainScheduled = false;
   #closed = false;
-  /** When this node learnt that it was removed. */
   #removedMs: number | undefined;
   /**
    * Set while the node is finishing its pending requests before a shutdown. Calling the function ends the wait in
@@ -198,7 +192,6 @@ export class NodeDriver {
     ];
   }
 
-  /** Starts the tick timer. */
   start(): void {
     // Compare the stored state digests with the peers' digests again. Otherwise a state that diverged before the
     // restart would be served until the next digest is computed.
@@ -323,7 +316,6 @@ export class NodeDriver {
     }
   }
 
-  /** Tells the store which compacted entries to keep on disk for lagging peers. */
   #retain(): void {
     const { retention } = this.#reducer;
     if (retention?.from === this.#retention?.from && retention?.bytesMax === this.#retention?.bytesMax)
@@ -461,7 +453,6 @@ export class NodeDriver {
     this.fail(new RemovedFromCluster(removedMessage(this.#options.own.id)));
   }
 
-  /** Handles a packet from an authenticated peer. */
   receive(from: NodeId, packet: Packet): void {
     this.#telemetry.received(from, packet);
     this.#tickIfIdle();
@@ -510,14 +501,11 @@ export class NodeDriver {
     this.#transfers.refuse(from, offer);
   }
 
-  /**
-   * Takes a new snapshot after a peer has repeatedly failed to use the snapshot `suspect`, whose file may be damaged.
-   */
   #retake(suspect: SnapshotMeta, peer: NodeId): void {
     this.#await(this.#keeper.retake(suspect, peer), () => undefined);
   }
 
-  /** Handles a new link to a peer. @param version - the protocol version of the link. */
+  /** @param version - the protocol version of the link. */
   linked(peer: NodeId, version: number): void {
     this.#tickIfIdle();
     this.#reachable.set(peer, version);
@@ -541,7 +529,6 @@ export class NodeDriver {
     return this.#reachable;
   }
 
-  /** The summary figures of the state, such as its revision and number of counters, as of the last apply. */
   get totals(): Totals {
     return this.#totals;
   }
@@ -552,10 +539,6 @@ export class NodeDriver {
     this.#lagTrend.sample({ ...this.#reducer.lag(nowMs), term, isLoading }, nowMs);
   }
 
-  /**
-   * Why this node cannot catch up with its leader, as a clause for use in a message; undefined if no problem is
-   * apparent.
-   */
   get catchUpProblem(): string | undefined {
     return this.#lagTrend.problem;
   }
@@ -608,7 +591,6 @@ export class NodeDriver {
     this.#respond(this.#reducer.abandon());
   }
 
-  /** Whether the driver has stopped and no longer handles requests. */
   get isClosed(): boolean {
     return this.#closed;
   }

@@ -18,7 +18,7 @@ export function removedMessage(id: NodeId): string {
   return `${id} was removed from its cluster and cannot rejoin, so you can delete its data directory. To add this machine again, start it on an empty data directory under a new id, with --join.`;
 }
 
-/** The message for when `peer` has recorded a different data directory (incarnation) for this node's ID. */
+/** The message for when `peer` has recorded a different data directory for this node's ID. */
 export function disownedMessage(directory: string, self: NodeId, peer: NodeId): string {
   return `${directory} was wiped or replaced after ${peer} first connected to ${self} (its incarnation has changed): ${LOST_ADVICE}.`;
 }
@@ -26,9 +26,7 @@ export function disownedMessage(directory: string, self: NodeId, peer: NodeId): 
 interface PeerRefusal {
   readonly peer: NodeId;
   readonly refusal: string;
-  /** The explanation that the peer sent. */
   readonly detail: string;
-  /** This node's data directory. */
   readonly directory: string;
   readonly self: NodeId;
 }

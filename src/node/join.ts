@@ -108,7 +108,6 @@ async function pause(ms: number, signal: AbortSignal): Promise<void> {
 interface JoinHandlerOptions {
   readonly clusterId: string;
   readonly self: NodeId;
-  /** Returns this node's current view of the cluster. */
   readonly known: () => {
     readonly committedConfiguration: Configuration;
     readonly configuration: Configuration;

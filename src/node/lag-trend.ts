@@ -22,7 +22,6 @@ export class LagTrend {
   /** The lag samples since the last snapshot, oldest first. Only one sample older than {@link TREND_MS} is kept. */
   #points: { readonly atMs: number; readonly entries: number }[] = [];
 
-  /** Records that the state was restored from a leader's snapshot. */
   restored(): void {
     this.#restored++;
   }
@@ -43,7 +42,7 @@ export class LagTrend {
     while (nowMs - (this.#points[1]?.atMs ?? nowMs) >= TREND_MS) this.#points.shift();
   }
 
-  /** Why this node cannot catch up, as a clause for use in a message; undefined if no problem is apparent. */
+  /** A clause for use in a message; undefined if no problem is apparent. */
   get problem(): string | undefined {
     const oldest = this.#points[0];
     const newest = this.#points.at(-1);

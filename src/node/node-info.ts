@@ -1,7 +1,3 @@
-/**
- * The options that identify a node and its cluster. They appear in the node's status even before the node has started.
- */
-
 /** A member as given on the command line. */
 export interface MemberAddress {
   /** Between 1 and 32 characters from `a-z 0-9 -`. */

@@ -1,7 +1,4 @@
-/**
- * Notices are the lines that a node writes to the process log. This file defines notices and limits how often each is
- * repeated.
- */
+/** A line of the process log. */
 
 import type { Term } from "../raft/index.ts";
 
@@ -10,6 +7,18 @@ export interface NodeNotice {
   readonly event: string;
   readonly detail: string;
   readonly term?: Term;
+  /** Identifies the repeats of this notice, in place of `detail`. It is not logged. */
+  readonly repeatKey?: string;
+}
+
+/** Repeats are recognized without the remote port, because a client connects from a different port each time. */
+export function transportNotice({
+  event,
+  remote,
+  detail,
+}: Record<"event" | "remote" | "detail", string>): NodeNotice {
+  const repeatKey = `${remote.replace(/:\d+$/, "")}: ${detail}`;
+  return { level: "warn", event, detail: `${remote}: ${detail}`, repeatKey };
 }
 
 /** The same notice is logged at most this many times within {@link WINDOW_MS}. Further repeats are only counted. */
@@ -27,10 +36,9 @@ export class NoticeFilter {
    * leader, and always pass because `TraceFilter` has already removed their repeats.
    * @param nowMs - the time on a monotonic clock.
    */
-  filter(notice: NodeNotice, nowMs: number): NodeNotice | undefined {
+  filter({ repeatKey, ...notice }: NodeNotice, nowMs: number): NodeNotice | undefined {
     if (notice.term !== undefined) return notice;
-    // Ignore the port when comparing notices, because a client connects from a different port each time.
-    const line = `${notice.event} ${notice.detail.replace(/^(\S+):\d+: /, "$1: ")}`;
+    const line = `${notice.event} ${repeatKey ?? notice.detail}`;
     const seen = this.#written.get(line);
     if (seen !== undefined && nowMs - seen.sinceMs < WINDOW_MS) {
       seen.times++;

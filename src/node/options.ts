@@ -1,5 +1,3 @@
-/** The options of `startNode`. */
-
 import type { RaftSettings } from "../raft/index.ts";
 import type { DataDirectory, NodeStore } from "../store/index.ts";
 import { openTransport, type Secret, type Transport, type TransportOptions } from "../transport/index.ts";

@@ -29,7 +29,6 @@ const RETRY_MS = 50;
 /** The parts of a node that exist once it listens for its peers. */
 export interface PeerNetwork {
   readonly transport: Pick<Transport, "request">;
-  /** The protocol version of each peer whose link is up. */
   readonly linkVersions: ReadonlyMap<NodeId, number>;
   readonly settings: Pick<NodeSettings, "holdMs" | "writeMs">;
 }
@@ -54,7 +53,6 @@ type Exchange<R> = R | typeof UNSUPPORTED | "notSent" | "lost";
 export class PeerClient {
   readonly #cluster: ClusterWatch;
   #network: PeerNetwork | undefined;
-  /** The number of pending queries to each member. */
   readonly #queries: Map<NodeId, number> = new Map();
 
   constructor(cluster: ClusterWatch) {

@@ -62,7 +62,6 @@ export class PeerRequests {
     }
   }
 
-  /** Records that this node's request connection to `peer` has come up or gone down. */
   setConnection(peer: NodeId, isUp: boolean): void {
     if (isUp) this.#connected.add(peer);
     else this.#connected.delete(peer);

@@ -18,9 +18,7 @@ import { isSameMember } from "./decide/membership-plan.ts";
 
 interface PeersOptions {
   readonly transport: Pick<Transport, "setPeers" | "send">;
-  /** This node's identity and addresses, as the configuration should list them. */
   readonly own: Member;
-  /** Whether this node asks to be promoted while it is a learner. */
   readonly wantsVote: boolean;
   /**
    * Fallback addresses of members (host:port) from the command line, tried when a configured address is unreachable.
@@ -28,19 +26,12 @@ interface PeersOptions {
    * addresses.
    */
   readonly hints: ReadonlyMap<NodeId, string>;
-  /**
-   * Called for each configuration change once the cluster has been upgraded beyond `FIRST_VERSION`, the oldest cluster
-   * version.
-   */
+  /** Called for each configuration change once the cluster has been upgraded beyond `FIRST_VERSION`. */
   readonly onLaterVersion: (version: number) => void;
-  /**
-   * Receives this node's announcement of its addresses when this node is itself the leader, so that there is no peer to
-   * send the announcement to.
-   */
+  /** Receives this node's announcement when this node is itself the leader. */
   readonly onOwnAnnouncement: (member: Member) => void;
 }
 
-/** The current configuration, which may be uncommitted, and the latest committed one. */
 interface Configurations {
   readonly configuration: Configuration;
   readonly committedConfiguration: Configuration;
@@ -57,12 +48,10 @@ export class Peers {
     this.#options = options;
   }
 
-  /** Whether this node has been permanently removed from the cluster. */
   get isRemoved(): boolean {
     return this.#removed;
   }
 
-  /** Called whenever the configuration may have changed. */
   follow({ configuration, committedConfiguration }: Configurations): void {
     const before = this.#followed;
     if (before?.configuration === configuration && before.committedConfiguration === committedConfiguration) {

@@ -63,13 +63,11 @@ interface StartingState {
   readonly clusterId: string | undefined;
 }
 
-/** The components of a running node. */
 interface Running extends TelemetryParts {
   readonly driver: NodeDriver;
   readonly reducer: NodeReducer;
   readonly transport: Transport;
   readonly clusterId: string;
-  /** This node's identity and addresses, as the configuration should list them. */
   readonly own: Member;
 }
 
@@ -109,7 +107,6 @@ export class LocalService implements NodeService, NodeView {
   readonly #writers = createWriters(this.cluster, (bundle, callback) => this.writeBundle(bundle, callback));
   readonly #options: NodeInfo;
   readonly #startedMs: number = performance.now();
-  /** The callback of each pending request. */
   readonly #callers: Map<RequestId, (result: never) => void> = new Map();
   #requests = 0;
   #starting: StartingState | undefined;
@@ -136,12 +133,12 @@ export class LocalService implements NodeService, NodeView {
     return this.#writers.writeNow(commands, accessVersion);
   }
 
-  /** Submits a batch of writes that a front-end thread has collected. Calls `callback` exactly once. */
+  /** Calls `callback` exactly once. */
   writeBundle(bundle: Bundle, callback: (result: BundleResult) => void): void {
     this.#submit<BundleResult>((id) => ({ kind: "write", id, bundle }), callback);
   }
 
-  /** Submits a bundle that a follower has forwarded. Calls `callback` exactly once. */
+  /** Calls `callback` exactly once. */
   writeForwarded(write: Pick<Forward, "bundle" | "origin">, callback: (result: BundleResult) => void): void {
     if (write.bundle.isScript === true) this.#scripts.serve(write, callback);
     else this.#submit<BundleResult>((id) => ({ kind: "write", id, ...write }), callback);
@@ -284,7 +281,6 @@ export class LocalService implements NodeService, NodeView {
     driver.feed(createEvent(id));
   }
 
-  /** Passes a response to the caller that is waiting for it. */
   respond(response: Response): void {
     this.telemetry.recordResponse(response);
     const resolve = this.#callers.get(response.id);
@@ -298,7 +294,6 @@ export class LocalService implements NodeService, NodeView {
     this.cluster.publish();
   }
 
-  /** Starts to serve requests with the components of the running node. */
   run(running: Running): void {
     this.#running = running;
     this.#isNew = running.reducer.status().applied === 0;
@@ -566,9 +561,7 @@ function catchUpCheck(problem: string | undefined): Check {
 /** A node is not ready if its oldest log write has been waiting for the disk for more than this many ms. */
 const HANGING_MS = 1_000;
 
-/** The disk that holds the data directory. */
 interface Disk {
-  /** How long the oldest pending log write has been waiting, in ms; 0 if there is none. */
   readonly writeAgeMs: number;
   readonly diskSpace: DiskSpace | undefined;
 }

@@ -67,7 +67,6 @@ export class SnapshotTransfers {
   #fetching:
     | { readonly from: NodeId; readonly offer: SnapshotOffer; readonly stop: AbortController }
     | undefined;
-  /** The latest snapshot that was received, and its sender. */
   #received: { readonly from: NodeId; readonly meta: SnapshotMeta } | undefined;
 
   constructor(options: SnapshotTransfersOptions) {
@@ -151,7 +150,6 @@ export class SnapshotTransfers {
     return { index: meta.index, share: Math.min(1, this.#options.transport.sentBytes(token) / bytes) };
   }
 
-  /** Whether this node is receiving a snapshot. */
   get isFetching(): boolean {
     return this.#fetching !== undefined;
   }
@@ -169,7 +167,6 @@ export class SnapshotTransfers {
     this.#options.onSent(peer, false);
   }
 
-  /** Handles a leader's offer of a snapshot to this node. */
   offered(from: NodeId, offer: SnapshotOffer): void {
     const current = this.#fetching;
     if (current !== undefined) {
@@ -275,7 +272,6 @@ interface SnapshotKeeperOptions {
   readonly mayTake: () => boolean;
 }
 
-/** Takes snapshots of this node's state, and keeps files from being deleted while they are needed. */
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
   /** The latest attempt to take a snapshot. The next attempt starts only after this promise settles. */

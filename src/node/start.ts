@@ -28,7 +28,7 @@ import {
 } from "./errors.ts";
 import { JoinHandler, joinCluster } from "./join.ts";
 import type { MemberAddress } from "./node-info.ts";
-import { type NodeNotice, NoticeFilter } from "./notices.ts";
+import { type NodeNotice, NoticeFilter, transportNotice } from "./notices.ts";
 import { type NodeOptions, type NodeParts, REAL_PARTS } from "./options.ts";
 import { PeerRequests } from "./peer-requests.ts";
 import { isOnlyVoter, wantedPeers } from "./peers.ts";
@@ -164,7 +164,6 @@ class Start {
   #reducer: NodeReducer | undefined;
   #driver: NodeDriver | undefined;
   #joinHandler: JoinHandler | undefined;
-  /** The protocol version of each peer whose link is up. */
   readonly #linked = new Map<NodeId, number>();
   /** Whether this process bootstraps the cluster, and has met no member of a release without databases. */
   #isNewCluster: boolean;
@@ -210,7 +209,6 @@ class Start {
     return this.#drive(reducer, { store, transport: this.#transport, totals, digests });
   }
 
-  /** Closes everything after a failed start. */
   async abort(): Promise<void> {
     this.#telemetry.close();
     this.#driver?.close();
@@ -218,7 +216,6 @@ class Start {
     await this.#store?.close();
   }
 
-  /** Returns the other members that are recorded in the data directory. */
   #knownPeers(): readonly Peer[] {
     return this.#directory.identity.members
       .filter(({ id }) => id !== this.#self)
@@ -227,8 +224,8 @@ class Start {
 
   /**
    * Returns the peers from the log's configuration, or from the data directory if the log has no configuration. `met`
-   * is false for a member whose addition could still be rolled back, so that the transport allows its data directory ID
-   * (incarnation) to change.
+   * is false for a member whose addition could still be rolled back, so that the transport allows its incarnation to
+   * change.
    */
   #peersAtStart(reducer: NodeReducer): readonly Peer[] {
     const certain = [...reducer.committedConfiguration.members, ...this.#directory.identity.members];
@@ -266,8 +263,7 @@ class Start {
         onJoin: (request) =>
           this.#joinHandler?.handle(request) ??
           Promise.resolve({ kind: "later", detail: "this member is still starting", retryMs: 500 }),
-        onNotice: ({ event, remote, detail }) =>
-          this.#options.onNotice({ level: "warn", event, detail: `${remote}: ${detail}` }),
+        onNotice: (notice) => this.#options.onNotice(transportNotice(notice)),
       },
     });
     service.peers.attach({
@@ -281,14 +277,11 @@ class Start {
   #receive(from: NodeId, packet: Packet): void {
     if (this.#driver !== undefined) this.#driver.receive(from, packet);
     // The driver has not started yet. Raft messages can be dropped, because Raft resends them. A peer sends its latest
-    // state digest (hash) only once per link, so keep the digest for the driver.
+    // digest only once per link, so keep the digest for the driver.
     else if (packet.kind === "digest") this.#earlyDigests.set(from, packet);
   }
 
-  /**
-   * Stores a peer's incarnation, the random ID of its data directory. As with any disk write, a failure is fatal (rule
-   * P12 in raft/DESIGN.md).
-   */
+  /** Stores a peer's incarnation. As with any disk write, a failure is fatal (rule P12 in raft/DESIGN.md). */
   async #firstContact(peer: NodeId, incarnation: string): Promise<void> {
     try {
       await this.#directory.pinMember(peer, incarnation);
@@ -443,10 +436,9 @@ export const LATE_MS = 30_000;
 /**
  * The bootstrap of a new cluster. No node votes before it has connected to every initial member once.
  *
- * A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node
- * records a peer's incarnation (the random ID of the peer's data directory) before completing the handshake, and then
- * accepts no other incarnation under the same node ID. A member whose disk is wiped later is thus refused by all peers,
- * and cannot vote twice in one term.
+ * A majority is not enough, because a vote is safe only as long as the disk that stores it survives. Each node records
+ * a peer's incarnation before completing the handshake, and then accepts no other incarnation under the same node ID. A
+ * member whose disk is wiped later is thus refused by all peers, and cannot vote twice in one term.
  *
  * The node also listens for `listenMs`, in case the cluster already exists. If all initial members were wiped, they
  * would accept each other as new. Members that joined later would still be running, and would reject the wiped nodes on
@@ -481,18 +473,16 @@ export class Formation {
     if (this.#hasListened && this.#awaited.size === 0) this.#resolve();
   }
 
-  /** The members that have not completed a handshake yet. */
   get awaited(): readonly NodeId[] {
     return [...this.#awaited];
   }
 
-  /** Records a completed handshake with a member. Both nodes have then stored the ID of the other's data directory. */
+  /** Records a completed handshake. Both nodes have then stored each other's incarnation. */
   met(id: NodeId): void {
     this.#awaited.delete(id);
     this.#check();
   }
 
-  /** Fails the bootstrap because a member has refused this node. */
   fail(refused: Error): void {
     this.#reject(refused);
   }

@@ -1,6 +1,6 @@
 /**
  * Collects a node's telemetry. The driver reports its activity here, and subscribers get events, counts and status
- * snapshots. Collection costs a few operations per log entry, message and batch of writes. Percentiles are computed
+ * snapshots. Collection costs a few operations per log entry, message and bundle. Percentiles are computed
  * only while there is a subscriber.
  */
 
@@ -42,22 +42,14 @@ import { RedisRefusals } from "./telemetry/redis-refusals.ts";
 import { TraceFilter } from "./telemetry/trace-filter.ts";
 import { type Measure, Viewer } from "./telemetry/viewer.ts";
 
-/** The number of past events that are kept for new subscribers. */
 const EVENTS_KEPT = 200;
-/** The number of recent state digests in a status snapshot. */
 const DIGESTS_SHOWN = 8;
-/**
- * The histogram buckets for disk latencies, as upper bounds in seconds. They range from a fast disk to a disk that is
- * about to be treated as failed.
- */
+/** Upper bounds in seconds, from a fast disk to one that is about to be treated as failed. */
 const DISK_BOUNDS = [
   0.000_1, 0.000_25, 0.000_5, 0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024,
   2.048, 4.096,
 ];
-/**
- * The histogram buckets for the time without a leader, as upper bounds in seconds. They range from one election on fast
- * disks to several elections on slow disks.
- */
+/** Upper bounds in seconds, from one election on fast disks to several elections on slow disks. */
 const ELECTION_BOUNDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2, 4, 8, 16, 32];
 /** After these events, subscribers get a new status snapshot without waiting for their interval. */
 const STATUS_CHANGES: ReadonlySet<TelemetryEvent["kind"]> = new Set([
@@ -73,7 +65,6 @@ export interface TelemetryParts {
   readonly reducer: Pick<NodeReducer, "status" | "diskSpace">;
   readonly store: Pick<NodeStore, "recovered" | "diskBytes" | "logWritten">;
   readonly transport: Pick<Transport, "sentToPeers">;
-  /** The length of a tick, in ms. */
   readonly tickMs: number;
   /** The revision of the state at startup. */
   readonly totals: Pick<Totals, "revision">;
@@ -81,13 +72,11 @@ export interface TelemetryParts {
   readonly digests: readonly StateDigest[];
 }
 
-/** Provides the node's current status and readiness checks. */
 export interface NodeView {
   status(): NodeStatus;
   checks(): readonly Check[];
 }
 
-/** A write to the log that is not durable yet. */
 interface PendingLogWrite {
   readonly beganMs: number;
   isReported: boolean;
@@ -116,7 +105,6 @@ export class Telemetry implements TelemetrySource {
   #events: ClusterEvent[] = [];
   readonly #observers: Set<TelemetryObserver> = new Set();
   readonly #viewers: Set<Viewer> = new Set();
-  /** The peers that this node has had a link to at any time. */
   readonly #everLinked: Set<NodeId> = new Set();
   #tail = new LogTail();
   readonly #commits = new CommitClock();
@@ -137,12 +125,10 @@ export class Telemetry implements TelemetrySource {
     this.#view = view;
   }
 
-  /** Sets the function that receives the log lines of events. */
   logTo(log: (notice: NodeNotice) => void): void {
     this.#log = log;
   }
 
-  /** Connects the components once the node is running. */
   attach(parts: TelemetryParts): void {
     this.#parts = parts;
     const raft = parts.reducer.status();
@@ -153,7 +139,6 @@ export class Telemetry implements TelemetrySource {
     this.report({ kind: "started", last: raft.last, committed: raft.committed });
   }
 
-  /** Stops all timers. */
   close(): void {
     this.#loopDelay.close();
   }

@@ -1,4 +1,4 @@
-/** Exponential backoff for the leadership transfers (hand-overs) that a leader starts without being asked. */
+/** Exponential backoff for the leadership transfers that a leader starts without being asked. */
 
 /** The delay stops doubling when it reaches this multiple of the base delay. */
 const FACTOR_MAX = 8;
@@ -21,7 +21,6 @@ export class Backoff {
     return this.#base * this.#factorAt(now);
   }
 
-  /** Records an attempt to transfer leadership, successful or not, and doubles the delay. */
   record(now: number): void {
     this.#factor = Math.min(2 * this.#factorAt(now), FACTOR_MAX);
     this.#recordedAt = now;

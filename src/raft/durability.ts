@@ -78,7 +78,6 @@ export class DurabilityTracker {
     return this.#seq;
   }
 
-  /** The sequence number of the last write that changed the term or vote. */
   get hardStateSeq(): number {
     return this.#hardStateSeq;
   }
@@ -136,13 +135,12 @@ export class DurabilityTracker {
     this.#truncateFrom = undefined;
     this.#compact = undefined;
     this.#emitted = meta.index;
-    // Lower the durable index: no part of the new log is durable until the write that installs the snapshot completes.
-    // This is true even of indexes that were durable in the old log.
+    // No part of the new log is durable until the write that installs the snapshot completes. This is true even of
+    // indexes that were durable in the old log.
     this.#durable = minIndex(this.#durable, before(meta.index));
     for (const write of this.#outstanding) write.through = undefined;
   }
 
-  /** Records that the log was compacted up to `meta`. */
   compacted(meta: SnapshotMeta): void {
     this.#compact = meta;
   }

@@ -59,7 +59,6 @@ export type Event =
       readonly from: Index;
       readonly entries: readonly Entry[];
     }
-  /** The link to a peer broke. */
   | { readonly kind: "unreachable"; readonly peer: NodeId }
   /** A link to a peer was established. A node without a leader then campaigns sooner. */
   | { readonly kind: "reachable" };

@@ -22,19 +22,6 @@
  *    1.
  * 7. Pass `trace` on to observers.
  *
- * | file | contents |
- * |---|---|
- * | types.ts, events.ts | log entries, configurations and messages; the contract between core and driver |
- * | raft.ts | `Raft`: dispatches events, compacts the log, checks the invariants |
- * | state.ts | the state of a node, and its roles |
- * | election.ts | pre-votes and votes |
- * | leader.ts | replication and commit, reads, leadership transfer, membership changes |
- * | backlog.ts | compacted entries that a leader sends from its disk |
- * | follower.ts | appends, heartbeats and snapshots from the leader |
- * | log.ts, durability.ts | the log in memory; how much of it is on disk, and which messages wait for that |
- * | configuration.ts | quorums, and how one configuration becomes the next |
- * | progress.ts, reads.ts, proposals.ts | bookkeeping: each peer's log, pending reads, pending proposals |
- *
  * DESIGN.md explains where and why this departs from the paper. It also defines the rules (P1, R1,
  * …) that comments refer to. Numbers such as T05 are known bugs of other Raft implementations, which
  * test/raft/bugs.ts lists.

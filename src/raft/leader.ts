@@ -164,9 +164,9 @@ function checkQuorum(state: State): boolean {
 
 /**
  * Updates a peer's progress after a quorum check. Messages in flight to a silent peer are probably lost, so the peer
- * returns to the `probe` state, in which one append is sent at a time. This also stops a silent learner from counting
- * as caught up (rule R7 in DESIGN.md). The exception is a peer with a lot of data in flight: its link may just be slow,
- * and resending would slow the link further.
+ * returns to the `probe` state. This also stops a silent learner from counting as caught up (rule R7 in DESIGN.md). The
+ * exception is a peer with a lot of data in flight: its link may just be slow, and resending would slow the link
+ * further.
  */
 function afterCheck(progress: Progress): Progress {
   const isSilent = !progress.active && progress.state === "replicate";
@@ -203,8 +203,8 @@ function tickSnapshots(state: State): void {
 }
 
 /**
- * Sends a heartbeat to every peer. Each heartbeat carries the number of the current round of linearizable reads. The
- * peer echoes that number to confirm this node's leadership for those reads.
+ * Each heartbeat carries the number of the current round of reads. The peer echoes it to confirm this node's leadership
+ * for those reads.
  */
 function broadcastHeartbeat(state: State): void {
   const role = leaderRole(state);
@@ -391,8 +391,7 @@ export function handleEntriesLoaded(state: State, event: Event & { kind: "entrie
   const { to, from, entries } = event;
   if (role.kind !== "leader" || !role.progress.has(to)) return;
   const backlog = role.backlogs.get(to);
-  // Ignore a stale result. Since the load was requested, the peer's buffer of compacted entries (`backlog`) may have
-  // been dropped or replaced.
+  // Since the load was requested, the peer's backlog may have been dropped or replaced.
   if (backlog === undefined || from !== next(backlog.last.index)) return;
   backlog.isLoading = false;
   if (entries.length === 0) role.backlogs.delete(to);
@@ -413,9 +412,9 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   assert(match <= state.log.last.index, "replication: a peer cannot match more than there is");
   const after = accepted(before, match);
   const known = after ?? before;
-  // A late response to an earlier append must not count as the response to the current probe, the append that tests
-  // where the peer's log matches. Otherwise each late response would make the leader resend all unacknowledged appends,
-  // which would cause more late responses: a message storm.
+  // A late response to an earlier append must not count as the response to the current probe. Otherwise each late
+  // response would make the leader resend all unacknowledged appends, which would cause more late responses: a message
+  // storm.
   const answersProbe = after !== undefined || known.next > state.log.last.index;
   if (known.state === "probe") setProgress(state, from, answersProbe ? toReplicate(known) : known);
   else if (known.state === "snapshot" && sourceAfter(state, from, known.match) !== undefined) {
@@ -479,8 +478,7 @@ function maybeCommit(state: State): boolean {
 export function handleUnreachable(state: State, peer: NodeId): void {
   if (state.role.kind !== "leader") return;
   const progress = state.role.progress.get(peer);
-  // Messages in flight are probably lost, so return to the `probe` state, which finds out where the peer's log ends
-  // before more is sent.
+  // Messages in flight are probably lost.
   if (progress?.state === "replicate") setProgress(state, peer, toProbe(progress));
 }
 
@@ -508,7 +506,6 @@ export function handleSnapshotSent(state: State, to: NodeId, ok: boolean): void 
   );
 }
 
-/** Returns the leader state. Must be called only on a leader. */
 function leaderRole(state: State): Leader {
   assert(state.role.kind === "leader", "leader: only a leader does this");
   return state.role;
@@ -567,10 +564,7 @@ export function transfer(state: State, to: NodeId | undefined): void {
   if (!maybeFinishTransfer(state)) replicate(state, target, true);
 }
 
-/**
- * Tells the target of a leadership transfer to campaign, once the target has the leader's whole log (known bug T12 in
- * test/raft/bugs.ts).
- */
+/** Tells the target to campaign, once it has the leader's whole log (known bug T12 in test/raft/bugs.ts). */
 function maybeFinishTransfer(state: State): boolean {
   const role = leaderRole(state);
   if (role.transfer === undefined) return false;

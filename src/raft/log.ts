@@ -90,7 +90,6 @@ export class RaftLog {
     return this.#unappliedBytes;
   }
 
-  /** The active configuration, which is the last one appended. */
   get configuration(): Configuration {
     return defined(this.#configurations.at(-1), "log: there is always a configuration").configuration;
   }
@@ -115,7 +114,6 @@ export class RaftLog {
       : this.#base.configuration;
   }
 
-  /** The configuration in force at the commit index. */
   get committedConfiguration(): Configuration {
     return this.#configurationAt(this.#committed).configuration;
   }
@@ -135,7 +133,6 @@ export class RaftLog {
     return this.entry(at)?.term;
   }
 
-  /** The chain hash at `at`. Undefined if the entry was compacted away or does not exist yet. */
   chainAt(at: Index): Hash52 | undefined {
     if (at === this.#base.index) return this.#base.chain;
     return this.entry(at)?.chain;
@@ -233,7 +230,6 @@ export class RaftLog {
     return entries;
   }
 
-  /** The state machine has applied up to `to`. */
   appliedTo(to: Index): void {
     if (to <= this.#applied) return;
     assert(to <= this.#applying, "log: only what was handed out can have been applied");
@@ -275,7 +271,6 @@ export class RaftLog {
     return at;
   }
 
-  /** Drops the entries up to `at`. */
   compactTo(at: Index): void {
     assert(at <= this.#applied, "log: only applied entries are compacted away");
     if (at <= this.#base.index) return;

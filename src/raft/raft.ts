@@ -265,7 +265,6 @@ export class Raft {
     return Math.max(1, role.timeout - role.ticks);
   }
 
-  /** The number of the latest write that is durable. */
   get persistedSeq(): number {
     return this.#state.durability.persistedSeq;
   }
@@ -282,12 +281,10 @@ export class Raft {
     return this.#state.log.committed;
   }
 
-  /** Undefined if the entry was compacted away or does not exist yet. */
   entry(at: Index): Entry | undefined {
     return this.#state.log.entry(at);
   }
 
-  /** Bytes of the entries that the state machine has not applied. */
   get unappliedBytes(): number {
     return this.#state.log.unappliedBytes;
   }
@@ -323,7 +320,6 @@ export class Raft {
     return isHandingOver(this.#state);
   }
 
-  /** Emits a trace event if the active configuration has changed, whatever the cause. */
   #traceConfiguration(): void {
     const { log, trace } = this.#state;
     if (this.#configuration === log.configuration) return;

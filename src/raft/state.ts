@@ -25,14 +25,12 @@ export interface State {
    * voter's.
    */
   readonly diskBackoff: Backoff;
-  /** Ticks since this process started. */
   uptimeTicks: number;
   term: Term;
   vote: NodeId | undefined;
   role: Role;
   /** The candidate to which this node granted its pre-vote for `term`, and the ticks since the first such grant. */
   support: { readonly to: NodeId; readonly term: Term; ticks: number } | undefined;
-  /** The latest durable snapshot of this node. */
   snapshot: SnapshotMeta | undefined;
   /** Bytes of this leader's proposals that are not committed. */
   uncommittedBytes: number;

@@ -72,15 +72,11 @@ export interface Member {
   readonly id: NodeId;
   /** The random id of the member's data directory: 32 hex digits. */
   readonly incarnation: string;
-  /** The host:port at which peers reach the member. */
   readonly peer: string;
-  /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
 }
 
-/**
- * A former member. Its id and its data directory (`incarnation`) can never rejoin the cluster (rule R9 in DESIGN.md).
- */
+/** A former member. Its id and its incarnation can never rejoin the cluster (rule R9 in DESIGN.md). */
 export type RemovedMember = Pick<Member, "id" | "incarnation">;
 
 /**
@@ -116,9 +112,8 @@ export interface ConfigurationChange {
   readonly promote: readonly NodeId[];
   /** Voters or learners to remove permanently. */
   readonly remove: readonly NodeId[];
-  /** Members with new addresses. A member's id and data directory (`incarnation`) must stay the same. */
+  /** Members with new addresses. A member's id and incarnation must stay the same. */
   readonly move: readonly Member[];
-  /** The cluster version to upgrade to. */
   readonly version?: number;
   /** Sets `Configuration.databases`, together with `version`. */
   readonly databases?: true;

@@ -1,5 +1,5 @@
 /**
- * Group commit under load: decides when the waiting writes are sent as the next bundle (batch of writes).
+ * Group commit under load: decides when the waiting writes are sent as the next bundle.
  *
  * A bundle usually becomes one log entry, and an entry with sixty increments costs a node about as much as an entry
  * with one. Without a delay, concurrent callers split into two groups: one group's entry is in flight while the other
@@ -10,32 +10,28 @@
  * There is no delay after a small bundle, or when the previous entry is slow to commit, as on a slow network.
  */
 
-/** The next batch of writes is delayed only if the previous batch had at least this many writes. */
+/** The next bundle is delayed only if the previous one had at least this many writes. */
 const LARGE_BUNDLE = 16;
 /**
- * The delay ends when the number of waiting writes reaches this fraction of the previous batch's size. The fraction is
- * below 1 because a wait for the full size would always time out.
+ * The delay ends when the waiting writes reach this fraction of the previous bundle. A wait for the full size would
+ * always time out.
  */
 const ENOUGH_FRACTION = 15 / 16;
-/** The next batch of writes waits at most this many ms for the results of the previous batch. */
+/** The longest wait for the results of the previous bundle. */
 const FLIGHT_MS_MAX = 10;
-/** After waiting for the previous batch's results, the next batch waits at most this many ms for more writes. */
+/** The longest wait for more writes after that. */
 const FILL_MS_MAX = 5;
-/** A batch sent this many ms ago no longer indicates the current load, and causes no delay. */
+/** A bundle sent this many ms ago no longer indicates the current load, and causes no delay. */
 const STALE_MS = 100;
 
 export class BatchingDelay {
-  /** The number of writes in the batch that was sent last. */
+  /** The number of writes in the bundle that was sent last. */
   #latestSize = 0;
   #sentMs = 0;
-  /** When the wait for the previous batch's results ended, and the wait for more writes began. */
+  /** When the wait for the previous bundle's results ended, and the wait for more writes began. */
   #readyMs: number | undefined;
 
-  /**
-   * Records that a batch was sent.
-   * @param writes - the number of writes in the batch. Pass 0 for a full batch, so that the writes that did not fit are
-   * not delayed.
-   */
+  /** @param writes - 0 for a full bundle, so that the writes that did not fit are not delayed. */
   sent(writes: number, nowMs: number): void {
     this.#latestSize = writes;
     this.#sentMs = nowMs;

@@ -1,4 +1,4 @@
-/** Collects concurrent writes into batches, called bundles, and gives each caller its own result. */
+/** Collects concurrent writes into bundles, and gives each caller its own result. */
 
 import {
   type Bundle,
@@ -17,14 +17,13 @@ import { BatchingDelay } from "./batching-delay.ts";
 import type { AccessVersion, BundleResult, NodeRefusal, WriteResult, WritesResult } from "./types.ts";
 
 /**
- * The maximum number of commands in a bundle (batch of writes). A full bundle is sent without a batching delay and
- * usually becomes a log entry of its own, so a low limit would split pipelined commands into many small entries.
+ * A full bundle is sent without a batching delay and usually becomes a log entry of its own, so a low limit would split
+ * pipelined commands into many small entries.
  */
 const COMMANDS_MAX = 2_048;
-/** A bundle (batch of writes) is full as soon as it reaches this many bytes. */
+/** A bundle is full as soon as it reaches this many bytes. */
 const BYTES_MAX = 262_144;
 
-/** The result of a bundle, with its outcomes unpacked. */
 type UnpackedResult =
   | Exclude<BundleResult, { readonly kind: "applied" }>
   | {
@@ -34,7 +33,6 @@ type UnpackedResult =
       readonly term: number;
     };
 
-/** Receives the result of the bundle (batch of writes) that contains the caller's commands. */
 type ResultCallback = (result: UnpackedResult) => void;
 
 interface PendingBundle {
@@ -44,8 +42,8 @@ interface PendingBundle {
 }
 
 /**
- * Submits a bundle (batch of writes), and calls `onResult` once with its result. For a full bundle, the returned
- * promise resolves when the next bundle may be submitted, which is usually before the result arrives.
+ * Submits a bundle, and calls `onResult` once with its result. For a full bundle, the returned promise resolves when
+ * the next bundle may be submitted, which is usually before the result arrives.
  */
 export type SubmitBundle = (
   bundle: Bundle,
@@ -53,9 +51,7 @@ export type SubmitBundle = (
   isFull: boolean,
 ) => void | Promise<void>;
 
-/**
- * While a batch of writes is being delayed and no new write arrives, the delay is rechecked at this interval, in ms.
- */
+/** A delayed bundle is reconsidered after this many ms, even if no write arrives. */
 const RECHECK_MS = 5;
 
 export class Bundler {
@@ -67,9 +63,7 @@ export class Bundler {
   /** Full bundles that have not been submitted yet, oldest first. */
   readonly #full: PendingBundle[] = [];
   readonly #delay = new BatchingDelay();
-  /** The number of submitted bundles that have no result yet. */
   #inFlight = 0;
-  /** The number of commands in the bundle that was submitted last. */
   #latestSize = 0;
   #isScheduled = false;
   /** Whether a full bundle has been submitted, and the receiver is not yet ready for the next one. */
@@ -179,9 +173,8 @@ export class Bundler {
     const onResult = (packed: BundleResult): void => {
       this.#inFlight -= 1;
       const result = unpackResult(packed, combined.items);
-      // Only deliver the results, without scheduling `#check` to send the next batch. The next write schedules
-      // `#check`. By the time `#check` runs, the other callers in this batch have sent their next writes too, and all
-      // those writes share one batch.
+      // Do not schedule `#check` here: the next write does. By the time it runs, the other callers of this bundle have
+      // sent their next writes too, and all those writes share one bundle.
       for (const callback of callbacks) callback(result);
     };
     await this.#submit(bundle, onResult, isFull);
@@ -194,14 +187,12 @@ function invalid(error: unknown): NodeRefusal {
   return { kind: "failed", code: "INVALID_BODY", detail: error.message, retryAfterMs: 0 };
 }
 
-/** @param items - the items of the bundle that the result belongs to. */
 export function unpackResult(result: BundleResult, items: readonly Item[]): UnpackedResult {
   if (result.kind !== "applied") return result;
   const { outcomes, index, term } = result;
   return { kind: "applied", outcomes: unpackOutcomes(outcomes, items), index, term };
 }
 
-/** Extracts the result of one command from the result of its bundle. */
 export function resultOf(result: UnpackedResult, ticket: Ticket): WriteResult {
   if (result.kind !== "applied") return result;
   const { outcomes, index, term } = result;

@@ -1,5 +1,3 @@
-/** Converts the outcome of a clock reset to the JSON that the API and `raftally restore` report. */
-
 import { defined } from "../base/index.ts";
 import type { Outcome } from "../counter/index.ts";
 

@@ -28,7 +28,6 @@ export interface ClusterView {
   readonly clockResets?: number | undefined;
 }
 
-/** Gives access to the current `ClusterView`, and notifies subscribers when it changes. */
 export class ClusterWatch {
   readonly #read: () => ClusterView;
   readonly #listeners: Set<(view: ClusterView) => void> = new Set();

@@ -1,20 +1,6 @@
 /**
- * The interface between a node and its callers in any thread, and the code that both sides share. This folder loads neither the
- * store nor the transport, so that front-end threads start quickly.
- *
- * | file | contents |
- * |---|---|
- * | types.ts | `NodeService`: the requests that a node accepts, and their results |
- * | bundler.ts, batching-delay.ts | batches concurrent writes into bundles, and decides when to send the next bundle |
- * | cluster-view.ts | the leader, members, version and settings revision, pushed to every thread |
- * | limits.ts | node-wide limits on requests and streams |
- * | probes.ts | the responses of `/livez` and `/readyz` |
- * | secure-port.ts, trust.ts | TLS for clients, and the trusted certificate authorities |
- * | telemetry.ts | the counts, durations and events that a node reports |
- * | thread-use.ts | how busy a thread is |
- * | upgrade-gate.ts | refuses commands that need a later cluster version |
- * | calendar.ts | the period that contains a timestamp |
- * | time-zones.ts | names and offsets of time zones |
+ * The interface between a node and its callers in any thread (`NodeService`), and the code that both sides share. This
+ * folder loads neither the store nor the transport, so that front-end threads start quickly.
  */
 /** Re-exported because membership requests use these types and functions. */
 export { isNodeId, type Member, type NodeId, nodeId } from "../raft/index.ts";

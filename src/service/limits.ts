@@ -14,7 +14,6 @@ export interface Charge {
   readonly resetMs: number;
 }
 
-/** The kinds of streams whose number is limited per node. */
 export type StreamKind = "watch" | "events";
 
 export type StreamAdmission = "entered" | "nodeFull" | "tenantFull";
@@ -62,7 +61,6 @@ export function networkOf(address: string | undefined): string {
     .join(":")}::/64`;
 }
 
-/** Enforces the limits with counts that are kept in the current thread. */
 export class OwnLimits implements NodeLimits {
   readonly #limit: RateLimit | undefined;
   readonly #clients: Clients | undefined;
@@ -81,8 +79,7 @@ export class OwnLimits implements NodeLimits {
     const accounts = await this.#findAccounts(
       defined(own ?? this.#limit, "limits: a charge needs a rate limit"),
     );
-    // Each token has its own rate-limit account. The number of these accounts needs no limit, because only operators
-    // create tokens.
+    // The accounts of tokens need no limit, because only operators create tokens.
     if (token !== undefined) return await consume(accounts, `token ${token}`, "token");
     const clients = defined(this.#clients, "limits: only the node's rate limit applies to addresses");
     return await consume(accounts, clients.accountOf(`address ${address}`), "address");

@@ -20,9 +20,7 @@ export interface SecurePortOptions {
    * byte.
    */
   readonly mayStaySilent?: true;
-  /** Receives each unencrypted connection. */
   readonly onPlain: (socket: Socket) => void;
-  /** Receives each TLS connection after its handshake. */
   readonly onSecure: (socket: TLSSocket) => void;
 }
 
@@ -32,7 +30,6 @@ export interface SecurePortOptions {
  */
 const HANDSHAKE = 0x16;
 
-/** Dispatches the connections of one server to `onPlain` or `onSecure`. */
 export class SecurePort {
   readonly #options: SecurePortOptions;
   #context: SecureContext;

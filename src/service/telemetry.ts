@@ -1,5 +1,3 @@
-/** The counts, durations and events that a node reports about itself. */
-
 import type { Histogram } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
 import type { Complete, ResponseBody } from "../schemas/index.ts";
@@ -19,7 +17,6 @@ export interface Durations {
   readonly loopDelay: Histogram;
 }
 
-/** How busy a thread is. */
 export interface ThreadUse {
   /** The time that the thread's event loop has not been idle. */
   readonly activeSeconds: number;
@@ -44,7 +41,6 @@ type ClusterEventKind =
   | "started"
   | "stopping";
 
-/** One of the last entries of a node's log. */
 export type TailEntry = ResponseBody<"NodePicture">["tail"][number];
 
 /** The percentiles of one kind of duration since the last status snapshot, in ms. */
@@ -118,7 +114,6 @@ export const COUNTS = {
       "Snapshot transfers from this node that failed because the peer did not receive the whole snapshot or " +
       "could not use it.",
   },
-  /** Counts the log writes that took longer than {@link SLOW_WRITE_MS}. */
   slowWrites: {
     name: "slow_disk_writes",
     help: "Disk writes to the write-ahead log that took longer than 0.5 s.",

@@ -1,5 +1,3 @@
-/** How busy the calling thread is. */
-
 import { performance } from "node:perf_hooks";
 import type { ThreadUse } from "./telemetry.ts";
 

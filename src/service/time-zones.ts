@@ -1,5 +1,3 @@
-/** Validates the names of time zones, and converts between timestamps and their local time. */
-
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 86_400_000;

@@ -1,5 +1,3 @@
-/** Sets the certificate authorities that this thread trusts for outgoing connections. */
-
 import tls from "node:tls";
 
 /**

@@ -177,7 +177,7 @@ export type WritesResult =
   | Redirect
   | NodeRefusal;
 
-/** The result of a batch of writes: an outcome for each item, or one redirect or refusal for the whole batch. */
+/** An outcome for each item, or one redirect or refusal for the whole bundle. */
 export type BundleResult =
   | {
       readonly kind: "applied";
@@ -268,14 +268,13 @@ export type BackupResult = Backup | NodeRefusal;
 export interface Backup {
   readonly kind: "backup";
   readonly manifest: SnapshotManifest;
-  /** The file that the manifest describes. */
   readonly path: string;
   release(): void;
 }
 
 /**
- * A node's status as the node reports it. Before responding, the API adds `accessRequired`, and hides `digest` (the
- * hash of the state) from callers without permission to see it.
+ * A node's status as the node reports it. Before responding, the API adds `accessRequired`, and hides `digest` from
+ * callers without permission to see it.
  */
 export interface NodeStatus
   extends Omit<
@@ -304,7 +303,6 @@ export type MemberStatus = Complete<ResponseBody<"MemberStatus">>;
 /** One condition of readiness. */
 export type Check = ResponseBody<"NodePicture">["checks"][number];
 
-/** What a member reports about itself. */
 export interface MemberReport {
   readonly kind: "report";
   readonly status: NodeStatus;
@@ -334,9 +332,7 @@ export interface MemberRefusal {
 
 export type MemberUpdate = TelemetryUpdate | MemberRefusal;
 
-/** The metrics and events of a running node. */
 export interface TelemetrySource {
-  /** Returns the current values of all metrics. */
   measures(): Promise<NodeMeasures>;
   /**
    * Calls `listener` at once with the events that the subscriber has missed, and then with each new update.

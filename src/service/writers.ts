@@ -1,5 +1,3 @@
-/** Builds the write methods of `NodeService`, in the main thread and in each front-end thread. */
-
 import { addsData, type Bundle, type Command } from "../counter/index.ts";
 import { Bundler, type SubmitBundle } from "./bundler.ts";
 import type { ClusterWatch } from "./cluster-view.ts";

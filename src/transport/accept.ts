@@ -23,7 +23,6 @@ import {
 } from "./handshake.ts";
 import type { RosterStatus } from "./roster.ts";
 
-/** A peer that has authenticated and been accepted. */
 export interface Accepted {
   readonly peer: NodeId;
   readonly incarnation: string;
@@ -32,13 +31,9 @@ export interface Accepted {
    * allowed.
    */
   readonly address: HostPort | undefined;
-  /** The protocol version negotiated for this link. */
   readonly version: number;
-  /** Whether the peer also supports a newer protocol version than this node does. */
   readonly newer: boolean;
-  /** How often the peer pings, in ms. */
   readonly keepaliveMs: number;
-  /** The secret with which the peer authenticated. */
   readonly secret: string;
   /** The socket that carries the peer's packets after the handshake. */
   readonly socket: Socket;
@@ -113,9 +108,8 @@ function advertisedAddress({ address }: Hello, { secret }: Context): HostPort | 
 }
 
 /**
- * Returns the reason to refuse a peer's hello message, if any. The peer's incarnation (the random id of its data
- * directory) is checked last. At the first contact, that check records the incarnation permanently, which must not
- * happen for a refused peer.
+ * Returns the reason to refuse a peer's hello message, if any. The peer's incarnation is checked last. At the first
+ * contact, that check records the incarnation permanently, which must not happen for a refused peer.
  */
 async function findRefusal(hello: Hello, context: Context): Promise<RefusedHandshake | undefined> {
   const { clusterId, self, versions, roster, handlers } = context;

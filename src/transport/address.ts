@@ -38,7 +38,6 @@ export function resolveDetour(address: HostPort, detours: Detours | undefined): 
   return (detour === undefined ? undefined : parseAddress(detour)) ?? address;
 }
 
-/** Formats an address as `host:port`. The inverse of {@link parseAddress}. */
 export function formatAddress({ host, port }: HostPort): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }

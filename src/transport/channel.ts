@@ -44,7 +44,6 @@ export class HandshakeChannel {
     if (head.length > 0) this.#onData(head);
   }
 
-  /** Moves the handshake's deadline to `millisecondsMax` from now. */
   extend(millisecondsMax: number): void {
     clearTimeout(this.#deadline);
     if (this.#failure === undefined) this.#deadline = this.#startDeadline(millisecondsMax);

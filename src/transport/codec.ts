@@ -94,7 +94,6 @@ const packr = new Packr({ useRecords: false });
 // otherwise keep the whole received network buffer alive.
 const unpackr = new Unpackr({ useRecords: false, copyBuffers: true });
 
-/** Encodes `content` as a complete frame, ready to be written. */
 export function encodeFrame(content: FrameContent): Buffer {
   return sealFrame(packr.pack(encodeContent(content), RESERVE_START_SPACE + FRAME_HEADER_BYTES));
 }
@@ -207,7 +206,6 @@ export const MESSAGE_CODES: Readonly<Record<MessageKind, number>> = {
 const KINDS = new Map<number, MessageKind>();
 for (const [kind, code] of Object.entries(MESSAGE_CODES)) KINDS.set(code, kind as MessageKind);
 
-/** Encodes a Raft message as the array elements that follow the packet's kind. */
 function encodeMessage(message: Message): unknown[] {
   const { from, to, term } = message;
   return [MESSAGE_CODES[message.kind], from, to, term, ...encodeBody(message)];
@@ -429,7 +427,6 @@ class UnknownKind extends MalformedPacket {
   override readonly name: string = "UnknownKind";
 }
 
-/** Throws unless `condition` holds. */
 function demand(condition: boolean, what: string): asserts condition {
   if (!condition) throw new MalformedPacket(what);
 }
@@ -439,7 +436,6 @@ const SHA256 = /^[0-9a-f]{64}$/;
 const TOKEN = /^[A-Za-z0-9_-]{16,64}$/;
 const TEXT_MAX = 2048;
 
-/** Whether `value` has the form of an incarnation (the random id of a node's data directory): 32 hex digits. */
 export function isIncarnation(value: unknown): value is string {
   return typeof value === "string" && INCARNATION.test(value);
 }
@@ -467,12 +463,10 @@ class WireFields {
     this.#what = what;
   }
 
-  /** Whether all elements have been read. */
   get isAtEnd(): boolean {
     return this.#at >= this.#values.length;
   }
 
-  /** The next element, unchecked. */
   raw(): unknown {
     return this.#values[this.#at++];
   }
@@ -550,7 +544,6 @@ class WireFields {
     return value;
   }
 
-  /** A list, each element read by `read`. */
   list<T>(name: string, read: (value: unknown) => T): T[] {
     const value = this.raw();
     demand(Array.isArray(value), `${this.#what}: ${name} is not a list`);

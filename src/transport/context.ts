@@ -1,5 +1,3 @@
-/** The state that all connections of one transport share. */
-
 import type { Detours } from "./address.ts";
 import type { Versions } from "./handshake.ts";
 import type { Roster } from "./roster.ts";

@@ -26,14 +26,11 @@ interface Target extends HostPort {
   readonly path: typeof LINK_PATH | typeof REQUESTS_PATH | typeof FETCH_PATH;
 }
 
-/** A peer that has authenticated and accepted this node. */
 export interface Welcomed {
   readonly kind: "up";
   readonly socket: Socket;
   readonly incarnation: string;
-  /** The secret with which both sides authenticated. */
   readonly secret: string;
-  /** The protocol version negotiated for this link. */
   readonly version: number;
   /** Whether the peer also supports a newer protocol version than this node does. */
   readonly newer: boolean;
@@ -105,7 +102,6 @@ async function dialWith(
 /** The result of the handshake, with the key that encrypts the connection. */
 type HandshakeResult = Pick<Welcomed, "incarnation" | "version" | "newer"> & { readonly key: Buffer };
 
-/** Exchanges the three handshake messages: challenge, hello and answer. */
 async function runHandshake(
   channel: HandshakeChannel,
   secret: string,

@@ -19,7 +19,6 @@ import { crc32c } from "../base/index.ts";
 
 export const FRAME_HEADER_BYTES = 8;
 
-/** Returns a frame that contains a copy of `payload`. */
 export function toFrame(payload: Uint8Array): Buffer {
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + payload.length);
   frame.set(payload, FRAME_HEADER_BYTES);
@@ -38,7 +37,6 @@ export function sealFrame(frame: Buffer): Buffer {
 /** Receives a payload, which is valid only during the call. Returning false stops the reader. */
 type OnPayload = (payload: Uint8Array) => boolean;
 
-/** Reassembles the frames of one connection. */
 export class FrameReader {
   readonly #limit: number;
   /** Buffers an incomplete frame. The first `#held` bytes are valid. */

@@ -31,7 +31,6 @@ import type { RosterStatus } from "./roster.ts";
 import { type Secret, secretsIn } from "./secret.ts";
 import type { HandshakeRefusal } from "./types.ts";
 
-/** The longest payload of a handshake frame, in bytes. */
 export const HANDSHAKE_BYTES_MAX = 4096;
 
 const MAC_BYTES = 32;
@@ -56,10 +55,7 @@ export interface Hello extends Versions {
   readonly from: NodeId;
   readonly fromIncarnation: string;
   readonly to: NodeId;
-  /**
-   * The acceptor's incarnation (the random id of its data directory), as known to the dialler. Null before the first
-   * contact.
-   */
+  /** The acceptor's incarnation, as known to the dialler. Null before the first contact. */
   readonly toIncarnation: string | null;
   readonly nonce: string;
   /** How often the dialler will ping, in ms. */
@@ -77,7 +73,6 @@ export type HandshakeReply =
     }
   | { readonly kind: "refused"; readonly refusal: HandshakeRefusal; readonly detail: string };
 
-/** The reason for refusing a handshake, with a message for the log. */
 export interface RefusedHandshake {
   readonly refusal: HandshakeRefusal;
   readonly detail: string;
@@ -212,7 +207,6 @@ export function commonVersion(a: Versions, b: Versions): number | undefined {
   return newest >= Math.max(a.min, b.min) ? newest : undefined;
 }
 
-/** Whether links of this version are encrypted. */
 export function isEncrypted(version: number): boolean {
   return version > FIRST_VERSION;
 }
@@ -222,13 +216,11 @@ export function hasRequestConnection(version: number): boolean {
   return version >= 4;
 }
 
-/** The accepting node's identity and list of peers, against which a dialler's hello message is checked. */
 export interface Acceptor {
   readonly clusterId: string;
   readonly id: NodeId;
   readonly incarnation: string;
   readonly versions: Versions;
-  /** Returns whether the dialler is a peer, was removed, or is unknown to this node. */
   rosterStatus(id: NodeId, incarnation: string): RosterStatus;
 }
 
@@ -266,8 +258,8 @@ export function checkHello(hello: Hello, self: Acceptor): RefusedHandshake | und
 }
 
 /**
- * Detects a dialler of this cluster that knows this node under another incarnation (data directory id). Returns the
- * incarnation that the dialler expects, or undefined if there is no conflict. The hello message must be authenticated.
+ * Detects a dialler of this cluster that knows this node under another incarnation. Returns the incarnation that the
+ * dialler expects, or undefined if there is no conflict. The hello message must be authenticated.
  */
 export function conflictingIncarnation(
   { clusterId, to, toIncarnation }: Hello,
@@ -279,9 +271,9 @@ export function conflictingIncarnation(
 
 /**
  * Whether a dialler that is not in this node's configuration may be admitted. The dialler must advertise its address,
- * because this node has no other way to learn it. The dialler must also know this node's incarnation (data directory
- * id). A dialler that does not is still bootstrapping a new cluster, and must not count this node as a member, because
- * this node already belongs to an existing cluster.
+ * because this node has no other way to learn it. The dialler must also know this node's incarnation. A dialler that
+ * does not is still bootstrapping a new cluster, and must not count this node as a member, because this node already
+ * belongs to an existing cluster.
  */
 function mayBeUnknownPeer({ address, toIncarnation }: Hello): boolean {
   return address !== undefined && toIncarnation !== null;

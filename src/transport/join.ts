@@ -58,7 +58,7 @@ import { JOIN_PATH, STOPPED, upgrade } from "./upgrade.ts";
  * requests.
  */
 const REDIRECTS_MAX = 4;
-const OTHER_SECRET = "it has a different secret";
+const OTHER_SECRET: JoinAttempt = { kind: "failed", detail: "it has a different secret" };
 /**
  * The space reserved in a request's frame for the MAC, the nonce, the versions and the field names.
  */
@@ -120,7 +120,6 @@ function check({ addresses, secret, request, detours, settings }: AskToJoinOptio
   return checkSettings(settings);
 }
 
-/** Sends the join request to one address, trying each secret until the member accepts one. */
 async function ask(
   address: string,
   options: AskToJoinOptions,
@@ -130,12 +129,11 @@ async function ask(
   let answer: JoinAttempt = failed(STOPPED);
   for (const secret of secretsIn(options.secret)) {
     answer = await askWith(secret, address, options, settings, signal);
-    if (answer.kind !== "failed" || answer.detail !== OTHER_SECRET) break;
+    if (answer !== OTHER_SECRET) break;
   }
   return answer;
 }
 
-/** Sends the join request to one address with one secret, on a new connection. */
 async function askWith(
   secret: string,
   address: string,
@@ -211,7 +209,7 @@ async function exchange(
 function unproved(json: Uint8Array): JoinAttempt {
   const answer = decodeJoinReply(json);
   const isOther = answer?.kind === "refused" && answer.code === "secret";
-  return failed(isOther ? OTHER_SECRET : "it could not prove that it knows the secret");
+  return isOther ? OTHER_SECRET : failed("it could not prove that it knows the secret");
 }
 
 function failed(detail: string): { readonly kind: "failed"; readonly detail: string } {

@@ -71,7 +71,6 @@ export class OutboundLink {
     return this.#version;
   }
 
-  /** The number of packets dropped since this link was created. */
   get dropped(): number {
     return this.#dropped;
   }
@@ -86,7 +85,6 @@ export class OutboundLink {
     return this.#roundTripMs;
   }
 
-  /** The request connection. Undefined while the link is down, or if the peer is too old to accept one. */
   get requests(): OutboundRequests | undefined {
     return this.#connection?.requests;
   }
@@ -134,8 +132,8 @@ export class OutboundLink {
   }
 
   /**
-   * Reconnects if the incarnation (data directory id) recorded for the peer has changed, or if the connection's
-   * protocol version or secret is no longer accepted.
+   * Reconnects if the incarnation recorded for the peer has changed, or if the connection's protocol version or secret
+   * is no longer accepted.
    */
   review(): void {
     const link = this.#connection;
@@ -168,7 +166,6 @@ export class OutboundLink {
     link.queueBytes += frame.length;
   }
 
-  /** Closes the link permanently. */
   close(): void {
     this.#closed = true;
     this.#resetBackoff();
@@ -333,7 +330,6 @@ export class OutboundLink {
     queueMicrotask(() => this.#context.handlers.onUnreachable(this.peer));
   }
 
-  /** Cancels any dial in progress, and resets the backoff. */
   #resetBackoff(): void {
     clearTimeout(this.#retry);
     this.#attempt?.abort();
@@ -419,7 +415,6 @@ export class InboundLink {
   #requests: InboundRequests | undefined;
   #closed = false;
   #received = true;
-  /** Whether a pong was sent in the current keepalive interval. */
   #isPongSent = false;
   #silentIntervals = 0;
   #unknownReported = false;

@@ -1,5 +1,3 @@
-/** Validation of the options of `openTransport` and `askToJoin`, and the default settings. */
-
 import { isNodeId, type NodeId } from "../raft/index.ts";
 import { addressFault, type Detours, type HostPort, isLoopback, parseAddress } from "./address.ts";
 import { isIncarnation } from "./codec.ts";
@@ -24,7 +22,6 @@ export const SILENT_INTERVALS_MAX = 3;
 /** The cluster id is limited to this length, so that it fits in a handshake frame. */
 const CLUSTER_ID_LENGTH_MAX = 200;
 
-/** The validated options, with defaults filled in. */
 interface CheckedOptions {
   readonly settings: TransportSettings;
   readonly targets: ReadonlyMap<NodeId, HostPort>;
@@ -70,7 +67,6 @@ export function checkSettings(given: Partial<TransportSettings> | undefined): Tr
   return settings;
 }
 
-/** The validated peers of a configuration. */
 interface CheckedPeers {
   readonly peers: readonly Peer[];
   /** The address of each peer, or undefined if the peer cannot be dialled. */
@@ -115,7 +111,7 @@ export function checkAddress(whose: string, address: string): HostPort {
 }
 
 /**
- * Validates the detours (addresses to dial in place of a peer's own), and returns the hosts that they lead to.
+ * Returns the hosts that the detours lead to.
  * @throws {TransportError} unless both addresses of every detour are valid.
  */
 export function checkDetours(detours: Detours = new Map()): readonly string[] {

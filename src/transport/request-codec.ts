@@ -30,7 +30,6 @@ const packr = new Packr({ useRecords: false });
 // Bytes are copied, because they outlive the network buffer. Each decoded Uint8Array has an ArrayBuffer of its own.
 const unpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, copyBuffers: true });
 
-/** Encodes a message as a complete frame, ready to be written. */
 export function encodeRequestFrame(message: RequestMessage): Buffer {
   return sealFrame(packr.pack(message, RESERVE_START_SPACE + FRAME_HEADER_BYTES));
 }

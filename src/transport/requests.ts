@@ -177,7 +177,6 @@ export class OutboundRequests {
     void this.#dial();
   }
 
-  /** See `Transport.request`. */
   request(body: unknown, onResponse: OnResponse, onLost: () => void): (() => void) | undefined {
     const id = ++this.#lastId;
     if (this.#connection?.send([REQUEST, id, body]) !== true) return undefined;

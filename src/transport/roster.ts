@@ -1,7 +1,7 @@
 /**
  * Decides which nodes may connect to this node: its peers, and a limited number of unknown peers. An unknown peer is an
  * authenticated node that this node's configuration does not list, perhaps because that configuration is out of date.
- * Each node is accepted with only one incarnation (the random id of its data directory).
+ * Each node is accepted with only one incarnation.
  */
 
 import type { NodeId, RemovedMember } from "../raft/index.ts";
@@ -74,7 +74,6 @@ export class Roster {
     return faults;
   }
 
-  /** Classifies a node that dials this one. */
   rosterStatus(node: NodeId, incarnation: string): RosterStatus {
     if (this.#removed.get(node) === incarnation) return "removed";
     if (this.#peers.has(node)) return "peer";
@@ -123,7 +122,6 @@ export class Roster {
     return true;
   }
 
-  /** Whether a link with this authenticated node and incarnation is allowed. */
   allows(node: NodeId, incarnation: string): boolean {
     return (this.#peers.has(node) || this.#unknownPeers.has(node)) && this.pins.of(node) === incarnation;
   }
@@ -139,8 +137,8 @@ interface Pin {
 }
 
 /**
- * Records one incarnation (data directory id) for each node. Such a record is called a pin. A pin that is learnt at the
- * first contact is persisted before it is relied on, and never changes afterwards.
+ * Records one incarnation for each node. Such a record is called a pin. A pin that is learnt at the first contact is
+ * persisted before it is relied on, and never changes afterwards.
  */
 class Pins {
   readonly #pins = new Map<NodeId, Pin>();
@@ -155,14 +153,13 @@ class Pins {
     }
   }
 
-  /** The incarnation (data directory id) recorded for `node`. Undefined before the first contact. */
   of(node: NodeId): string | undefined {
     return this.#pins.get(node)?.incarnation;
   }
 
   /**
-   * Provisionally records a node's incarnation (data directory id), as named by a configuration or presented by the
-   * node itself. A later call may replace a provisional incarnation, but never a certain one (see `Pin.met`).
+   * Provisionally records a node's incarnation, as named by a configuration or presented by the node itself. A later
+   * call may replace a provisional incarnation, but never a certain one (see `Pin.met`).
    * @returns an error message if `node` already has a different, certain incarnation. That incarnation is kept.
    */
   adopt(node: NodeId, incarnation: string): string | undefined {

@@ -1,12 +1,9 @@
-/** The shared secret with which the nodes of a cluster authenticate each other. */
-
 /**
  * The cluster secret, or "" if there is none. To rotate secrets while nodes run, pass a function that returns the
  * currently valid secrets (at least one). A node accepts any of them, and tries them in order when it dials.
  */
 export type Secret = string | (() => readonly string[]);
 
-/** Whether peers must authenticate with a secret. */
 export function isNeeded(secret: Secret): boolean {
   return !secretsIn(secret).includes("");
 }

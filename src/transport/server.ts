@@ -31,7 +31,7 @@ interface ServerOptions {
    * the node advertised, if any.
    */
   onAccepted(peer: NodeId, address: HostPort | undefined): void;
-  /** Called when a node that is not in the configuration (an unknown peer) has lost its last link to this node. */
+  /** Called when an unknown peer has lost its last link to this node. */
   onUnknownPeerGone(peer: NodeId): void;
 }
 

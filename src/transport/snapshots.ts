@@ -11,7 +11,6 @@ import { pipeline } from "node:stream/promises";
 import type { Agent } from "undici";
 import type { SnapshotOffer, SnapshotSink, TransportSettings } from "./types.ts";
 
-/** The URL path of offered snapshots on the peer port. The token is appended to it. */
 export const SNAPSHOT_PATH = "/raft/snapshots/";
 
 interface Offered {
@@ -23,13 +22,11 @@ interface Offered {
   sent: () => number;
 }
 
-/** The files that peers may fetch from this node. */
 export class SnapshotOffers {
   readonly #offered = new Map<string, Offered>();
   readonly #serving = new Set<Promise<void>>();
   readonly #chunkBytes: number;
 
-  /** @param chunkBytes - the number of bytes read from a snapshot file at a time. */
   constructor(chunkBytes: number) {
     this.#chunkBytes = chunkBytes;
   }
@@ -53,7 +50,6 @@ export class SnapshotOffers {
     this.#offered.delete(token);
   }
 
-  /** Returns the file offset that the latest transfer of an offer has reached. */
   sentBytes(token: string): number {
     return this.#offered.get(token)?.sent() ?? 0;
   }

@@ -96,15 +96,11 @@ function whileOpen(handlers: TransportHandlers, open: { readonly is: boolean }):
 }
 
 class PeerTransport implements ObservableTransport {
-  /** Set by `listen`. */
   port = 0;
   readonly #context: Context;
   readonly #open: { is: boolean };
   readonly #server: PeerServer;
-  /**
-   * The links that this node dials: one to each peer, and one back to each connected node that is not in the
-   * configuration.
-   */
+  /** The links that this node dials: one to each peer, and one back to each unknown peer. */
   readonly #links = new Map<NodeId, OutboundLink>();
   readonly #offers: SnapshotOffers;
   readonly #closing = new AbortController();
@@ -192,7 +188,6 @@ class PeerTransport implements ObservableTransport {
     return failure === undefined;
   }
 
-  /** Opens an encrypted connection for fetching a snapshot. */
   async #connect(peer: NodeId, address: string, signal: AbortSignal): Promise<Socket> {
     const target = parseAddress(address);
     if (target === undefined) throw new Error("its address is not host:port");
@@ -229,8 +224,8 @@ class PeerTransport implements ObservableTransport {
   }
 
   /**
-   * Dials each of `peers`, and closes the links to all other nodes, except those that were admitted without being in
-   * the configuration (see roster.ts). A peer without an address is dialled once it advertises one.
+   * Dials each of `peers`, and closes the links to all other nodes, except unknown peers. A peer without an address is
+   * dialled once it advertises one.
    */
   #dialAll(peers: ReadonlyMap<NodeId, HostPort | undefined>): void {
     for (const [peer, link] of this.#links) {

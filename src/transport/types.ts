@@ -1,5 +1,3 @@
-/** The interface between the node and its transport. `openTransport` returns a `Transport`. */
-
 import type { Member, Message, NodeId, RemovedMember, SnapshotMeta } from "../raft/index.ts";
 import type { Detours } from "./address.ts";
 import type { Secret } from "./secret.ts";
@@ -39,12 +37,11 @@ export interface SnapshotOffer {
   readonly token: string;
 }
 
-/** A peer as this node knows it. */
 export interface Peer {
   readonly id: NodeId;
   /** host:port. */
   readonly address: string;
-  /** The random id of the peer's data directory, as 32 hex digits. Undefined before the first contact. */
+  /** Undefined before the first contact. */
   readonly incarnation: string | undefined;
   /**
    * True if `incarnation` is certain, because the peer was contacted or a committed configuration names that
@@ -76,14 +73,12 @@ export type HandshakeRefusal =
   | "secret"
   | "malformed";
 
-/** The request that a node sends to a member of the cluster that it wants to join. */
 export interface JoinRequest {
   readonly id: NodeId;
-  /** The random id of the node's data directory, as 32 hex digits. */
+  /** 32 hex digits. */
   readonly incarnation: string;
   /** The host:port at which peers reach the node. */
   readonly peer: string;
-  /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
   /**
    * `learner` asks to be added as a learner. `wait` only asks whether the node has already been
@@ -110,7 +105,6 @@ export interface JoinRequest {
  */
 export type JoinRefusal = "idUsed" | "removed" | "version" | "cluster" | "malformed" | "secret";
 
-/** A member's reply to a join request. */
 export type JoinReply =
   /**
    * The committed configuration includes the node. `members` lists all members, including the node.
@@ -140,7 +134,6 @@ export interface AskToJoinOptions {
   /** The cluster secret. It may be empty only if every address is a loopback address. */
   readonly secret: Secret;
   readonly request: Omit<JoinRequest, "versions">;
-  /** Maps a member's address to another address to dial instead, such as a tunnel or a proxy. */
   readonly detours?: Detours | undefined;
   readonly settings?: Partial<TransportSettings>;
   /** Cancels the attempt. The outcome is then `unreachable`. */
@@ -181,9 +174,8 @@ export interface TransportHandlers {
    */
   onReachable(peer: NodeId, version: number): void;
   /**
-   * Called at the first contact with a peer, to persist the peer's incarnation (the random id of its data directory).
-   * The handshake waits for the returned promise. The promise must reject if another incarnation was recorded in the
-   * meantime.
+   * Called at the first contact with a peer, to persist the peer's incarnation. The handshake waits for the returned
+   * promise. The promise must reject if another incarnation was recorded in the meantime.
    */
   onFirstContact(peer: NodeId, incarnation: string): Promise<void>;
   /**
@@ -192,8 +184,8 @@ export interface TransportHandlers {
    */
   onRefused(peer: NodeId, refusal: HandshakeRefusal, detail: string): void;
   /**
-   * Called when a peer's link is refused because the peer expects this node to have another incarnation, that is,
-   * another data directory. The peer is authenticated and belongs to this cluster. Called on every attempt.
+   * Called when a peer's link is refused because the peer expects this node to have another incarnation. The peer is
+   * authenticated and belongs to this cluster. Called on every attempt.
    */
   onDisowned?(peer: NodeId, incarnation: string): void;
   /**
@@ -246,7 +238,6 @@ export interface TransportSettings {
   readonly handshakeMsMax: number;
   /** The time limit for replying to a join request. The joining node waits a little longer. */
   readonly joinMsMax: number;
-  /** The chunk size for snapshot transfers. */
   readonly chunkBytes: number;
   /**
    * The interval between pings. A link is considered dead after three intervals without any sign of
@@ -334,7 +325,6 @@ export interface Transport {
   close(): Promise<void>;
 }
 
-/** A transport that also reports dropped packets. `openTransport` returns this type. */
 export interface ObservableTransport extends Transport {
   /** The number of packets that `send` has dropped so far, by peer. */
   dropped(): ReadonlyMap<NodeId, number>;

@@ -5,7 +5,6 @@ import { Socket } from "node:net";
 import type { HostPort } from "./address.ts";
 import { describeError, HandshakeFailure } from "./channel.ts";
 
-/** The URL paths on the peer port that accept an HTTP upgrade. */
 export const LINK_PATH = "/raft/link";
 export const REQUESTS_PATH = "/raft/requests";
 export const JOIN_PATH = "/raft/join";
@@ -70,5 +69,4 @@ export function upgrade(
   });
 }
 
-/** The failure reason for a cancelled handshake. */
 export const STOPPED = "this node canceled it";

@@ -116,7 +116,7 @@ describe("a node that breaks", { timeout: PATIENT_MS }, () => {
 
   it.each([
     ["state", "its worker ended with exit code 7"],
-    ["http", "the HTTP thread has exited: exit code 7"],
+    ["http", "the front-end thread has exited: exit code 7"],
   ])("in its thread raftally-%s: the same", async (thread, sentence) => {
     const { load, text, exitCode } = await breakUnderLoad(`raftally-${thread}`);
     expect(exitCode).toBe(1);

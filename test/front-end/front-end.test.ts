@@ -62,7 +62,7 @@ describe("the thread that serves HTTP", () => {
   it("shows the node as it is, and passes requests on to it", async () => {
     const { port } = await opened();
     expect(await textOf(port, "/livez")).toBe("200 ok\n");
-    expect(await textOf(port, "/readyz")).toContain("503 [-]started failed: this node is still starting");
+    expect(await textOf(port, "/readyz")).toBeMessage("readyz while starting", 503, "[-]started");
     expect(JSON.parse((await textOf(port, "/v1/cluster")).slice(4))).toMatchObject({
       id: "n1",
       version: "1.2.3",
@@ -111,7 +111,7 @@ describe("the thread that serves HTTP", () => {
     await expect(startFrontEnd(startingService(), optionsFor(port))).rejects.toMatchObject({
       name: "ListenError",
       code: "EADDRINUSE",
-      message: `cannot listen on 127.0.0.1:${port}: the port is in use by another program or node`,
+      message: expect.toBeMessage("port in use", port),
     });
     other.close();
   });
@@ -123,7 +123,7 @@ describe("the thread that serves HTTP", () => {
       /has exited/,
     );
     expect(fatal.map(({ message }) => message)).toEqual([
-      "the HTTP thread has exited: RangeError: out of ideas",
+      expect.toBeMessage("thread exited", "RangeError: out of ideas"),
     ]);
   });
 
@@ -183,13 +183,16 @@ describe("probes at an address of their own", () => {
     expect(await textOf(port, "/livez?verbose")).toBe("200 [+]http ok\nlivez check passed\n");
     expect(await textOf(port, "/readyz?leader")).toMatch(/^503 \[-\]started failed.*\n\[-\]leads failed/);
     expect(await textOf(port, "/livez", { method: "HEAD" })).toBe("200 ");
-    expect(await textOf(port, "/v1/counters")).toContain("404 this address answers");
+    expect(await textOf(port, "/v1/counters")).toBeMessage("not a probe", 404);
   });
 
   it("say that the thread that serves HTTP hangs", async () => {
     expect(await textOf(await probes(() => 29_999), "/livez")).toBe("200 ok\n");
-    expect(await textOf(await probes(() => 31_000), "/livez")).toBe(
-      "503 [-]http failed: the HTTP thread has not responded for 31 s\nlivez check failed\n",
+    expect(await textOf(await probes(() => 31_000), "/livez")).toBeMessage(
+      "thread hangs",
+      503,
+      "[-]http",
+      31,
     );
   });
 

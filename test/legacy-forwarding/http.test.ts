@@ -186,8 +186,8 @@ describe("when the leader cannot be reached", () => {
     forwardWithin(100, 60_000);
     const url = await deadUrl();
     leaders(url);
-    const detail = /^the request could not be forwarded to the leader: n\d+ at .*: nothing listens there$/;
-    await expectRefusal(await post(follower, INCREMENT), "NO_LEADER", detail);
+    const { detail } = await expectRefusal(await post(follower, INCREMENT), "NO_LEADER");
+    expect(detail).toBeMessage("leader is down", url, /n\d+/);
   });
 
   it("a write ends in the node's own words if it finds no leader any more", async () => {
@@ -225,7 +225,8 @@ describe("when the leader leads no more", () => {
     leaders(a.url);
     const response = await post(follower, INCREMENT);
     expect(response.headers.get("location")).toBeNull();
-    await expectRefusal(response, "NO_LEADER", /is no longer the leader$/);
+    const { detail } = await expectRefusal(response, "NO_LEADER");
+    expect(detail).toBeMessage("former leader", /n\d+/);
     expect(a.asked.length + b.asked.length).toBeLessThan(40);
   });
 
@@ -264,11 +265,8 @@ describe("when the answer is lost after the request was sent", () => {
     const leader = await fake(answer, counted);
     leaders(leader.url);
     const response = await post(follower, INCREMENT);
-    await expectRefusal(
-      response,
-      "OUTCOME_UNKNOWN",
-      /^the request was forwarded .* may have been applied: n2 at/,
-    );
+    const { detail } = await expectRefusal(response, "OUTCOME_UNKNOWN");
+    expect(detail).toBeMessage("response lost", "n2", leader.url, /[^:]+$/);
     expect(leader.asked.length).toBe(1);
   });
 
@@ -311,7 +309,8 @@ describe("when the answer is lost after the request was sent", () => {
     forwardWithin(brief(1_000), 60_000);
     const leader = await fake(hangUp, problem("INVALID_BODY"));
     leaders(leader.url);
-    await expectRefusal(await post(follower, INCREMENT, KEYED), "OUTCOME_UNKNOWN", /this one was refused$/);
+    const { detail } = await expectRefusal(await post(follower, INCREMENT, KEYED), "OUTCOME_UNKNOWN");
+    expect(detail).toBeMessage("retry refused");
   });
 
   it("a refusal of the counters themselves holds for every attempt", async () => {

@@ -46,17 +46,16 @@ async function expectDiverged(machine: Machine): Promise<void> {
   );
   const { status, text } = await probe(machine.url, "readyz");
   expect(status).toBe(503);
-  expect(text).toContain(
-    `[-]state failed: The state of this node, ${machine.id}, differs from the majority's`,
-  );
-  expect(machine.service.status().alarm).toContain("it no longer serves");
+  const { alarm } = machine.service.status();
+  expect(alarm).toBeMessage("diverged", machine.id, /\d+/);
+  expect(text).toContain(`[-]state failed: ${alarm}`);
   for (const query of ["", "?consistency=stale"]) {
     const refused = await ask(`${machine.url}/v1/counters/hits${query}`, { method: "GET" });
     expect([refused.status, refused.body.code]).toEqual([503, "STATE_DIVERGED"]);
   }
   const refused = await ask(`${machine.url}/v1/counters/hits/increment`);
   expect([refused.status, refused.body.code]).toEqual([503, "STATE_DIVERGED"]);
-  await machine.noticed("alarm", /no longer serves/);
+  await machine.noticed("alarm", new RegExp(`^${alarm}$`));
 }
 
 /** One command in each entry, so that an index that is compared soon comes. */
@@ -81,7 +80,12 @@ describe("a node whose state is wrong, without any damage to see", { timeout: PA
       return [lied, right].every(({ service }) => service.status().alarm !== undefined);
     }, "both raise the alarm");
     for (const machine of [lied, right]) {
-      expect(machine.service.status().alarm).toContain("no majority agrees on one");
+      expect(machine.service.status().alarm).toBeMessage(
+        "no majority for a digest",
+        machine.id,
+        /n\d/,
+        /\d+/,
+      );
       expect((await probe(machine.url, "readyz")).status).toBe(200);
     }
     expect(await cluster.write({ kind: "add", key: "hits", by: 1n })).toMatchObject({ kind: "applied" });

@@ -40,7 +40,7 @@ describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
       expect(await probe(url, "livez")).toMatchObject({ status: 200 });
       const { status, text } = await probe(url, "readyz");
       expect(status).toBe(503);
-      expect(text).toContain("waits for all members");
+      expect(text).toBeMessage("readyz while forming");
       const refused = await ask(`${url}/v1/counters/hits/increment`);
       expect([refused.status, refused.body.code, refused.body.outcome]).toEqual([
         503,
@@ -86,7 +86,7 @@ describe("the first start of a cluster", { timeout: PATIENT_MS }, () => {
     const alone = await cluster.start("n2");
     await alone.noticed("forming", /n1, n3/);
     await cluster.crash("n2");
-    expect((await refusal(alone)).message).toContain("stopped before all initial members had connected");
+    expect(await refusal(alone)).toBeMessage("stopped while forming");
     // Everything was let go of: the same directory and ports can be used again.
     await cluster.startAll();
     expect(cluster.machines.length).toBe(3);
@@ -114,9 +114,7 @@ describe("a data directory that is not this node's", { timeout: PATIENT_MS }, ()
     rmSync(directory, { recursive: true });
     const wiped = await refusal(await cluster.start("n3"));
     expect(wiped.name).toBe("RefusedByPeer");
-    expect(wiped.message).toMatch(
-      /^\S*n3 was wiped or replaced after n[12] first connected to n3 \(.*incarnation has changed\): start a node with a new ID .*member replace OLD NEW`\.$/,
-    );
+    expect(wiped).toBeMessage("wiped", directory, /n[12]/, "n3");
     expect(wiped.message.split("\n").length).toBe(1);
     await cluster.crash("n3");
     expect((await cluster.write({ kind: "add", key: "hits", by: 1n })).outcome).toMatchObject({

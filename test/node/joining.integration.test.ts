@@ -24,7 +24,7 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
     const { id, incarnation, peerAddress, apiUrl, state } = first.service.status();
     expect(state).toBe("joining");
     await cluster.crash("n2");
-    await expect(first.started).rejects.toThrow("stopped before it had joined");
+    await expect(first.started).rejects.toThrow(expect.toBeMessage("stopped while joining"));
 
     const second = await cluster.join("n2", "wait", { clusterId: "counters" });
     await second.noticed("joining", /raftally member add/);
@@ -42,13 +42,15 @@ describe("a node that joins", { timeout: PATIENT_MS }, () => {
     await cluster.startAll();
     const taken = { id: "n1", members: [{ ...cluster.site("n2").member, id: "n1" }] };
     const twice = await cluster.join("n2", "learner", taken);
-    await expect(twice.started).rejects.toThrow(/cannot be reused.*member replace n1 NEW/);
+    await expect(twice.started).rejects.toThrow(expect.toBeMessage("join with a used ID", "n1"));
     await cluster.forget("n2");
     rmSync(cluster.site("n2").directory, { recursive: true });
     // Not as a member of a new cluster either.
     const members = [cluster.site("n1").member, cluster.site("n2").member];
     const stranger = await cluster.start("n2", { members });
-    await expect(stranger.started).rejects.toThrow(/n1 belongs to a cluster that does not include n2/);
+    await expect(stranger.started).rejects.toThrow(
+      expect.toBeMessage("bootstrap against a cluster", "n1", "n2"),
+    );
     await cluster.forget("n2");
     rmSync(cluster.site("n2").directory, { recursive: true });
     const other = await cluster.join("n2", "learner", { clusterId: "another" });

@@ -77,25 +77,30 @@ describe("a judgement", () => {
   it("never lets an id or a data directory be used twice, and says what to do instead", () => {
     const cluster = { ...THREE, removed: ["n4"] };
     const wiped = { ...memberNamed("n3"), incarnation: "f".repeat(32) };
-    expect(verdict(cluster, { kind: "add", member: wiped })).toMatch(
-      /^ID_USED: n3 is already a member with a different data directory.*"raftally member replace n3 NEW"\.$/,
-    );
-    expect(verdict(cluster, { kind: "add", member: memberNamed("n4") })).toMatch(
-      /^ID_USED: n4 was removed.*new id\.$/,
+    expect(verdict(cluster, { kind: "add", member: wiped })).toBeMessage("ID of a member", "ID_USED", "n3");
+    expect(verdict(cluster, { kind: "add", member: memberNamed("n4") })).toBeMessage(
+      "ID of a removed node",
+      "ID_USED",
+      "n4",
     );
     const renamed = { ...memberNamed("n5"), incarnation: memberNamed("n4").incarnation };
-    expect(verdict(cluster, { kind: "add", member: renamed })).toMatch(/^ID_USED: .* was already used by n4/);
-    expect(verdict(cluster, { kind: "move", member: wiped })).toMatch(
-      /^INVALID_CHANGE: n3 is a member with a different/,
+    expect(verdict(cluster, { kind: "add", member: renamed })).toBeMessage("used directory", "ID_USED", "n4");
+    expect(verdict(cluster, { kind: "move", member: wiped })).toBeMessage(
+      "move of a wiped member",
+      "INVALID_CHANGE",
+      "n3",
     );
   });
 
   it("names the members when one is meant that is none", () => {
     const cluster = { ...THREE, removed: ["n4"] };
-    expect(verdict(cluster, promote("n9"))).toBe(
-      "MEMBER_NOT_FOUND: n9 is not a member of this cluster; its members are n1, n2, n3.",
+    expect(verdict(cluster, promote("n9"))).toBeMessage(
+      "not a member",
+      "MEMBER_NOT_FOUND",
+      "n9",
+      "n1, n2, n3",
     );
-    expect(verdict(cluster, promote("n4"))).toMatch(/^MEMBER_NOT_FOUND: n4 was removed/);
+    expect(verdict(cluster, promote("n4"))).toBeMessage("removed member", "MEMBER_NOT_FOUND", "n4");
     expect(verdict(cluster, remove("n9"))).toMatch(/^MEMBER_NOT_FOUND/);
     expect(verdict(cluster, replace("n3", "n9"))).toMatch(/^MEMBER_NOT_FOUND: n9/);
     expect(verdict(cluster, { kind: "move", member: memberNamed("n9") })).toMatch(/^MEMBER_NOT_FOUND/);
@@ -103,21 +108,27 @@ describe("a judgement", () => {
 
   it("promotes nobody who has not caught up, and says how far it is", () => {
     const cluster = { ...THREE, learners: ["n4"], behind: ["n4"] };
-    expect(verdict(cluster, promote("n4"))).toMatch(/^NOT_CAUGHT_UP: n4 has 1200 of 5000 log entries/);
+    expect(verdict(cluster, promote("n4"))).toBeMessage(
+      "learner is behind",
+      "NOT_CAUGHT_UP",
+      "n4",
+      1200,
+      5000,
+    );
     expect(verdict(cluster, replace("n3", "n4"))).toMatch(/^NOT_CAUGHT_UP/);
     expect(verdict({ ...cluster, behind: [] }, replace("n3", "n4"))).toBe("change");
   });
 
   it("promotes nobody who is not responding, though it was there a moment ago", () => {
     const cluster = { ...THREE, learners: ["n4"], silent: ["n4"] };
-    expect(verdict(cluster, promote("n4"))).toMatch(/^NOT_CAUGHT_UP: n4 is not responding/);
-    expect(verdict(cluster, replace("n3", "n4"))).toMatch(/^NOT_CAUGHT_UP: n4 is not responding/);
+    for (const request of [promote("n4"), replace("n3", "n4")])
+      expect(verdict(cluster, request)).toBeMessage("learner is silent", "NOT_CAUGHT_UP", "n4");
     expect(verdict({ ...cluster, silent: ["n3"] }, promote("n4"))).toBe("change");
   });
 
   it("moves nobody who is running, for it says itself where it is", () => {
     const moved: MembershipRequest = { kind: "move", member: { ...memberNamed("n2"), api: "http://b" } };
-    expect(verdict(THREE, moved)).toMatch(/^INVALID_CHANGE: n2 is running and advertises its own addresses/);
+    expect(verdict(THREE, moved)).toBeMessage("plan to move a running member", "INVALID_CHANGE", "n2");
     expect(plan(THREE, moved).refusal?.code).toBe("INVALID_CHANGE");
     expect(verdict({ ...THREE, down: ["n2"] }, moved)).toBe("change");
   });
@@ -129,9 +140,13 @@ describe("a judgement", () => {
   });
 
   it("makes no change after which, or during which, no majority could be reached", () => {
-    expect(verdict({ ...THREE, down: ["n3"] }, remove("n2"))).toBe(
-      "WOULD_LOSE_QUORUM: After this change, 2 of 2 voters must be available, but only 1 can be reached (not n3). " +
-        "First restart, remove or replace n3.",
+    expect(verdict({ ...THREE, down: ["n3"] }, remove("n2"))).toBeMessage(
+      "no quorum after a change",
+      "WOULD_LOSE_QUORUM",
+      2,
+      2,
+      1,
+      "n3",
     );
     expect(verdict({ ...THREE, down: ["n3"] }, remove("n3"))).toBe("change");
     expect(verdict({ ...THREE, learners: ["n4"], down: ["n3"] }, replace("n3", "n4"))).toBe("change");
@@ -143,10 +158,10 @@ describe("a judgement", () => {
 
   it("keeps the last voter, and replaces only who has a vote", () => {
     const one = { voters: ["n1"], learners: ["n2", "n3"] };
-    expect(verdict(one, remove("n1"))).toMatch(/^INVALID_CHANGE: n1 is the only voter/);
+    expect(verdict(one, remove("n1"))).toBeMessage("only voter", "INVALID_CHANGE", "n1");
     expect(verdict(one, replace("n1", "n2"))).toBe("change");
-    expect(verdict(one, replace("n2", "n3"))).toMatch(/^INVALID_CHANGE: n2 is not a voter/);
-    expect(verdict(one, replace("n1", "n1"))).toMatch(/^INVALID_CHANGE: n1 cannot replace itself/);
+    expect(verdict(one, replace("n2", "n3"))).toBeMessage("replace a learner", "INVALID_CHANGE", "n2");
+    expect(verdict(one, replace("n1", "n1"))).toBeMessage("replace by itself", "INVALID_CHANGE", "n1");
   });
 
   it("lets a voter take the place of another one by removing that", () => {

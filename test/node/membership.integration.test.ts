@@ -49,7 +49,7 @@ describe("a cluster that changes while it counts", { timeout: PATIENT_MS }, () =
         `${id} ends`,
       );
       expect(end).toMatchObject({ name: "RemovedFromCluster" });
-      expect(end?.message).toContain(`${id} was removed from its cluster`);
+      expect(end).toBeMessage("removed", id);
       await cluster.forget(id);
     }
     await cluster.voters("n1", "n3", "n5");

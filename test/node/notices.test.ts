@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { NodeNotice } from "../../src/node/index.ts";
-import { NoticeFilter } from "../../src/node/notices.ts";
+import { NoticeFilter, transportNotice } from "../../src/node/notices.ts";
 import { findReporting, type TelemetryEvent } from "../../src/node/telemetry/events.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 
@@ -30,13 +30,13 @@ it("names everyone of a configuration, and who leaves it", () => {
 it("warns of a member that is removed for its silence, and passes over what nobody reads", () => {
   expect(noticeOf({ kind: "autoremove", peer: nodeId("n3"), silentMs: 61_400 })).toMatchObject({
     level: "warn",
-    detail: "n3 has not responded for 61 s, so this leader is removing it from the cluster",
+    detail: expect.toBeMessage("autoremove notice", "n3", 61),
   });
   expect(noticeOf({ kind: "leader", leader: undefined, term: term(2) })).toBeUndefined();
   expect(noticeOf({ kind: "entry", commands: 1, bytes: 10 })).toBeUndefined();
 });
 
-const unlinked: NodeNotice = { level: "warn", event: "unlinked", detail: "n2 is not reachable" };
+const unlinked: NodeNotice = { level: "warn", event: "unlinked", detail: "down" };
 const linked: NodeNotice = { level: "info", event: "linked", detail: "n2 is reachable" };
 const MINUTE_MS = 60_000;
 
@@ -50,19 +50,16 @@ function written(notice: (at: number) => NodeNotice, forMs: number): readonly st
 describe("a line that comes again and again", () => {
   it("is said five times, and then every ten minutes with a count", () => {
     expect(written(() => unlinked, 21 * MINUTE_MS)).toEqual([
-      ...Array.from({ length: 4 }, () => "n2 is not reachable"),
-      "n2 is not reachable (repeats of this message are only counted for the next 10 min)",
-      "n2 is not reachable (repeated 115 more times)",
-      "n2 is not reachable (repeated 119 more times)",
+      ...Array.from({ length: 4 }, () => "down"),
+      expect.toBeMessage("notice is suppressed", "down", 10),
+      expect.toBeMessage("notice was repeated", "down", 115),
+      expect.toBeMessage("notice was repeated", "down", 119),
     ]);
   });
 
   it("is the same from whichever port, and another one about another host or peer", () => {
-    const from = (remote: string): NodeNotice => ({
-      ...unlinked,
-      event: "badRequest",
-      detail: `${remote}: no`,
-    });
+    const from = (remote: string): NodeNotice =>
+      transportNotice({ event: "badRequest", remote, detail: "no" });
     expect(written((ms) => from(`10.0.0.9:${30_000 + ms / 5_000}`), MINUTE_MS)).toHaveLength(5);
     expect(written((ms) => from(`10.0.0.${ms / 5_000}:4100`), MINUTE_MS)).toHaveLength(12);
     expect(written((ms) => (ms % 10_000 === 0 ? linked : unlinked), MINUTE_MS)).toHaveLength(10);

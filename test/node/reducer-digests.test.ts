@@ -19,7 +19,7 @@ function tell(cluster: Cluster, member: Member, digests: Readonly<Record<string,
   cluster.settle();
   const [job] = member.machine.splice(0);
   const event = job?.();
-  if (event?.kind !== "applied") throw new Error("the state machine has applied something");
+  if (event?.kind !== "applied") throw new Error("expected an applied event");
   const applied = { ...event.applied, digests: [{ index: AT, digest: own }] };
   cluster.step(member, { kind: "applied", applied });
   member.holdMachine = false;
@@ -84,6 +84,7 @@ describe("digests", () => {
     cluster.tick(3);
     expect(leader.reducer.diverged).toBe(true);
     expect(leader.reducer.status().role).toBe("follower");
+    expect(leader.reducer.alarm).toBeMessage("diverged", leader.reducer.self, AT);
     const write = cluster.write(leader, add("a"));
     const read = cluster.read(leader, GET);
     const stale = cluster.read(leader, GET, "stale");
@@ -96,7 +97,7 @@ describe("digests", () => {
   it("without a majority raise the alarm and stop nobody", () => {
     const { cluster, leader } = led();
     tell(cluster, leader, { n1: 7, n2: 8, n3: 9 });
-    expect(leader.reducer.alarm).toContain("no majority");
+    expect(leader.reducer.alarm).toBeMessage("no majority for a digest", leader.reducer.self, /n\d, n\d/, AT);
     expect(leader.reducer.diverged).toBe(false);
   });
 });

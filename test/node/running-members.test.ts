@@ -14,7 +14,7 @@ describe("a member that moves", () => {
     expect(ask(cluster, leader, move)).toMatchObject({
       kind: "failed",
       code: "INVALID_CHANGE",
-      detail: expect.stringContaining("restart it with the new addresses"),
+      detail: expect.toBeMessage("move of a running member", elsewhere.id),
     });
     cluster.step(leader, { kind: "announce", from: elsewhere.id, member: elsewhere, wantsVote: false });
     cluster.tick(5);

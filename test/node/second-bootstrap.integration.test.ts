@@ -8,8 +8,7 @@ import { Cluster, PATIENT_MS } from "./machines.ts";
 
 beforeEach((context) => requires(context, "patience"));
 
-const LOST =
-  /^\S*n1 was wiped or replaced after n2 first connected to n1 \(.*incarnation has changed\): start a node with a new ID .*member replace OLD NEW`\.$/;
+const lost = (): unknown => expect.toBeMessage("wiped", cluster.site("n1").directory, "n2", "n1");
 
 let cluster: Cluster;
 let member: Transport | undefined;
@@ -50,7 +49,7 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
     await knownTo("counters", "a".repeat(32));
     await until(() => machine.fatal.length > 0, "n1 stops");
     expect(machine.fatal.map(({ name }) => name)).toEqual(["RefusedByPeer"]);
-    expect(machine.fatal[0]?.message).toMatch(LOST);
+    expect(machine.fatal[0]?.message).toEqual(lost());
     expect(await machine.increment("hits")).toMatchObject({ kind: "failed", code: "SHUTTING_DOWN" });
   });
 
@@ -60,7 +59,7 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
     await (await cluster.join("n3", "learner")).started;
     await knownTo("counters", "a".repeat(32));
     await until(() => machine.fatal.length > 0, "n1 stops");
-    expect(machine.fatal[0]?.message).toMatch(LOST);
+    expect(machine.fatal[0]?.message).toEqual(lost());
   });
 
   it("ends its formation, in which it would wait for ever for members that were replaced", async () => {
@@ -70,7 +69,7 @@ describe("a node that was wiped and founds its cluster a second time", { timeout
     await knownTo("counters", "a".repeat(32));
     await expect(machine.started).rejects.toMatchObject({
       name: "RefusedByPeer",
-      message: expect.stringMatching(LOST),
+      message: lost(),
     });
   });
 

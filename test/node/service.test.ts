@@ -10,19 +10,15 @@ const ROOM = {
 } as const;
 
 it.each([
-  [0, ROOM, true, "46.6 GiB of 93.1 GiB are free"],
-  [0, { ...ROOM, freeBytes: 9e9 }, true, "nearly full: 8.4 GiB of 93.1 GiB are free"],
-  [
-    0,
-    { ...ROOM, freeBytes: 4e6, level: "low" as const },
-    true,
-    "below the reserve: 4 MiB of 93.1 GiB are free",
-  ],
-  [0, { ...ROOM, freeBytes: 4e5, level: "full" as const }, true, "full: 391 KiB of 93.1 GiB are free"],
-  [0, undefined, true, "the free disk space is unknown"],
-  [1_000, ROOM, true, "46.6 GiB of 93.1 GiB are free"],
-  [2_340, ROOM, false, "a write to the log has been waiting for 2.3 s"],
-])("a write that waits %d ms on a disk with %j: ok %s, %s", (writeAgeMs, diskSpace, ok, detail) => {
+  ["room", 0, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
+  ["little room", 0, { ...ROOM, freeBytes: 9e9 }, true, ["8.4 GiB", "93.1 GiB"]],
+  ["low", 0, { ...ROOM, freeBytes: 4e6, level: "low" as const }, true, ["4 MiB", "93.1 GiB"]],
+  ["full", 0, { ...ROOM, freeBytes: 4e5, level: "full" as const }, true, ["391 KiB", "93.1 GiB"]],
+  ["unknown", 0, undefined, true, []],
+  ["room", 1_000, ROOM, true, ["46.6 GiB", "93.1 GiB"]],
+  ["stalled", 2_340, ROOM, false, ["2.3 s"]],
+])("the disk check reports %s if a write has waited %d ms", (state, writeAgeMs, diskSpace, ok, values) => {
+  const detail = expect.toBeMessage(`disk check: ${state}`, ...values);
   expect(diskCheck({ writeAgeMs, diskSpace })).toEqual({ name: "disk", ok, detail });
 });
 

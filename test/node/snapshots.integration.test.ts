@@ -180,9 +180,11 @@ describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
     await until(async () => (await probe(url, "readyz")).status === 200, "it is ready");
     dropsAppends = true;
     await grow(3, 1);
-    const failure =
-      /\[-\]applied failed: \d+ committed entries are not applied, and the state is up to \d+ s old/;
-    await until(async () => failure.test((await probe(url, "readyz")).text), "it is not ready");
+    const stale = await until(
+      async () => /^\[-\]applied failed: \d.*/m.exec((await probe(url, "readyz")).text)?.[0],
+      "it is not ready",
+    );
+    expect(stale).toBeMessage("state is stale", /\d+/, /\d+/);
     dropsAppends = false;
     await until(async () => (await probe(url, "readyz")).status === 200, "it is ready again");
   });

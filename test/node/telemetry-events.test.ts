@@ -21,7 +21,7 @@ function told(
   return event === undefined ? undefined : [event.kind, event.text];
 }
 
-const SEVEN = { term: term(7), why: "no word from a leader" };
+const SEVEN = { term: term(7), why: "timeout" };
 
 describe("what happens to a node is told in a sentence", () => {
   const configuration = {
@@ -31,60 +31,52 @@ describe("what happens to a node is told in a sentence", () => {
     members: [],
     removed: [],
   };
-  const cases: readonly (readonly [NodeTrace, readonly [string, string]])[] = [
+  const cases: [name: string, NodeTrace, kind: string, ...values: (string | number)[]][] = [
     [
-      { kind: "role", role: "preCandidate", term: term(6), why: "no word from a leader" },
-      ["election", "n1 asks who would vote for it in term 7: no word from a leader"],
+      "pre-vote",
+      { kind: "role", role: "preCandidate", term: term(6), why: "timeout" },
+      "election",
+      7,
+      "timeout",
     ],
+    ["candidate", { kind: "role", role: "candidate", ...SEVEN }, "election", 7, "timeout"],
+    ["won", { kind: "role", role: "leader", ...SEVEN }, "leader", "n1", 7, 2, 3],
+    ["follows", { kind: "leader", leader: nodeId("n2"), term: term(7) }, "leader", "n1", "n2", 7],
     [
-      { kind: "role", role: "candidate", term: term(7), why: "the pre-vote was won" },
-      ["election", "n1 stands for election in term 7: the pre-vote was won"],
-    ],
-    [
-      { kind: "role", role: "leader", term: term(7), why: "a majority voted for it" },
-      ["leader", "n1 won the election of term 7 with 2 of 3 votes"],
-    ],
-    [
-      { kind: "leader", leader: nodeId("n2"), term: term(7) },
-      ["leader", "n1 follows n2, the leader of term 7"],
-    ],
-    [
+      "configuration",
       { kind: "configuration", index: index(9), configuration },
-      ["configuration", "n1 now has the voters n1, n2; the learners n4 (entry 9)"],
+      "configuration",
+      "n1, n2",
+      "n4",
+      9,
     ],
     [
+      "joint configuration",
       {
         kind: "configuration",
         index: index(9),
         configuration: { ...configuration, outgoing: [nodeId("n3")] },
       },
-      ["configuration", "n1 now has the voters n1, n2; the outgoing voters n3; the learners n4 (entry 9)"],
+      "configuration",
+      "n1, n2",
+      "n3",
+      "n4",
+      9,
     ],
-    [
-      { kind: "autoremove", peer: nodeId("n3"), silentMs: 90_000 },
-      ["configuration", "n1 removes n3, which has not responded for 90 s"],
-    ],
-    [
-      { kind: "install", index: index(50) },
-      ["snapshot", "n1 replaces its log with the snapshot at entry 50"],
-    ],
-    [
-      { kind: "progress", peer: nodeId("n3"), state: "snapshot" },
-      ["snapshot", "n3 is so far behind that n1 sends it a snapshot"],
-    ],
-    [{ kind: "transfer", to: nodeId("n2"), ended: false }, ["role", "n1 transfers leadership to n2"]],
-    [{ kind: "alarm", text: "The states differ." }, ["alarm", "The states differ."]],
+    ["autoremove", { kind: "autoremove", peer: nodeId("n3"), silentMs: 90_000 }, "configuration", "n3", 90],
+    ["install", { kind: "install", index: index(50) }, "snapshot", 50],
+    ["sends a snapshot", { kind: "progress", peer: nodeId("n3"), state: "snapshot" }, "snapshot", "n3"],
+    ["transfer", { kind: "transfer", to: nodeId("n2"), ended: false }, "role", "n2"],
+    ["alarm", { kind: "alarm", text: "The states differ." }, "alarm", "The states differ."],
   ];
-  it.each(cases)("%j", (trace, expected) => {
-    expect(told(trace)).toEqual(expected);
+  it.each(cases)("%s", (name, trace, kind, ...values) => {
+    expect(told(trace)).toEqual([kind, expect.toBeMessage(`event: ${name}`, ...values)]);
   });
 
   it("when a node becomes something else, and when it only enters another term", () => {
     const trace = { kind: "role", role: "follower", ...SEVEN } as const;
-    expect(told(trace, { role: "leader" })?.[1]).toBe(
-      "n1 becomes a follower in term 7: no word from a leader",
-    );
-    expect(told(trace)?.[1]).toBe("n1 enters term 7: no word from a leader");
+    expect(told(trace, { role: "leader" })?.[1]).toBeMessage("event: new role", "follower", 7, "timeout");
+    expect(told(trace)?.[1]).toBeMessage("event: new term", 7, "timeout");
   });
 });
 
@@ -109,7 +101,7 @@ const asks = (at: number): NodeTrace => ({
   kind: "role",
   role: "preCandidate",
   term: term(at),
-  why: "no word from a leader",
+  why: "timeout",
 });
 const rests: NodeTrace = { kind: "role", role: "follower", term: term(6), why: "another leads" };
 const leads: NodeTrace = { kind: "leader", leader: nodeId("n1"), term: term(6) };

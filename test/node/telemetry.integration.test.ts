@@ -118,16 +118,13 @@ describe("pictures", { timeout: PATIENT_MS }, () => {
     await cluster.stop(old.id);
     const leader = await cluster.leader();
     const { term } = leader.service.status();
-    const won = eventsOf(leader).find(({ text }) => text.startsWith(`${leader.id} won`));
-    expect(won?.text).toMatch(
-      new RegExp(`^${leader.id} won the election of term ${term} with [23] of 3 votes$`),
-    );
-    expect(won).toMatchObject({ kind: "leader", node: leader.id, term });
+    const won = eventsOf(leader).find((event) => event.kind === "leader" && event.peer === undefined);
+    expect(won?.text).toBeMessage("event: won", leader.id, term, /\b[23]\b/, 3);
+    expect(won).toMatchObject({ node: leader.id, term });
     const other = cluster.machines.find(({ id }) => id !== leader.id);
     if (other === undefined) throw new Error("there is a third");
-    expect(eventsOf(other).map(({ text }) => text)).toContain(
-      `${other.id} follows ${leader.id}, the leader of term ${term}`,
-    );
+    const follows = eventsOf(other).findLast(({ kind, peer }) => kind === "leader" && peer === leader.id);
+    expect(follows?.text).toBeMessage("event: follows", other.id, leader.id, term);
     await until(
       () =>
         eventsOf(leader).some(

@@ -150,9 +150,9 @@ describe("a disk that hangs", () => {
     expect(texts()).toEqual([]);
     expect(live.writeAgeMs).toBe(450);
     passMs(1_050);
-    expect(texts()).toEqual(["a write to the log of n1 has been waiting for the disk for 0.6 s"]);
+    expect(texts()).toEqual([expect.toBeMessage("event: write stalled", "n1", "0.6 s")]);
     finish();
-    expect(texts().at(-1)).toBe("a write to the log of n1 took 1.5 s");
+    expect(texts().at(-1)).toBeMessage("event: slow write", "n1", "1.5 s");
     const { fsync } = (await live.measures()).durations;
     expect([fsync.count, fsync.sum]).toEqual([1, 1.5]);
     expect((await live.measures()).counts.slowWrites).toBe(1);
@@ -197,7 +197,9 @@ describe("a node that is still starting", () => {
     service.telemetry.report({ kind: "unlinked", peer: nodeId("n2") });
     service.telemetry.report({ kind: "linked", peer: nodeId("n2") });
     service.telemetry.report({ kind: "unlinked", peer: nodeId("n2") });
-    expect(told).toEqual(["n1 does not reach n2", "n1 reaches n2", "n1 does not reach n2 any more"]);
+    expect(told).toEqual(
+      ["not linked", "linked", "unlinked"].map((name) => expect.toBeMessage(`event: ${name}`, "n1", "n2")),
+    );
     expect(service.telemetry.roleAndTerm).toBeUndefined();
     viewer.close();
   });

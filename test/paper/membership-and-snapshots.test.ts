@@ -13,8 +13,9 @@ describe("configurations", () => {
       // Of those that elect, everyone else may be of the other half.
       cluster.campaign(id);
       cluster.settle();
-      const office = { kind: "role", role: "leader", term: 1, why: "a majority voted for it" };
-      expect(cluster.node(id).trace).toContainEqual(office);
+      expect(cluster.node(id).trace).toContainEqual(
+        expect.objectContaining({ kind: "role", role: "leader", term: 1 }),
+      );
       expect(cluster.status(id)).toMatchObject({ configuration: { outgoing: [] }, configurationIndex: 2 });
     }
   });
@@ -103,7 +104,7 @@ describe("log compaction", () => {
     expect(cluster.status("b")).toMatchObject({ snapshot: undefined, first: 1 });
     const early = { ...cluster.metaAt("a", 5) };
     expect(() => cluster.step("a", { kind: "snapshotTaken", snapshot: early })).toThrow(
-      "applied entries only",
+      expect.toBeMessage("snapshot of unapplied entries"),
     );
   });
 

@@ -48,10 +48,10 @@ describe("replication and commitment", () => {
       { from: "a", to: "b", term: 1 },
       { commit: entryId(9, 1).index, leaderCommit: entryId(9, 1).index, round: 0 },
     );
-    expect(() => cluster.receive(beyond)).toThrow("was the log of this node lost or cut?");
+    expect(() => cluster.receive(beyond)).toThrow(expect.toBeMessage("commit beyond the log"));
     const lost = new Cluster(THREE);
     lost.node("b").disk.hardState = { ...lost.node("b").disk.hardState, commit: entryId(3, 1).index };
-    expect(() => lost.restart("b")).toThrow("was the log of this node lost or cut?");
+    expect(() => lost.restart("b")).toThrow(expect.toBeMessage("commit beyond the log"));
   });
 
   it("T18: whoever takes office has its whole log on disk, and counts nothing of it before", () => {
@@ -210,7 +210,7 @@ describe("replication and commitment", () => {
       commit: entryId(1, 1).index,
     };
     const append = message("append", { from: "a", to: "b", term: 1 }, body);
-    expect(() => cluster.receive(append)).toThrow("follow its previous one");
+    expect(() => cluster.receive(append)).toThrow(expect.toBeMessage("gap in an append"));
   });
 
   it("T26: bytes of open proposals are counted in and out alike, and bounded", () => {

@@ -108,7 +108,7 @@ describe("snapshots", () => {
     const cluster = new Cluster({ ...THREE, nodes: { b: { log: [1, 1, 1] } } });
     const meta = { ...cluster.metaAt("b", 2), chain: 4_711 };
     const foreign = { meta, machine: { applied: meta.index, history: ["other", "other"] } };
-    expect(() => cluster.receiveSnapshot("b", foreign)).toThrow("the snapshot comes from another log");
+    expect(() => cluster.receiveSnapshot("b", foreign)).toThrow(expect.toBeMessage("foreign snapshot"));
   });
 
   it("T50: the answer to a snapshot goes to the leader of the day, whoever sent it", () => {

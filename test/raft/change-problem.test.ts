@@ -26,34 +26,32 @@ describe("a change of the configuration", () => {
     expect(changeProblem(PRESENT, changeOf(change))).toBeUndefined();
   });
 
-  it.each<[string, Change]>([
-    ["nothing would change", {}],
-    ["a node is named twice", { add: ["x"], promote: ["x"] }],
-    ["a node is named twice", { promote: ["z"], remove: ["z"] }],
-    ["a node is named twice", { move: [memberNamed("a")], remove: ["a"] }],
-    ["a is a member already", { add: ["a"] }],
-    ["z is a member already", { add: ["z"] }],
-    ["g was removed from this cluster", { add: ["g"] }],
-    ["a is no learner", { promote: ["a"] }],
-    ["x is no learner", { promote: ["x"] }],
-    ["x is no member", { remove: ["x"] }],
-    ["g is no member", { remove: ["g"] }],
-    ["x is no member", { move: [memberNamed("x")] }],
-    ["a has another incarnation", { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] }],
-    ["no voter would be left", { remove: ["a", "b"] }],
-  ])("is refused: %s", (problem, change) => {
-    expect(changeProblem(PRESENT, changeOf(change))).toBe(problem);
+  it.each<[name: string, Change, ...values: string[]]>([
+    ["empty", {}],
+    ["duplicate node", { add: ["x"], promote: ["x"] }],
+    ["duplicate node", { promote: ["z"], remove: ["z"] }],
+    ["duplicate node", { move: [memberNamed("a")], remove: ["a"] }],
+    ["adds a member", { add: ["a"] }, "a"],
+    ["adds a member", { add: ["z"] }, "z"],
+    ["adds a removed node", { add: ["g"] }, "g"],
+    ["not a learner", { promote: ["a"] }, "a"],
+    ["not a learner", { promote: ["x"] }, "x"],
+    ["not a member", { remove: ["x"] }, "x"],
+    ["not a member", { remove: ["g"] }, "g"],
+    ["not a member", { move: [memberNamed("x")] }, "x"],
+    ["wrong incarnation", { move: [{ ...memberNamed("a"), incarnation: "0".repeat(32) }] }, "a"],
+    ["removes all voters", { remove: ["a", "b"] }],
+  ])("is refused: %s", (name, change, ...values) => {
+    expect(changeProblem(PRESENT, changeOf(change))).toBeMessage(`change: ${name}`, ...values);
   });
 
   it("is refused for a data directory that was another node's, be that a member or removed", () => {
     for (const id of ["a", "z", "g"]) {
       const add = [{ ...memberNamed("x"), incarnation: memberNamed(id).incarnation }];
-      expect(changeProblem(PRESENT, { ...changeOf({}), add })).toBe(`its data directory was that of ${id}`);
+      expect(changeProblem(PRESENT, { ...changeOf({}), add })).toBeMessage("change: used directory", id);
     }
     const twins = ["x", "y"].map((id) => ({ ...memberNamed(id), incarnation: "1".repeat(32) }));
-    expect(changeProblem(PRESENT, { ...changeOf({}), add: twins })).toBe(
-      "two nodes have the same incarnation",
-    );
+    expect(changeProblem(PRESENT, { ...changeOf({}), add: twins })).toBeMessage("change: shared directory");
   });
 
   it("is joint exactly if it changes who votes", () => {

@@ -85,7 +85,7 @@ describe("what is durable", () => {
     expect([durability.durable, durability.durableTerm, durability.persistedSeq]).toEqual([3, 2, 2]);
     durability.persisted(1);
     expect([durability.durable, durability.durableTerm, durability.persistedSeq]).toEqual([3, 2, 2]);
-    expect(() => durability.persisted(3)).toThrow("only a write that was issued");
+    expect(() => durability.persisted(3)).toThrow(expect.toBeMessage("unissued write"));
   });
 
   it("includes a term only with the write that contains it", () => {

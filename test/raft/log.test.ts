@@ -102,7 +102,7 @@ describe("what the state machine gets", () => {
     expect(log.unappliedBytes).toBe(entryBytes(log.entry(index(3)) as Entry));
     log.appliedTo(index(1));
     expect(log.applied).toBe(2);
-    expect(() => log.appliedTo(index(3))).toThrow("only what was handed out");
+    expect(() => log.appliedTo(index(3))).toThrow(expect.toBeMessage("applied too early"));
     log.truncateFrom(index(3));
     expect([log.bytes, log.unappliedBytes]).toEqual([whole - entryBytes(buildLog(BASE, [1])[0] as Entry), 0]);
   });
@@ -123,17 +123,17 @@ describe("the commit index", () => {
     log.commitTo(index(2));
     log.commitTo(index(1));
     expect(log.committed).toBe(2);
-    expect(() => log.commitTo(index(4))).toThrow("was the log of this node lost or cut?");
-    expect(() => log.truncateFrom(index(2))).toThrow("a committed entry is never truncated");
+    expect(() => log.commitTo(index(4))).toThrow(expect.toBeMessage("commit beyond the log"));
+    expect(() => log.truncateFrom(index(2))).toThrow(expect.toBeMessage("truncates a committed entry"));
   });
 
   it("is at least what the state machine has applied when a node starts", () => {
     const log = logOf([1, 1, 1], { committed: 1, applied: 2 });
     expect([log.committed, log.applied, log.applying]).toEqual([2, 2, 2]);
-    expect(() => logOf([1], { applied: 2 })).toThrow("has applied more than the log holds");
+    expect(() => logOf([1], { applied: 2 })).toThrow(expect.toBeMessage("state after the log"));
     const late = { ...BASE, index: index(4), term: term(1) };
     const older = { committed: index(4), applied: index(3) };
-    expect(() => new RaftLog(late, [], older)).toThrow("older than the log's first entry");
+    expect(() => new RaftLog(late, [], older)).toThrow(expect.toBeMessage("state before the log"));
   });
 });
 
@@ -187,7 +187,7 @@ describe("the configuration in force", () => {
     // The state machine is still being replaced.
     expect([log.applied, log.appliedConfiguration]).toEqual([0, second]);
     expect([log.bytes, log.unappliedBytes, log.committed, log.applying]).toEqual([0, 0, 3, 3]);
-    expect(() => log.install(meta)).toThrow("beyond the commit index");
+    expect(() => log.install(meta)).toThrow(expect.toBeMessage("installs an old snapshot"));
   });
 });
 
@@ -199,7 +199,7 @@ describe("the configuration at the base", () => {
     expect(log.configuration).toEqual(nobody);
     const later = { ...initialMeta(nobody), index: index(3), term: term(1) };
     const reached = { committed: index(3), applied: index(3) };
-    expect(() => new RaftLog(later, [], reached)).toThrow("the base configuration is valid");
+    expect(() => new RaftLog(later, [], reached)).toThrow(expect.toBeMessage("invalid base"));
   });
 });
 
@@ -219,7 +219,7 @@ describe("a compaction", () => {
     commitAndApply(log, 3);
     const chain = log.chainAt(index(2));
     const bytes = entryBytes(log.entry(index(4)) as Entry) + entryBytes(log.entry(index(3)) as Entry);
-    expect(() => log.compactTo(index(4))).toThrow("only applied entries");
+    expect(() => log.compactTo(index(4))).toThrow(expect.toBeMessage("compacts unapplied entries"));
     log.compactTo(index(2));
     expect(log.base).toMatchObject({ index: 2, term: 1, chain });
     expect([log.bytes, log.last.index, log.termAt(index(2)), log.termAt(index(1))]).toEqual([
@@ -229,7 +229,7 @@ describe("a compaction", () => {
       undefined,
     ]);
     expect([log.entry(index(2)), log.entry(index(3))?.index]).toEqual([undefined, 3]);
-    expect(() => log.slice(index(2), 1)).toThrow("not compacted away");
+    expect(() => log.slice(index(2), 1)).toThrow(expect.toBeMessage("reads compacted entries"));
     log.compactTo(index(1));
     expect(log.base.index).toBe(2);
   });

@@ -132,9 +132,7 @@ describe("the window", () => {
     const waiting = toSnapshot(replicating(), index(20));
     expect(waiting).toMatchObject({ state: "snapshot", pending: 20, ticks: 0, match: 5 });
     expect(isPaused(waiting, MAX)).toBe(true);
-    expect(() => sent(waiting, append(10), index(0))).toThrow(
-      "nothing is sent while a snapshot is on its way",
-    );
+    expect(() => sent(waiting, append(10), index(0))).toThrow(expect.toBeMessage("append during a snapshot"));
   });
 });
 

@@ -115,20 +115,20 @@ describe("a configuration", () => {
   });
 
   it.each<[string, Partial<Configuration>]>([
-    ["a configuration needs at least one voter", { voters: [] }],
-    ["a node is named twice in one set of the configuration", { voters: ids("a", "b", "a") }],
-    ["a node is named twice in one set of the configuration", { outgoing: ids("c", "b", "c") }],
-    ["a node is named twice in one set of the configuration", { learners: ids("z", "z") }],
-    ["a node is both a voter and a learner", { learners: ids("z", "a") }],
-    ["a node is both a voter and a learner", { learners: ids("z", "c") }],
-    ["a member is listed twice", { members: [...sound.members, memberNamed("a")] }],
-    ["voter or learner x has no member record", { voters: ids("a", "b", "x") }],
-    ["voter or learner x has no member record", { outgoing: ids("b", "c", "x") }],
-    ["voter or learner x has no member record", { learners: ids("z", "x") }],
-    ["member x is neither voter nor learner", { members: [...sound.members, memberNamed("x")] }],
-    ["a removed node is listed twice", { removed: [memberNamed("g"), memberNamed("g")] }],
-    ["a is a member and was removed", { removed: [memberNamed("a")] }],
-  ])("is refused: %s", (problem, part) => {
-    expect(configurationProblem({ ...sound, ...part })).toBe(problem);
+    ["no voter", { voters: [] }],
+    ["duplicate node", { voters: ids("a", "b", "a") }],
+    ["duplicate node", { outgoing: ids("c", "b", "c") }],
+    ["duplicate node", { learners: ids("z", "z") }],
+    ["voting learner", { learners: ids("z", "a") }],
+    ["voting learner", { learners: ids("z", "c") }],
+    ["duplicate member", { members: [...sound.members, memberNamed("a")] }],
+    ["missing member", { voters: ids("a", "b", "x") }],
+    ["missing member", { outgoing: ids("b", "c", "x") }],
+    ["missing member", { learners: ids("z", "x") }],
+    ["member without a role", { members: [...sound.members, memberNamed("x")] }],
+    ["duplicate removal", { removed: [memberNamed("g"), memberNamed("g")] }],
+    ["removed member", { removed: [memberNamed("a")] }],
+  ])("is refused: %s", (name, part) => {
+    expect(configurationProblem({ ...sound, ...part })).toBeMessage(`configuration: ${name}`);
   });
 });

@@ -53,11 +53,11 @@ it("does what the token has the right to, command by command", async () => {
     .exec();
   expect(replies?.map(([error, reply]) => error?.message ?? reply)).toEqual([
     1,
-    'NOPERM the token shop may only count in keys that begin with "stock:" or "views:"',
+    expect.toBeMessage("may not count", "NOPERM", "shop", "stock:", "views:"),
     "1",
-    "NOPERM the token shop lacks the write permission",
+    expect.toBeMessage("may not write", "NOPERM", "shop"),
     1,
-    'NOPERM the token shop may only read keys that begin with "stock:"',
+    expect.toBeMessage("may not read", "NOPERM", "shop", "stock:"),
   ]);
   expect(await client.keys("stock:*")).toEqual(["stock:a"]);
   expect(await client.scan(0, "MATCH", "stock:*")).toEqual(["0", ["stock:a"]]);

@@ -73,7 +73,7 @@ describe.concurrent("without a leader", () => {
   it("gives up after 3 s, and says that nothing was changed", async () => {
     const { service, client } = await start();
     service.refusal = NO_LEADER;
-    expect(await client.ask(...INCR)).toBe("-CLUSTERDOWN No leader, nothing was changed\r\n");
+    expect(await client.ask(...INCR)).toBeMessage("no leader", "-CLUSTERDOWN");
     service.refusal = undefined;
     expect(await client.ask(...INCR)).toBe(":1\r\n");
   });
@@ -153,7 +153,7 @@ it.concurrent("carries out equal adds as far as they go", async () => {
 it.concurrent("says what may have counted in an error that no client sends again for", async () => {
   const { service, client } = await start();
   service.refusal = { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "lost", retryAfterMs: 0 };
-  expect(await client.ask(...INCR)).toBe("-UNKNOWNOUTCOME The command may or may not have been applied.\r\n");
+  expect(await client.ask(...INCR)).toBeMessage("unknown outcome", "-UNKNOWNOUTCOME");
 });
 
 it.concurrent("carries out no transaction if a watched counter has changed", async () => {
@@ -344,9 +344,7 @@ describe("much at once", () => {
     expect(counted).toEqual(Array.from({ length: counted.length }, (_, at) => `:${at + 1}\r\n`));
     const refused = replies.filter((reply) => !reply.startsWith(":"));
     expect(replies.indexOf(refused[0] ?? "")).toBeGreaterThanOrEqual(20_000);
-    expect(new Set(refused)).toEqual(
-      new Set(["-OVERLOADED Too many commands are waiting for a leader. Nothing was changed\r\n"]),
-    );
+    expect([...new Set(refused)]).toEqual([expect.toBeMessage("queue is full", "-OVERLOADED")]);
   });
 
   it("refuses what is too much for one entry, and carries out the most that is not", async () => {
@@ -354,13 +352,9 @@ describe("much at once", () => {
     const keys = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
     const pairs = (count: number) => keys(count).flatMap((key) => [key, "5"]);
     expect(await client.ask("MSET", ...pairs(9_999))).toBe("+OK\r\n");
-    expect(await client.ask("DEL", ...keys(10_001))).toBe(
-      "-ERR too much for one step: at most 10000 operations\r\n",
-    );
+    expect(await client.ask("DEL", ...keys(10_001))).toBeMessage("too many operations", "-ERR", 10_000);
     expect(await client.ask("DEL", ...keys(10_000))).toBe(":9999\r\n");
-    expect(await client.ask("MSETNX", ...pairs(1_001))).toMatch(
-      "an atomic command can change at most 1000 counters",
-    );
+    expect(await client.ask("MSETNX", ...pairs(1_001))).toBeMessage("too many keys", "-ERR", 1_000);
     expect(await client.ask("MSETNX", ...pairs(1_000))).toBe(":1\r\n");
     expect(await client.ask("MGET", ...keys(15_000))).toMatch(/^\*15000\r\n\$1\r\n5/);
     // Together they are more than an entry may hold.

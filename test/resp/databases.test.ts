@@ -134,7 +134,8 @@ it("closes the connection if it cannot tell whether a SELECT is valid", async ()
   service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "no leader", retryAfterMs: 1 };
   const server = await serveMemory({ service, access: new Authenticator(new MemoryService(), []) });
   onTestFinished(() => server.close(0));
-  expect(await pipeline(new RedisConnection(server.port), "SELECT 1", "INCR a", "PING")).toBe(
-    "-CLUSTERDOWN No leader, nothing was changed",
+  expect(await pipeline(new RedisConnection(server.port), "SELECT 1", "INCR a", "PING")).toBeMessage(
+    "databases are unknown",
+    "-CLUSTERDOWN",
   );
 });

@@ -24,7 +24,7 @@ it.each(COMMANDS)("%j takes a pattern of 1,024 bytes, and refuses a longer one",
   const pattern = (bytes: number): string => `*[${"a".repeat(bytes - 3)}]`;
   expect(await client.ask(...command, pattern(1_024))).toContain("$1\r\na\r\n");
   for (const bytes of [1_025, 60_000])
-    expect(await client.ask(...command, pattern(bytes))).toBe("-ERR a pattern has at most 1024 bytes\r\n");
+    expect(await client.ask(...command, pattern(bytes))).toBeMessage("long pattern", "-ERR", 1_024);
 });
 
 it.each(COMMANDS)("%j leaves matching to the scan worker, and reports its time limit", async (command) => {
@@ -32,7 +32,7 @@ it.each(COMMANDS)("%j leaves matching to the scan worker, and reports its time l
   service.insteadOfAnswers = { kind: "scan", rows: [{ key: "worker", value: 1n, revision: 1 }], more: false };
   expect(await client.ask(...command, "*[a-c]")).toContain("$6\r\nworker\r\n");
   service.insteadOfAnswers = { kind: "tooMuch", detail: "out of time" };
-  expect(await client.ask(...command, "*[a-c]")).toMatch(/^-ERR matching the pattern took too long/);
+  expect(await client.ask(...command, "*[a-c]")).toBeMessage("slow pattern", "-ERR");
 });
 
 it("waits for room in the queue of the scan worker", async () => {

@@ -63,8 +63,11 @@ it("says in one line which keys are allowed, whatever their letters", async () =
   const replies = [await client.reply(), await client.reply(), await client.reply()];
   client.socket.destroy();
   await port.close(0);
-  const refusal = 'the token shop may only count in keys that begin with "počet:"';
-  expect(Buffer.from(replies.join(""), "latin1").toString()).toBe(`+OK\r\n-NOPERM ${refusal}\r\n+PONG\r\n`);
+  expect(replies.map((reply) => Buffer.from(reply, "latin1").toString())).toEqual([
+    "+OK\r\n",
+    expect.toBeMessage("one prefix", "-NOPERM", "shop", "počet:"),
+    "+PONG\r\n",
+  ]);
 });
 
 function answered(text: string): Promise<string> {

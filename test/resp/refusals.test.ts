@@ -16,14 +16,14 @@ describe("the Redis port", () => {
     const {
       server: { port },
     } = await serveRestricted({ anonymous: EVERYTHING });
-    expect(await exchange(port, lines("HSET h f 1", "zadd z 1 m", "INCRBYFLOAT f 0.5", "SET s 0.5"))).toBe(
-      lines(
-        "-ERR unknown command 'HSET': only integer counters are stored, not hashes",
-        "-ERR unknown command 'zadd': only integer counters are stored, not sorted sets",
-        "-ERR unknown command 'INCRBYFLOAT': only integer counters are stored, not floats",
-        "-ERR value is not an integer or out of range: only integer counters are stored",
-      ),
-    );
+    const replies = await exchange(port, lines("HSET h f 1", "zadd z 1 m", "INCRBYFLOAT f 0.5", "SET s 0.5"));
+    expect(replies.split("\r\n")).toEqual([
+      expect.toBeMessage("other data type", "-ERR unknown command 'HSET'", "hashes"),
+      expect.toBeMessage("other data type", "-ERR unknown command 'zadd'", "sorted sets"),
+      expect.toBeMessage("other data type", "-ERR unknown command 'INCRBYFLOAT'", "floats"),
+      expect.toBeMessage("other value", "-ERR value is not an integer or out of range"),
+      "",
+    ]);
   });
 
   it("counts and explains a refused command inside a script, even if the script catches the error", async () => {
@@ -35,7 +35,7 @@ describe("the Redis port", () => {
       port,
       lines(`EVAL "return redis.pcall('ZADD','z',1,'m').err" 0`, "AUTH reader", "INFO refusals"),
     );
-    expect(replies).toContain("only integer counters are stored, not sorted sets");
+    expect(replies.split("\r\n")[1]).toBeMessage("other data type in a script", "sorted sets");
     expect(service.status().redisRefusals).toMatchObject([
       { kind: "unsupported_command", command: "zadd", count: 1 },
     ]);
@@ -65,6 +65,29 @@ describe("the Redis port", () => {
     expect(info).toMatch(/cmdstat_eval:calls=1,.*,failed_calls=1\r\n/);
     expect(info).toMatch(/cmdstat_incr:calls=3,.*,failed_calls=0\r\n/);
     expect(JSON.stringify(redactStatus(service.status()))).not.toContain("shop");
+  });
+
+  it.for([
+    [["MULTI", "INCR a", "SET s text", "EXEC"], [["non_integer_value", "exec"]]],
+    [["MULTI", "EVAL x 0", "EXEC"], [["failed_script", "exec"]]],
+    [["MULTI", "SET s text", "DISCARD", "MULTI", "EXEC"], []],
+    [["GETEX a EX soon"], []],
+    [["INCR a", "GETEX a EX soon"], [["non_integer_value", "getex"]]],
+    [["INCR a", "MULTI", "GETEX a EX soon", "EXEC"], [["non_integer_value", "exec"]]],
+  ] as const)("counts only the errors that %j gets", async ([commands, refusals]) => {
+    const { server, service } = await serveRestricted({ anonymous: EVERYTHING });
+    await exchange(server.port, lines(...commands));
+    await exchange(server.port, lines("AUTH reader", "INFO refusals"));
+    expect(service.status().redisRefusals?.map(({ kind, command }) => [kind, command]) ?? []).toEqual(
+      refusals,
+    );
+  });
+
+  it("counts a wrong number of arguments as a rejected call", async () => {
+    const { server } = await serveRestricted({ anonymous: EVERYTHING });
+    await exchange(server.port, lines("MSET a 1 b", "MSET a text"));
+    const info = await exchange(server.port, lines("AUTH reader", "INFO commandstats"));
+    expect(info).toMatch(/cmdstat_mset:calls=2,.*,rejected_calls=1,failed_calls=1\r\n/);
   });
 
   it("does not count the commands of a client that has not authenticated", async () => {
@@ -108,9 +131,7 @@ it("doctor names recent refusals with the client and the consequence", () => {
     {
       code: "redis-unsupported-command",
       severity: "warning",
-      what: expect.stringMatching(
-        /3 unsupported commands \(HSET\), most recently from shop.*admits every request/,
-      ),
+      what: expect.toBeMessage("finding for HSET", 3, "HSET", "shop"),
     },
   ]);
   expect(findings(900_000)).toEqual([]);

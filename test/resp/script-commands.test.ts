@@ -160,7 +160,7 @@ describe("the script cache", () => {
 
   it("refuses a script that is too large, and keeps the connection", async () => {
     const { pipeline } = await start();
-    const [text, refusal] = [" ".repeat(65_537), "-ERR a script may have at most 65536 bytes\r\n"];
+    const [text, refusal] = [" ".repeat(65_537), expect.toBeMessage("long script", "-ERR", 65_536)];
     expect(
       await pipeline(["EVAL", text, "0"], ["SCRIPT", "LOAD", text], ["EVAL", text.slice(1), "0", "x"]),
     ).toEqual([refusal, refusal, "+x\r\n"]);
@@ -184,13 +184,13 @@ describe("built-in scripts", () => {
       ["EVAL", TEXT, "0"],
       ["EXEC"],
     );
-    expect(replies[3]).toMatch(/^\*2\r\n\*2\r\n:1\r\n:\d+\r\n-ERR only the built-in scripts/);
+    expect(replies[3]).toBeMessage("script in MULTI", /^\*2\r\n\*2\r\n:1\r\n:\d+\r\n-ERR/);
   });
 
   it("are the only scripts that run at cluster version 3", async () => {
     const { pipeline, service, jobs } = await start();
     service.about = { clusterVersion: 3, upgradeAwaits: [service.id] };
-    const pending = expect.stringMatching(/^-UPGRADEPENDING Lua scripts need cluster version 4/);
+    const pending = expect.toBeMessage("scripts need an upgrade", "-UPGRADEPENDING", 4);
     expect(
       await pipeline(["EVALSHA", ADD, "1", "a", "1", "60"], ["EVAL", TEXT, "0"], ["SCRIPT", "LOAD", TEXT]),
     ).toEqual([expect.stringMatching(/^\*2\r\n:1\r\n/), pending, pending]);

@@ -216,7 +216,7 @@ it("runs in a thread, which starts again after it has died", async () => {
   await engine.close();
   const { changes, jobs } = await interrupted;
   expect([changes, jobs[1]]).toEqual([[], { kind: "deferred" }]);
-  expect(response(jobs[0])?.replies[0]).toMatch(/^-ERR The script engine failed/);
+  expect(response(jobs[0])?.replies[0]).toBeMessage("engine failed", "-ERR", /(?<=: ).*/s);
   expect(response((await run([job([INCR])], engine)).jobs[0])).toEqual({ replies: [":6\r\n"] });
 });
 

@@ -131,25 +131,25 @@ describe("the codec", () => {
   });
 
   it("refuses what is no list, what is not plain, and what is nested without end", () => {
-    expect(why(5)).toMatch(/not a list/);
-    expect(why({ kind: "raft" })).toMatch(/not plain/);
-    expect(why([2, new Date()])).toMatch(/not plain/);
+    expect(why(5)).toBeMessage("packet is not a list");
+    expect(why({ kind: "raft" })).toBeMessage("not plain");
+    expect(why([2, new Date()])).toBeMessage("not plain");
     const rich = new Packr({ useRecords: false, moreTypes: true });
     for (const value of [new Set([1]), /x/, new Error("x"), new Map([[1, 2]])]) {
       expect(decodePacket(rich.pack([2, value]))).toEqual({
         kind: "undecodable",
-        why: "a value that is not plain",
+        why: expect.toBeMessage("not plain"),
       });
     }
     expect(why([2, 5n])).not.toMatch(/decoded/);
     // A record definition, for which msgpackr would compile a function.
     expect(decodePacket(new Packr({ useRecords: true }).pack({ a: 1 })).kind).toBe("undecodable");
     const deep = Buffer.concat([Buffer.alloc(100_000, 0x91), Buffer.from([0])]);
-    expect(decodePacket(deep)).toEqual({ kind: "undecodable", why: "lists nested too deeply" });
+    expect(decodePacket(deep)).toEqual({ kind: "undecodable", why: expect.toBeMessage("too deep") });
     // A list that claims four thousand million elements.
     expect(decodePacket(Buffer.from([0xdd, 0xff, 0xff, 0xff, 0xff, 0]))).toEqual({
       kind: "undecodable",
-      why: "a value that ends early",
+      why: expect.toBeMessage("truncated value"),
     });
   });
 
@@ -183,7 +183,7 @@ describe("the codec", () => {
   });
 
   it("refuses a configuration without the removed nodes, which its hash covers", () => {
-    expect(why([5, [3, 1, 5, [["n1"], [], [], []], 0], true])).toMatch(/removed is not a list/);
+    expect(why([5, [3, 1, 5, [["n1"], [], [], []], 0], true])).toBeMessage("field is not a list", "removed");
   });
 
   it("tells a packet of a kind that is not known from one that is wrong", () => {

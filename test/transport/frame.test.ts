@@ -60,11 +60,9 @@ describe("the frame reader", () => {
 
   it("refuses a frame that is too long after its first four bytes, and an empty one", () => {
     const reader = new FrameReader(1000);
-    expect(read(reader, [Buffer.from([0, 0, 3, 0xe9])]).fault).toMatch(
-      /1001 bytes exceeds the limit of 1000/,
-    );
+    expect(read(reader, [Buffer.from([0, 0, 3, 0xe9])]).fault).toBeMessage("long frame", 1001, 1000);
     expect(read(new FrameReader(1000), [toFrame(Buffer.alloc(1000))]).fault).toBeUndefined();
-    expect(read(new FrameReader(1000), [Buffer.alloc(8)]).fault).toMatch(/without a payload/);
+    expect(read(new FrameReader(1000), [Buffer.alloc(8)]).fault).toBeMessage("empty frame");
   });
 
   it("allocates for what came, not for what is claimed", () => {

@@ -130,7 +130,7 @@ describe("garbage", () => {
       header.writeUInt32BE(length);
       peer.socket.write(header);
       await peer.end();
-      expect(b.heard.notices.at(-1)?.detail).toContain(`${length} bytes exceeds the limit of 4096`);
+      expect(b.heard.notices.at(-1)?.detail).toBeMessage("long frame", length, 4096);
     }
     for (const length of [FRAME_MAX + 1, 0xffffffff]) {
       const peer = await welcomed();
@@ -138,7 +138,7 @@ describe("garbage", () => {
       header.writeUInt32BE(length);
       peer.socket.write(header);
       await peer.end();
-      expect(b.heard.notices.at(-1)?.detail).toContain(`${length} bytes exceeds the limit of ${FRAME_MAX}`);
+      expect(b.heard.notices.at(-1)?.detail).toBeMessage("long frame on a link", length, FRAME_MAX);
     }
     await expectOthersUnaffected();
   });
@@ -214,7 +214,10 @@ describe("garbage", () => {
       if (packet === undefined) throw new Error("no packet was drawn");
       peer.socket.write(frame(encodePacket(packet)));
       await peer.end();
-      expect(b.heard.notices[0]?.detail).toContain(`a message from ${from} to ${to} on the link of n3`);
+      expect(b.heard.notices[0]?.detail).toBeMessage(
+        "misaddressed message",
+        ...[from, to].map((id) => new RegExp(`(?<=: .*)${id}`)),
+      );
     }
     expect(b.heard.packets).toEqual([]);
     await expectOthersUnaffected();

@@ -31,6 +31,15 @@ function hello(changes: Record<string, unknown> = {}): Record<string, unknown> {
   };
 }
 
+async function firstNotice(
+  { heard }: Awaited<ReturnType<World["open"]>>,
+  event: string,
+): Promise<string | undefined> {
+  const find = () => heard.notices.find((notice) => notice.event === event);
+  await until(() => find() !== undefined);
+  return find()?.detail;
+}
+
 describe("the handshake, from the outside", () => {
   it("welcomes whoever follows its description, and ignores fields that it does not know", async () => {
     world = await World.of("n1", "n2");
@@ -51,24 +60,40 @@ describe("the handshake, from the outside", () => {
     expect(b.heard.contacts).toEqual([{ peer: "n1", incarnation: incarnationOf("n1") }]);
   });
 
-  it.each<[HandshakeRefusal, Record<string, unknown>, RegExp]>([
-    ["version", { min: 98, max: 99 }, /versions 2 to 5, and n1 98 to 99/],
-    ["version", { min: 1, max: 1 }, /versions 2 to 5, and n1 1 to 1/],
-    ["cluster", { clusterId: "cluster-b" }, /cluster-b/],
-    ["unknownNode", { from: "n7" }, /does not know node n7/],
-    ["wrongNode", { to: "n3" }, /This is node n2/],
-    ["wrongNode", { toIncarnation: incarnationOf("before") }, /another|not the one that n1 knows/],
-    ["incarnation", { fromIncarnation: incarnationOf("other") }, /was wiped or replaced/],
-    ["malformed", { from: "N 1" }, /could not be parsed/],
-    ["malformed", { nonce: 5 }, /could not be parsed/],
-    ["malformed", { fromIncarnation: "1234" }, /could not be parsed/],
-    ["malformed", { keepaliveMs: 0 }, /could not be parsed/],
-    ["malformed", { min: 2, max: 1 }, /could not be parsed/],
-  ])("refuses with %s: %o", async (refusal, changes, detail) => {
+  it.each<[HandshakeRefusal, Record<string, unknown>, message: string, ...values: (string | number)[]]>([
+    ["version", { min: 98, max: 99 }, "version", 2, 5, 98, 99],
+    ["version", { min: 1, max: 1 }, "version", 2, 5, 1, 1],
+    ["cluster", { clusterId: "cluster-b" }, "cluster", "cluster-b"],
+    ["unknownNode", { from: "n7" }, "unknown node", "n7"],
+    ["wrongNode", { to: "n3" }, "wrong node", "n2"],
+    [
+      "wrongNode",
+      { toIncarnation: incarnationOf("before") },
+      "acceptor's incarnation",
+      incarnationOf("n2"),
+      incarnationOf("before"),
+    ],
+    [
+      "incarnation",
+      { fromIncarnation: incarnationOf("other") },
+      "dialler's incarnation",
+      incarnationOf("n1"),
+      incarnationOf("other"),
+    ],
+    ["malformed", { from: "N 1" }, "malformed"],
+    ["malformed", { nonce: 5 }, "malformed"],
+    ["malformed", { fromIncarnation: "1234" }, "malformed"],
+    ["malformed", { keepaliveMs: 0 }, "malformed"],
+    ["malformed", { min: 2, max: 1 }, "malformed"],
+  ])("refuses with %s: %o", async (refusal, changes, message, ...values) => {
     world = await World.of("n1", "n2");
     const b = await world.open("n2", { pins: { n1: incarnationOf("n1") } });
     const { peer, answer, proved } = await introduce(b.transport.port, hello(changes), SECRET);
-    expect(answer).toEqual({ kind: "refused", refusal, detail: expect.stringMatching(detail) });
+    expect(answer).toEqual({
+      kind: "refused",
+      refusal,
+      detail: expect.toBeMessage(`hello: ${message}`, ...values),
+    });
     expect(proved).toBe(true);
     await peer.end();
     expect(b.heard.contacts).toEqual([]);
@@ -154,9 +179,7 @@ describe("the handshake, from the outside", () => {
     await introduce(b.transport.port, hello(), "guess");
     gate.open();
     await peer.end();
-    await until(() =>
-      b.heard.notices.some((notice) => /unexpected data during the handshake/.test(notice.detail)),
-    );
+    expect(await firstNotice(b, "handshakeFailed")).toBeMessage("data before the welcome");
   });
 });
 
@@ -185,21 +208,22 @@ describe("the handshake, as the dialler", () => {
     expect(a.heard.contacts).toEqual([{ peer: "n2", incarnation: incarnationOf("n2") }]);
   });
 
-  it.each<[string, Record<string, unknown>, string, RegExp]>([
-    ["without the secret", welcome, "guess", /could not prove/],
-    ["of another node", { ...welcome, from: "n3" }, SECRET, /identifies itself as n3/],
+  it.each<[string, Record<string, unknown>, string, ...values: (string | number)[]]>([
+    ["without the secret", welcome, "guess"],
+    ["of another node", { ...welcome, from: "n3" }, SECRET, "n3"],
     [
       "of another incarnation",
       { ...welcome, incarnation: incarnationOf("x") },
       SECRET,
-      /was wiped or replaced/,
+      incarnationOf("n2"),
+      incarnationOf("x"),
     ],
-    ["in another version", { ...welcome, version: 4 }, SECRET, /version 4/],
-    ["that makes no sense", { kind: "welcome" }, SECRET, /could not be parsed/],
-  ])("gives up on a welcome %s", async (_title, fields, secret, why) => {
+    ["in another version", { ...welcome, version: 4 }, SECRET, 4],
+    ["that makes no sense", { kind: "welcome" }, SECRET],
+  ])("gives up on a welcome %s", async (title, fields, secret, ...values) => {
     acceptor = await RawAcceptor.open(sealedAnswer(secret, fields));
     const a = await dialAt(acceptor, { pins: { n2: incarnationOf("n2") } });
-    await until(() => a.heard.notices.some((notice) => why.test(notice.detail)));
+    expect(await firstNotice(a, "dialFailed")).toBeMessage(`welcome ${title}`, ...values);
     expect(a.heard.links).toEqual(["-n2"]);
     expect(a.heard.refusals).toEqual([]);
   });
@@ -234,7 +258,7 @@ describe("the handshake, as the dialler", () => {
     await acceptor.close();
     acceptor = await RawAcceptor.open(() => undefined, { min: "one" });
     const b = await dialAt(acceptor);
-    await until(() => b.heard.notices.some((notice) => /challenge could not be parsed/.test(notice.detail)));
+    expect(await firstNotice(b, "dialFailed")).toBeMessage("malformed challenge");
   });
 });
 

@@ -50,23 +50,27 @@ describe("a member that is asked", () => {
     expect(asked).toEqual([{ ...REQUEST, versions: VERSIONS }]);
   });
 
-  it.each<[string, Record<string, unknown>, RegExp]>([
-    ["version", { min: 7, max: 9 }, /versions 2 to 5, and n9 7 to 9/],
-    ["cluster", { clusterId: "cluster-b" }, /cluster cluster-a, and n9 wants to join cluster-b/],
-    ["malformed", { id: "N 9" }, /could not be parsed/],
-    ["malformed", { incarnation: 5 }, /could not be parsed/],
-    ["malformed", { ask: "voter" }, /could not be parsed/],
-    ["malformed", { nonce: undefined }, /could not be parsed/],
-    ["malformed", { clusterId: 5 }, /could not be parsed/],
-    ["malformed", { min: 0 }, /could not be parsed/],
-    ["malformed", { peer: "there" }, /"there" is not host:port/],
-    ["malformed", { peer: 5 }, /could not be parsed/],
-    ["malformed", { api: "javascript:alert(1)" }, /not a URL/],
-    ["malformed", { api: `http://${"x".repeat(2100)}` }, /not a URL/],
-  ])("refuses with %s: %o, and asks nobody", async (code, changes, detail) => {
+  it.each<[string, Record<string, unknown>, message: string, ...values: (string | number | RegExp)[]]>([
+    ["version", { min: 7, max: 9 }, "version", 2, 5, "n9", 7, 9],
+    ["cluster", { clusterId: "cluster-b" }, "cluster", "cluster-a", "n9", "cluster-b"],
+    ["malformed", { id: "N 9" }, "malformed"],
+    ["malformed", { incarnation: 5 }, "malformed"],
+    ["malformed", { ask: "voter" }, "malformed"],
+    ["malformed", { nonce: undefined }, "malformed"],
+    ["malformed", { clusterId: 5 }, "malformed"],
+    ["malformed", { min: 0 }, "malformed"],
+    ["malformed", { peer: "there" }, "peer address", "there"],
+    ["malformed", { peer: 5 }, "malformed"],
+    ["malformed", { api: "javascript:alert(1)" }, "URL", "javascript:alert(1)"],
+    ["malformed", { api: `http://${"x".repeat(2100)}` }, "URL", /http:\/\/x+/],
+  ])("refuses with %s: %o, and asks nobody", async (code, changes, message, ...values) => {
     const { node, asked } = await memberThat(world, MEMBER);
     const { peer, answer, proved } = await introduce(node.transport.port, rawRequest(changes), SECRET, JOIN);
-    expect(answer).toEqual({ kind: "refused", code, detail: expect.stringMatching(detail) });
+    expect(answer).toEqual({
+      kind: "refused",
+      code,
+      detail: expect.toBeMessage(`join request: ${message}`, ...values),
+    });
     expect(proved).toBe(true);
     await peer.end();
     expect(asked).toEqual([]);
@@ -117,7 +121,7 @@ describe("a member that is asked", () => {
     const mute = await world.open("n2", { peers: [] });
     expect(await ask([world.relay("n2").address])).toMatchObject({
       kind: "later",
-      detail: expect.stringMatching(/not a member of a cluster yet/),
+      detail: expect.toBeMessage("join: no handler"),
     });
     expect(mute.heard.notices).toEqual([]);
     const failing = await memberThat(world, () => Promise.reject(new Error("the disk is on fire")));
@@ -135,7 +139,7 @@ describe("a member that is asked", () => {
     );
     expect(await ask([slow.address])).toMatchObject({
       kind: "later",
-      detail: expect.stringMatching(/not processed/),
+      detail: expect.toBeMessage("join: slow handler"),
     });
     gate.open();
   });
@@ -148,7 +152,10 @@ describe("a member that is asked", () => {
     });
     const crowd = Array.from({ length: 16 }, () => ask([address]));
     await until(() => asked.length === 16);
-    expect(await ask([address])).toMatchObject({ kind: "later", detail: expect.stringMatching(/Too many/) });
+    expect(await ask([address])).toMatchObject({
+      kind: "later",
+      detail: expect.toBeMessage("join: too many"),
+    });
     gate.open();
     expect(await Promise.all(crowd)).toEqual(Array(16).fill(MEMBER));
     expect(await ask([address])).toEqual(MEMBER);
@@ -165,7 +172,7 @@ describe("a member that is asked", () => {
     const huge = await memberThat(world, many(5000), "n2");
     expect(await ask([huge.address])).toMatchObject({
       kind: "later",
-      detail: expect.stringMatching(/too long/),
+      detail: expect.toBeMessage("join: long reply"),
     });
     expect(huge.node.heard.notices.map(({ event }) => event)).toEqual(["joinFailed"]);
   });
@@ -185,28 +192,24 @@ describe("a member that is asked", () => {
 });
 
 describe("an answer", () => {
-  it.each<[string, Record<string, unknown>, RegExp]>([
-    ["of no known kind", { kind: "welcome" }, /could not be parsed/],
-    ["without its members", { kind: "member", clusterId: "cluster-a" }, /could not be parsed/],
-    [
-      "with a member that is none",
-      { ...MEMBER, members: [{ ...member("n9"), id: "?" }] },
-      /could not be parsed/,
-    ],
-    ["that does not name the node", { ...MEMBER, members: [member("n1")] }, /does not include n9/],
+  it.each<[string, Record<string, unknown>, message: string]>([
+    ["of no known kind", { kind: "welcome" }, "malformed"],
+    ["without its members", { kind: "member", clusterId: "cluster-a" }, "malformed"],
+    ["with a member that is none", { ...MEMBER, members: [{ ...member("n9"), id: "?" }] }, "malformed"],
+    ["that does not name the node", { ...MEMBER, members: [member("n1")] }, "omits the node"],
     [
       "that names its earlier life",
       { ...MEMBER, members: [{ ...member("n9"), incarnation: incarnationOf("x") }] },
-      /does not include n9/,
+      "omits the node",
     ],
-    ["for another cluster", { ...MEMBER, clusterId: "cluster-b" }, /answered for cluster cluster-b/],
-    ["with a way to nowhere", { kind: "redirect", peer: "nowhere" }, /could not be parsed/],
-    ["that may never be asked again", { kind: "later", detail: "x", retryMs: "soon" }, /could not be parsed/],
-  ])("%s counts for nothing", async (_title, fields, why) => {
+    ["for another cluster", { ...MEMBER, clusterId: "cluster-b" }, "other cluster"],
+    ["with a way to nowhere", { kind: "redirect", peer: "nowhere" }, "malformed"],
+    ["that may never be asked again", { kind: "later", detail: "x", retryMs: "soon" }, "malformed"],
+  ])("%s counts for nothing", async (_title, fields, message) => {
     const raw = await someoneThat(sealedAnswer(SECRET, fields, JOIN));
     const request = { ...REQUEST, clusterId: "cluster-a" };
     const outcome = await ask([`127.0.0.1:${raw.port}`], { request });
-    expect(outcome).toEqual({ kind: "unreachable", detail: expect.stringMatching(why) });
+    expect(outcome).toEqual({ kind: "unreachable", detail: expect.toBeMessage(`join reply: ${message}`) });
   });
 
   it("without proof counts for nothing, whatever it says", async () => {
@@ -216,7 +219,7 @@ describe("an answer", () => {
     ] as const) {
       const raw = await someoneThat(sealedAnswer(secret, { ...fields }, JOIN));
       const outcome = await ask([`127.0.0.1:${raw.port}`]);
-      expect(outcome).toEqual({ kind: "unreachable", detail: expect.stringMatching(/could not prove/) });
+      expect(outcome).toEqual({ kind: "unreachable", detail: expect.toBeMessage("join reply: no proof") });
     }
     // Right for a link is wrong here.
     const link = await someoneThat(sealedAnswer(SECRET, { ...MEMBER }, LINK));
@@ -241,14 +244,14 @@ describe("an answer", () => {
     const silent = await someoneThat(() => undefined);
     expect(await ask([`127.0.0.1:${silent.port}`], short)).toMatchObject({
       kind: "unreachable",
-      detail: expect.stringMatching(/longer than 501 ms/),
+      detail: expect.toBeMessage("join reply: late", 501),
     });
     const endless = await someoneThat(() => undefined);
     const asking = ask([`127.0.0.1:${endless.port}`]);
     await until(() => endless.hellos.length === 1);
     endless.peers[0]?.socket.write(Buffer.from([0, 4, 0, 1]));
     expect(await asking).toMatchObject({
-      detail: expect.stringMatching(/262145 bytes exceeds the limit of 262144/),
+      detail: expect.toBeMessage("join reply: long frame", 262_145, 262_144),
     });
   });
 

@@ -57,7 +57,7 @@ describe("asking to join", () => {
     const two = await memberThat(world, { kind: "redirect", peer: one.address }, "n2");
     expect(await ask([one.address])).toEqual({
       kind: "unreachable",
-      detail: "The members redirect to each other.",
+      detail: expect.toBeMessage("join: redirect loop"),
     });
     expect([one.asked.length, two.asked.length]).toEqual([1, 1]);
   });
@@ -67,9 +67,7 @@ describe("asking to join", () => {
     const outcome = await ask(["127.0.0.1:1", stranger.address]);
     expect(outcome).toEqual({
       kind: "unreachable",
-      detail: expect.stringMatching(
-        /^127\.0\.0\.1:1: .*ECONNREFUSED.*\. 127\.0\.0\.1:\d+: it has a different secret\.$/,
-      ),
+      detail: expect.toBeMessage("join: all addresses fail", "127.0.0.1:1", "ECONNREFUSED", stranger.address),
     });
     expect(stranger.asked).toEqual([]);
     expect(stranger.node.heard.notices.map(({ event }) => event)).toEqual(["strangerRefused"]);
@@ -85,46 +83,44 @@ describe("asking to join", () => {
     const asking = ask([address, world.relay("n2").address], { signal: stop.signal });
     await until(() => asked.length === 1);
     stop.abort();
-    expect(await asking).toMatchObject({ kind: "unreachable", detail: expect.stringMatching(/canceled it/) });
+    expect(await asking).toMatchObject({
+      kind: "unreachable",
+      detail: expect.toBeMessage("join: canceled", address),
+    });
     expect(await ask([address], { signal: stop.signal })).toMatchObject({ kind: "unreachable" });
     expect(asked).toHaveLength(1);
     gate.open();
   });
 
-  it.each<[string, Partial<AskToJoinOptions>, string, RegExp]>([
-    ["no address", { addresses: [] }, "invalidOptions", /at least one member/],
-    ["an address that is none", { addresses: ["there"] }, "invalidOptions", /"there", is not host:port/],
+  it.each<[string, Partial<AskToJoinOptions>, code: string, ...values: (string | RegExp)[]]>([
+    ["no address", { addresses: [] }, "invalidOptions"],
+    ["an address that is none", { addresses: ["there"] }, "invalidOptions", "there"],
     [
       "a member elsewhere and no secret",
       { secret: "", addresses: ["10.0.0.7:4100"] },
       "secretRequired",
-      /"10\.0\.0\.7"/,
+      "10.0.0.7",
     ],
     [
       "a peer address elsewhere and no secret",
       { secret: "", request: { ...REQUEST, peer: "10.0.0.9:4100" } },
       "secretRequired",
-      /"10\.0\.0\.9"/,
+      "10.0.0.9",
     ],
-    ["a peer address that is none", { request: { ...REQUEST, peer: "x" } }, "invalidOptions", /n9, "x"/],
-    ["an API that is none", { request: { ...REQUEST, api: "ftp://x" } }, "invalidOptions", /ftp:\/\/x/],
-    [
-      "an incarnation that is none",
-      { request: { ...REQUEST, incarnation: "1" } },
-      "invalidOptions",
-      /32 hex/,
-    ],
+    ["a peer address that is none", { request: { ...REQUEST, peer: "x" } }, "invalidOptions", "n9", "x"],
+    ["an API that is none", { request: { ...REQUEST, api: "ftp://x" } }, "invalidOptions", "ftp://x"],
+    ["an incarnation that is none", { request: { ...REQUEST, incarnation: "1" } }, "invalidOptions"],
     [
       "more than a frame holds",
       { request: { ...REQUEST, api: `http://x/${"y".repeat(2000)}`, clusterId: "z".repeat(2000) } },
       "invalidOptions",
-      /too long/,
+      /\d{4}/,
     ],
-    ["a setting out of range", { settings: { joinMsMax: 0 } }, "invalidOptions", /joinMsMax/],
-  ])("refuses %s with a sentence", async (_title, changes, code, sentence) => {
+    ["a setting out of range", { settings: { joinMsMax: 0 } }, "invalidOptions", "joinMsMax"],
+  ])("refuses %s with a sentence", async (title, changes, code, ...values) => {
     const refusal = await ask(["127.0.0.1:1"], changes).catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(TransportError);
-    expect(refusal).toMatchObject({ code, message: expect.stringMatching(sentence) });
+    expect(refusal).toMatchObject({ code, message: expect.toBeMessage(`join with ${title}`, ...values) });
   });
 
   it("needs no secret on this machine, and is not sent away from it without one", async () => {
@@ -134,7 +130,7 @@ describe("asking to join", () => {
     const away = await memberThat(world, { kind: "redirect", peer: "10.0.0.7:4100" }, "n2", open);
     expect(await ask([away.address], open)).toEqual({
       kind: "unreachable",
-      detail: `${away.address} points to "10.0.0.7:4100", which is not a loopback address, and the cluster has no secret.`,
+      detail: expect.toBeMessage("join: redirect off loopback", away.address, "10.0.0.7:4100"),
     });
     const outside = rawRequest({ peer: "10.0.0.9:4100" });
     const { answer } = await introduce(world.relay("n1").port, outside, "", JOIN);

@@ -42,9 +42,7 @@ describe("opening a transport", () => {
     const exposed = { id: nodeId("n2"), address: "10.0.0.7:4100", incarnation: undefined };
     const [code, message] = await refusalOf({ secret: "", peers: [exposed] });
     expect(code).toBe("secretRequired");
-    expect(message).toMatch(
-      /^A cluster secret is required, because "10\.0\.0\.7" is not a loopback address: .*\.$/,
-    );
+    expect(message).toBeMessage("secret is required", "10.0.0.7");
     expect((await refusalOf({ secret: "", listen: { host: "0.0.0.0", port: 0 } }))[0]).toBe("secretRequired");
     expect((await refusalOf({ secret: "", listen: { host: "", port: 0 } }))[0]).toBe("secretRequired");
     const self = { id: nodeId("n1"), incarnation: "1".repeat(32), address: "10.0.0.7:4100" };
@@ -53,36 +51,36 @@ describe("opening a transport", () => {
     expect((await refusalOf({ secret: "" }))[0]).toBe("opened");
   });
 
-  it.each<[string, Partial<TransportOptions>, RegExp]>([
-    ["an empty cluster id", { clusterId: "" }, /cluster id/],
-    ["an incarnation that is none", { self: { id: nodeId("n1"), incarnation: "x" } }, /32 hex digits/],
+  it.each<[string, Partial<TransportOptions>, ...values: string[]]>([
+    ["an empty cluster id", { clusterId: "" }],
+    ["an incarnation that is none", { self: { id: nodeId("n1"), incarnation: "x" } }],
     [
       "an own address that is none",
       { self: { id: nodeId("n1"), incarnation: "1".repeat(32), address: "here" } },
-      /this node, "here"/,
+      "here",
     ],
     [
       "an address without a port",
       { peers: [{ id: nodeId("n2"), address: "there", incarnation: undefined }] },
-      /host:port/,
+      "there",
     ],
     [
       "a peer with the own id",
       { peers: [{ id: nodeId("n1"), address: "127.0.0.1:1", incarnation: undefined }] },
-      /twice/,
+      "n1",
     ],
     [
       "a peer's incarnation that is none",
       { peers: [{ id: nodeId("n2"), address: "127.0.0.1:1", incarnation: "z" }] },
-      /n2/,
+      "n2",
     ],
-    ["a ceiling below its floor", { settings: { reconnectMsMin: 10, reconnectMsMax: 9 } }, /reconnectMsMax/],
-    ["a setting that is not positive", { settings: { keepaliveMs: 0 } }, /keepaliveMs/],
-    ["a port beyond all ports", { listen: { host: "127.0.0.1", port: 70_000 } }, /not a port/],
-  ])("refuses %s with a sentence", async (_title, changes, sentence) => {
+    ["a ceiling below its floor", { settings: { reconnectMsMin: 10, reconnectMsMax: 9 } }, "reconnectMsMax"],
+    ["a setting that is not positive", { settings: { keepaliveMs: 0 } }, "keepaliveMs"],
+    ["a port beyond all ports", { listen: { host: "127.0.0.1", port: 70_000 } }, "70000"],
+  ])("refuses %s with a sentence", async (title, changes, ...values) => {
     const [code, message] = await refusalOf(changes);
     expect(code).toBe("invalidOptions");
-    expect(message).toMatch(sentence);
+    expect(message).toBeMessage(`open with ${title}`, ...values);
     expect(message).toMatch(/^[A-Z"0-9].*\.$/);
   });
 
@@ -92,10 +90,7 @@ describe("opening a transport", () => {
     const address = server.address();
     const port = typeof address === "object" && address !== null ? address.port : 0;
     const refusal = await refusalOf({ listen: { host: "127.0.0.1", port } });
-    expect(refusal).toEqual([
-      "addressInUse",
-      `Cannot listen for peers on 127.0.0.1:${port}: it is in use by another process.`,
-    ]);
+    expect(refusal).toEqual(["addressInUse", expect.toBeMessage("port in use", port)]);
     await new Promise((resolve) => server.close(resolve));
     expect((await refusalOf({ listen: { host: "192.0.2.1", port: 0 } }))[0]).toBe("cannotListen");
   });

@@ -144,9 +144,7 @@ describe("changing the peers", () => {
     a.transport.setPeers([{ id: nodeId("n7"), address: "nowhere", incarnation: undefined }], []);
     expect(JSON.stringify(a.heard)).toBe(said);
     await until(() => a.heard.links.at(-1) === "-n2");
-    expect(noticesOf(a, "badPeer")).toEqual([
-      'n7 cannot be contacted: its address "nowhere" is not host:port.',
-    ]);
+    expect(noticesOf(a, "badPeer")).toEqual([expect.toBeMessage("malformed peer address", "n7", "nowhere")]);
   });
 
   it("passes over itself, a second mention, and an address that needs a secret that is not there", async () => {
@@ -158,9 +156,7 @@ describe("changing the peers", () => {
     a.transport.setPeers(list, []);
     a.transport.setPeers(list, []);
     await until(() => isUp(a, "n2") && isUp(b, "n1"));
-    const sentence =
-      'n3 cannot be contacted: its address "10.0.0.7:4100" is not a loopback address, and the cluster has no secret.';
-    expect(noticesOf(a, "badPeer")).toEqual([sentence]);
+    expect(noticesOf(a, "badPeer")).toEqual([expect.toBeMessage("peer off loopback", "n3", "10.0.0.7:4100")]);
   });
 
   it("makes room for the connections of new peers, and takes it back", async () => {
@@ -207,7 +203,7 @@ describe("the incarnation of a peer", () => {
     for (let time = 0; time < 2; time++) a.transport.setPeers([world.peer("n2", incarnationOf("other"))], []);
     await until(() => noticesOf(a, "badPeer").length > 0);
     expect(noticesOf(a, "badPeer")).toEqual([
-      expect.stringMatching(/^n2 is known with incarnation .* was wiped or replaced\.$/),
+      expect.toBeMessage("peer has another incarnation", "n2", incarnationOf("n2"), /[0-9a-f]{32}/),
     ]);
     await expectPacketFrom(a, b, 1);
     await expectPacketFrom(b, a, 2);
@@ -252,12 +248,12 @@ describe("a node that was removed", () => {
     await until(() => b.heard.refusals.length > 0);
     expect(a.transport.dropped().size).toBe(0);
     expect(b.heard.refusals).toEqual([
-      { peer: "n1", refusal: "removed", detail: "n2 was removed from cluster cluster-a." },
+      { peer: "n1", refusal: "removed", detail: expect.toBeMessage("hello: removed", "n2", "cluster-a") },
     ]);
     const attempts = world.relay("n1").recorded.length;
     await until(() => world.relay("n1").recorded.length > attempts + 3);
     expect(b.heard.refusals).toHaveLength(1);
-    expect(noticesOf(a, "handshakeRefused")).toEqual(["removed: n2 was removed from cluster cluster-a."]);
+    expect(noticesOf(a, "handshakeRefused")).toEqual([`removed: ${b.heard.refusals[0]?.detail}`]);
     expect(a.heard.links.at(-1)).toBe("-n2");
   });
 

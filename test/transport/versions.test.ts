@@ -81,8 +81,7 @@ describe("a peer one version newer", () => {
       {
         event: "unknownPacket",
         remote: expect.anything(),
-        detail:
-          "n3 uses a newer protocol version, so part of a message was ignored: packet: no kind has the number 99.",
+        detail: expect.toBeMessage("unknown packet", "n3", 99),
       },
     ]);
     expect(peer.closed).toBe(false);
@@ -154,7 +153,7 @@ describe("a cluster that has got a new version", () => {
     expect(old.heard.refusals[0]).toEqual({
       peer: "n1",
       refusal: "version",
-      detail: "n1 supports protocol versions 3 to 3, and n2 2 to 2.",
+      detail: expect.toBeMessage("hello: version of the cluster", 3, 3, 2, 2),
     });
     expect([isUp(a, "n2"), isUp(a, "n3"), isUp(current, "n1")]).toEqual([false, true, true]);
   });

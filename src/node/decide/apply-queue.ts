@@ -15,13 +15,11 @@ import type { Entry } from "../../raft/index.ts";
 const IN_FLIGHT_MAX = 2;
 
 export class ApplyQueue {
-  /** The batches in flight, oldest first, each with the indexes of its command entries. */
   readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
   /** Whether a tick has passed since the last batch was handed to the state machine. */
   #due = true;
 
-  /** @param applied - the state machine's applied index at startup. */
   constructor(applied: number) {
     this.#handedOut = applied;
   }
@@ -43,7 +41,6 @@ export class ApplyQueue {
     return this.#inFlight.length < IN_FLIGHT_MAX && (awaited || this.#due);
   }
 
-  /** Records that the state machine will apply these committed entries as one batch. */
   handOut(entries: readonly Entry[], nowMs: number): void {
     const last = entries.at(-1);
     if (last === undefined) return;
@@ -51,7 +48,6 @@ export class ApplyQueue {
     this.#push(last.index, commands, nowMs);
   }
 
-  /** Records that the state machine will restore a snapshot at index `last`. */
   beginRestore(last: number, nowMs: number): void {
     this.#push(last, [], nowMs);
   }

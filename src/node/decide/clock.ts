@@ -33,7 +33,6 @@ export class ClusterClock {
   #applied = { time: 0, atMs: 0 };
   #resets: number | undefined;
 
-  /** Records the current wall clock of a node, which may be this node. */
   record(id: NodeId, clockMs: number, nowMs: number): void {
     this.#clocks.set(id, { aheadMs: clockMs - nowMs, atMs: nowMs });
   }

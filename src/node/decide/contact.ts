@@ -23,7 +23,6 @@ export class Contact {
   /** The pending attempt to get a read index after a pause. */
   #probe: { readonly id: ReadId; readonly atMs: number } | undefined;
 
-  /** The highest commit index that a leader has reported. */
   get leaderCommit(): number {
     return this.#leaderCommit;
   }
@@ -58,7 +57,6 @@ export class Contact {
     if (!this.#isAfterPause) this.#contactMs.set(peer, nowMs);
   }
 
-  /** Records that the leader has committed up to `commit`, while this node has applied up to `applied`. */
   leaderCommitted(commit: number, nowMs: number, applied: number): void {
     this.#leaderCommit = Math.max(this.#leaderCommit, commit);
     if (this.#isAfterPause) return;

@@ -24,12 +24,10 @@ export class DivergenceCheck {
     return this.#alarm;
   }
 
-  /** Whether this node's state is known to be wrong. */
   get diverged(): boolean {
     return this.#diverged;
   }
 
-  /** Queues a digest of this node's state to be sent to all peers. */
   broadcast(digest: StateDigest): void {
     this.#digests.push(digest);
   }
@@ -69,8 +67,8 @@ export class DivergenceCheck {
 }
 
 /**
- * State digests (hashes) are kept for this many log indexes. A peer that lags further behind is compared once it
- * reports a digest for a more recent index.
+ * Digests are kept for this many log indexes. A peer that lags further behind is compared once it reports a digest for
+ * a more recent index.
  */
 const KEPT = 32;
 
@@ -80,7 +78,6 @@ type DigestVerdict =
   | {
       readonly kind: "differ";
       readonly ownIsWrong: boolean;
-      /** The members whose digests differ from this node's. */
       readonly others: readonly NodeId[];
       readonly text: string;
       /**
@@ -98,7 +95,6 @@ export class DigestWatch {
     this.#self = self;
   }
 
-  /** Records a digest of this node or a peer, and compares all digests for the same index. */
   add(from: NodeId, { index, digest }: StateDigest, configuration: Configuration): DigestVerdict {
     let at = this.#seen.get(index);
     if (at === undefined) {

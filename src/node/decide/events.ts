@@ -1,5 +1,3 @@
-/** The interface of the reducer: its input (`NodeEvent`), its output (`Effects`), and its settings. */
-
 import { LEADER_WAIT_MS } from "../../base/index.ts";
 import type { Bundle, BundleTag } from "../../counter/index.ts";
 import type {
@@ -57,7 +55,6 @@ export interface ScriptWrite {
 }
 
 export type NodeEvent =
-  /** One tick of the election clock passed. */
   | { readonly kind: "tick" }
   /** The process has not run for a while, so the messages that follow may be old. */
   | { readonly kind: "resumed" }
@@ -84,7 +81,6 @@ export type NodeEvent =
   | { readonly kind: "clock"; readonly from: NodeId; readonly clockMs: number }
   /** A measurement of this node's disk; undefined if it failed. */
   | { readonly kind: "diskSpace"; readonly space: StoreSpace | undefined }
-  /** A peer reports how much room its disk has. */
   | { readonly kind: "diskLevel"; readonly from: NodeId; readonly level: DiskLevel }
   /** The log write with this sequence number, and all earlier ones, are durable. */
   | { readonly kind: "persisted"; readonly seq: number }
@@ -128,12 +124,11 @@ export type NodeEvent =
   /** The node is about to stop, so it should transfer leadership and accept no more writes. */
   | { readonly kind: "stop" };
 
-/** The result of a finished request. */
 export type Response =
   | {
       readonly kind: "write";
       readonly id: RequestId;
-      /** The number of commands in the bundle (batch of writes) that this response answers. */
+      /** The number of commands in the bundle. */
       readonly commands: number;
       readonly result: BundleResult;
       /**
@@ -169,7 +164,7 @@ export interface Effects {
   /** Run these queries after all earlier applies, then report `queried`. */
   readonly queries: readonly { readonly ticket: number; readonly queries: readonly Query[] }[];
   readonly responses: readonly Response[];
-  /** Send these state digests (hashes) to every peer, so that the replicas can be compared. */
+  /** Send these digests to every peer, so that the replicas can be compared. */
   readonly digests: readonly StateDigest[];
   /** Take a snapshot, then report `snapshotTaken`. This flag is never set while another snapshot is in progress. */
   readonly takeSnapshot: boolean;
@@ -183,11 +178,9 @@ export interface Effects {
 /** A state transition, reported to the log, the metrics and the simulator's checkers. */
 export type NodeTrace =
   | TraceEvent
-  /** The leader has proposed a group of commands as one entry. */
   | { readonly kind: "entry"; readonly commands: number; readonly bytes: number }
   /** This leader is removing a member that has been silent for `silentMs`. */
   | { readonly kind: "autoremove"; readonly peer: NodeId; readonly silentMs: number }
-  /** The level of this node's disk has changed. */
   | ({ readonly kind: "diskLevel" } & DiskSpace)
   | { readonly kind: "alarm"; readonly text: string };
 

@@ -37,7 +37,6 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
   readonly #sender: number;
   /** The attempts by sequence number, oldest first. They all belong to the same term. */
   readonly #attempts: Map<number, Attempt<Write>> = new Map();
-  /** The peers whose request connection is up. */
   readonly #connected: Set<NodeId> = new Set();
   #outbox: Forward[] = [];
   #seq = 0;
@@ -54,7 +53,6 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
     return this.#attempts.size === 0;
   }
 
-  /** The term of the pending attempts; undefined if there are none. */
   get term(): Term | undefined {
     return this.#attempts.values().next().value?.origin.term;
   }

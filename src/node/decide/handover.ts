@@ -12,7 +12,6 @@ import { Backoff, type NodeId, type Raft } from "../../raft/index.ts";
 export interface Fitness {
   /** Whether the node is stopping or its state has diverged. Either condition lasts until the process exits. */
   readonly mustLeave: boolean;
-  /** How long the oldest pending apply has been waiting, in ms. */
   readonly applyWaitMs: number;
   /** The voters that should lead instead, because this leader lacks the disk space that a majority has. */
   readonly successorsWithSpace: readonly NodeId[];

@@ -24,12 +24,10 @@ import type {
   MembershipRequest,
 } from "../../service/index.ts";
 
-/** A configuration change, either requested by a client or initiated by the leader. */
 export type Change =
   | MembershipRequest
   | { readonly kind: "raise"; readonly version: number; readonly databases?: true };
 
-/** The cluster as its leader sees it. */
 export interface LeaderView {
   /** The current configuration, which may be uncommitted. */
   readonly configuration: Configuration;
@@ -122,7 +120,6 @@ export function isSatisfied(configuration: Configuration, request: Change): bool
   }
 }
 
-/** Whether two member records have the same ID, incarnation (data directory ID) and addresses. */
 export function isSameMember(a: Member, b: Member): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.peer === b.peer && a.api === b.api;
 }

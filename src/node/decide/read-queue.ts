@@ -41,17 +41,14 @@ interface NewRead {
   readonly accessVersion?: AccessVersion;
 }
 
-/** Queries that may run now. `ticket` is a number that the state machine returns with their results. */
+/** Queries that may run now. The state machine returns `ticket` with their results. */
 interface QueryTicket {
   readonly ticket: number;
   readonly queries: readonly Query[];
 }
 
-/** The information about the node that reads need when they are served. */
 interface NodeState {
-  /** Returns the maximum age of the node's state. */
   readonly ageMs: () => number | undefined;
-  /** Returns the cluster time, if the node knows it. */
   readonly time: () => number | undefined;
   /** Returns whether the state that serves the reads may have stricter access rules than this version. */
   readonly isOutdated: (version: AccessVersion) => boolean;
@@ -73,7 +70,6 @@ const CLOCK_SKEW: NodeRefusal = {
   retryAfterMs: 1_000,
 };
 
-/** The applied and commit indexes of this node. */
 type LogPosition = Pick<Raft, "applied" | "committed">;
 
 export class ReadQueue {
@@ -85,7 +81,7 @@ export class ReadQueue {
   #confirmed: { readonly index: number; readonly reads: readonly WaitingRead[] }[] = [];
   /** Reads that can be served from the current state. */
   #ready: WaitingRead[] = [];
-  /** Reads that have been handed to the state machine, by the ticket number of their batch. */
+  /** Reads that have been handed to the state machine, by ticket. */
   readonly #querying: Map<number, readonly WaitingRead[]> = new Map();
   #responses: Response[] = [];
   #attempts = 0;
@@ -144,7 +140,6 @@ export class ReadQueue {
     else this.#confirmed.push({ index: minIndex, reads: [read] });
   }
 
-  /** Responds to a read without adding it to the queue. */
   refuse(id: RequestId, query: Query, result: ReadResult): void {
     this.#responses.push({ kind: "read", id, reads: requestCount(query), result });
   }
@@ -186,8 +181,8 @@ export class ReadQueue {
   }
 
   /**
-   * Returns the queries that may run once the log is applied up to `handedOut`. The queries form one batch with one
-   * ticket number, except that each scan is a separate batch, because scans are slow.
+   * Returns the queries that may run once the log is applied up to `handedOut`. They share one ticket, except that each
+   * scan gets its own, because scans are slow.
    */
   takeQueries(handedOut: number, node: NodeState): readonly QueryTicket[] {
     if (this.#confirmed.length > 0) {
@@ -231,7 +226,6 @@ export class ReadQueue {
     return { ticket, queries: reads.map((read) => read.query) };
   }
 
-  /** Responds to the batch of reads numbered `ticket` with the state machine's results. */
   queried(ticket: number, { answers, index, term }: QueryAnswers): void {
     const reads = this.#querying.get(ticket);
     assert(reads !== undefined, "reads: each ticket gets its results once");
@@ -262,7 +256,6 @@ export class ReadQueue {
       .filter(({ reads }) => reads.length > 0);
   }
 
-  /** Refuses all reads. Results that the state machine returns for them later are ignored. */
   refuseAll(refusal: NodeRefusal): void {
     for (const reads of this.#all()) for (const read of reads) this.#respond(read, refusal);
   }

@@ -71,7 +71,6 @@ const NO_LEADER = noLeader(0);
 export interface Lag {
   /** The number of entries that the leader has committed and this node has not applied. */
   readonly entries: number;
-  /** See {@link NodeReducer.ageMs}. */
   readonly ageMs: number | undefined;
   /** Whether the lag is so large that linearizable reads are slow or time out. */
   readonly isBehind: boolean;
@@ -84,7 +83,6 @@ export interface ReducerOptions {
   readonly periodAt: PeriodAt;
   /** Identifies this process in the writes that it forwards. It must be a new random number at each start. */
   readonly senderId: number;
-  /** See {@link Versions.isNewCluster}. */
   readonly isNewCluster?: boolean;
 }
 
@@ -115,7 +113,6 @@ export class NodeReducer {
   #nextExpiry: number | undefined;
   #proposedMs = 0;
   #leader: NodeId | undefined;
-  /** When `#leader` last changed. */
   #leaderSinceMs = 0;
   #stopping = false;
   /** False after a read index request has failed, so that it is retried at the next tick instead of immediately. */
@@ -297,7 +294,6 @@ export class NodeReducer {
     return this.#raft.status();
   }
 
-  /** Returns the entry at an index, or undefined if it is not in the log. */
   entry(at: number): Entry | undefined {
     return this.#raft.entry(index(at));
   }
@@ -337,12 +333,10 @@ export class NodeReducer {
     return this.#disk.leaderLevel !== "ok";
   }
 
-  /** See {@link DiskGuard.dropsEntries}. */
   get dropsEntries(): boolean {
     return this.#disk.dropsEntries;
   }
 
-  /** Whether this node's disk has room to receive and install a snapshot of this size. */
   hasRoomForSnapshot(bytes: number): boolean {
     return this.#disk.hasRoomForSnapshot(bytes);
   }
@@ -356,7 +350,6 @@ export class NodeReducer {
     return this.#versions.isNewCluster;
   }
 
-  /** The cluster version of the committed configuration. */
   get clusterVersion(): number {
     return versionOf(this.committedConfiguration);
   }
@@ -389,7 +382,6 @@ export class NodeReducer {
     return this.#clusterChanges.plan(request);
   }
 
-  /** A sentence that describes how the replicas differ; undefined if no difference is known. */
   get alarm(): string | undefined {
     return this.#divergence.alarm;
   }
@@ -400,12 +392,10 @@ export class NodeReducer {
     return aheadMs === undefined ? undefined : Math.round(aheadMs);
   }
 
-  /** See {@link ClusterClock.excessMs}. */
   clusterTimeAheadMs(nowMs: number): number {
     return this.#clock.excessMs(allVoters(this.configuration), nowMs);
   }
 
-  /** Whether this node's state is known to be wrong. */
   get diverged(): boolean {
     return this.#divergence.diverged;
   }
@@ -419,7 +409,6 @@ export class NodeReducer {
     return this.#writes.bytes;
   }
 
-  /** Whether no request is pending. */
   get isIdle(): boolean {
     return this.#writes.isEmpty && this.#reads.isEmpty && this.#clusterChanges.isEmpty;
   }
@@ -544,7 +533,6 @@ export class NodeReducer {
     this.#reads.addStale(read);
   }
 
-  /** Whether there is another voter that could become leader. */
   get #hasSuccessor(): boolean {
     return this.configuration.voters.some((id) => id !== this.#self);
   }
@@ -592,7 +580,6 @@ export class NodeReducer {
     if (mayForward) this.#writes.forward(leader, this.#raft.term, this.#settings.forwardedBytesMax);
   }
 
-  /** Starts one attempt to get a read index for all waiting reads. */
   #requestReadIndex(nowMs: number): void {
     if (!this.#mayRequestReadIndex || this.#leader === undefined) return;
     const id = this.#reads.beginAttempt(this.#contact.needsProbe);
@@ -614,9 +601,9 @@ export class NodeReducer {
     // A time of 0 means that the cluster time is unknown. A majority of voters must report their clocks first, which
     // happens shortly after the first election.
     if (time === 0) return false;
-    // Writes to the counters of calendar periods need the cluster time, which entries carry only after a cluster
-    // version upgrade. Such a write is accepted only after that upgrade, but a new leader may not know that the upgrade
-    // is committed until its own first commit. The write waits until then.
+    // Writes with `per` need the cluster time, which entries carry only after a cluster version upgrade. Such a write
+    // is accepted only after that upgrade, but a new leader may not know that the upgrade is committed until its own
+    // first commit. The write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
     // Likewise, a follower may know before its leader that the upgrade which allows forwarding is committed.
     if (this.clusterVersion < FORWARDING_VERSION && this.#writes.hasWaitingFromFollower) return false;
@@ -662,10 +649,7 @@ export class NodeReducer {
     return versionOf(this.configuration) >= CLOCK_RESET_VERSION && awaitsClockReset(this.#raft, last);
   }
 
-  /**
-   * Adds the cluster time to a read index response. The follower needs the time to read the right period of
-   * a counter that restarts in each such period.
-   */
+  /** Adds the cluster time to a read index response. The follower needs it to find the current period. */
   #withTime(message: Message, nowMs: number): Message {
     if (message.kind !== "readIndexResponse" || !message.ok) return message;
     const time = this.#timeAt(message.index, nowMs);
@@ -711,7 +695,7 @@ export class NodeReducer {
       for (const index of indexes) this.#writes.diverged(index);
     } else if (applied.outcomes.length > 0) {
       for (const [at, index] of indexes.entries())
-        this.#writes.gave(
+        this.#writes.onApplied(
           index,
           defined(applied.outcomes[at], "reducer: each command entry has its outcomes"),
         );
@@ -780,7 +764,6 @@ type SnapshotSettings = Pick<NodeSettings, "snapshotEntries" | "snapshotBytes" |
  */
 class SnapshotTrigger {
   readonly #settings: SnapshotSettings;
-  /** The log index of the latest snapshot. */
   #index: number;
   /** The size in bytes of the latest snapshot that this process has taken; 0 before the first. */
   #size = 0;
@@ -798,7 +781,6 @@ class SnapshotTrigger {
     for (const entry of entries) this.#bytes += entryBytes(entry);
   }
 
-  /** Records that a snapshot at `index` has replaced the state. */
   restored(index: number): void {
     this.#index = Math.max(this.#index, index);
   }

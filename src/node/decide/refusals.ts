@@ -56,7 +56,7 @@ export function diverged(alarm: string | undefined): NodeRefusal {
   };
 }
 
-/** The refusal of a backup when the disk has no room for a copy of the state. */
+/** For a backup, when the disk has no room for a copy of the state. */
 export function noRoom({ message }: Error): NodeRefusal {
   return {
     kind: "failed",

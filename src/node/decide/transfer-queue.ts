@@ -23,11 +23,10 @@ interface PendingTransfer extends TransferTarget {
   readonly arrivedMs: number;
   /** The term in which Raft began the transfer; undefined while the request is waiting. */
   begunIn: Term | undefined;
-  /** Whether this node has sent `timeoutNow`, which tells the successor to campaign, since the transfer began. */
+  /** Whether this node has sent `timeoutNow` since the transfer began. */
   isSent: boolean;
 }
 
-/** The part of Raft's current state that transfers depend on. */
 interface Leadership {
   readonly leader: NodeId | undefined;
   readonly term: Term;
@@ -72,8 +71,7 @@ export class TransferQueue {
   }
 
   /**
-   * Records whether the outgoing Raft messages tell a successor to campaign (`timeoutNow`), and responds to the
-   * transfer requests that have finished.
+   * Records whether a `timeoutNow` is among the outgoing messages, and responds to the transfers that have finished.
    */
   sent(messages: readonly Message[]): void {
     this.#respond((transfer) => {
@@ -92,12 +90,10 @@ export class TransferQueue {
     });
   }
 
-  /** Responds to all requests, because the node is stopping. */
   abandon(): void {
     this.#respond(({ begunIn }) => (begunIn === undefined ? stopping() : unknown("the node stopped")));
   }
 
-  /** Responds to each pending request for which `judge` returns a result. */
   #respond(judge: (transfer: PendingTransfer) => TransferResult | undefined): void {
     if (this.#open.length === 0) return;
     this.#open = this.#open.filter((transfer) => {

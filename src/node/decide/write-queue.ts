@@ -1,5 +1,5 @@
 /**
- * Tracks batches of writes, called bundles, from request to response. A bundle is in one of four states:
+ * Tracks bundles from request to response. A bundle is in one of four states:
  *
  * - waiting: it is in no log, so it has had no effect and can still be refused or redirected.
  * - proposed: it is in an entry of this node's log that is not committed yet.
@@ -65,7 +65,7 @@ interface EntryParameters {
   readonly resetTo?: () => number | undefined;
 }
 
-/** The batches of writes (bundles) that share one log entry, in the order of their items. */
+/** The bundles that share one log entry, in the order of their items. */
 type Group = readonly PendingWrite[];
 
 /** This node's writes in a committed entry. */
@@ -108,7 +108,6 @@ export class WriteQueue {
   readonly #lock = new KeyLock();
   readonly #periodAt: PeriodAt;
 
-  /** @param senderId - identifies this process in the bundles that it forwards. */
   constructor(periodAt: PeriodAt, senderId: number) {
     this.#forwarded = new ForwardedWrites(senderId);
     this.#periodAt = periodAt;
@@ -132,10 +131,7 @@ export class WriteQueue {
     this.#lock.release();
   }
 
-  /**
-   * Whether a waiting write changes the counter of a calendar period. The write's entry then needs the cluster time,
-   * which determines the current period.
-   */
+  /** Whether a waiting write has `per`, so that its entry needs the cluster time. */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
   }
@@ -151,7 +147,6 @@ export class WriteQueue {
     );
   }
 
-  /** Whether no write is pending. */
   get isEmpty(): boolean {
     return !this.hasLocal && this.#forwarded.isEmpty;
   }
@@ -171,7 +166,6 @@ export class WriteQueue {
     return (this.#forwarded.term ?? term) < term;
   }
 
-  /** Whether a write in this queue is waiting for the outcome of the entry at `index`. */
   awaits(index: number): boolean {
     return this.#committed.has(index);
   }
@@ -206,7 +200,6 @@ export class WriteQueue {
     else this.#lock.acquire(script.locks);
   }
 
-  /** Responds to a batch of writes without adding it to the queue. */
   refuse({ id, bundle, origin }: Omit<NewBundle, "nowMs">, result: BundleResult): void {
     const response = { kind: "write", id, commands: bundle.commands, result } as const;
     this.#responses.push(origin === undefined ? response : { ...response, isCountedElsewhere: true });
@@ -228,7 +221,6 @@ export class WriteQueue {
     this.#forwarded.connection(peer, isUp);
   }
 
-  /** Handles the leader's response to a forwarded write. */
   forwardResult(seq: number, result: BundleResult): void {
     const verdict = this.#forwarded.onResult(seq, result);
     if (verdict?.action === "retry") this.#requeue([verdict.write]);
@@ -266,8 +258,8 @@ export class WriteQueue {
   }
 
   /**
-   * Builds the next log entry from the waiting batches of writes, in order. The entry takes as many batches as fit in
-   * `bytesMax`, but at least one. If no batch is waiting, the entry carries only the time.
+   * Builds the next log entry from the waiting bundles, in order: as many as fit in `bytesMax`, but at least one.
+   * Without a bundle, the entry carries only the time.
    */
   propose({ term, elapsedMs, bytesMax, time, clusterVersion, resetTo }: EntryParameters): ProposedEntry {
     const group: PendingWrite[] = [];
@@ -302,7 +294,6 @@ export class WriteQueue {
     return all.length === 0 ? {} : { periods: entryPeriods(all, time, this.#periodAt) };
   }
 
-  /** Handles the outcome that Raft reports for a proposal. */
   settle(outcome: ProposalOutcome): void {
     if (this.#abandoned.delete(outcome.id)) return;
     const { group } = defined(this.#proposed.get(outcome.id), "writes: each proposal ends exactly once");
@@ -320,7 +311,7 @@ export class WriteQueue {
   }
 
   /** Responds to the writes of the committed entry at `index` with the outcomes from the state machine. */
-  gave(index: number, outcomes: PackedOutcomes): void {
+  onApplied(index: number, outcomes: PackedOutcomes): void {
     const writes = this.#committed.get(index);
     if (writes === undefined) return;
     this.#committed.delete(index);
@@ -371,7 +362,6 @@ export class WriteQueue {
     for (const write of waiting) if (matches(write)) this.#respond(write, result);
   }
 
-  /** Refuses each waiting write for which `check` returns a refusal. */
   refuseWaiting(check: WriteCheck): void {
     this.#waiting = this.#waiting.filter((write) => {
       const refusal = check(write);
@@ -433,7 +423,6 @@ export class WriteQueue {
   }
 }
 
-/** The tags of the writes that followers have forwarded. */
 function tagsOf(group: Group): readonly BundleTag[] {
   const tags: BundleTag[] = [];
   let firstItem = 0;
@@ -467,9 +456,7 @@ function isOpen(write: PendingWrite): boolean {
   return !write.hasResponse;
 }
 
-/**
- * Estimates the memory that a batch of writes uses, in bytes. The 200 bytes per command account for the waiting caller.
- */
+/** In bytes. The 200 bytes per command account for the waiting caller. */
 function estimateMemory({ commands, bytes }: Bundle): number {
   return 200 * commands + bytes;
 }

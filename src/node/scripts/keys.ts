@@ -1,5 +1,3 @@
-/** The keys that a job loads before it runs, and their limits. */
-
 import { assert } from "../../base/index.ts";
 import type { CounterRow } from "../../counter/index.ts";
 import { type NodeRefusal, SCRIPT_KEY_BYTES_MAX, SCRIPT_KEYS_MAX } from "../../service/index.ts";

@@ -324,7 +324,6 @@ export class ScriptScheduler {
   }
 }
 
-/** A job that has run, with its response. */
 interface Finished {
   readonly job: WriteJob;
   readonly note: string;

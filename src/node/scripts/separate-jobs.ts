@@ -1,5 +1,3 @@
-/** Keeps the effects of scripts apart while disk space is low. */
-
 import type { ScriptEngine } from "../../service/index.ts";
 
 /**

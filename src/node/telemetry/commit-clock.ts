@@ -9,7 +9,6 @@ export class CommitClock {
     return this.#open.length;
   }
 
-  /** Records when this leader appended these entries. */
   proposed(entries: readonly Entry[], nowMs: number): void {
     for (const { index, kind } of entries) if (kind === "command") this.#open.push({ index, atMs: nowMs });
   }

@@ -1,5 +1,3 @@
-/** Turns the responses that a node sends into counts of writes, reads and changes. */
-
 import { countOutcomes } from "../../counter/index.ts";
 import { COUNTS, type CountName, type Counts, isAccessChanged, type Tally } from "../../service/index.ts";
 import type { Response } from "../decide/events.ts";

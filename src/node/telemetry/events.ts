@@ -43,7 +43,6 @@ export type StreamEvent = Pick<ClusterEvent, "kind" | "peer" | "text">;
 export interface Reporting<E = TelemetryEvent> {
   readonly log?: (event: E) => NodeNotice | undefined;
   readonly stream?: (event: E, context: EventContext) => StreamEvent | undefined;
-  /** The count that each event increments. */
   readonly count?: CountName;
 }
 

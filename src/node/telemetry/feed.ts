@@ -13,7 +13,6 @@ export interface TelemetryObserver {
   changed(): void;
 }
 
-/** The part of `Telemetry` that a feed uses. */
 interface FeedSource {
   readonly run: string;
   events(afterSeq: number): { readonly events: readonly ClusterEvent[]; readonly first: number };
@@ -30,7 +29,6 @@ export class TelemetryFeed {
   readonly #stop: () => void;
   #timer: NodeJS.Timeout | undefined;
   #snapshotSentMs = Number.NEGATIVE_INFINITY;
-  /** The sequence number of the last event that was sent. */
   #seq: number;
 
   constructor(

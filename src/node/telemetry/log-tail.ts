@@ -1,9 +1,6 @@
-/** Keeps the positions of the last log entries, which the dashboard shows. */
-
 import type { Entry, LogWrite } from "../../raft/index.ts";
 import type { TailEntry } from "../../service/index.ts";
 
-/** The number of log entries in a status snapshot. */
 const ENTRIES_SHOWN = 40;
 
 export class LogTail {
@@ -19,7 +16,7 @@ export class LogTail {
     this.#append(append);
   }
 
-  /** At most the last 40 entries, oldest first. */
+  /** Oldest first. */
   get entries(): readonly TailEntry[] {
     return this.#entries.slice(-ENTRIES_SHOWN);
   }

@@ -28,13 +28,11 @@ const SAMPLE_MS = 20;
 export class LoopDelay {
   readonly #buckets = new Buckets(BOUNDS);
   #timer: NodeJS.Timeout | undefined;
-  /** The interval of the running timer, in ms. */
   #intervalMs: number | undefined;
   /** When the histogram was last read; undefined while no measurements are being added to it. */
   #readMs: number | undefined;
   #onSample: ((lateMs: number) => void) | undefined;
 
-  /** Whether the timer is running. */
   get isRunning(): boolean {
     return this.#timer !== undefined;
   }

@@ -4,10 +4,8 @@ import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import type { NodeId } from "../../raft/index.ts";
 import type { MessageCount, Percentiles } from "../../service/index.ts";
 
-/** The number of messages sent so far, by peer and kind. */
 type Sent = ReadonlyMap<NodeId, ReadonlyMap<string, number>>;
 
-/** The kinds of duration for which a status snapshot has percentiles. */
 export type Measure = "commit" | "fsync" | "apply" | "loop";
 
 /** Durations are recorded in microseconds, because Node's histograms take only integers. */
