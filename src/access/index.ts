@@ -17,7 +17,6 @@ export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts
 export {
   COUNT_ANY_KEY,
   EVERYTHING,
-  INCREMENT_MAX,
   mayReadStatus,
   type Need,
   needsOfListed,

@@ -1,6 +1,6 @@
 /** Defines the permissions, and which of them each command and query needs. */
 
-import { compileGlob } from "../base/index.ts";
+import { INCREMENT_MAX, compileGlob } from "../base/index.ts";
 import { type Change, definitionOf, type ListedOperation, type Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 
@@ -15,9 +15,6 @@ export const PERMISSIONS: readonly Permission[] = ["read", "increment", "count",
 
 /** The key prefixes that each permission is granted for; "" matches all keys. `operate` applies to the whole cluster. */
 export type Permissions = Readonly<Partial<Record<Permission, readonly string[]>>>;
-
-/** The most that one request may add with the `increment` permission, summed over all of its counters. */
-export const INCREMENT_MAX = 100;
 
 /**
  * The fields of an add that the `increment` permission allows. Any other field needs `count`, including one that is

@@ -1,7 +1,7 @@
 /** API tokens and the permissions of anonymous clients, and their encoding as cluster settings. */
 
 import { createHash, createHmac, randomBytes } from "node:crypto";
-import { isRateLimit, type RateLimit } from "../base/index.ts";
+import { isRateLimit, type RateLimit, TOKEN_NAME } from "../base/index.ts";
 import { ACCESS_SETTING, TOKEN_SETTING } from "../counter/index.ts";
 import { PERMISSIONS, type Permissions } from "./permissions.ts";
 
@@ -56,12 +56,10 @@ export const OPERATOR_NAME = "operator";
  */
 export const MEMBER_NAME = "a member";
 
-const NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
-
 export function tokenNameProblem(name: string): string | undefined {
   if (name === OPERATOR_NAME)
     return "is reserved for the operator token, which is derived from the cluster secret";
-  return NAME.test(name)
+  return TOKEN_NAME.test(name)
     ? undefined
     : "must have 1 to 64 characters (a-z, 0-9, dot, _ and -), and begin with a letter or digit";
 }

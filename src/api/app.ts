@@ -60,7 +60,6 @@ export interface ApiOptions extends ForwardOptions {
   readonly onLeftOut?: (counters: number) => void;
   /** Returns, for `/metrics`, the number of log lines that were dropped because the log's consumer was too slow. */
   readonly droppedLogLines?: () => number | Promise<number>;
-  /** The options of the dashboard. */
   readonly page?: PageOptions;
   /** Replaces the store's backup writer, for tests. */
   readonly writeBackup?: BackupWriter;
@@ -200,7 +199,7 @@ function matchesWithSlashes(
 
 function respondToError(error: Error, context: ApiContext, options: ApiOptions): Response {
   const requestId = new Call(context).requestId();
-  if (error instanceof ProblemError) return problemResponse(error.code, error.particulars, requestId);
+  if (error instanceof ProblemError) return problemResponse(error.code, error.details, requestId);
   if (error instanceof InvariantViolation) options.onFatal(error);
   else options.onError?.(error, requestId);
   const detail = "an unexpected error occurred; search the node's log for this request id";

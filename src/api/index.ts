@@ -11,7 +11,7 @@
  * append it to the list at the end of that file.
  *
  * server.ts reads a request from the socket, and app.ts finds its route. gate.ts checks the origin and the rate limit, and
- * access.ts checks the permission. route.ts parses the inputs (request/) and calls the handler. Requests that need the leader
+ * steps/access.ts checks the permission. route.ts parses the inputs (request/) and calls the handler. Requests that need the leader
  * go through forward.ts. For an invalid request the code throws a `ProblemError`, which problem.ts turns into the response.
  */
 

@@ -45,13 +45,11 @@ export interface Parameter {
   readonly before?: string;
 }
 
-/** Example values by name. */
 export type Examples = Readonly<Record<string, unknown>>;
 
 /** One part of a request (path, query, headers or body): how to parse it, and how the API reference describes it. */
 export interface Input<T> {
   readonly parameters?: readonly Parameter[];
-  /** The errors that this input can cause. */
   readonly errors?: readonly ErrorCode[];
   /** @throws {ProblemError} if this part of the request is invalid. */
   parse(call: Call): T;
@@ -113,11 +111,9 @@ export interface RouteServices {
   readonly badges: boolean;
   readonly page: PageOptions | undefined;
   readonly watchLimits: Partial<WatchLimits> | undefined;
-  /** All declared routes, including those that are not enabled. */
   readonly routes: readonly RouteDeclaration[];
 }
 
-/** A request whose declared inputs have been parsed. */
 export interface ParsedRequest<Param, Query, Headers, Body> {
   readonly context: ApiContext;
   readonly call: Call;
@@ -141,7 +137,6 @@ export interface RouteDeclaration<Param = unknown, Query = unknown, Headers = un
    * For a line that covers several routes, `request` replaces the method and path.
    */
   readonly help?: string | false | { readonly request: string; readonly text: string };
-  /** The path parameter. */
   readonly param?: PathInput<Param>;
   /** The query parameters. A route that declares none refuses every query parameter. */
   readonly query?: Input<Query>;

@@ -1,5 +1,3 @@
-/** Parses durations such as "500ms", "5 seconds" and "1m30s", and formats long ones. */
-
 /** The accepted spellings of each unit (5s, 5sec, 5 seconds), and the length of the unit in ms. */
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(?:ms|msecs?|milliseconds?)$/i, 1],

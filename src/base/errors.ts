@@ -9,7 +9,6 @@
 export type ErrorOutcome = "not-applied" | "unknown";
 
 export interface ErrorInfo {
-  /** HTTP status. */
   readonly status: number;
   readonly outcome: ErrorOutcome;
   /** Whether the same request may succeed later, unchanged. */

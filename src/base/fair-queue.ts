@@ -52,7 +52,6 @@ export class FairQueue<Item> {
     return longest.pop();
   }
 
-  /** Removes and returns all items. */
   drain(): Item[] {
     const items = [...this.#lists.values()].flat();
     this.#lists.clear();

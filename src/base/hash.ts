@@ -38,7 +38,7 @@ function buildCrcTables(): Uint32Array[] {
  * @param previous - the CRC of the preceding bytes.
  */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
-  const [t0, t1, t2, t3, t4, t5, t6, t7] = CRC_TABLES as unknown as readonly Uint32Array[] & { length: 8 };
+  const [t0, t1, t2, t3, t4, t5, t6, t7] = CRC_TABLES;
   let crc = ~previous;
   let at = 0;
   const end = bytes.length - 7;
@@ -99,13 +99,13 @@ export function hash52(parts: readonly (number | string)[]): Hash52 {
   return (b >>> 12) * 4_294_967_296 + (a >>> 0);
 }
 
-/** Adds the hash of a table row to a digest (the sum of all row hashes). The order of the rows does not matter. */
+/** The order in which rows are added does not matter. */
 export function digestAdd(digest: Hash52, row: Hash52): Hash52 {
   const sum = digest + row;
   return sum < HASH_MODULUS ? sum : sum - HASH_MODULUS;
 }
 
-/** Subtracts the hash of a table row from a digest, which undoes `digestAdd`. */
+/** Undoes `digestAdd`. */
 export function digestRemove(digest: Hash52, row: Hash52): Hash52 {
   return digest >= row ? digest - row : digest - row + HASH_MODULUS;
 }

@@ -7,7 +7,7 @@
 /** One node as seen by an observer, which is a CLI command or the dashboard. */
 export interface ObservedNode {
   readonly id: string;
-  /** The node's own status; undefined if the node does not respond to the observer (the CLI or the dashboard). */
+  /** The node's own status; undefined if the node does not respond to the observer. */
   readonly report: NodeReport | undefined;
   /** The IDs of the other nodes whose status reports a connection to this node. */
   readonly reachedBy: readonly string[];
@@ -170,10 +170,7 @@ interface DigestComparison {
     | undefined;
 }
 
-/**
- * Detects diverged replicas by comparing the nodes' digests (state checksums) at each log index for which at least two
- * nodes have a digest.
- */
+/** Detects diverged replicas by comparing digests at each log index for which at least two nodes have one. */
 export function compareDigests(nodes: readonly Pick<ObservedNode, "id" | "digests">[]): DigestComparison {
   const at = new Map<number, Map<string, number>>();
   for (const { id, digests } of nodes) {

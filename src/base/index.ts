@@ -1,7 +1,4 @@
-/**
- * Pure helpers for all other folders: assertions, the error table, hashes, a seeded random generator, histograms, key patterns,
- * text and JSON handling, cluster versions, and the judgement of a cluster's health. This folder imports nothing.
- */
+/** Pure helpers and limits for all other folders. This folder imports nothing. */
 
 export { assert, assertNever, defined, InvariantViolation } from "./assert.ts";
 export { addHistograms, Buckets, type Histogram } from "./buckets.ts";
@@ -22,7 +19,21 @@ export {
   type ObservedNode,
   reaches,
 } from "./health.ts";
-export { INT64_MAX, INT64_MIN, KEY_BYTES_MAX, NODE_ID, PAGE_MAX } from "./limits.ts";
+export {
+  BATCH_MAX,
+  BEARER_TOKEN,
+  BODY_BYTES_MAX,
+  DURATION_MS_MAX,
+  INCREMENT_MAX,
+  INT64_MAX,
+  INT64_MIN,
+  KEY_BYTES_MAX,
+  NODE_ID,
+  PAGE_MAX,
+  TIMER_MS_MAX,
+  TIMESTAMP_MS_MAX,
+  TOKEN_NAME,
+} from "./limits.ts";
 export { ListenError } from "./listening.ts";
 export { parseLongIntegers } from "./long-integers.ts";
 export { isLoopback } from "./loopback.ts";
@@ -35,7 +46,6 @@ export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
-export { TIMESTAMP_MS_MAX } from "./timestamps.ts";
 export {
   ELECTION_TIMEOUT_MS,
   HEARTBEAT_INTERVAL_MS,

@@ -1,4 +1,4 @@
-/** The limits that nodes enforce, and that clients check before they send a request. */
+/** The limits that nodes and clients share. */
 
 export const INT64_MIN: bigint = -(2n ** 63n);
 export const INT64_MAX: bigint = 2n ** 63n - 1n;
@@ -8,3 +8,21 @@ export const KEY_BYTES_MAX = 512;
 export const PAGE_MAX = 1_000;
 /** 1 to 32 characters of a-z, 0-9 and -, with no - at either end. */
 export const NODE_ID: RegExp = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
+/**
+ * The end of the year 9999 in Unix ms, which is the latest time that RFC 3339 can express. A Redis TTL can reach further.
+ * Such an expiry is printed and imported as this time.
+ */
+export const TIMESTAMP_MS_MAX = 253_402_300_799_999;
+/** The maximum number of changes in a batch. */
+export const BATCH_MAX = 1_000;
+/** The most that one request may add with the `increment` permission, summed over all of its counters. */
+export const INCREMENT_MAX = 100;
+/** The maximum size of an HTTP request body. */
+export const BODY_BYTES_MAX = 1_048_576;
+/** The longest duration that the API accepts: 100 years. */
+export const DURATION_MS_MAX = 3_155_760_000_000;
+/** The longest delay of `setTimeout`. A timer with a longer delay fires immediately. */
+export const TIMER_MS_MAX = 2_147_483_647;
+export const TOKEN_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
+/** The syntax of a bearer token (RFC 6750, section 2.1). */
+export const BEARER_TOKEN: RegExp = /^[A-Za-z0-9._~+/-]+=*$/;

@@ -1,5 +1,3 @@
-/** The error for a server that cannot listen on its address. */
-
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: "the port is in use by another program or node",
   EACCES: "permission denied (ports below 1024 usually need root)",
@@ -7,7 +5,6 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOTFOUND: "this host name is not known",
 };
 
-/** A server could not listen on its address. The message explains the cause. */
 export class ListenError extends Error {
   override readonly name: string = "ListenError";
   /** Node's code, such as EADDRINUSE. */

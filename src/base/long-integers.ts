@@ -7,7 +7,6 @@ const LONG = /(^|[:,[])(\s*)(-?[1-9][0-9]{15,})(?=\s*(?:[,\]}]|$))/g;
  * all its digits.
  */
 const MARK = "\u0001";
-/** MARK as it is escaped in JSON text. */
 const MARK_WRITTEN = "\\u0001";
 
 /**

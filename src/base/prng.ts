@@ -36,7 +36,6 @@ export class Prng {
     return low + Math.floor(this.real() * (high - low + 1));
   }
 
-  /** True with the given probability. */
   chance(probability: number): boolean {
     return this.real() < probability;
   }

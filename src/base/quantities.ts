@@ -1,5 +1,3 @@
-/** Formats counts and sizes for people. */
-
 /** As in "1 counter" and "2,500 counters". */
 export function countOf(count: number, noun: string): string {
   return `${String(count).replace(/\B(?=(?:\d{3})+$)/g, ",")} ${noun}${count === 1 ? "" : "s"}`;

@@ -1,5 +1,3 @@
-/** The rate limit of a node or of a token. */
-
 export const RATE_REQUESTS_MAX = 1_000_000;
 export const RATE_SECONDS_MAX = 86_400;
 

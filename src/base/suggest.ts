@@ -1,5 +1,3 @@
-/** Suggestions for "Did you mean …?" messages. */
-
 /** Returns the word in `known` that is most similar to `word`, or undefined if no word is similar enough. */
 export function suggest(word: string, known: readonly string[]): string | undefined {
   const nearEnough = Math.max(1, Math.floor(word.length / 3));

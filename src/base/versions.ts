@@ -36,7 +36,6 @@ export const DISK_FULL_VERSION = 5;
 export const CLOCK_RESET_VERSION = 5;
 /** The first cluster version in which a forwarded script has a random seed and names its caller. */
 export const SCRIPT_CALLERS_VERSION = 5;
-/** The newest cluster version that this program supports. */
 export const NEWEST_VERSION = 5;
 
 /** The formats that the nodes of a cluster version write. */
@@ -62,7 +61,6 @@ export function versionFormats(clusterVersion: number): Formats {
   return defined(rows[clusterVersion], "versions: the cluster version is supported");
 }
 
-/** Whether this program can read the payload or identity format. */
 export function isKnownFormat<Kind extends keyof Formats>(
   kind: Kind,
   format: unknown,

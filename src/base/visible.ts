@@ -1,5 +1,3 @@
-/** Makes invisible characters visible, so that people can tell texts apart that look the same. */
-
 /** Matches the common case, which needs no escaping: printable ASCII without spaces. */
 const PLAIN = /^[!-~]*$/;
 /** Matches a whole emoji. An emoji may contain invisible joiner characters, which must not be escaped. */

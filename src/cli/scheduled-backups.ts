@@ -7,6 +7,7 @@ import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { TIMER_MS_MAX } from "../base/index.ts";
 import { BadResponse, NodeClient } from "../client/index.ts";
 import { restoreBackup } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
@@ -83,9 +84,6 @@ export async function runScheduledBackups(
     removeListeners();
   }
 }
-
-/** The longest delay that Node.js timers support. A timer with a longer delay fires immediately. */
-const TIMER_MS_MAX = 2_147_483_647;
 
 /** Returns false if the signal aborted the sleep. */
 async function sleepUnlessAborted(ms: number, signal: AbortSignal): Promise<boolean> {

@@ -8,15 +8,15 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
-import type { Target } from "../doctor/index.ts";
+import { locateNodes, type Reply, type Target } from "../doctor/index.ts";
 import type { Parsed } from "./command.ts";
 import { EXIT } from "./command.ts";
 import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./local/here.ts";
-import { locateNodes, type Reply } from "./locate.ts";
 import { formatCatchUp, formatChangeWithAdvice } from "./membership.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { type Column, printExplanation, silenceAdvice, table } from "./output.ts";
+import { cancellingPendingConnections } from "./pending-connections.ts";
 import { omitUndefined } from "./request.ts";
 import type { Terminal } from "./terminal.ts";
 
@@ -42,17 +42,19 @@ export async function survey(
   timeoutMs: number,
   token: string | undefined,
 ): Promise<readonly SurveyedNode[]> {
-  const found = await locateNodes<NodeView>(urls, {
-    timeoutMs,
-    graceMs: 0,
-    query: (target, ms, signal) => queryNode(target, { timeoutMs: ms, signal, token }),
-    identify: ({ id, clusterId, apiUrl = "", peers }) => ({
-      id,
-      clusterId,
-      incarnation: undefined,
-      members: [{ id, api: apiUrl }, ...peers],
+  const found = await cancellingPendingConnections(() =>
+    locateNodes<NodeView>(urls, {
+      timeoutMs,
+      graceMs: 0,
+      query: (target, ms, signal) => queryNode(target, { timeoutMs: ms, signal, token }),
+      identify: ({ id, clusterId, apiUrl = "", peers }) => ({
+        id,
+        clusterId,
+        incarnation: undefined,
+        members: [{ id, api: apiUrl }, ...peers],
+      }),
     }),
-  });
+  );
   return found.map((node): SurveyedNode => {
     const { url } = node;
     if (!("reason" in node)) return { url, view: node.status, relayed: node.relayed === true };

@@ -2,6 +2,7 @@
 
 import { existsSync } from "node:fs";
 import {
+  BEARER_TOKEN,
   durationMs,
   INT64_MAX,
   INT64_MIN,
@@ -124,7 +125,7 @@ export function path(given: string): ValueResult<string> {
 
 /** Accepts the characters that are valid in an `Authorization: Bearer` header. */
 export function bearerToken(given: string): ValueResult<string> {
-  return /^[A-Za-z0-9._~+/-]+=*$/.test(given) ? valid(given) : invalid("letters, digits and - . _ ~ + / =");
+  return BEARER_TOKEN.test(given) ? valid(given) : invalid("letters, digits and - . _ ~ + / =");
 }
 
 /** A permission, optionally limited to keys that start with `prefix`. */

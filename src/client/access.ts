@@ -1,5 +1,4 @@
-/** Manages API tokens and the permissions of anonymous clients. */
-
+import { TOKEN_NAME } from "../base/index.ts";
 import { PERMISSIONS } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
@@ -14,8 +13,6 @@ import type { Anyone, CreateTokenOptions, NewToken, Rights, Tokens } from "./typ
 const TOKENS = "/v1/tokens";
 const ACCEPT = { accept: "application/json" };
 const WITH_BODY = { ...ACCEPT, "content-type": "application/json" };
-/** The server's rule for token names. It is checked here so that a name cannot change the request's path. */
-const TOKEN_NAME = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 
 export function listTokens(caller: Caller, limits: CallLimits): Promise<Tokens> {
   const request: HttpRequest = { method: "GET", path: TOKENS, headers: ACCEPT };
@@ -57,6 +54,7 @@ export async function createToken(
 }
 
 export async function revokeToken(caller: Caller, name: string, limits: CallLimits): Promise<void> {
+  // An unchecked name could change the request's path.
   if (typeof name !== "string" || !TOKEN_NAME.test(name)) {
     throw new Refused("TOKEN_NOT_FOUND", `${JSON.stringify(name)} is not a valid token name`, []);
   }

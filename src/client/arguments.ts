@@ -208,7 +208,6 @@ const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of b
 const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER };
 const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING };
 
-/** The operations of a batch, by their `op`. */
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
   ["increment", body<OperationOf<"increment">>("an increment", { ...OPERATION, ...INCREMENT }, IN_BATCH)],
   [
@@ -244,7 +243,6 @@ type ChangeOf<Kind> = Extract<MembershipChange, { readonly kind: Kind }>;
 const CHANGE = "the membership change";
 const BY_ID = { kind: CHECKED_LATER, id: STRING };
 
-/** Membership changes, by their `kind`. */
 export const CHANGES: ReadonlyMap<unknown, Shape> = new Map([
   ["add", body<ChangeOf<"add">>(CHANGE, { kind: CHECKED_LATER, member: ofType("object") })],
   ["promote", body<ChangeOf<"promote">>(CHANGE, BY_ID, FROM_MEMBERS)],

@@ -8,7 +8,6 @@ import * as wire from "./wire.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** Path and query, beginning with `/`. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -27,7 +26,6 @@ export interface Redirect {
   readonly isBare: boolean;
 }
 
-/** The result of one HTTP request. */
 export type AttemptResult =
   /** `json` is undefined if the body was not JSON. */
   | {
@@ -48,7 +46,6 @@ export type AttemptResult =
   /** No response arrived, so the node may or may not have acted. */
   | { readonly kind: "lost"; readonly reason: string; readonly cause: unknown };
 
-/** A response with any HTTP status. */
 export type HttpResponse = Extract<AttemptResult, { kind: "response" }>;
 
 /** A `fetch` wrapper throws this if it failed before sending the request. */

@@ -42,7 +42,6 @@ type Effect =
   /** A change to the cluster's membership or settings. If it was already applied, the cluster refuses a retry. */
   | { readonly kind: "change" };
 
-/** A request, and how to decode its response. */
 interface Call<T> {
   readonly request: HttpRequest;
   readonly effect: Effect;
@@ -77,7 +76,6 @@ const LAST_ATTEMPT_MS_MIN = 100;
  */
 const KEY_MS_MAX = 540_000;
 
-/** What the call should do after one attempt. */
 type Verdict<T> =
   | { readonly kind: "done"; readonly value: T; readonly base: string }
   | Redirect
@@ -118,7 +116,6 @@ interface CallProgress {
   last: Retry | undefined;
 }
 
-/** The result of trying every node once. */
 type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly retryable: boolean };
 
 /** Runs the calls of one client. Each call starts at the node that responded last or was named as the leader. */

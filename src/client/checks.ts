@@ -1,6 +1,6 @@
 /** Validates the arguments of a call before anything is sent, and formats them for the request. */
 
-import { INT64_MAX, INT64_MIN, KEY_BYTES_MAX } from "../base/index.ts";
+import { INT64_MAX, INT64_MIN, KEY_BYTES_MAX, TIMER_MS_MAX } from "../base/index.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
 import { Refused } from "./errors.ts";
 
@@ -11,8 +11,6 @@ export type Int64 = bigint | number;
 const KEY_UNITS_SAFE = 170;
 /** Matches a lone surrogate. With the u flag, the halves of a valid surrogate pair do not match. */
 const HALF_SURROGATE = /\p{Surrogate}/u;
-/** The maximum delay of setTimeout, in ms. */
-const TIMEOUT_MS_MAX = 2_147_483_647;
 
 /** Validates a 64-bit integer. `name` appears in the error message. @throws {Refused} INVALID_BODY. */
 export function int64(name: string, value: Int64): bigint {
@@ -45,7 +43,6 @@ export function checkArray(name: string, value: unknown, code: "INVALID_BODY" | 
     throw new Refused(code, `${name} must be an array, not ${describeType(value)}`, []);
 }
 
-/** Like {@link int64}, but accepts undefined. */
 export function optionalInt64(name: string, value: Int64 | undefined): bigint | undefined {
   return value === undefined ? undefined : int64(name, value);
 }
@@ -109,8 +106,8 @@ export function callLimits({ signal, timeoutMs }: Partial<CallLimits>): CallLimi
 export function milliseconds(name: string, value: number): number {
   if (typeof value !== "number")
     throw new RangeError(`${name} must be a number of ms, not ${describeType(value)}`);
-  if (!(value > 0 && value <= TIMEOUT_MS_MAX)) {
-    throw new RangeError(`${name} must be more than 0 and at most ${TIMEOUT_MS_MAX} ms`);
+  if (!(value > 0 && value <= TIMER_MS_MAX)) {
+    throw new RangeError(`${name} must be more than 0 and at most ${TIMER_MS_MAX} ms`);
   }
   return value;
 }
@@ -139,7 +136,6 @@ export function parseBaseUrl(url: string): string {
   );
 }
 
-/** The validated timeout and abort signal of one call. */
 export interface CallLimits {
   readonly signal: AbortSignal | undefined;
   readonly timeoutMs: number | undefined;

@@ -1,5 +1,3 @@
-/** Sets the cluster time back. */
-
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
 import type { CallLimits } from "./checks.ts";

@@ -11,7 +11,7 @@
  * promise.
  */
 
-import { INT64_MAX, INT64_MIN } from "../base/index.ts";
+import { BATCH_MAX, BODY_BYTES_MAX, INT64_MAX, INT64_MIN } from "../base/index.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
 import { checkKey, type Int64, int64, milliseconds } from "./checks.ts";
 import { decodeBatchDone } from "./decode.ts";
@@ -107,8 +107,6 @@ export interface CombiningFailure {
   readonly sums: readonly CombinedSum[];
 }
 
-/** The server's limit on operations in one batch (`BATCH_MAX` in src/counter). */
-const KEYS_MAX = 1_000;
 const IN_FLIGHT_MAX = 64;
 const PENDING_MAX = 1_000_000;
 const PENDING_BYTES_MAX = 67_108_864;
@@ -164,7 +162,7 @@ export class Combining {
     this.#send = send;
     // `milliseconds` rejects 0, but 0 is a valid `lingerMs`.
     this.#lingerMs = lingerMs === undefined || lingerMs === 0 ? lingerMs : milliseconds("lingerMs", lingerMs);
-    this.#keysMax = checkPositiveInteger("maxKeys", options.maxKeys ?? KEYS_MAX, KEYS_MAX);
+    this.#keysMax = checkPositiveInteger("maxKeys", options.maxKeys ?? BATCH_MAX, BATCH_MAX);
     this.#inFlightMax = checkPositiveInteger("maxInFlight", options.maxInFlight ?? 4, IN_FLIGHT_MAX);
     this.#pendingMax = checkPositiveInteger("maxPending", options.maxPending ?? PENDING_MAX);
     this.#bytesMax = checkPositiveInteger("maxPendingBytes", options.maxPendingBytes ?? PENDING_BYTES_MAX);
@@ -315,7 +313,6 @@ export class Combining {
     return combined;
   }
 
-  /** Whether the oldest queued request is ready to be sent. */
   #isReady(): boolean {
     const [first, second] = this.#queue;
     if (first === undefined) return false;
@@ -462,11 +459,8 @@ function nextTurn(run: () => void): void {
   else immediately(run);
 }
 
-/**
- * The maximum bytes of operations in one request. The server accepts bodies of 1,048,576 bytes (`BODY_BYTES_MAX` in
- * src/api), and the difference leaves room for the JSON around the operations.
- */
-const BODY_BYTES_MAX = 1_048_000;
+/** Leaves room in the body for the JSON around the operations. */
+const OPERATIONS_BYTES_MAX = BODY_BYTES_MAX - 576;
 
 /** One batch of sums. It is filled until it is sent, and kept until every sum has an outcome. */
 class CombinedRequest {
@@ -478,7 +472,6 @@ class CombinedRequest {
   readonly ended: Promise<readonly [error: unknown] | undefined>;
   /** True if the request should be sent as soon as `maxInFlight` allows. */
   isDue = false;
-  /** Sets `isDue` after `lingerMs`. */
   timer: ReturnType<typeof setTimeout> | undefined;
   #bodyBytes = 0;
   #failure: readonly [error: unknown] | undefined;
@@ -492,7 +485,7 @@ class CombinedRequest {
   }
 
   hasRoomFor(sum: PendingSum, sumsMax: number): boolean {
-    return this.sums.length < sumsMax && this.#bodyBytes + sum.bodyBytes <= BODY_BYTES_MAX;
+    return this.sums.length < sumsMax && this.#bodyBytes + sum.bodyBytes <= OPERATIONS_BYTES_MAX;
   }
 
   add(sum: PendingSum): void {
@@ -509,7 +502,6 @@ class CombinedRequest {
   }
 }
 
-/** Builds the atomic batch that applies these sums. */
 function batchRequest(sums: readonly PendingSum[]): HttpRequest {
   let body = "";
   for (const sum of sums) body += body === "" ? sum.operation : `,${sum.operation}`;
@@ -582,7 +574,6 @@ class PendingSum {
   readonly memoryBytes: number;
   /** The maximum size of this sum in a request body. */
   readonly bodyBytes: number;
-  /** The number of increments in this sum. */
   calls = 1;
   /** Stays a number while it is a safe integer, and becomes a bigint beyond that. */
   #total: number | bigint;
@@ -629,7 +620,6 @@ class PendingSum {
     return true;
   }
 
-  /** The JSON text of this sum as a batch operation. */
   get operation(): string {
     return `{"key":${this.#keyText},"by":${this.#total}${this.#period?.text ?? ""}}`;
   }

@@ -1,5 +1,3 @@
-/** Enables the numbered databases of Redis clients. */
-
 import type { HttpRequest } from "./attempt.ts";
 import type { Caller } from "./call.ts";
 import type { CallLimits } from "./checks.ts";

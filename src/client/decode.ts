@@ -103,7 +103,6 @@ export function decodeForwarded({ json }: HttpResponse): string {
   return wire.CarriedOut.outcome(anyObject(json, BODY)["outcome"], "outcome");
 }
 
-/** Returns the ID of the new session. */
 export function decodeSession({ json }: HttpResponse): number {
   return wire.Session.session(anyObject(json, BODY)["session"], "session");
 }

@@ -19,9 +19,7 @@ export interface DiscoveryOptions {
   readonly attemptTimeoutMs: number;
 }
 
-/** A redirect, and the state of the call that received it. */
 interface Redirected extends Redirect {
-  /** The URL that sent the redirect. */
   readonly from: string;
   /** Whether the request asked for forwarding. Older nodes ignore that preference. */
   readonly askedToForward: boolean;
@@ -59,9 +57,7 @@ export class Discovery {
   #forwardUntilMs = 0;
   /** The latest refresh that a redirect to an unknown URL caused. Concurrent calls share it. */
   #lookup: { readonly startedMs: number; readonly done: Promise<void> } | undefined;
-  /** The probes in flight, by URL. */
   readonly #probes = new Map<string, Promise<void>>();
-  /** When and why the latest probe of a URL failed. */
   readonly #failures = new Map<string, ProbeFailure & { readonly atMs: number }>();
 
   constructor(nodes: Nodes, options: DiscoveryOptions) {
@@ -69,7 +65,6 @@ export class Discovery {
     this.#options = options;
   }
 
-  /** Whether requests should carry `Prefer: forward`. */
   get prefersForwarding(): boolean {
     return performance.now() < this.#forwardUntilMs;
   }

@@ -1,5 +1,3 @@
-/** The options and the result of reading a counter's holds. */
-
 import type { HttpResponse } from "./attempt.ts";
 import { BODY, withAge } from "./decode.ts";
 import { object } from "./readers.ts";

@@ -1,5 +1,3 @@
-/** The options, requests and results of reading a counter's history, and the top keys of a range of periods. */
-
 import type { HttpResponse } from "./attempt.ts";
 import { formatCount } from "./checks.ts";
 import { BODY, withAge } from "./decode.ts";

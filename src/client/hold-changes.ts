@@ -1,5 +1,3 @@
-/** The options and request bodies of `confirm`, `release` and `resize`, alone and in a batch. */
-
 import { formatTime, type Int64, optionalInt64 } from "./checks.ts";
 import type { Json } from "./json.ts";
 import { PERIOD, type PeriodOptions, periodFields } from "./period.ts";

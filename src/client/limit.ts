@@ -40,7 +40,6 @@ export interface LimitResult {
   readonly position: number;
 }
 
-/** The increment that charges a call to one quota. */
 export interface Charge extends Increment {
   readonly key: string;
   readonly by: bigint;

@@ -1,5 +1,3 @@
-/** Administrative calls: listing and changing members, transferring leadership, and downloading a backup. */
-
 import { NODE_ID } from "../base/index.ts";
 import { CHANGES, checkVariant } from "./arguments.ts";
 import type { HttpRequest } from "./attempt.ts";

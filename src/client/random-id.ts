@@ -1,5 +1,3 @@
-/** Generates unique IDs. */
-
 /**
  * Returns a random UUID (RFC 9562, version 4). Browsers offer `crypto.randomUUID` only on https and localhost pages,
  * and a cluster may serve its pages over plain http.

@@ -118,7 +118,6 @@ export function lenient<T>(read: Reader<T>): Reader<T | undefined> {
   };
 }
 
-/** Wraps each of the `readers` in {@link lenient}. */
 export function lenientFields<T>(readers: Readers<T>): Readers<Partial<T>> {
   const entries: readonly [string, Reader<unknown>][] = Object.entries(readers);
   return Object.fromEntries(entries.map(([name, read]) => [name, lenient(read)])) as Readers<Partial<T>>;

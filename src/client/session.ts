@@ -20,7 +20,6 @@ import { randomId } from "./random-id.ts";
 /** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/counter). */
 export const SESSION_PENDING_MAX = 256;
 
-/** One write in a session. */
 interface SessionWrite<T> {
   readonly request: HttpRequest;
   readonly decode: (response: HttpResponse) => T;
@@ -29,7 +28,6 @@ interface SessionWrite<T> {
   readonly place: Place | undefined;
 }
 
-/** A session that is open or being opened. */
 interface Opening {
   readonly session: Promise<Session>;
   readonly startedMs: number;

@@ -1,5 +1,3 @@
-/** A timer that can end early. */
-
 /** Resolves after `ms`, or earlier and without an error when the signal aborts or `until` settles. */
 export function sleep(ms: number, signal: AbortSignal | undefined, until?: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {

@@ -67,7 +67,6 @@ export function decodeWatchEvent({ name, data }: ServerSentEvent): WatchEvent | 
       return { kind: "resync", revision, reason, ...position };
     }
     default:
-      // A later server may send new kinds of events.
       return undefined;
   }
 }
@@ -116,7 +115,6 @@ function parseEventData(data: string): JsonObject {
   return anyObject(json, "event");
 }
 
-/** Describes how to request and decode a stream. */
 interface StreamKind<T> {
   /** Path and query. */
   readonly path: string;
@@ -207,7 +205,6 @@ function decodeConnection({ stream, headers, base }: HttpResponse): Connected {
   return { stream, base };
 }
 
-/** One connection, including the attempt to establish it. */
 class StreamConnection {
   readonly #controller = new AbortController();
   readonly #outer: AbortSignal | undefined;
@@ -220,7 +217,6 @@ class StreamConnection {
     if (isAborted(outer)) this.#stop();
   }
 
-  /** Aborts when the connection is closed. */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
@@ -282,7 +278,6 @@ export interface ServerSentEvent {
  */
 const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024;
 
-/** An incremental parser for server-sent events: it takes chunks of text and returns the complete events. */
 export class EventParser {
   #rest = "";
   #name = "";

@@ -1,10 +1,6 @@
-/** Adds the bearer token to every request of a client. */
-
+import { BEARER_TOKEN } from "../base/index.ts";
 import { NotSent } from "./attempt.ts";
 import type { ClientOptions } from "./types.ts";
-
-/** The syntax of a bearer token (RFC 6750, section 2.1). */
-const BEARER_TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
 /**
  * Whether to ask followers to redirect requests to the leader. By default a follower proxies authenticated requests

@@ -1,5 +1,3 @@
-/** Formats names, numbers and times. */
-
 import { formatTimeSpan } from "../base/index.ts";
 
 const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });

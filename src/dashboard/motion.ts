@@ -1,5 +1,3 @@
-/** Reads the user's preference for reduced motion. */
-
 const query: MediaQueryList = matchMedia("(prefers-reduced-motion: reduce)");
 
 /** False if the user prefers reduced motion. The setting can change at any time, so do not cache the result. */

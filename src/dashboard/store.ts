@@ -12,7 +12,6 @@ export interface ClusterStore {
   subscribe(listener: (view: ClusterView) => void): () => void;
 }
 
-/** The writable implementation of {@link ClusterStore}. */
 export class ViewStore implements ClusterStore {
   #view: ClusterView;
   readonly #listeners = new Set<(view: ClusterView) => void>();

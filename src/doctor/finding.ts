@@ -98,7 +98,6 @@ const SYNC_P50_MS_MAX = 25;
  */
 const SYNC_P99_MS_MAX = 150;
 
-/** Percentiles of fsync latency, in ms. */
 export interface Syncs {
   readonly p50: number;
   readonly p99: number;

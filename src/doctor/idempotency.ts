@@ -1,10 +1,7 @@
-/** The finding that idempotency keys are forgotten early, with the tokens that send the most keys. */
-
 import { IDEMPOTENCY_WINDOW_MS, sumCounts } from "../base/index.ts";
 import { type Finding, listed } from "./finding.ts";
 import type { RespondingNode } from "./poll.ts";
 
-/** The maximum number of tokens that the finding names. */
 const NAMED_MAX = 3;
 /** A token is not named if the busiest token has sent more than this many times as many keys. */
 const NEGLIGIBLE_RATIO = 10;

@@ -6,17 +6,17 @@
 export { judgeAnonymous } from "./anonymous.ts";
 export { judgeCluster, summary } from "./cluster.ts";
 export { diskSpaceFinding, type Finding, listed, type Syncs, syncFinding } from "./finding.ts";
+export { locateNodes, type Reply, type Target } from "./locate.ts";
 export {
   bestInformed,
   failingChecks,
-  fetchStatus,
+  findMembers,
   type NodePoll,
   observe,
   type PolledStatus,
   type Poller,
   pollNodes,
   type StatusResult,
-  type Target,
-  type UrlProblem,
 } from "./poll.ts";
+export { sleep } from "./sleep.ts";
 export { describeUrlProblems } from "./urls.ts";

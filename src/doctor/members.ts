@@ -4,7 +4,6 @@ import { areLinked, type ClusterHealth, type MemberFields, type ObservedNode } f
 import { type Finding, listed } from "./finding.ts";
 import type { NodePoll, PolledStatus } from "./poll.ts";
 
-/** Reports a missing quorum or leader. @param reference - the status of the most up-to-date node. */
 export function quorum(
   { state, quorum: { best, halves, voters } }: ClusterHealth,
   reference: PolledStatus,
@@ -86,7 +85,6 @@ function failureReason(polls: readonly NodePoll[], api: string | undefined): str
   return polls.find(({ url, status }) => url === api && status === undefined)?.reason;
 }
 
-/** Reports the members that did not respond to `raftally doctor`. */
 export function absentMembers(
   seen: readonly ObservedNode[],
   polls: readonly NodePoll[],
@@ -173,7 +171,6 @@ export function links(seen: readonly ObservedNode[], { members }: PolledStatus):
   });
 }
 
-/** Reports on the membership itself, such as an even number of voters. */
 export function configurationFindings(reference: PolledStatus): readonly Finding[] {
   const { voters, outgoing, learners, members } = reference;
   const found: Finding[] = [];

@@ -1,7 +1,7 @@
 /** Polls every node of a cluster for the data that `raftally doctor` needs. All requests are read-only. */
 
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../base/index.ts";
-import { LEADER_WAIT_MS } from "../base/index.ts";
+import { FORWARDING_VERSION, LEADER_WAIT_MS } from "../base/index.ts";
 import {
   BadResponse,
   type NodeClient,
@@ -10,28 +10,19 @@ import {
   type StatusReport,
 } from "../client/index.ts";
 import type { DiskReport } from "./finding.ts";
-
-/** Where to send a request. With `node`, the node at `url` relays the request to that member. */
-export interface Target {
-  readonly url: string;
-  readonly node?: string;
-}
-
-/** Why a member's advertised URL cannot be used from this machine. */
-export interface UrlProblem {
-  readonly kind: "unreachable" | "wrongNode";
-  readonly api: string;
-  readonly reason: string;
-}
+import { locateNodes, type Target, type UrlProblem } from "./locate.ts";
+import { sleep } from "./sleep.ts";
 
 /** How to reach the nodes. The command line and the dashboard each have their own. */
 export interface Poller {
   readonly timeoutMs: number;
   readonly connect: (target: Target) => NodeClient;
   /** Returns the reason why a request failed, as a phrase for the operator. */
-  readonly describeFailure: (error: NoResponse | BadResponse) => string;
+  readonly describeFailure: (error: NoResponse | BadResponse, timeoutMs: number) => string;
   /** Returns a current status snapshot of the node `id`, or undefined if there is none. */
   readonly readSnapshot: (id: string, client: NodeClient) => Promise<NodePicture | undefined>;
+  /** Ignores a failed readiness probe that lists no check, because it comes from a proxy or a rate limit. */
+  readonly ignoresProxyErrors?: true;
 }
 
 /** The fields of a status that get a default if the node omits them. */
@@ -65,7 +56,6 @@ export interface NodePoll {
   readonly recentKeys?: ReadonlyMap<string, number>;
 }
 
-/** A node that responded. */
 export interface RespondingNode extends NodePoll {
   readonly status: PolledStatus;
 }
@@ -77,6 +67,50 @@ export interface RespondingNode extends NodePoll {
 const POLL_INTERVAL_MS = 600;
 /** A load balancer may pick a node that cannot reach the member, so a repeated poll is tried this many times. */
 const POLL_ATTEMPTS = 3;
+
+/** An advertised URL counts as unreachable if it responds this many ms later than the same node did at another URL. */
+const URL_GRACE_MS = 2_000;
+
+/**
+ * Fetches the status once from the nodes at these URLs, and from all members that they list.
+ * @param mayRequest - whether an advertised URL may be used. If not, the member is queried through one of `urls`.
+ */
+export async function findMembers(
+  urls: readonly string[],
+  poller: Poller,
+  mayRequest: (url: string) => boolean = () => true,
+): Promise<readonly StatusResult[]> {
+  const found = await locateNodes<Pick<RespondingNode, "status" | "clock">>(urls, {
+    timeoutMs: poller.timeoutMs,
+    graceMs: Math.min(URL_GRACE_MS, poller.timeoutMs),
+    async query(target, timeoutMs, signal) {
+      if (!mayRequest(target.url)) return { status: undefined, reason: "it does not respond" };
+      const {
+        status,
+        clock,
+        reason = "",
+        isFinal,
+      } = await fetchStatus(target, { ...poller, timeoutMs }, signal);
+      return status === undefined ? { status, reason, mayRetry: !isFinal } : { status: { status, clock } };
+    },
+    identify: ({ status: { id, clusterId, incarnation, apiUrl, members } }) => {
+      const others = members.filter((member) => member.id !== id);
+      return { id, clusterId, incarnation, members: [{ id, api: apiUrl }, ...others] };
+    },
+  });
+  return found.map((located) => {
+    const { url, urlProblem } = located;
+    if ("reason" in located) {
+      const { reason, mayRetry = false } = located;
+      return { url, urlProblem, status: undefined, clock: undefined, reason, isFinal: !mayRetry };
+    }
+    const { status, clock } = located.status;
+    // A URL that the node does not advertise may be a load balancer, so later requests name the node if they can.
+    const mayName = located.relayed === true || (status.clusterVersion ?? 0) >= FORWARDING_VERSION;
+    const node = urlProblem !== undefined && mayName && { node: status.id };
+    return { url, urlProblem, status, clock, reason: undefined, isFinal: false, ...node };
+  });
+}
 
 /** Polls the nodes a second time, and reads their details. @param first - the first status of each node. */
 export async function pollNodes(
@@ -104,17 +138,13 @@ export async function pollNodes(
     // metrics say which node they describe.
     const isCertain = urlProblem === undefined || node !== undefined;
     const [failing = [], snapshot, measured] = await Promise.all([
-      isCertain ? failingChecks(client, timeoutMs) : undefined,
+      isCertain ? failingChecks(client, timeoutMs, poller.ignoresProxyErrors) : undefined,
       poller.readSnapshot(status.id, client),
       isCertain ? fetchMetrics(client, timeoutMs) : UNMEASURED,
     ]);
     return { ...poll, failing, snapshot, ...measured };
   });
   return Promise.all(polls);
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** Returns the status with the most reliable member list: the leader's, or else that of the most up-to-date node. */
@@ -185,11 +215,7 @@ async function refetchStatus(earlier: StatusResult, poller: Poller): Promise<Sta
 }
 
 /** Requests one status. If the request fails, the result has a `reason` instead. */
-export async function fetchStatus(
-  target: Target,
-  poller: Poller,
-  signal?: AbortSignal,
-): Promise<StatusResult> {
+async function fetchStatus(target: Target, poller: Poller, signal?: AbortSignal): Promise<StatusResult> {
   const { timeoutMs } = poller;
   const empty = { ...target, status: undefined, clock: undefined, reason: undefined, urlProblem: undefined };
   const sentMs = Date.now();
@@ -200,7 +226,7 @@ export async function fetchStatus(
   } catch (error) {
     if (!(error instanceof NoResponse || error instanceof BadResponse)) throw error;
     const isFinal = error instanceof NoResponse && error.timedOut;
-    return { ...empty, reason: poller.describeFailure(error), isFinal };
+    return { ...empty, reason: poller.describeFailure(error, timeoutMs), isFinal };
   }
 }
 
@@ -239,11 +265,14 @@ function estimateClock(date: string | undefined, sentMs: number, receivedMs: num
 export async function failingChecks(
   client: NodeClient,
   timeoutMs: number,
+  ignoresProxyErrors = false,
 ): Promise<readonly string[] | undefined> {
   const response = await client.probe("readyz?verbose", { timeoutMs }).catch(ignoreFailure);
   if (response === undefined) return undefined;
   const failed = response.text.split("\n").flatMap((line) => /^\[-\](.*)$/.exec(line)?.[1] ?? []);
-  return response.status === 200 || failed.length > 0 ? failed : [`/readyz answers ${response.status}`];
+  return response.status === 200 || ignoresProxyErrors || failed.length > 0
+    ? failed
+    : [`/readyz answers ${response.status}`];
 }
 
 type Measured = Pick<NodePoll, "diskSpace" | "certificateMs" | "recentKeys">;

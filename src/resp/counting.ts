@@ -1,15 +1,15 @@
 import { createHash } from "node:crypto";
-import {
-  type Add,
-  BATCH_MAX,
-  type Delete,
-  type Expiry,
-  type IdempotencyToken,
-  type ListedOperation,
-  type Outcome,
-  type Read,
-  type SetExpiry,
-  type SetValue,
+import { BATCH_MAX } from "../base/index.ts";
+import type {
+  Add,
+  Delete,
+  Expiry,
+  IdempotencyToken,
+  ListedOperation,
+  Outcome,
+  Read,
+  SetExpiry,
+  SetValue,
 } from "../counter/index.ts";
 import { inSeconds, isUnit, leftMs, parseAnyExpiry, parseExpiry } from "./expiry.ts";
 import { parseKey } from "./keys.ts";

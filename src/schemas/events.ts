@@ -70,7 +70,6 @@ const statusSnapshot = z.looseObject({
         "snapshot describes the node that serves the stream",
     })
     .optional(),
-  /** The readiness checks. */
   checks: z.array(z.object({ name: z.string(), ok: z.boolean(), detail: z.string() })),
   election: z
     .object({ elapsedMs: ms, timeoutMs: ms })

@@ -1,5 +1,3 @@
-/** Field types that responses and events share. */
-
 import { z } from "zod";
 import type { NodeId } from "../raft/index.ts";
 
@@ -8,7 +6,6 @@ const isWhole = (value: unknown): boolean => typeof value === "bigint" || Number
 /** An integer of any size. A sum of many counters may need more than 64 bits. */
 export const bigInteger = z.custom<bigint>(isWhole).meta({ type: "integer" });
 
-/** A signed 64-bit integer. */
 export const int64 = z.custom<bigint>(isWhole).meta({ type: "integer", format: "int64" });
 
 /** A non-negative integer below 2^53. */

@@ -3,13 +3,6 @@
  * client's `wire.ts` all follow from them. Run `npm run docs` after changing a schema.
  *
  * Importing a value from this folder loads zod. Code that runs in the main thread must use `import type`.
- *
- * | file | contents |
- * |---|---|
- * | responses.ts | the bodies of responses |
- * | events.ts | the `data` of server-sent events |
- * | fields.ts | the field types that both use |
- * | types.ts | TypeScript types inferred from the schemas |
  */
 export { EVENT_SCHEMAS, tally } from "./events.ts";
 export { RESPONSE_SCHEMAS } from "./responses.ts";

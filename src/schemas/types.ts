@@ -1,5 +1,3 @@
-/** TypeScript types inferred from the schemas. */
-
 import type { z } from "zod";
 import type { EVENT_SCHEMAS, tally } from "./events.ts";
 import type { RESPONSE_SCHEMAS } from "./responses.ts";

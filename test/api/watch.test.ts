@@ -21,7 +21,7 @@ interface Served extends Bench {
 }
 
 async function serve(options: Partial<ApiOptions> = {}): Promise<Served> {
-  const bench = makeBench({ watch: { flushMs: 5 }, ...options });
+  const bench = makeBench({ watch: { pollMs: 5 }, ...options });
   const server = await serveApi(bench.api, { host: "127.0.0.1", port: 0 });
   servers.push(server);
   return { ...bench, server, url: `http://127.0.0.1:${server.port}` };
@@ -108,7 +108,7 @@ describe("a watch", () => {
   });
 
   it("combines a burst on one counter into its latest value, with the range that it covers", async () => {
-    const bench = await serve({ watch: { flushMs: 200 } });
+    const bench = await serve({ watch: { pollMs: 200 } });
     const watcher = await watch(bench);
     for (let time = 0; time < 100; time++) await change(bench, add("hot"));
     await change(bench, add("cold"));
@@ -120,7 +120,7 @@ describe("a watch", () => {
   });
 
   it("goes on where another connection ended, wherever that was, without gap or duplicate", async () => {
-    const bench = await serve({ watch: { flushMs: 1 } });
+    const bench = await serve({ watch: { pollMs: 1 } });
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.record({ key: fc.constantFrom("a", "b", "c"), reconnect: fc.boolean() }), {
@@ -214,7 +214,7 @@ describe("a watch", () => {
   });
 
   it("is caught up piece by piece when it is far behind, while others stay up to date", async () => {
-    const bench = await serve({ watch: { flushMs: 20, changesMax: 10 } });
+    const bench = await serve({ watch: { pollMs: 20, changesMax: 10 } });
     const live = await watch(bench);
     for (let at = 0; at < 200; at++) await change(bench, add(`k${at}`));
     const late = await watch(bench, "", 0);
@@ -228,7 +228,7 @@ describe("a watch", () => {
   });
 
   it("shows that it lives when nothing happens", async () => {
-    const bench = await serve({ watch: { flushMs: 5, heartbeatMs: 10 } });
+    const bench = await serve({ watch: { pollMs: 5, heartbeatMs: 10 } });
     const watcher = await watch(bench);
     await watcher.stream.until(({ comments }) => comments.length >= 2);
   });
@@ -250,7 +250,7 @@ describe("a watch", () => {
   });
 
   it("cuts off a reader that does not read, which can go on later", async () => {
-    const bench = await serve({ watch: { flushMs: 1, bufferBytesMax: 20_000 } });
+    const bench = await serve({ watch: { pollMs: 1, bufferBytesMax: 20_000 } });
     const watcher = await watch(bench);
     watcher.stream.pause();
     const key = "k".repeat(500);
@@ -309,7 +309,7 @@ describe("a watch", () => {
   });
 
   it("forgets a reader that left", async () => {
-    const bench = await serve({ watch: { flushMs: 5, watchersMax: 2 } });
+    const bench = await serve({ watch: { pollMs: 5, watchersMax: 2 } });
     for (let time = 0; time < 10; time++) {
       const reader = await EventReader.open(`${bench.url}/v1/watch`);
       expect(reader.status).toBe(200);

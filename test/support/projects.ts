@@ -10,7 +10,7 @@ export const INSTALLED = "test/**/node_modules/**";
 
 /** Files for `npm run quick`. They start no process or thread and write to no disk. */
 export const QUICK: readonly string[] = [
-  "test/{access,api,base,client,counter,legacy-forwarding,mutants,node,paper,raft,resp,service,transport}/*.test.ts",
+  "test/{access,api,base,client,counter,doctor,legacy-forwarding,mutants,node,paper,raft,resp,service,transport}/*.test.ts",
   "test/chaos/checkers/{anomalies,verdicts,witness}.test.ts",
   "test/cli/{discovery,help,member,membership,operations}.test.ts",
   "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",

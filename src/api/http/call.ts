@@ -5,7 +5,7 @@ import type { IncomingMessage } from "node:http";
 import type { HttpBindings } from "@hono/node-server";
 import type { Context, Hono } from "hono";
 import type { Identified, Permission } from "../../access/index.ts";
-import { encodingOf } from "../../base/index.ts";
+import { BODY_BYTES_MAX, encodingOf } from "../../base/index.ts";
 import type { AccessVersion } from "../../service/index.ts";
 import { whyNotUtf8 } from "../request/unreadable.ts";
 import { LaneRequest } from "./fast-lane.ts";
@@ -28,7 +28,6 @@ interface Authorization {
   /** Identifies the caller again (see `Authenticator.confirm`). */
   confirm(): Promise<Identified>;
 }
-/** The Hono application. `serveApi` serves it over HTTP, and `app.request` calls it in-process. */
 export type Api = Hono<ApiEnv>;
 export type ApiContext = Context<ApiEnv>;
 export type ApiHandler = (context: ApiContext) => Response | Promise<Response>;
@@ -47,7 +46,6 @@ const REQUEST_ID = /^[\w.~:@/+=-]{1,128}$/;
 const ID_PREFIX = crypto.randomUUID().slice(0, 8);
 let idsMade = 0;
 
-/** Generates an id for a request without a usable `X-Request-Id`. */
 export function makeRequestId(): string {
   idsMade += 1;
   return `${ID_PREFIX}-${idsMade.toString(36)}`;
@@ -170,9 +168,6 @@ export class Call {
 }
 
 /* Reading request bodies. */
-
-/** The maximum size of a request body. */
-export const BODY_BYTES_MAX = 1_048_576;
 
 /** Calls `next` with the value: immediately if it is not a promise, and otherwise when it resolves. */
 export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
@@ -311,7 +306,6 @@ function readIncoming(incoming: IncomingMessage): Promise<Buffer> {
   });
 }
 
-/** Reads the body of an in-process request. */
 async function readInProcess(request: Request): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let bytes = 0;

@@ -4,7 +4,6 @@ import { isAccessError } from "../steps/access.ts";
 import type { ApiContext, Call } from "./call.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
 
-/** The fields of a problem document that an error format may use. */
 export interface ProblemFields {
   readonly status: number;
   readonly code: string;
@@ -31,7 +30,7 @@ export function withErrorFormat(format: ErrorFormat, serve: Serve): Serve {
       // Token and permission errors keep the standard format. Most of them are thrown before this wrapper runs, so
       // rewriting the rest would be inconsistent.
       if (!(error instanceof ProblemError) || isAccessError(error.code)) throw error;
-      response = problemResponse(error.code, error.particulars, call.requestId());
+      response = problemResponse(error.code, error.details, call.requestId());
     }
     // Only problem documents are rewritten. If the request was forwarded over HTTP, the leader has already rewritten the error.
     if (response.status < 400 || response.headers.get("content-type") !== "application/problem+json") {

@@ -91,7 +91,6 @@ class LaneConnection {
   readonly socket: Socket;
   readonly #options: LaneOptions;
   readonly #onDetach: () => void;
-  /** The pending response. */
   #response: LaneResponse | undefined;
   /** Whether more input has arrived while a response is pending. */
   #hasMoreInput = false;
@@ -140,7 +139,6 @@ class LaneConnection {
     this.#options.serve(request as unknown as IncomingMessage, response as unknown as ServerResponse);
   };
 
-  /** Parses a request. Returns undefined if the fast lane cannot handle it. */
   #read(bytes: Buffer): LaneRequest | undefined {
     if (bytes.length > REQUEST_BYTES_MAX) return undefined;
     const text = bytes.toString("latin1");
@@ -159,7 +157,6 @@ class LaneConnection {
     );
   }
 
-  /** Called when the pending response has been written to the socket. */
   readonly #onResponded = (isLast: boolean): void => {
     this.#response = undefined;
     const { socket } = this;
@@ -221,13 +218,11 @@ interface Headers {
   readonly bodyBytes: number;
 }
 
-/** One header line. */
 interface Field {
   /** The whole line, with its line break. */
   readonly line: string;
   /** The name as the client wrote it. */
   readonly given: string;
-  /** The name in lower case. */
   readonly name: string;
   readonly value: string;
 }
@@ -397,7 +392,6 @@ function formatHeader(name: string, value: string | number | undefined): string 
 let dateSecond = 0;
 let date = "";
 
-/** The current time in the format of the `Date` header. */
 function dateNow(): string {
   const second = Math.floor(Date.now() / 1_000);
   if (second !== dateSecond) {

@@ -51,12 +51,10 @@ export class Gate {
     return this.leave(context, await handler(context));
   }
 
-  /** Counts a request that matches no route against the rate limit. */
   async admit(context: ApiContext): Promise<void> {
     await this.#limiter.admit(context);
   }
 
-  /** Whether the request comes from an allowed origin. */
   knows(context: ApiContext): boolean {
     const origin = requestOrigin(context);
     return origin !== undefined && this.#origins.allows(origin, context);
@@ -108,7 +106,6 @@ const PREFLIGHT_S = 600;
 /** An Origin header with more characters than this is refused without being parsed. */
 const ORIGIN_CHARACTERS_MAX = 300;
 
-/** The request's Origin header. Clients other than browsers usually send none. */
 function requestOrigin(context: ApiContext): string | undefined {
   return singleHeader(context, "origin");
 }
@@ -190,12 +187,10 @@ function isOwnAddress(origin: string, host: string | undefined): boolean {
   return url.host === host.toLowerCase();
 }
 
-/** Whether a request with this method is meant to change something. */
 function changesSomething(method: string): boolean {
   return method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
 }
 
-/** The response to a CORS preflight request. */
 export function preflightResponse(methods: string, requestId: string): Response {
   const headers = {
     "Access-Control-Allow-Methods": methods,

@@ -16,7 +16,6 @@ import type { Duplex } from "node:stream";
  */
 const WAITING_REQUESTS_MAX = 16;
 
-/** The request queue of each connection. Only connections that have pipelined a request have an entry. */
 const pipelines: WeakMap<Duplex, Pipeline> = new WeakMap();
 
 /** Whether an earlier response on the same connection is unfinished. `outgoing` must be unfinished itself. */

@@ -1,17 +1,13 @@
-/** Turns every error into an RFC 9457 problem document. */
-
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
 import { formatTimestamp } from "../steps/response-bodies.ts";
 
 /** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
 interface ProblemDetails {
-  /** A sentence that says what is wrong with this request. */
   readonly detail: string;
   /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
   readonly retryAfterMs?: number;
   /** The zero-based index of the refused operation in a batch. */
   readonly position?: number;
-  /** The current leader, which accepts writes. */
   readonly leader?: { readonly id: string; readonly url: string };
   /** For NOT_ALLOWED: the key prefixes that the caller is allowed to use. */
   readonly prefixes?: readonly string[];
@@ -41,12 +37,12 @@ interface LimitFields {
 export class ProblemError extends Error {
   override readonly name: string = "ProblemError";
   readonly code: ErrorCode;
-  readonly particulars: ProblemDetails;
+  readonly details: ProblemDetails;
 
-  constructor(code: ErrorCode, detail: string, particulars: Omit<ProblemDetails, "detail"> = {}) {
+  constructor(code: ErrorCode, detail: string, details: Omit<ProblemDetails, "detail"> = {}) {
     super(detail);
     this.code = code;
-    this.particulars = { ...particulars, detail };
+    this.details = { ...details, detail };
   }
 }
 
@@ -78,45 +74,45 @@ export function errorAnchor(code: ErrorCode): string {
 /** Returns the problem document as JSON. `about.status` overrides the code's usual HTTP status. */
 export function problemText(
   code: ErrorCode,
-  particulars: ProblemDetails,
+  details: ProblemDetails,
   about: { readonly requestId: string; readonly status?: number },
 ): string {
   const info = ERRORS[code];
-  const limitExpiry = particulars.limit?.expiry;
+  const limitExpiry = details.limit?.expiry;
   const text = JSON.stringify({
     type: problemType(code),
     title: info.title,
     status: about.status ?? info.status,
-    detail: particulars.detail,
+    detail: details.detail,
     instance: about.requestId,
     code,
     outcome: info.outcome,
-    retryAfterMs: retryAfterMs(code, particulars),
-    position: particulars.position,
-    leader: particulars.leader,
-    prefixes: particulars.prefixes,
+    retryAfterMs: retryAfterMs(code, details),
+    position: details.position,
+    leader: details.leader,
+    prefixes: details.prefixes,
     expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
   });
-  if (particulars.limit === undefined) return text;
+  if (details.limit === undefined) return text;
   // JSON.stringify cannot serialise a bigint, so `value` and `remaining` are appended by hand.
-  const { value, remaining } = particulars.limit;
+  const { value, remaining } = details.limit;
   return `${text.slice(0, -1)},"value":${value},"remaining":${remaining}}`;
 }
 
-export function problemResponse(code: ErrorCode, particulars: ProblemDetails, requestId: string): Response {
+export function problemResponse(code: ErrorCode, details: ProblemDetails, requestId: string): Response {
   const headers: Record<string, string> = {
     "Content-Type": "application/problem+json",
     "Cache-Control": "no-store",
     "X-Request-Id": requestId,
   };
-  const wait = retryAfterMs(code, particulars);
+  const wait = retryAfterMs(code, details);
   if (wait !== undefined) headers["Retry-After"] = String(Math.max(1, Math.ceil(wait / 1_000)));
-  if (particulars.allow !== undefined) headers["Allow"] = particulars.allow;
-  if (particulars.location !== undefined) headers["Location"] = particulars.location;
+  if (details.allow !== undefined) headers["Allow"] = details.allow;
+  if (details.location !== undefined) headers["Location"] = details.location;
   // A 401 response must name the authentication scheme (RFC 9110, section 15.5.2).
   if (ERRORS[code].status === 401) headers["WWW-Authenticate"] = "Bearer";
-  if (particulars.replayed === true) headers["Idempotency-Replayed"] = "true";
-  const body = problemText(code, particulars, { requestId });
+  if (details.replayed === true) headers["Idempotency-Replayed"] = "true";
+  const body = problemText(code, details, { requestId });
   return new Response(body, { status: ERRORS[code].status, headers });
 }
 
@@ -124,11 +120,11 @@ export function problemResponse(code: ErrorCode, particulars: ProblemDetails, re
  * Returns how long the client should wait before a retry. A redirect has no delay, because clients should follow it at
  * once. LIMIT_REACHED has a delay only if the counter has an expiry, because an expired counter starts again at 0.
  */
-function retryAfterMs(code: ErrorCode, particulars: ProblemDetails): number | undefined {
-  if (particulars.limit !== undefined) {
-    const { expiry } = particulars.limit;
+function retryAfterMs(code: ErrorCode, details: ProblemDetails): number | undefined {
+  if (details.limit !== undefined) {
+    const { expiry } = details.limit;
     return expiry === undefined ? undefined : Math.max(0, expiry.inMs);
   }
   if (!ERRORS[code].retry || code === "NOT_LEADER") return undefined;
-  return particulars.retryAfterMs ?? RETRY_AFTER_MS;
+  return details.retryAfterMs ?? RETRY_AFTER_MS;
 }

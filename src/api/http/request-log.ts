@@ -1,8 +1,5 @@
-/** Reports every request to a callback, for the access log. */
-
 import type { Api } from "./call.ts";
 
-/** A request for which a response has been produced. */
 export interface AnsweredRequest {
   readonly requestId: string;
   readonly method: string;
@@ -15,7 +12,6 @@ export interface AnsweredRequest {
 
 const TARGET_MAX = 512;
 
-/** Makes `api` call `onRequest` after each request. */
 export function logRequests(api: Api, onRequest: (request: AnsweredRequest) => void): void {
   const { fetch } = api;
   const logged: Api["fetch"] = async (request, env, execution) => {

@@ -12,11 +12,11 @@ import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 import { getRequestListener, RequestError } from "@hono/node-server";
-import { ERRORS, type ErrorCode, ListenError } from "../../base/index.ts";
+import { BODY_BYTES_MAX, ERRORS, type ErrorCode, ListenError } from "../../base/index.ts";
 import { type Certificate, SecurePort } from "../../service/index.ts";
 import { SCHEME } from "../steps/forward.ts";
 import { endStreamOf } from "../streams/sse.ts";
-import { type Api, BODY_BYTES_MAX, makeRequestId } from "./call.ts";
+import { type Api, makeRequestId } from "./call.ts";
 import { FastLane } from "./fast-lane.ts";
 import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
@@ -24,7 +24,6 @@ import { Slices } from "./slices.ts";
 import { originForm } from "./target.ts";
 
 export interface ServeOptions {
-  /** The address to listen on, such as 127.0.0.1. */
   readonly host: string;
   /** The port to listen on. With 0, the operating system chooses a free port. */
   readonly port: number;
@@ -37,7 +36,6 @@ export interface ServeOptions {
   readonly tls?: ServerTls | undefined;
   /** Called for errors of the listening socket, such as running out of file descriptors. The server keeps running. */
   readonly onError?: (error: Error) => void;
-  /** Replaces some of the default limits. */
   readonly limits?: Partial<ServerLimits>;
 }
 
@@ -230,7 +228,6 @@ interface EarlyRefusal {
   readonly detail: string;
   /** Overrides the error code's usual HTTP status, where HTTP requires a specific status. */
   readonly status?: number;
-  /** The target of a redirect. */
   readonly location?: string;
 }
 

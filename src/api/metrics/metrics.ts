@@ -20,7 +20,6 @@ import {
 import type { MetricsRegistry } from "./registry.ts";
 
 const PREFIX = "raftally_";
-/** The maximum number of counters that `exportCounters` exports. */
 const EXPORTED_MAX = 1_000;
 
 interface MetricsOptions {
@@ -31,7 +30,7 @@ interface MetricsOptions {
   readonly droppedLogLines?: () => number | Promise<number>;
   /** Returns when the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs?: () => number | undefined;
-  /** Fetches the request counts and resource use of the other threads that serve HTTP. */
+  /** Fetches the request counts and resource use of the other front-end threads. */
   readonly others?: () => Promise<readonly HttpUse[]>;
   /** Delegates the scrape to another thread, so that per-thread metrics always describe the same thread. */
   readonly elsewhere?: ((withCounters: boolean) => Promise<string>) | undefined;
@@ -70,12 +69,10 @@ export class Metrics {
     this.#elsewhere = elsewhere;
   }
 
-  /** Wraps a route's handler to measure its duration. */
   time(route: Pick<Route, "method" | "path">, handler: ApiHandler): ApiHandler {
     return this.#http.time(route, handler);
   }
 
-  /** Wraps the handler for requests that match no route, to measure its duration. */
   timeOthers(handler: ApiHandler): ApiHandler {
     return this.#http.time({ method: "any", path: "none" }, handler);
   }
@@ -90,7 +87,6 @@ export class Metrics {
     this.#keyCounts = counts;
   }
 
-  /** Returns the request counts and resource use of this thread. */
   use(): HttpUse {
     const redis = this.#redis?.();
     const use = {
@@ -162,7 +158,6 @@ async function newRegistry(): Promise<MetricsRegistry> {
   return new MetricsRegistry(PREFIX, [...NODE_DURATIONS, HTTP_REQUESTS]);
 }
 
-/** Escapes a label value for the Prometheus text format. */
 function escapeLabel(text: string): string {
   return text.replaceAll("\\", "\\\\").replaceAll("\n", "\\n").replaceAll('"', '\\"');
 }

@@ -1,5 +1,3 @@
-/** The Prometheus metrics of a node: the name, help text and source of each. */
-
 import type { KeysByToken } from "../../access/index.ts";
 import { addHistograms, type Histogram } from "../../base/index.ts";
 import {
@@ -11,20 +9,17 @@ import {
   type ThreadUse,
 } from "../../service/index.ts";
 
-/** The data for one scrape. It is collected once, and all metrics read from it. */
 export interface Scrape extends NodeMeasures {
   readonly droppedLogLines: number;
   /** When the next backup is due, in Unix ms; undefined if no backup schedule has been reported. */
   readonly backupDueMs: number | undefined;
   /** When the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs: number | undefined;
-  /** One element for each thread that serves HTTP. */
   readonly http: readonly HttpUse[];
   /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
   readonly recentKeys: KeysByToken;
 }
 
-/** The request counts and resource use of one front-end thread. */
 export interface HttpUse {
   readonly recentKeys?: KeysByToken | undefined;
   readonly thread: ThreadUse;
@@ -32,7 +27,6 @@ export interface HttpUse {
   readonly redis?: RedisUse;
 }
 
-/** The connection and command counts of the Redis port. */
 export interface RedisUse {
   readonly connections: number;
   readonly commands: ReadonlyMap<string, number>;
@@ -211,7 +205,7 @@ const TRAFFIC: readonly NodeMetric[] = [
   ),
 ];
 
-/** The load of the main thread and the HTTP threads. The busiest of them limits the node's throughput. */
+/** The load of the main thread and the front-end threads. The busiest of them limits the node's throughput. */
 const THREADS: readonly NodeMetric[] = [
   counter(
     "event_loop_active_seconds",
@@ -385,7 +379,6 @@ export const HTTP_REQUESTS: HistogramMetric = {
   read: ({ http }) => mergeSeries(http.flatMap(({ requests }) => requests)),
 };
 
-/** Adds up the series that have the same labels. */
 function mergeSeries(all: readonly HistogramSeries[]): Iterable<HistogramSeries> {
   const sums = new Map<string, HistogramSeries>();
   for (const one of all) {

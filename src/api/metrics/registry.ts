@@ -4,7 +4,7 @@
  */
 
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "@prometheus-io/client";
-import { defined } from "../../base/index.ts";
+import { defined, TIMER_MS_MAX } from "../../base/index.ts";
 import {
   type HistogramMetric,
   type HistogramSeries,
@@ -19,7 +19,6 @@ import {
  * stop sampling them, so their sampling interval is set to the longest possible delay, `TIMER_MS_MAX`.
  */
 const UNUSED_DEFAULTS = ["nodejs_eventloop_utilization_summary", "nodejs_eventloop_utilization_histogram"];
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export class MetricsRegistry {
   readonly #registry = new Registry();
@@ -40,7 +39,6 @@ export class MetricsRegistry {
     for (const name of UNUSED_DEFAULTS) this.#registry.removeSingleMetric(name);
   }
 
-  /** Renders all metrics in the Prometheus text format 0.0.4. */
   async text(scrape: Scrape): Promise<string> {
     this.#scrape = scrape;
     return await this.#registry.metrics();
@@ -101,7 +99,6 @@ interface ExternalHistogram extends Pick<HistogramMetric, "name" | "help" | "lab
   readonly series: () => Iterable<HistogramSeries>;
 }
 
-/** Exports a histogram whose buckets are filled outside the library. */
 class SummedHistogram extends Histogram<string> {
   readonly #metric: ExternalHistogram;
 

@@ -1,5 +1,3 @@
-/** Draws a badge as SVG. */
-
 export interface BadgeStyle {
   readonly label: string;
   /** An SVG colour, such as `#0b63b8`. */

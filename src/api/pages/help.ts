@@ -1,8 +1,5 @@
-/** The plain-text help at `GET /`, built from the route declarations. */
-
 import { pathTemplate, type RouteDeclaration } from "../route.ts";
 
-/** The width of the column with the method and the path. */
 const REQUEST_WIDTH = 35;
 
 /** @param base - the URL of the node, for the example commands. */

@@ -44,7 +44,6 @@ interface Dashboard {
   readonly assets: ReadonlyMap<string, Asset>;
 }
 
-/** Reads the built dashboard into memory. Returns undefined if it has not been built. */
 export function loadDashboard({ directory }: PageOptions): Dashboard | undefined {
   const html = readIfExists(join(directory, "index.html"));
   const assets = readAssets(join(directory, "assets"));
@@ -72,7 +71,6 @@ export function assetResponse(call: Call, asset: Asset, headers: Readonly<Record
   return new Response(bytes, { status: 200, headers: all });
 }
 
-/** Returns the files by name, or undefined if the directory does not exist. */
 function readAssets(directory: string): ReadonlyMap<string, Asset> | undefined {
   if (!existsSync(directory)) return undefined;
   const names = readdirSync(directory).filter((name) => TYPES[extname(name)] !== undefined);

@@ -17,7 +17,6 @@ export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character);
 }
 
-/** An entry in a page's table of contents. */
 interface ContentsEntry {
   readonly id: string;
   readonly text: string;

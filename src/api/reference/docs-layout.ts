@@ -1,5 +1,3 @@
-/** The parts that all pages of the manual share: the head, the header and the navigation. */
-
 import { ERRORS_PATH } from "../http/problem.ts";
 import { type Article, escapeHtml } from "./docs-html.ts";
 import type { Section } from "./manual-files.ts";

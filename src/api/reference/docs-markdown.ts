@@ -146,7 +146,6 @@ function schemaParts(name: string, schema: JsonSchema): readonly string[] {
   return [`### ${name} {#form-${name}}`, schema.description ?? "", body];
 }
 
-/** Lists the fields of an object. A nested object gets a nested list if one of its fields needs explaining. */
 function fieldLines(schema: JsonSchema): readonly string[] {
   return listFields(schema).flatMap(({ name, required, schema: field }) => {
     const words = schemaDescription(field);

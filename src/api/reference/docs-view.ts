@@ -1,5 +1,3 @@
-/** Reads the OpenAPI document and formats parts of it for the Markdown reference. */
-
 import { defined } from "../../base/index.ts";
 import { ERRORS_PATH } from "../http/problem.ts";
 import type {
@@ -56,14 +54,12 @@ function summaryOf({ operation }: RouteEntry): string {
   return needs === undefined ? operation.summary : `${operation.summary} (requires \`${needs}\`)`;
 }
 
-/** A property of an object schema. */
 interface Field {
   readonly name: string;
   readonly required: boolean;
   readonly schema: JsonSchema;
 }
 
-/** Returns the properties of an object schema, or an empty list for any other schema. */
 export function listFields(schema: JsonSchema): readonly Field[] {
   return Object.entries(schema.properties ?? {}).map(([name, field]) => ({
     name,
@@ -144,7 +140,6 @@ function jsonLines(value: unknown): string {
   return line.length <= WIDTH ? line : JSON.stringify(value, null, 2);
 }
 
-/** Returns the responses of an operation by status, with references to shared responses resolved. */
 export function listResponses(
   { components }: OpenApiDocument,
   { responses }: OperationObject,
@@ -155,7 +150,6 @@ export function listResponses(
   });
 }
 
-/** Returns the error codes of an operation's problem documents, with their statuses. */
 export function listErrorCodes(
   document: OpenApiDocument,
   operation: OperationObject,

@@ -35,7 +35,6 @@ export interface Manual {
   readonly sections: readonly Section[];
 }
 
-/** Lists the files that are installed, and parses the index. */
 export function loadManual(): Manual {
   const inDocs = readdirSync(new URL("docs/", ROOT), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name.replaceAll(sep, "/")}`)

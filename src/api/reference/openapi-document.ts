@@ -1,5 +1,3 @@
-/** Types for the parts of OpenAPI 3.1 that the document uses. */
-
 /** A schema of JSON Schema 2020-12, with references into components/schemas. */
 export interface JsonSchema {
   readonly $ref?: string;

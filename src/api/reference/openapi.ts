@@ -106,7 +106,6 @@ replaces \`--rate-limit\`. The token's own limit applies even on nodes that run 
 const json = "application/json";
 const PROBLEM = "application/problem+json";
 
-/** @param version - the version of Raftally. */
 export function openApiDocument(version: string, routes: readonly RouteDeclaration[]): OpenApiDocument {
   const operations = routes.map(describeRoute);
   const { paths, responses } = shareResponses(pathsOf(operations));
@@ -338,8 +337,8 @@ function examplesOf(examples: Readonly<Record<string, unknown>>): Readonly<Recor
 function exampleProblem(code: ErrorCode): ProblemFields {
   const leader = code === "NOT_LEADER" ? { leader: { id: "n2", url: "http://127.0.0.1:4001" } } : {};
   const limit = code === "LIMIT_REACHED" ? { limit: { value: 10n, remaining: 10n } } : {};
-  const particulars = { detail: EXPLANATIONS[code].example, ...leader, ...limit };
-  return JSON.parse(problemText(code, particulars, { requestId: "8e03c1d2-1" }));
+  const details = { detail: EXPLANATIONS[code].example, ...leader, ...limit };
+  return JSON.parse(problemText(code, details, { requestId: "8e03c1d2-1" }));
 }
 
 function problemExamples(): Readonly<Record<string, ExampleObject>> {

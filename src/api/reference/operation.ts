@@ -1,7 +1,7 @@
 /** Derives the full description of a route, with all its parameters and errors, from its declaration. */
 
-import { INCREMENT_MAX } from "../../access/index.ts";
 import type { ErrorCode } from "../../base/index.ts";
+import { INCREMENT_MAX } from "../../base/index.ts";
 import type { RoutePermission } from "../http/call.ts";
 import type { BodyDescription, Parameter, RouteDeclaration } from "../route.ts";
 

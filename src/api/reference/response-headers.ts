@@ -1,11 +1,8 @@
-/** The response headers that the OpenAPI document describes. */
-
 import type { HeaderObject } from "./openapi-document.ts";
 
 const words = { type: "string" };
 const whole = { type: "integer" };
 
-/** Response headers by name. */
 export const HEADERS: Readonly<Record<string, HeaderObject>> = {
   "X-Request-Id": {
     description:

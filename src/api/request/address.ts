@@ -1,5 +1,3 @@
-/** Validates the node ids, peer addresses and URLs in membership requests. */
-
 /** Describes a valid node id in error messages, after "must be". */
 export const NODE_ID_FORM = "1 to 32 characters (a-z, 0-9 and -) without a leading or trailing -";
 

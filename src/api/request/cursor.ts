@@ -4,7 +4,6 @@ import { INT64_MAX, INT64_MIN } from "../../base/index.ts";
 import { keyProblem } from "../../counter/index.ts";
 import type { StateQuery } from "../steps/read.ts";
 
-/** The sort order of a listing. */
 export type ListOrder = Extract<StateQuery, { readonly kind: "scan" }>["order"];
 
 /** The last counter of a page. */
@@ -22,7 +21,6 @@ const ORDER_TAGS: Readonly<Record<ListOrder, string>> = { key: "1", value: "2", 
 
 const VALUE = /^(-?(?:0|[1-9][0-9]{0,18})) /;
 
-/** The cursor of the page that begins after `last`. */
 export function encodeCursor({ key, value }: PagePosition, order: ListOrder): string {
   const text = order === "key" ? key : `${value} ${key}`;
   return Buffer.from(ORDER_TAGS[order] + text, "utf8").toString("base64url");

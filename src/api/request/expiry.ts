@@ -1,10 +1,5 @@
-/** Parses the expiry of a request, which is a duration or a timestamp. */
-
-import { durationMs, isAmbiguousDuration } from "../../base/index.ts";
+import { DURATION_MS_MAX, durationMs, isAmbiguousDuration } from "../../base/index.ts";
 import type { Expiry } from "../../counter/index.ts";
-
-/** The longest accepted duration: 100 years, in ms. */
-const DURATION_MS_MAX = 3_155_760_000_000;
 
 export const EXPIRY_FORM =
   'a duration such as "90s" or "1h30m", at most 100 years, or a timestamp such as "2030-01-31T00:00:00Z"';

@@ -8,7 +8,6 @@ import { decodeStrictly } from "../http/target.ts";
 /** The error message for a missing `expression` parameter. The parameter's name is prepended to it. */
 export const EXPRESSION_MISSING = "is missing: name counters, such as expression=a,b,items:*";
 
-/** The maximum number of keys and globs in one expression. */
 const NAMES_MAX = 100;
 
 interface Names {

@@ -1,5 +1,3 @@
-/** The path parameters and request headers that several routes share. */
-
 import { z } from "zod";
 import type { ErrorCode } from "../../base/index.ts";
 import type { ExpectedRevision, IdempotencyToken } from "../../counter/index.ts";

@@ -1,5 +1,3 @@
-/** The query parameters that select a range of periods, and the periods that they select. */
-
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
 import { PERIOD_UNITS, type PeriodUnit, perOf } from "../../counter/index.ts";

@@ -115,13 +115,13 @@ export function checkPeriod(options: PeriodOptions, context: z.RefinementCtx): v
 export function encodePeriod(
   key: string,
   { per: unit, zone = "UTC", anchor }: PeriodOptions & { readonly per: PeriodUnit },
-  particulars: { readonly position?: number } = {},
+  details: { readonly position?: number } = {},
 ): string {
   const local = anchor && ("local" in anchor ? anchor.local : findZone(zone).localTime(anchor.time));
   const per = perOf(unit, zone, local === undefined ? undefined : formatAnchor(local));
   const problem = keyProblem(key + "0".repeat(periodBytes(per)));
   if (problem !== undefined)
-    throw new ProblemError("INVALID_KEY", `the key with its period ${problem}`, particulars);
+    throw new ProblemError("INVALID_KEY", `the key with its period ${problem}`, details);
   return per;
 }
 
@@ -133,10 +133,10 @@ export function encodePeriod(
 export function toPeriodChoice(
   key: string,
   { per: unit, zone, anchor, at }: PeriodOptions,
-  particulars?: { readonly position?: number },
+  details?: { readonly position?: number },
 ): PeriodChoice {
   if (unit === undefined) return {};
-  const per = encodePeriod(key, { per: unit, zone, anchor }, particulars);
+  const per = encodePeriod(key, { per: unit, zone, anchor }, details);
   if (at === undefined && anchor === undefined) return { per };
   const periods = at === undefined ? periodsAround(per, Date.now()) : [periodAt(per, at)];
   const resolved = periods.map(({ name, until }) => ({ name, until }));

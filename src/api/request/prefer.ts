@@ -1,5 +1,3 @@
-/** Parses the `Prefer` request header (RFC 7240). */
-
 /** A quoted string, which may contain commas. An unterminated string extends to the end of the header. */
 const QUOTED = /"(?:[^"\\]|\\.)*"?/g;
 

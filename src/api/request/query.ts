@@ -1,5 +1,3 @@
-/** Declares the query parameters of a route as one zod schema. */
-
 import { z } from "zod";
 import { ProblemError } from "../http/problem.ts";
 import { parseQuery, queryOf, quote } from "../http/target.ts";

@@ -1,5 +1,3 @@
-/** The list of all routes. */
-
 import type { RouteDeclaration } from "../route.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { hitBadge } from "./badge.ts";
@@ -15,6 +13,7 @@ import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
 import { listHolds } from "./list-holds.ts";
+import { readMetrics } from "./metrics.ts";
 import { carryOutOperation } from "./operations.ts";
 import { readPermissions } from "./permissions.ts";
 import { READ_ROUTES } from "./reads.ts";
@@ -43,6 +42,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   readPermissions,
   hitBadge,
   ...COMPAT_ROUTES,
+  readMetrics,
   ...HEALTH_ROUTES,
   ...DASHBOARD_ROUTES,
   ...DOCS_ROUTES,

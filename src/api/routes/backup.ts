@@ -1,5 +1,3 @@
-/** The routes that download a backup and that record the last backup and the due time of the next. */
-
 import { z } from "zod";
 import type { BackupStream } from "../../node/index.ts";
 import type { Call } from "../http/call.ts";

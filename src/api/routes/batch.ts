@@ -1,7 +1,8 @@
 /** The batch route: up to 1,000 operations, applied atomically. */
 
 import { z } from "zod";
-import { type Add, BATCH_MAX, type Batch, type Change, type ExpectedRevision } from "../../counter/index.ts";
+import { BATCH_MAX } from "../../base/index.ts";
+import type { Add, Batch, Change, ExpectedRevision } from "../../counter/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";

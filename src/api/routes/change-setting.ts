@@ -1,5 +1,3 @@
-/** Writes a cluster setting for a route. */
-
 import type { Operation } from "../../counter/index.ts";
 import type { Call } from "../http/call.ts";
 import type { NodeAccess } from "../steps/forward.ts";

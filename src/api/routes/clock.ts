@@ -1,5 +1,3 @@
-/** The route that sets the cluster time back. */
-
 import { CLOCK_RESET_VERSION } from "../../base/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import { describeClockReset } from "../../service/index.ts";

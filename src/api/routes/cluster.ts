@@ -1,5 +1,3 @@
-/** The routes for operators: node status, members, membership changes and leadership transfer. */
-
 import { z } from "zod";
 import type { Caller } from "../../access/index.ts";
 import { assertNever, type ErrorCode } from "../../base/index.ts";

@@ -7,9 +7,9 @@
  */
 
 import { z } from "zod";
-import { KEY_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
-import { BATCH_MAX, type Change, idProblem, keyProblem } from "../../counter/index.ts";
-import { type NodeService, nodeId } from "../../service/index.ts";
+import { BATCH_MAX, KEY_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
+import { type Change, idProblem, keyProblem } from "../../counter/index.ts";
+import type { NodeService } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import type { ErrorFormat } from "../http/error-format.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -17,12 +17,11 @@ import { parseKey, pathOf } from "../http/target.ts";
 import { check, customBody, jsonBody, problemsByField } from "../request/body.ts";
 import { encodeCursor } from "../request/cursor.ts";
 import { checkedString, counterKey, exactInteger, int64 } from "../request/fields.ts";
-import { namesJson, parseIdempotencyToken, refuseConditions } from "../request/headers.ts";
+import { parseIdempotencyToken, refuseConditions } from "../request/headers.ts";
 import { describeJson, parseJson } from "../request/json.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { type Input, type RouteServices, route } from "../route.ts";
-import { mayReadAll } from "../steps/access.ts";
 import {
   FRESHNESS,
   type Freshness,
@@ -34,7 +33,6 @@ import {
 import { changedText, type DoneOutcome, type Position } from "../steps/response-bodies.ts";
 import { onlyResult, performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent, POSITION } from "./content.ts";
-import { memberError, NODE, NODE_ERRORS, requireIdentified } from "./other-member.ts";
 
 const TAG = "Forms of other services";
 const REPLAYED = ["Idempotency-Replayed"];
@@ -53,7 +51,7 @@ const BY_FIELD: ErrorFormat = {
   rewrite: ({ status, code, outcome, detail }) => ({ status, body: { errors: { detail }, code, outcome } }),
 };
 
-const FIXED: ErrorFormat = {
+export const LABELS_FORMAT: ErrorFormat = {
   schema: "ErrorSentence",
   rewrite(problem) {
     const isInvalid = problem.status === 400 || problem.status === 415;
@@ -194,7 +192,6 @@ async function readValue(
   return readResponse(call, age, read.text(answer.row?.value ?? 0n));
 }
 
-/** Returns the key of the counter that counts a tenant's items. */
 function itemsKey(tenant: string): string {
   return `items:${tenant}`;
 }
@@ -365,7 +362,7 @@ const incrementLabels = route({
     missing: 'this takes a body such as {"labels":["a","b"],"increment":1}',
     examples: { two: { labels: ["a", "b"], increment: 1 } },
   }),
-  errorFormat: FIXED,
+  errorFormat: LABELS_FORMAT,
   responses: {
     200: {
       description: "The values of the counters.",
@@ -401,7 +398,7 @@ const queryLabels = route({
     }),
     ...FRESHNESS,
   }),
-  errorFormat: FIXED,
+  errorFormat: LABELS_FORMAT,
   responses: {
     200: {
       description: "The values of the counters.",
@@ -440,66 +437,8 @@ const queryLabels = route({
   },
 });
 
-const METRICS_QUERY = query(FRESHNESS);
-const PROMETHEUS_QUERY = query({ node: NODE });
-
-const readMetrics = route({
-  method: "GET",
-  path: "/metrics",
-  permission: "known",
-  id: "readMetrics",
-  tag: "Health and metrics",
-  summary: "Get Prometheus metrics",
-  description:
-    "Returns the node's metrics in the Prometheus text format. With `Accept: application/json`, the route " +
-    "instead returns the first 1,000 counters in key order. This JSON format is for scripts written for " +
-    "other counter services. A request for JSON accepts `consistency` and `minIndex`, but not `node`.",
-  help: "Prometheus metrics",
-  unlimited: true,
-  query: {
-    get parameters() {
-      const json = (METRICS_QUERY.parameters ?? []).map((parameter) => ({
-        ...parameter,
-        description: `Only with \`Accept: application/json\`. ${parameter.description}`,
-      }));
-      return [...json, ...(PROMETHEUS_QUERY.parameters ?? [])];
-    },
-    errors: ["INVALID_QUERY"],
-    parse: (call) => (namesJson(call.header("accept")) ? METRICS_QUERY : PROMETHEUS_QUERY).parse(call),
-  },
-  errorFormat: FIXED,
-  responses: {
-    200: {
-      description: "The metrics, or the counters as JSON.",
-      headers: ["Link", "Raftally-Age-Ms"],
-      content: {
-        "text/plain": {
-          schema: z.string().meta({ description: "The Prometheus text format, version 0.0.4" }),
-          examples: { some: "# TYPE raftally_has_leader gauge\nraftally_has_leader 1\n" },
-        },
-        ...jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
-      },
-    },
-  },
-  errors: [...READ_ERRORS, ...NODE_ERRORS],
-  curl: { target: "/metrics" },
-  async handle({ call, query: given }, { service, metrics }) {
-    if ("consistency" in given) return allLabels(call, service, given);
-    const headers = {
-      "Content-Type": "text/plain; version=0.0.4; charset=utf-8",
-      "Cache-Control": "no-store",
-      Vary: "Accept",
-      "X-Request-Id": call.requestId(),
-    };
-    if (given.node === undefined) return new Response(await metrics.text(mayReadAll(call)), { headers });
-    requireIdentified(call);
-    const result = await service.memberMetrics(nodeId(given.node), mayReadAll(call));
-    if (result.kind === "failed") throw memberError(result);
-    return new Response(result.text, { headers });
-  },
-});
-
-async function allLabels(call: Call, service: NodeService, freshness: Freshness): Promise<Response> {
+/** Serves `GET /metrics` with `Accept: application/json`. */
+export async function allLabels(call: Call, service: NodeService, freshness: Freshness): Promise<Response> {
   const { answer, age } = await readAsCaller(
     call,
     service,
@@ -552,5 +491,4 @@ export const COMPAT_ROUTES = [
   readItemCount,
   incrementLabels,
   queryLabels,
-  readMetrics,
 ];

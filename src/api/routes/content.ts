@@ -1,5 +1,3 @@
-/** Helpers and example values for describing responses. */
-
 import { z } from "zod";
 import type { Content, Examples, ResponseDescription } from "../route.ts";
 
@@ -26,7 +24,6 @@ export function textContent(example: string): ContentByType {
   return { "text/plain": { schema: TEXT, examples: { text: example } } };
 }
 
-/** Describes the response to a write that changed one counter. */
 export function counterDone(description: string, schema: string, examples: Examples): ResponseDescription {
   const content = { ...jsonContent(schema, examples), ...BARE_NUMBER };
   return { description, headers: ["ETag", "Idempotency-Replayed"], content };

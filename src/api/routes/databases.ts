@@ -1,5 +1,3 @@
-/** The route that enables the numbered databases of Redis clients in an upgraded cluster. */
-
 import { DATABASES_VERSION } from "../../base/index.ts";
 import { DATABASE_PREFIX } from "../../counter/index.ts";
 import { DATABASES_SETTING, type NodeService, readDatabasesEnabled } from "../../service/index.ts";

@@ -1,5 +1,3 @@
-/** The route that streams this node's events, and optionally a status snapshot at intervals. */
-
 import { z } from "zod";
 import { isNodeId, type MemberUpdate, nodeId, type TelemetryUpdate } from "../../service/index.ts";
 import { Call } from "../http/call.ts";
@@ -15,7 +13,6 @@ import { reserveStream } from "../streams/stream-slots.ts";
 import { EVENTS_TEXT } from "./content.ts";
 import { fetchReport, NODE_ERRORS } from "./other-member.ts";
 
-/** The maximum number of concurrent event streams on a node. */
 const STREAMS_MAX = 256;
 /** The allowed range of the query parameter `pictures`, which sets the interval between status snapshots. */
 const SNAPSHOT_INTERVAL_MS = { min: 50, max: 5_000 };

@@ -1,5 +1,3 @@
-/** The routes that read a range of periods. */
-
 import { PAGE_MAX } from "../../base/index.ts";
 import { keyInPeriod } from "../../counter/index.ts";
 import { KEY } from "../request/parameters.ts";

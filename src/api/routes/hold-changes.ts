@@ -28,8 +28,6 @@ export const resizeOptions = z.strictObject({
   hold: expiry<never>(undefined, "The new expiry of the hold").optional(),
 });
 
-type Particulars = { readonly position: number };
-
 export function checkResize(body: z.output<typeof resizeOptions>, context: z.RefinementCtx): void {
   checkPeriod(body, context);
   if (body.min !== undefined && body.max !== undefined && body.min > body.max)
@@ -40,7 +38,7 @@ export function toResolveHold(
   key: string,
   action: "confirm" | "release",
   body: z.output<typeof confirmOptions>,
-  particulars?: Particulars,
+  details?: { readonly position: number },
 ): ResolveHold {
   return {
     kind: "resolveHold",
@@ -48,14 +46,14 @@ export function toResolveHold(
     id: body.once,
     confirms: action === "confirm",
     ...(body.by === undefined ? {} : { by: body.by }),
-    ...toPeriodChoice(key, body, particulars),
+    ...toPeriodChoice(key, body, details),
   };
 }
 
 export function toResizeHold(
   key: string,
   body: z.output<typeof resizeOptions>,
-  particulars?: Particulars,
+  details?: { readonly position: number },
 ): ResizeHold {
   const { once, by, min, max, hold } = body;
   return {
@@ -66,7 +64,7 @@ export function toResizeHold(
     ...(min === undefined ? {} : { min }),
     ...(max === undefined ? {} : { max }),
     ...(hold === undefined ? {} : { expiry: hold }),
-    ...toPeriodChoice(key, body, particulars),
+    ...toPeriodChoice(key, body, details),
   };
 }
 

@@ -1,5 +1,3 @@
-/** The increment route, with the schema, the documentation and the conversion of its options. */
-
 import { z } from "zod";
 import type { Add } from "../../counter/index.ts";
 import { check, customBody } from "../request/body.ts";
@@ -45,7 +43,8 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
   if (body.renew === true && body.expires === undefined && body.hold === undefined)
     refuse("renew", "needs expires or hold");
   checkPeriod(body, context);
-  if (body.hold !== undefined && body.once === undefined) refuse("hold", "needs once, the member that holds");
+  if (body.hold !== undefined && body.once === undefined)
+    refuse("hold", "needs once, which gives the hold its ID");
   if (body.hold !== undefined && body.expires !== undefined)
     refuse("hold", "does not go together with expires");
   if (body.min === undefined || body.max === undefined || body.min <= body.max) return;
@@ -58,7 +57,7 @@ export const incrementBody = incrementOptions.superRefine(checkCombination);
  * Converts the options of an increment to an `Add` operation. Absent options other than `by` are not filled in with
  * defaults, because the cluster compares a retry with the command that the client first sent.
  */
-export function toAdd(key: string, body: IncrementBody, particulars?: { readonly position: number }): Add {
+export function toAdd(key: string, body: IncrementBody, details?: { readonly position: number }): Add {
   const { by = 1n, min, max, once, hold } = body;
   const add: Draft<Add> = { kind: "add", key, by };
   if (min !== undefined) add.min = min;
@@ -72,7 +71,7 @@ export function toAdd(key: string, body: IncrementBody, particulars?: { readonly
     if (body.renew === true) expiry = { ...expiry, renews: true };
     add.expiry = hold === undefined ? expiry : { ...expiry, holds: true };
   }
-  if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, particulars));
+  if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, details));
   return add;
 }
 

@@ -1,5 +1,3 @@
-/** The route that lists a counter's holds. */
-
 import { z } from "zod";
 import { PAGE_MAX } from "../../base/index.ts";
 import { idProblem, keyProblem } from "../../counter/index.ts";

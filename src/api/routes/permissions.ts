@@ -1,5 +1,3 @@
-/** The route that tells a client its own permissions. */
-
 import { route } from "../route.ts";
 import { tokenOf, toProblemError, unknownTokenError } from "../steps/access.ts";
 import { jsonContent } from "./content.ts";

@@ -1,5 +1,3 @@
-/** The routes that read counters. */
-
 import { z } from "zod";
 import { GLOB_BYTES_MAX, PAGE_MAX } from "../../base/index.ts";
 import type { Call } from "../http/call.ts";
@@ -28,7 +26,6 @@ const PAGE_DEFAULT = 100;
 
 /** The maximum `depth` of a sum: how many `:`-separated key segments after the prefix are used for grouping. */
 const DEPTH_MAX = 8;
-/** The maximum number of groups in one sum. */
 const GROUPS_MAX = 1_000;
 
 const readCounter = route({

@@ -1,9 +1,6 @@
-/** Helpers that the handlers of several files share. */
-
 import type { Call } from "../http/call.ts";
 import { SCHEME } from "../steps/forward.ts";
 
-/** A response that must not be cached. */
 export function uncached(call: Call, body: string, type = "application/json", status = 200): Response {
   const headers = { "Content-Type": type, "Cache-Control": "no-store", "X-Request-Id": call.requestId() };
   return new Response(body, { status, headers });

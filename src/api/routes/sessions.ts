@@ -1,5 +1,3 @@
-/** The route that opens a client session. */
-
 import { defined } from "../../base/index.ts";
 import { noJsonBody } from "../request/body.ts";
 import { IDEMPOTENT_BY_KEY } from "../request/parameters.ts";

@@ -1,5 +1,3 @@
-/** The routes that manage API tokens and the permissions of anonymous clients. */
-
 import { z } from "zod";
 import {
   type AccessList,
@@ -37,7 +35,6 @@ import { uncached } from "./respond.ts";
 
 const TOKENS_PATH = "/v1/tokens/";
 
-/** The maximum number of prefixes for one permission. */
 const PREFIXES_MAX = 100;
 
 const prefixes = z

@@ -1,5 +1,3 @@
-/** The route that streams changes of counters. */
-
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import type { Need } from "../../access/index.ts";

@@ -1,5 +1,3 @@
-/** The routes that change one counter, other than increment. */
-
 import { z } from "zod";
 import type { Add, ExpectedRevision, Expiry, SetExpiry, SetValue } from "../../counter/index.ts";
 import { jsonBody, noBody } from "../request/body.ts";
@@ -152,7 +150,6 @@ const deleteCounter = route({
   },
 });
 
-/** The maximum count of numbers that one request can allocate. */
 const ALLOCATE_MAX = 1_000_000_000;
 
 const allocateNumbers = route({

@@ -38,12 +38,10 @@ export interface OperatorRequest {
   readonly requestId: string;
 }
 
-/** Serves the request of a caller whose token has its own rate limit. */
 interface TokenLimiter {
   serve(context: ApiContext, caller: Caller, respond: () => Response | Promise<Response>): Promise<Response>;
 }
 
-/** A request to a route, with the token that it carries. */
 interface Routed {
   readonly route: Route;
   readonly handler: ApiHandler;
@@ -67,7 +65,6 @@ export class AccessGate {
     this.#onOperated = onOperated;
   }
 
-  /** Wraps the route's handler with the check of the route's permission. */
   guard(route: Route): ApiHandler {
     const need = route.permission;
     const isAudited = route.method !== "GET" && isForOperators(route);
@@ -207,7 +204,6 @@ export class AccessGate {
   }
 }
 
-/** An open stream, with its caller as last identified. */
 interface OpenStream {
   readonly context: ApiContext;
   readonly token: string | undefined;
@@ -252,7 +248,6 @@ function areEqual(a: Caller, b: Caller): boolean {
   return a === b || JSON.stringify([a.permissions, a.token]) === JSON.stringify([b.permissions, b.token]);
 }
 
-/** Whether the error is caused by a missing token or permission. */
 export function isAccessError(code: ErrorCode): boolean {
   return code === "NOT_ALLOWED" || code === "TOKEN_REQUIRED";
 }
@@ -267,7 +262,6 @@ export function tokenOf(context: ApiContext): string | undefined {
   return parseBearer(header ?? undefined);
 }
 
-/** Extracts the token from the value of an Authorization header. */
 export function parseBearer(header: string | undefined): string | undefined {
   if (header === undefined) return undefined;
   // Fast path for the usual form, "Bearer TOKEN". Matching the `BEARER` regular expression would take 10% of the time
@@ -330,7 +324,7 @@ export function requireSessionToken({ caller }: Pick<Call, "caller">): void {
 }
 
 /**
- * Whether the caller may read every counter. Only such callers may see the state digest, the checksum of all counters.
+ * Whether the caller may read every counter. Only such callers may see the state digest.
  * The digest is a sum of row hashes, so the difference between two digests reveals the value of a counter that changed
  * in between.
  */

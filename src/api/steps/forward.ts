@@ -59,7 +59,6 @@ export interface NodeAccess {
  */
 export const SCHEME = "raftally-scheme";
 
-/** The response header that names the forwarding node. */
 const FORWARDED_BY = "Raftally-Forwarded-By";
 
 /** The errors of a request that did not reach the leader. Their responses name no forwarding node. */

@@ -1,5 +1,3 @@
-/** The parameters and steps that all reads share. */
-
 import { fairnessKey, type Need, needsOfQuery } from "../../access/index.ts";
 import { assert, type ErrorCode, KEY_BYTES_MAX } from "../../base/index.ts";
 import { type Consistency, isAccessChanged, type NodeService, type ReadResult } from "../../service/index.ts";
@@ -9,7 +7,6 @@ import { choice, limitedText, wholeNumber } from "../request/query.ts";
 import { confirmCaller, requirePermissions } from "./access.ts";
 import type { Position } from "./response-bodies.ts";
 
-/** The errors of every read that needs the node's state. */
 export const READ_ERRORS: readonly ErrorCode[] = [
   "NO_LEADER",
   "OVERLOADED",
@@ -18,7 +15,6 @@ export const READ_ERRORS: readonly ErrorCode[] = [
   "STATE_DIVERGED",
 ];
 
-/** The query parameters that every read takes. */
 export const FRESHNESS = {
   consistency: choice(["linearizable", "stale"])
     .default("linearizable")
@@ -65,7 +61,6 @@ export const LINEARIZABLE: Freshness = { consistency: "linearizable" };
 export type StateQuery = Parameters<NodeService["read"]>[0];
 type QueryAnswer = Extract<ReadResult, { readonly kind: "answer" }>["answer"];
 
-/** The result of a read, with its log position and its age. */
 export interface StateRead<Kind extends StateQuery["kind"]> extends Position {
   readonly answer: Extract<QueryAnswer, { readonly kind: Kind }>;
   /**
@@ -151,7 +146,6 @@ export function readHeaders(call: Call, age: StateRead<"get">["age"]): Record<st
   return headers;
 }
 
-/** The response to a read, with a JSON body. */
 export function readResponse(call: Call, age: StateRead<"get">["age"], body: string, status = 200): Response {
   const headers = readHeaders(call, age);
   headers["Content-Type"] = "application/json";

@@ -18,7 +18,6 @@ export interface SseOptions {
    * reconnect and resume.
    */
   readonly bufferBytesMax?: number;
-  /** Headers to send in addition to the standard ones. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Called once when the stream has ended, for whatever reason. */
   readonly onEnd?: () => void;
@@ -51,7 +50,6 @@ const HEADERS: Readonly<Record<string, string>> = {
   "X-Accel-Buffering": "no",
 };
 
-/** Formats an event for the wire. */
 export function eventText({ event, id, retryMs, data }: SseEvent): string {
   let text = "";
   if (event !== undefined) text += `event: ${event}\n`;
@@ -79,7 +77,6 @@ export function endStreamOf(outgoing: ServerResponse): void {
 }
 
 export class SseStream {
-  /** The response for the route's handler to return. */
   readonly response: Response;
   readonly #outgoing: ServerResponse | undefined;
   readonly #bufferBytesMax: number;

@@ -11,7 +11,6 @@ const RETRY_MS = 1_000;
 interface Slots {
   readonly kind: StreamKind;
   readonly max: number;
-  /** The error message for a node without a free slot. */
   readonly whenFull: string;
 }
 

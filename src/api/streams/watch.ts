@@ -1,5 +1,5 @@
 /**
- * Sends counter changes to the watchers on this node. Each periodic flush reads the changes once, however many watchers
+ * Sends counter changes to the watchers on this node. Each poll reads the changes once, however many watchers
  * there are, and encodes the events once for all watchers with the same filter and position. Without watchers nothing
  * runs.
  *
@@ -13,19 +13,16 @@ import { eventText, HEARTBEAT_MS, type SseStream } from "./sse.ts";
 
 export interface WatchLimits {
   /** Changes are sent at most this often, ms. */
-  readonly flushMs: number;
-  /** A heartbeat is sent after this many ms without an event. */
+  readonly pollMs: number;
   readonly heartbeatMs: number;
   /** A watcher is disconnected if more bytes than this are waiting to be sent to it. */
   readonly bufferBytesMax: number;
-  /** The maximum number of watchers on this node. Further requests are refused. */
   readonly watchersMax: number;
-  /** The maximum number of changes in one read. */
   readonly changesMax: number;
 }
 
 export const WATCH_LIMITS: WatchLimits = {
-  flushMs: 50,
+  pollMs: 50,
   heartbeatMs: HEARTBEAT_MS,
   bufferBytesMax: 1_048_576,
   watchersMax: 4_096,
@@ -41,7 +38,6 @@ type ChangesResult = Extract<ReadResult, { readonly kind: "answer" }>;
 type Changes = Extract<ChangesResult["answer"], { readonly kind: "changes" }>;
 type WatchedChange = Changes["changes"][number];
 
-/** The filter and the starting point of a new watcher. */
 interface WatchStart {
   readonly filter: WatchFilter;
   /** The watcher receives the changes after this revision. */
@@ -91,7 +87,7 @@ export class WatchHub {
     const name = filter.kind === "key" ? `=${filter.key}` : `^${filter.prefix}`;
     const watcher = { filter, name, stream, position: after, sentUpTo: after, isVerified: !isResumed };
     this.#watchers.add(watcher);
-    this.#timer ??= this.#schedule(this.limits.flushMs);
+    this.#timer ??= this.#schedule(this.limits.pollMs);
     return () => void this.#watchers.delete(watcher);
   }
 
@@ -102,15 +98,15 @@ export class WatchHub {
   async #turn(): Promise<void> {
     const beganMs = performance.now();
     try {
-      await this.#flush();
+      await this.#poll();
     } finally {
       const tookMs = performance.now() - beganMs;
       const again = this.#watchers.size > 0;
-      this.#timer = again ? this.#schedule(Math.max(1, this.limits.flushMs - tookMs)) : undefined;
+      this.#timer = again ? this.#schedule(Math.max(1, this.limits.pollMs - tookMs)) : undefined;
     }
   }
 
-  async #flush(): Promise<void> {
+  async #poll(): Promise<void> {
     const { revision } = await this.#service.status();
     let waiting: Watcher[] = [];
     for (const watcher of this.#watchers) {
@@ -182,7 +178,7 @@ export class WatchHub {
     watcher.isVerified = true;
     if (watcher.position === revision) return;
     void this.#changes(BEYOND, "linearizable").then((result) => {
-      // The read failed, perhaps because there is no leader. The next flush tries again.
+      // The read failed, perhaps because there is no leader. The next poll tries again.
       if (result === undefined) watcher.isVerified = false;
       if (result?.answer.kind !== "changes" || watcher.stream.isOver) return;
       const latest = result.answer.revision;

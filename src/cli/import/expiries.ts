@@ -1,6 +1,6 @@
 /** Parses the expiry of a row: a timestamp as databases and spreadsheets write it, a duration, or a plain number. */
 
-import { durationMs, isAmbiguousDuration, TIMESTAMP_MS_MAX } from "../../base/index.ts";
+import { DURATION_MS_MAX, durationMs, isAmbiguousDuration, TIMESTAMP_MS_MAX } from "../../base/index.ts";
 import { findZone } from "../../service/index.ts";
 import { words } from "./columns.ts";
 
@@ -20,8 +20,6 @@ export type ParsedExpiry =
   | { readonly kind: "invalid"; readonly why: string; readonly advice: string };
 
 const DAY_MS = 86_400_000;
-/** The longest duration that the API accepts: 100 years. */
-const DURATION_MS_MAX = 36_525 * DAY_MS;
 /** Longer texts are rejected without being parsed. */
 const EXPIRY_CHARACTERS_MAX = 64;
 

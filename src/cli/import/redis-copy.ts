@@ -1,7 +1,7 @@
 /** Compares the counters of a Redis scan with those in the cluster, and writes the ones that differ. */
 
+import { BATCH_MAX } from "../../base/index.ts";
 import type { Counter, Operation, RaftallyClient } from "../../client/index.ts";
-import { BATCH_MAX } from "../../counter/index.ts";
 import { knownCounters } from "./known.ts";
 import type { RedisCounter } from "./redis-scan.ts";
 

@@ -4,9 +4,9 @@
  */
 
 import type { Redis } from "ioredis";
-import { compileGlob } from "../../base/index.ts";
+import { BATCH_MAX, compileGlob } from "../../base/index.ts";
 import { type Counter, escapeGlob, type RaftallyClient, Refused } from "../../client/index.ts";
-import { BATCH_MAX, DATABASE_PREFIX } from "../../counter/index.ts";
+import { DATABASE_PREFIX } from "../../counter/index.ts";
 import { EXPIRY_TOLERANCE_MS } from "./redis-copy.ts";
 import { RedisLookup, splitsOf } from "./redis-lookup.ts";
 import type { RedisSelection } from "./redis-scan.ts";

@@ -5,7 +5,7 @@
  *     [6, [change ...], order]   `order` has one byte for each index, or two (little-endian) for over 256 changes
  */
 
-import { assert, defined, FIRST_VERSION } from "../../base/index.ts";
+import { BATCH_MAX, assert, defined, FIRST_VERSION } from "../../base/index.ts";
 import { NEVER } from "../expiry.ts";
 import { candidateKeys } from "../period-choice.ts";
 import { type CommandRefusal, type CounterTransaction, done, refused } from "../transaction.ts";
@@ -27,7 +27,6 @@ export interface Batch {
   readonly order?: Uint16Array<ArrayBuffer>;
 }
 
-export const BATCH_MAX = 1_000;
 const BASIC_TAG = 3;
 const REPEATING_TAG = 6;
 const BYTE_VALUES = 256;

@@ -1,5 +1,3 @@
-/** The frame of the page, and the view that the URL selects. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { ClusterPage } from "../views/cluster.tsx";

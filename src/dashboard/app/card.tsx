@@ -11,7 +11,6 @@ interface CardProps {
   readonly children: ComponentChildren;
 }
 
-/** A section of a view, with its heading. */
 export function Card({ name, title, span, actions, children }: CardProps): VNode {
   const heading = `${name}-heading`;
   return (

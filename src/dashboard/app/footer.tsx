@@ -1,5 +1,3 @@
-/** Shows the cluster's ID and version, and the age of the displayed data. */
-
 import type { VNode } from "preact";
 import { formatTimeSpan } from "../../base/index.ts";
 import type { ClusterView } from "../model/view.ts";

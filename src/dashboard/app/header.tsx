@@ -1,5 +1,3 @@
-/** The bar at the top of the page: the name, the links to the views, and the page's settings. */
-
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { hasWorkingUrl } from "../model/view.ts";

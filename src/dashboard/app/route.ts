@@ -1,5 +1,3 @@
-/** The URLs of the views. */
-
 export type Route =
   | { readonly view: "cluster" }
   | { readonly view: "counters"; readonly query: URLSearchParams }

@@ -1,5 +1,3 @@
-/** The form that asks for an API token. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { useAccess, useServices } from "./services.ts";

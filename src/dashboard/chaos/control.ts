@@ -45,7 +45,6 @@ export interface Cut {
   readonly oneWay: boolean;
 }
 
-/** The control server's response to an action. */
 export interface ActionResult {
   /** The equivalent CLI command. */
   readonly command: string;
@@ -60,7 +59,6 @@ export interface ControlAddress {
   readonly token: string;
 }
 
-/** The request to the control server that performs an action. */
 export function toRequest(action: ChaosAction): {
   readonly method: string;
   readonly path: string;
@@ -109,7 +107,6 @@ export function describeAction(action: ChaosAction, done: Pick<ActionResult, "no
 /** The control server did not respond, or rejected the request. The message is shown to the user. */
 export class ControlError extends Error {}
 
-/** The timeouts of requests to the control server, ms. */
 const ACTION_TIMEOUT_MS = 60_000;
 const STATE_TIMEOUT_MS = 3_000;
 

@@ -11,7 +11,6 @@ import {
 
 const HISTORY_MAX = 8;
 
-/** An entry in the list of recent actions. */
 export interface HistoryEntry {
   readonly id: number;
   readonly atMs: number;

@@ -110,7 +110,6 @@ interface Layout {
   readonly ticks: readonly number[];
   /** The distance of a value from the top, in percent. */
   readonly y: (value: number) => number;
-  /** The SVG path of each bar. */
   readonly bars: readonly string[];
 }
 

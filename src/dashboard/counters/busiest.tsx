@@ -1,5 +1,3 @@
-/** The card that ranks the counters of a search by how fast their values change. */
-
 import type { VNode } from "preact";
 import { formatTimeSpan, visible } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";

@@ -1,5 +1,3 @@
-/** The dialog that previews a change to a counter and asks for confirmation. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";

@@ -1,6 +1,6 @@
 /** The changes that a user can make to a counter: their input, their preview, and the operations that apply them. */
 
-import { durationMs, isAmbiguousDuration } from "../../base/index.ts";
+import { durationMs, INCREMENT_MAX, isAmbiguousDuration } from "../../base/index.ts";
 import type { Counter, ExpireOperation, Operation } from "../../client/index.ts";
 import { formatInteger } from "../format.ts";
 
@@ -23,8 +23,6 @@ export interface Before extends Counter {
  */
 export type Guard = "revision" | "value" | "none";
 
-/** The largest amount that the `increment` permission allows. */
-const INCREMENT_MAX = 100n;
 const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Returns the change, or a message that says what is wrong with the text. */

@@ -1,5 +1,3 @@
-/** The periods of a key: their range, chart and table. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { PeriodValue } from "../../client/index.ts";
@@ -37,7 +35,7 @@ export function History({ counterKey, selection, found, revision }: HistoryProps
   const { base, period: own } = splitKey(counterKey);
   const [{ data, error }, refresh] = useRead({
     id: JSON.stringify(selection),
-    pollMs: POLL_MS,
+    intervalMs: POLL_MS,
     read: async (client, options) => {
       const { from, to, total, periods } = await client.history(base, {
         ...historyRange(selection),

@@ -1,5 +1,3 @@
-/** A counter's holds, one page at a time. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";

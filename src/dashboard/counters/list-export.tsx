@@ -2,12 +2,12 @@
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { TABLE_HEAD, tableRow } from "../../base/index.ts";
+import { PAGE_MAX, TABLE_HEAD, tableRow } from "../../base/index.ts";
 import type { Counter, RaftallyClient } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { formatInteger } from "../format.ts";
 import type { Order, Scope } from "./list-query.ts";
-import { REQUEST_ROWS_MAX, readOptions, sortByValue } from "./list-reads.ts";
+import { readOptions, sortByValue } from "./list-reads.ts";
 
 /** The maximum number of rows to export. More would need too much memory in the browser. */
 const ROWS_MAX = 100_000;
@@ -57,7 +57,7 @@ async function readAll(
   signal: AbortSignal,
 ): Promise<readonly Counter[]> {
   const rows: Counter[] = [];
-  const options = { ...(match !== undefined && { match }), limit: REQUEST_ROWS_MAX, ...readOptions(signal) };
+  const options = { ...(match !== undefined && { match }), limit: PAGE_MAX, ...readOptions(signal) };
   for (const prefix of prefixes) {
     for await (const counter of client.counters({ prefix, ...options })) {
       if (rows.push(counter) > ROWS_MAX) {

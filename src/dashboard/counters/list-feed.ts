@@ -32,7 +32,6 @@ export type OpenWatch = (prefix: string, listener: WatchListener) => () => void;
 /** Gets a change in the scope, or undefined if any counter may have changed unnoticed. */
 type ChangeListener = (change: WatchChange | undefined) => void;
 
-/** One prefix of the scope. */
 interface Lane {
   readonly prefix: string;
   /** Created when the prefix is first watched. */

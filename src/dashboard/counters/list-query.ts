@@ -63,7 +63,6 @@ export function findScope(search: string, readable: readonly string[]): Scope {
   return { prefixes: inside.filter((prefix) => !isCovered(prefix)), match };
 }
 
-/** Returns a test of whether a key is in the scope. */
 export function compileScope({ prefixes, match = "*" }: Scope): (key: string) => boolean {
   const glob = compileGlob(match);
   return (key) => prefixes.some((prefix) => key.startsWith(prefix)) && glob.matches(key);

@@ -1,11 +1,8 @@
-/** Reads the rows of the counter list: a page by key or by value, the tree, or the totals. */
-
+import { PAGE_MAX } from "../../base/index.ts";
 import type { CallOptions, Counter, RaftallyClient } from "../../client/index.ts";
 import type { Scope } from "./list-query.ts";
 
 export const PAGE_ROWS = 50;
-/** The API's largest page. A list by value ends there, because each further page would scan all counters again. */
-export const REQUEST_ROWS_MAX = 1_000;
 const READ_TIMEOUT_MS = 8_000;
 
 export interface Source {
@@ -23,7 +20,6 @@ export interface Row {
   readonly expiresAt?: string | undefined;
   /** Missing in the tree. */
   readonly revision?: number;
-  /** The number of counters in a group. */
   readonly counters?: number;
   /** The prefixes of the expanded groups above this row, outermost first. */
   readonly parents?: readonly string[];
@@ -36,7 +32,6 @@ export interface Totals {
 
 export interface Listing {
   readonly rows: readonly Row[];
-  /** Whether more counters follow this page. */
   readonly hasMore: boolean;
   /** How long the node had been without a leader when it responded. */
   readonly ageMs: number;
@@ -79,8 +74,8 @@ export class KeyPager {
   async #seek(source: Source, page: number): Promise<Position> {
     let position: Position = { prefix: 0 };
     let left = (page - 1) * PAGE_ROWS;
-    for (; left > 0 && position.prefix < this.#scope.prefixes.length; left -= REQUEST_ROWS_MAX) {
-      position = (await this.#take(source, position, Math.min(left, REQUEST_ROWS_MAX))).next;
+    for (; left > 0 && position.prefix < this.#scope.prefixes.length; left -= PAGE_MAX) {
+      position = (await this.#take(source, position, Math.min(left, PAGE_MAX))).next;
     }
     return position;
   }
@@ -120,7 +115,8 @@ export async function readRanking(
   { prefixes, match }: Scope,
   { order, page }: { readonly order: "largest" | "smallest"; readonly page: number },
 ): Promise<Listing> {
-  const limit = Math.min(page * PAGE_ROWS, REQUEST_ROWS_MAX);
+  // A list by value ends after one request, because each further one would scan all counters again.
+  const limit = Math.min(page * PAGE_ROWS, PAGE_MAX);
   let best: readonly Counter[] = [];
   let hasMore = false;
   let ageMs = 0;

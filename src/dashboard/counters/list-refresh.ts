@@ -3,6 +3,7 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { Refused, type WatchChange } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
+import { type Polled, usePoll } from "../app/use-poll.ts";
 import { isDenied } from "../live/access.ts";
 import type { ChangeFeed } from "./list-feed.ts";
 import type { Row, Source } from "./list-reads.ts";
@@ -16,15 +17,6 @@ const IDLE_MS = 30_000;
 /** Changed values are rendered at most once in this many ms. */
 const RENDER_MS = 250;
 
-export type Read<T> = (source: Source) => Promise<T>;
-
-export interface Refreshed<T> {
-  /** The latest result. While `isLoading`, it is the result of the previous `read` function. */
-  readonly data: T | undefined;
-  readonly error: Error | undefined;
-  readonly isLoading: boolean;
-}
-
 export function useIsVisible(): boolean {
   const [isVisible, setVisible] = useState(!document.hidden);
   useEffect(() => {
@@ -36,55 +28,26 @@ export function useIsVisible(): boolean {
 }
 
 /** Calls `read` at once, and again after the feed has reported a change, with at least `pauseMs` between two reads. */
-export function useRefreshed<T>(read: Read<T>, feed: ChangeFeed, pauseMs: number): Refreshed<T> {
+export function useListRead<T>(
+  read: (source: Source) => Promise<T>,
+  feed: ChangeFeed,
+  pauseMs: number,
+): Polled<T> {
   const { writer } = useServices();
-  const isVisible = useIsVisible();
-  const [result, setResult] = useState<{ read?: Read<T>; data?: T | undefined; error?: Error }>({});
-  useLayoutEffect(() => {
-    if (!isVisible) return;
-    const stop = new AbortController();
-    const { signal } = stop;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    let isDue = false;
-    let isIdle = false;
-    const run = async (): Promise<void> => {
-      clearTimeout(timer);
-      isDue = false;
-      isIdle = false;
-      const startMs = performance.now();
-      try {
-        const data = await read({ client: writer.client("follower"), signal });
-        if (signal.aborted) return;
-        setResult({ read, data });
-      } catch (thrown) {
-        if (signal.aborted) return;
-        const error = thrown instanceof Error ? thrown : new Error(String(thrown));
-        const keepsData = !isDenied(error);
-        setResult((old) => ({ read, error, data: keepsData && old.read === read ? old.data : undefined }));
-        isDue ||= !(error instanceof Refused && error.code === "INVALID_QUERY");
-      }
-      const pause = Math.max(pauseMs, PAUSE_FACTOR * (performance.now() - startMs));
-      timer = setTimeout(
-        () => {
-          isIdle = true;
-          timer = setTimeout(() => void run(), isDue ? 0 : IDLE_MS);
-        },
-        Math.min(pause, PAUSE_MS_MAX),
-      );
-    };
-    const unsubscribe = feed.subscribe(() => {
-      isDue = true;
-      if (isIdle) void run();
-    });
-    void run();
-    return () => {
-      stop.abort();
-      clearTimeout(timer);
-      unsubscribe();
-    };
-  }, [read, feed, pauseMs, writer, isVisible]);
-  const isLoading = result.read !== read;
-  return { data: result.data, error: isLoading ? undefined : result.error, isLoading };
+  const polled = usePoll({
+    // The feed is closed while the page is hidden, so the list is read again as soon as the page is visible.
+    id: useIsVisible() ? read : undefined,
+    read: (signal) => read({ client: writer.client("follower"), signal }),
+    pauseMs: (readMs) => Math.min(Math.max(pauseMs, PAUSE_FACTOR * readMs), PAUSE_MS_MAX),
+    intervalMs: IDLE_MS,
+    onError: (error) => ({
+      keepsData: !isDenied(error),
+      retryMs: error instanceof Refused && error.code === "INVALID_QUERY" ? undefined : 0,
+    }),
+  });
+  useLayoutEffect(() => feed.subscribe(polled.refresh), [feed]);
+  const isLoading = polled.id !== read;
+  return { ...polled, isLoading, error: isLoading ? undefined : polled.error };
 }
 
 /** Returns the rows with the values that the watch has reported since they were read. */

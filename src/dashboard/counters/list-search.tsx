@@ -1,5 +1,3 @@
-/** The search field of the counter list, and the links that lead on from a search. */
-
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { KEY_BYTES_MAX, visible } from "../../base/index.ts";

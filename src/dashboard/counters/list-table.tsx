@@ -1,5 +1,3 @@
-/** The rows of the counter list: counters, and in the tree also groups. */
-
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatTimeSpan, visible } from "../../base/index.ts";
@@ -92,7 +90,6 @@ function Name({ row, query }: { readonly row: Row; readonly query: ListQuery }):
   );
 }
 
-/** Flashes when the value changes. */
 function Value({ value }: { readonly value: bigint }): VNode {
   const cell = useRef<HTMLTableCellElement>(null);
   const last = useRef({ value, changedMs: Number.NEGATIVE_INFINITY });

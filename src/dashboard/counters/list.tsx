@@ -1,11 +1,10 @@
-/** The card that lists the counters of a search, one page at a time or as a tree. */
-
 import type { VNode } from "preact";
 import { useCallback, useMemo } from "preact/hooks";
-import { visible } from "../../base/index.ts";
+import { PAGE_MAX, visible } from "../../base/index.ts";
 import { Refused } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { navigate } from "../app/router.tsx";
+import type { Polled } from "../app/use-poll.ts";
 import { formatInteger, formatList } from "../format.ts";
 import { ExportButton } from "./list-export.tsx";
 import type { ChangeFeed } from "./list-feed.ts";
@@ -14,14 +13,13 @@ import {
   KeyPager,
   type Listing,
   PAGE_ROWS,
-  REQUEST_ROWS_MAX,
   readRanking,
   readTotals,
   readTree,
   type Source,
   type Totals,
 } from "./list-reads.ts";
-import { type Refreshed, useRefreshed } from "./list-refresh.ts";
+import { useListRead } from "./list-refresh.ts";
 import { SearchField, SearchHint } from "./list-search.tsx";
 import { formatCounters, ListTable } from "./list-table.tsx";
 
@@ -62,8 +60,8 @@ export function CounterList({ query, scope, feed, readable }: ListProps): VNode 
       isTree || scope.match !== undefined ? undefined : readTotals(source, scope.prefixes),
     [scope, isTree],
   );
-  const listing = useRefreshed(readRows, feed, ROWS_PAUSE_MS);
-  const sums = useRefreshed(readSums, feed, TOTALS_PAUSE_MS);
+  const listing = useListRead(readRows, feed, ROWS_PAUSE_MS);
+  const sums = useListRead(readSums, feed, TOTALS_PAUSE_MS);
   const { data, isLoading } = listing;
   const rows = data?.rows ?? [];
   const totals = isTree ? data?.totals : sums.isLoading || sums.error !== undefined ? undefined : sums.data;
@@ -99,15 +97,11 @@ function formatTotals({ counters, sum }: Totals): string {
 }
 
 function isLastRankedPage({ order, page }: ListQuery): boolean {
-  return (order === "largest" || order === "smallest") && page * PAGE_ROWS >= REQUEST_ROWS_MAX;
+  return (order === "largest" || order === "smallest") && page * PAGE_ROWS >= PAGE_MAX;
 }
 
 /** Explains why there are no rows, or what is wrong with them. Empty if there is nothing to explain. */
-function describeState(
-  { data, error, isLoading }: Refreshed<Listing>,
-  query: ListQuery,
-  scope: Scope,
-): string {
+function describeState({ data, error, isLoading }: Polled<Listing>, query: ListQuery, scope: Scope): string {
   if (error instanceof Refused && error.code === "QUERY_TOO_LARGE") {
     return "The node could not scan these counters in time. Search for a longer prefix, or sort by key.";
   }
@@ -117,7 +111,7 @@ function describeState(
   if (data.ageMs > OUTDATED_MS)
     return "The node has no contact with a leader, so this list may be out of date.";
   if (data.hasMore && isLastRankedPage(query)) {
-    return `A list by value ends after ${formatCounters(REQUEST_ROWS_MAX)}. Narrow the search, or save it as CSV.`;
+    return `A list by value ends after ${formatCounters(PAGE_MAX)}. Narrow the search, or save it as CSV.`;
   }
   if (data.rows.length > 0) return "";
   if (scope.prefixes.length === 0) return "You may not read the keys that this search matches.";
@@ -143,13 +137,7 @@ function OrderButtons({ query }: { readonly query: ListQuery }): VNode {
   );
 }
 
-function Pages({
-  query,
-  listing,
-}: {
-  readonly query: ListQuery;
-  readonly listing: Refreshed<Listing>;
-}): VNode {
+function Pages({ query, listing }: { readonly query: ListQuery; readonly listing: Polled<Listing> }): VNode {
   const { page } = query;
   // With `aria-disabled`, a button keeps the keyboard focus when the user reaches the first or last page.
   const button = (label: string, target: number, isEnabled: boolean): VNode => (

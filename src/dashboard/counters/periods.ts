@@ -170,7 +170,6 @@ export function selectionParameters(selection: Selection): Record<string, string
   return Object.fromEntries(Object.entries(selection).filter(([, value]) => value !== undefined));
 }
 
-/** The options of `history` for a selection. */
 export function historyRange({ per, anchor, zone, last, from, to }: Selection): PeriodRange {
   return {
     per,

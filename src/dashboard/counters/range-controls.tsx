@@ -1,5 +1,3 @@
-/** The fields that select the chart's unit, range and time zone. */
-
 import type { VNode } from "preact";
 import { useMemo, useRef } from "preact/hooks";
 import type { PeriodUnit } from "../../client/index.ts";

@@ -1,5 +1,3 @@
-/** Shows the code for a counter, with buttons that copy it. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";

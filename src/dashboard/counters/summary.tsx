@@ -1,5 +1,3 @@
-/** The top of a counter's page: its key, its live value, its expiry, and the changes that the token may make. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { formatTimeSpan, visible } from "../../base/index.ts";

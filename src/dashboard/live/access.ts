@@ -3,7 +3,9 @@
  * has to enter it again after a reload.
  */
 
+import { BEARER_TOKEN } from "../../base/index.ts";
 import { Refused, type Rights } from "../../client/index.ts";
+import { sleep } from "../../doctor/index.ts";
 import type { ControlAddress } from "../chaos/control.ts";
 
 export interface AccessView {
@@ -48,8 +50,6 @@ interface ControlResponse {
 const REQUEST_TIMEOUT_MS = 3_000;
 const RETRY_MS = 1_000;
 const REFUSED_RETRY_MS = 2_000;
-/** The syntax of a bearer token (RFC 6750, section 2.1). */
-const TOKEN = /^[A-Za-z0-9._~+/-]+=*$/;
 
 export class Access {
   readonly #urls: () => readonly string[];
@@ -121,7 +121,7 @@ export class Access {
   async signIn(text: string): Promise<string | undefined> {
     const token = text.trim();
     if (token === "") return "Enter a token.";
-    if (!TOKEN.test(token))
+    if (!BEARER_TOKEN.test(token))
       return "This is not a token: it has other characters than letters, digits and - . _ ~ + / =";
     const reply = await this.#fetchControl(token);
     if (reply === undefined) return "No node answers. Try again.";
@@ -216,10 +216,6 @@ export class Access {
     }
     return undefined;
   }
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** Whether the error is an authentication or permission failure, which a different token may fix. */

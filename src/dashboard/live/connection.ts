@@ -5,14 +5,13 @@
  */
 
 import { type ClusterEvent, type ClusterStreamEvent, RaftallyClient, Refused } from "../../client/index.ts";
+import { sleep } from "../../doctor/index.ts";
 import { ClusterModel } from "../model/cluster.ts";
-import { type ClusterView, soleRelay } from "../model/view.ts";
+import { type ClusterView, SNAPSHOT_INTERVAL_MS, soleRelay } from "../model/view.ts";
 import { type ClusterStore, ViewStore } from "../store.ts";
 import { onHiddenChange } from "../visibility.ts";
 import { type Access, isDenied } from "./access.ts";
 
-/** The interval at which each node sends a status snapshot, ms. */
-const SNAPSHOT_INTERVAL_MS = 250;
 /**
  * The `ClusterView` is rebuilt at least this often, ms, because it contains ages that change even when no event
  * arrives.
@@ -35,7 +34,6 @@ interface StreamParts {
   readonly model: ClusterModel;
   readonly access: Access;
   readonly changed: () => void;
-  /** Whether to request the events of all members, instead of only those of the node that responds. */
   readonly allMembers: boolean;
 }
 
@@ -104,7 +102,7 @@ class NodeStream {
         else if (isDenied(error)) {
           this.#access.markStatusDenied();
           await this.#access.afterRefusal(error);
-        } else await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS_MAX));
+        } else await sleep(RECONNECT_MS_MAX);
       }
     }
   }

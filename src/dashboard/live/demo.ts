@@ -1,5 +1,6 @@
 /** The writes of the cluster view's demonstration. They go to one fixed counter, so that they cannot change a user's data. */
 
+import { sleep } from "../../doctor/index.ts";
 import type { Writer } from "./writer.ts";
 
 export const DEMO_KEY = "raftally:dashboard-demo";
@@ -18,7 +19,7 @@ export function startHammer(writer: Writer): () => void {
   const loop = async (): Promise<void> => {
     while (isOn) {
       const result = await writer.increment(DEMO_KEY, 1n);
-      if (result.kind === "failed") await new Promise((resolve) => setTimeout(resolve, FAILURE_PAUSE_MS));
+      if (result.kind === "failed") await sleep(FAILURE_PAUSE_MS);
     }
   };
   for (let index = 0; index < HAMMERS; index++) void loop();

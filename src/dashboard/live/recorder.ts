@@ -17,7 +17,6 @@ export class Recorder {
     }, SAMPLE_MS);
   }
 
-  /** Returns the samples of the last `seconds` seconds. */
   series(seconds: number): ChartSeries {
     return this.#history.series(seconds);
   }

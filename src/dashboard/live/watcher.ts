@@ -1,6 +1,7 @@
 /** Keeps a watch on counters open through elections and failures, moving it to a node that has current data. */
 
 import type { RaftallyClient, Refused, WatchEvent, WatchOptions } from "../../client/index.ts";
+import { sleep } from "../../doctor/index.ts";
 import { type ClusterView, hasWorkingUrl, soleRelay } from "../model/view.ts";
 import type { ClusterStore } from "../store.ts";
 import { onHiddenChange } from "../visibility.ts";
@@ -115,7 +116,7 @@ export function keepWatching(
       nodeUrl = undefined;
       reportState();
       if (isHidden) await new Promise<void>((resolve) => (wake = resolve));
-      else if (!current.signal.aborted) await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      else if (!current.signal.aborted) await sleep(RETRY_MS);
     }
   };
   void run();

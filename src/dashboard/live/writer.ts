@@ -5,14 +5,12 @@ import { type ClusterView, currentClusterId, hasWorkingUrl } from "../model/view
 import type { ClusterStore } from "../store.ts";
 import type { Access } from "./access.ts";
 
-/** The outcome of a click on an increment button. */
 export type ClickResult =
   | {
       readonly kind: "counted";
       readonly key: string;
       readonly by: bigint;
       readonly value: bigint;
-      /** The revision of this change. */
       readonly revision: number;
       readonly ms: number;
       /** The number of attempts after the first. */
@@ -24,7 +22,6 @@ export type ClickResult =
     }
   | { readonly kind: "failed"; readonly key: string; readonly text: string; readonly unknown: boolean };
 
-/** The totals of this page's clicks. */
 export interface ClickTotals {
   readonly sent: number;
   readonly counted: number;
@@ -52,7 +49,6 @@ const RETRIES_MAX = 4;
  */
 const REVISIONS_MAX = 20_000;
 
-/** The attempts of one click. */
 interface Attempts {
   /** The number of requests sent, not counting redirected requests. */
   count: number;
@@ -90,7 +86,6 @@ export class Writer {
     return this.#totals;
   }
 
-  /** The number of clicks that are waiting for a response. */
   get waiting(): number {
     return this.#waiting;
   }

@@ -1,4 +1,4 @@
-/** Builds the data for the log panel: one lane (row) per node, with the latest log entries aligned by index. */
+/** Builds the data for the log panel. A lane is one node's row, with the latest log entries aligned by index. */
 
 import { formatInteger } from "../format.ts";
 import type { ClusterView, ViewedNode } from "../model/view.ts";

@@ -1,5 +1,3 @@
-/** Draws the entries of one node's log, and the legend of their symbols. */
-
 import type { VNode } from "preact";
 import { formatInteger } from "../format.ts";
 import type { Lane, LogCell } from "./lanes.ts";
@@ -89,7 +87,6 @@ function kindPath(cell: LogCell, step: number): string {
   return cell.kind === "noop" ? `M${x - 3},7 h6` : `M${x},3.5 l3.5,3.5 l-3.5,3.5 l-3.5,-3.5 z`;
 }
 
-/** Underlines the cells of one term, and labels them. */
 function Term({ run, step }: { readonly run: Lane["runs"][number]; readonly step: number }): VNode {
   const { term, column, columns } = run;
   const from = column * step + 2;
@@ -103,7 +100,6 @@ function Term({ run, step }: { readonly run: Lane["runs"][number]; readonly step
   );
 }
 
-/** The flag after the last entry that the snapshot covers. */
 function SnapshotFlag({ x, height }: { readonly x: number; readonly height: number }): VNode {
   return <path class="log-snapshot" d={`M${x},${height} V0 h-8 l2.5,3.5 l-2.5,3.5 h8`} />;
 }

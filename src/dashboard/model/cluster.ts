@@ -16,7 +16,6 @@ import {
   type ViewedNode,
 } from "./view.ts";
 
-/** The latest data received from one node. */
 interface KnownNode {
   readonly id: string;
   /** The URL of the stream that delivered the status snapshot. */
@@ -89,7 +88,6 @@ export class ClusterModel {
     this.#listeningSinceMs = nowMs;
   }
 
-  /** Drops a URL that is no longer used. */
   forget(url: string): void {
     this.#connections.forget(url);
   }

@@ -94,7 +94,6 @@ export class History {
     for (const id of this.#seen.keys()) if (!nodes.some((node) => node.id === id)) this.#seen.delete(id);
   }
 
-  /** Returns the samples of the last `seconds` seconds. */
   series(seconds: number): ChartSeries {
     const newest = this.#samples.at(-1)?.time ?? 0;
     const chosen = this.#samples.filter(({ time }) => time > newest - seconds);

@@ -2,7 +2,7 @@
 
 import { areLinked, clusterTimeAheadMs, formatTimeSpan, isUp, reaches } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
-import { type ClusterView, soleRelay, type ViewedNode } from "./view.ts";
+import { type ClusterView, FIRST_RESPONSE_MS, soleRelay, type ViewedNode } from "./view.ts";
 
 export interface Note {
   readonly text: string;
@@ -16,7 +16,6 @@ type NotedView = Pick<ClusterView, "nodes" | "configuration" | "leader">;
 /**
  * A node that has never responded is reported as down after this many ms, or sooner if a peer cannot reach it either.
  */
-const FIRST_RESPONSE_MS = 4_000;
 /** A disk is slow if its recent fsyncs took longer than this, ms. */
 const FSYNC_SLOW_MS = 250;
 
@@ -203,7 +202,6 @@ function readinessNotes({ id, fresh, statusSnapshot }: ViewedNode): readonly Not
   }));
 }
 
-/** Reports learners, and voters that are being added or removed. */
 function membershipNotes({ nodes, configuration, leader }: NotedView): readonly Note[] {
   const { voters = [], outgoing = [], learners = [] } = configuration ?? {};
   const notes: Note[] = [];

@@ -5,7 +5,6 @@ import type { NodePicture } from "../../client/index.ts";
 /** The totals of one node since its process started. */
 interface NodeTotals {
   readonly id: string;
-  /** Changes that the node acknowledged. */
   readonly acknowledged: number;
   /** The changes that were acknowledged long enough ago that the node must have applied them. */
   readonly settled: number;
@@ -47,14 +46,12 @@ interface ProcessCounts {
   readonly tally: NodePicture["tally"];
 }
 
-/** The totals of all node processes that have exited. */
 interface ExitedTotals {
   readonly acknowledged: number;
   readonly replays: number;
   readonly unknown: number;
 }
 
-/** The numbers of acknowledged changes at one point in time. */
 interface AckRecord {
   readonly atMs: number;
   readonly total: number;

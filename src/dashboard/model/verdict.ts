@@ -1,10 +1,9 @@
-/** Summarises the cluster's health for the user: one sentence on the overall state, and notes on the details. */
-
 import { compareDigests } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
 import { collectNotes, type Note } from "./notes.ts";
 import {
   type ClusterView,
+  FIRST_RESPONSE_MS,
   soleRelay,
   type Tone,
   type Verdict,
@@ -17,10 +16,6 @@ export interface Facts extends Omit<ClusterView, "verdict"> {
   readonly waitedMs: number;
 }
 
-/** The page shows "Connecting" for this many ms before it reports that no node responds. */
-const FIRST_RESPONSE_MS = 4_000;
-
-/** Returns the health summary. If there are several problems, the sentence describes the most serious. */
 export function judge(facts: Facts): Verdict {
   if (facts.health.state === "silent") return silent(facts);
   const diverged = divergence(facts);
@@ -55,7 +50,6 @@ function advice(text: string): Note {
   return { text, serious: true, concerns: [] };
 }
 
-/** The verdict when no node responds: the page is still connecting, never got a response, or has lost all nodes. */
 function silent({ nodes, home, waitedMs }: Facts): Verdict {
   const host = URL.canParse(home.url) ? new URL(home.url).host : home.url;
   if (waitedMs < FIRST_RESPONSE_MS) {
@@ -95,7 +89,6 @@ function divergence({ nodes }: Facts): Verdict | undefined {
   return verdict({ kind: "digests", tone: "bad", sentence, notes: [...alarms, warning], concerns });
 }
 
-/** The verdict when nodes respond, but none of them belongs to a cluster yet. */
 function forming({ nodes }: Facts): Verdict {
   const ids = nodes.filter(({ fresh }) => fresh).map(({ id }) => id);
   const joining = nodes.filter(({ report }) => report?.state === "joining").map(({ id }) => id);

@@ -15,8 +15,11 @@ export type LinkState =
   /** The Content Security Policy forbids the connection, because the node joined after the page was loaded. */
   | "blocked";
 
-/** A status snapshot is stale after this many ms. Nodes send one every 250 ms. */
+export const SNAPSHOT_INTERVAL_MS = 250;
+/** A status snapshot is stale after this many ms. */
 export const STALE_MS = 1_500;
+/** A node that has never responded is reported as down after this many ms, or sooner if a peer cannot reach it either. */
+export const FIRST_RESPONSE_MS = 4_000;
 
 /** How the page reaches a node. */
 export type Route =
@@ -56,7 +59,6 @@ export interface ViewedNode extends ObservedNode {
   readonly fresh: boolean;
   /** The IDs of the responding nodes that report this node as unreachable. */
   readonly missedBy: readonly string[];
-  /** Whether this is the leader, as far as the page knows. */
   readonly leads: boolean;
   /** The number of committed entries that the node has not applied. Undefined if it is not known. */
   readonly lag: number | undefined;
@@ -64,11 +66,9 @@ export interface ViewedNode extends ObservedNode {
   readonly behind: boolean;
   /** The node's highest recent p99 fsync duration, ms. Undefined if it did no fsync recently. */
   readonly fsyncWorstMs: number | undefined;
-  /** Whether the page was loaded from this node. */
   readonly servedPage: boolean;
 }
 
-/** An event with a key that is unique on this page. */
 export interface FeedEvent extends ClusterEvent {
   /** Combines the node ID with the event's timestamp and sequence number. */
   readonly key: string;
@@ -121,7 +121,6 @@ export const EVENTS_MAX = 500;
  */
 export type Tone = "good" | "busy" | "warn" | "bad" | "none";
 
-/** A summary of the cluster's health for the user. */
 export interface Verdict {
   readonly kind: VerdictKind;
   readonly tone: Tone;

@@ -1,13 +1,12 @@
-/** The last completed backup, and when the next one is due. */
-
 import type { VNode } from "preact";
 import { formatTimeSpan } from "../../base/index.ts";
 import { type BackupStatus, BadResponse, NodeClient } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { type Services, useServices } from "../app/services.ts";
+import { usePoll } from "../app/use-poll.ts";
 import { formatAgo, formatInteger } from "../format.ts";
 import { rankUrls } from "../live/writer.ts";
-import { PollStatus, usePolled } from "./polled.tsx";
+import { PollStatus } from "./poll-status.tsx";
 import { Time } from "./time.tsx";
 
 const POLL_MS = 30_000;
@@ -34,8 +33,13 @@ async function loadStatus({ store, access }: Services, signal: AbortSignal): Pro
 
 export function BackupsCard(): VNode {
   const services = useServices();
-  const polled = usePolled((signal) => loadStatus(services, signal), POLL_MS);
-  const { value, atMs } = polled;
+  const polled = usePoll({
+    id: "backups",
+    read: (signal) => loadStatus(services, signal),
+    intervalMs: POLL_MS,
+    startsWhileHidden: true,
+  });
+  const { data: value, atMs } = polled;
   return (
     <Card name="backups" title="Backups" span={5}>
       <PollStatus polled={polled} />

@@ -1,5 +1,3 @@
-/** The form that creates a token, and the box that shows its secret once. */
-
 import type { ComponentProps, VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";

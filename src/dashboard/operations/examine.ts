@@ -3,7 +3,7 @@
 import { NodeClient, NoResponse, RaftallyError } from "../../client/index.ts";
 import {
   type Finding,
-  fetchStatus,
+  findMembers,
   judgeAnonymous,
   judgeCluster,
   type NodePoll,
@@ -11,10 +11,8 @@ import {
   pollNodes,
   type StatusResult,
   summary,
-  type Target,
 } from "../../doctor/index.ts";
 import type { Services } from "../app/services.ts";
-import { rankUrls } from "../live/writer.ts";
 import { type ClusterView, hasWorkingUrl } from "../model/view.ts";
 
 export interface Examination {
@@ -40,10 +38,8 @@ export async function examine(
   signal: AbortSignal,
 ): Promise<Examination> {
   const poller = createPoller(services, signal);
-  const polls = (await pollNodes(await findMembers(services.store.get(), poller), poller)).map(
-    withoutProxyErrors,
-  );
-  if (polls.every(({ status }) => status === undefined)) throw new Error(NO_NODE);
+  const polls = await pollNodes(await fetchStatuses(services.store.get(), poller), poller);
+  if (polls.every(({ status }) => status === undefined)) throw new Error("No node responds.");
   const findings = judgeCluster(polls, []);
   const hasLeader = polls.some(({ status }) => status?.role === "leader");
   const anonymous = managesTokens && hasLeader ? await anonymousFindings(services, signal) : [];
@@ -59,8 +55,6 @@ export async function examine(
   };
 }
 
-const NO_NODE = "No node responds.";
-
 function createPoller({ store, access }: Services, signal: AbortSignal): Poller {
   const send: typeof fetch = (input, init) =>
     access.fetch(input, { ...init, signal: init?.signal ? AbortSignal.any([signal, init.signal]) : signal });
@@ -71,67 +65,25 @@ function createPoller({ store, access }: Services, signal: AbortSignal): Poller 
     // The page already receives status snapshots, and another stream would take one of the browser's few connections.
     readSnapshot: async (id) =>
       store.get().nodes.find((node) => node.id === id && node.fresh)?.statusSnapshot,
+    ignoresProxyErrors: true,
   };
 }
 
-/** Returns the first status of each member. */
-async function findMembers(view: ClusterView, poller: Poller): Promise<readonly StatusResult[]> {
-  for (const url of rankUrls(view, "leader")) {
-    const entry = await fetchStatus({ url }, poller);
-    if (entry.status === undefined) continue;
-    const { id, apiUrl, members } = entry.status;
-    const known = [{ id, api: apiUrl }, ...(view.configuration?.members ?? []), ...members];
-    const apis = new Map(known.map((member) => [member.id, member.api]));
-    // Sorting keeps the order of the findings the same, whichever node responds first.
-    const sorted = [...apis].toSorted(([a], [b]) => a.localeCompare(b));
-    return Promise.all(sorted.map(([id, api]) => findMember({ id, api }, { view, entry, poller })));
-  }
-  throw new Error(NO_NODE);
-}
-
-interface Search {
-  readonly view: ClusterView;
-  /** The response of the first node that the page reached. */
-  readonly entry: StatusResult;
-  readonly poller: Poller;
-}
-
-async function findMember(
-  { id, api }: { readonly id: string; readonly api: string },
-  { view, entry, poller }: Search,
-): Promise<StatusResult> {
-  const own = view.nodes.filter((node) => node.id === id && node.fresh && hasWorkingUrl(node));
-  const targets: readonly Target[] = [
-    ...own.map(({ url }) => ({ url, node: id })),
-    // This is tried twice, because a load balancer may pick a node that cannot reach the member.
-    { url: entry.url, node: id },
-    { url: entry.url, node: id },
-    // An older node does not know the parameter `node`.
-    ...own.map(({ url }) => ({ url })),
+/** Returns the first status of each member. The page requests only URLs at which it knows that a node responds. */
+async function fetchStatuses(view: ClusterView, poller: Poller): Promise<readonly StatusResult[]> {
+  const working = view.nodes.filter((node) => node.fresh && hasWorkingUrl(node));
+  const urls = [...new Set([...working.map(({ url }) => url), view.home.url])];
+  const found = await findMembers(urls, poller, (url) => urls.includes(url));
+  const members = [
+    ...(view.configuration?.members ?? []),
+    ...found.flatMap(({ status }) => status?.members ?? []),
   ];
-  const found = (result: StatusResult): StatusResult =>
-    result.url === api
-      ? result
-      : { ...result, urlProblem: { kind: "unreachable", api, reason: "the page uses another URL" } };
-  for (const target of targets) {
-    const result = await fetchStatus(target, poller);
-    if (result.status?.id === id) return found(result);
-  }
-  if (entry.status?.id === id) return found(entry);
-  // The page never requests this URL, because the result is final.
-  return {
-    url: api,
-    status: undefined,
-    clock: undefined,
-    urlProblem: undefined,
-    reason: "it does not respond",
-    isFinal: true,
-  };
-}
-
-/** A response to /readyz that lists no failed check comes from a proxy or a rate limit, and says nothing about the node. */
-function withoutProxyErrors(poll: NodePoll): NodePoll {
-  return { ...poll, failing: poll.failing.filter((check) => !check.startsWith("/readyz answers")) };
+  const findId = ({ status, url }: StatusResult): string =>
+    status?.id ?? members.find(({ api }) => api === url)?.id ?? "";
+  // Sorting keeps the order of the findings the same, whichever node responds first.
+  return found
+    .filter((result) => findId(result) !== "")
+    .toSorted((a, b) => findId(a).localeCompare(findId(b)));
 }
 
 async function anonymousFindings({ writer }: Services, signal: AbortSignal): Promise<readonly Finding[]> {

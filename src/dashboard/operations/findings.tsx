@@ -1,12 +1,11 @@
-/** The doctor's findings, each with its advice. */
-
 import type { VNode } from "preact";
 import { countOf } from "../../base/index.ts";
 import type { Finding } from "../../doctor/index.ts";
 import { Card } from "../app/card.tsx";
+import type { Polled } from "../app/use-poll.ts";
 import { formatList, formatTime } from "../format.ts";
 import type { Examination } from "./examine.ts";
-import { type Polled, PollStatus } from "./polled.tsx";
+import { PollStatus } from "./poll-status.tsx";
 
 const SEVERITIES = {
   fault: { label: "Fault", tone: "bad" },
@@ -15,17 +14,17 @@ const SEVERITIES = {
 } as const;
 
 export function FindingsCard({ examination }: { readonly examination: Polled<Examination> }): VNode {
-  const { value, atMs, isLoading, reload } = examination;
+  const { data: value, atMs, isReading, reload } = examination;
   const actions = (
     <>
       {value !== undefined && <p>Checked at {formatTime(atMs)}</p>}
       <button
         class="button small"
         type="button"
-        aria-disabled={isLoading ? "true" : undefined}
-        onClick={isLoading ? undefined : reload}
+        aria-disabled={isReading ? "true" : undefined}
+        onClick={isReading ? undefined : reload}
       >
-        {isLoading ? "Checking…" : "Check again"}
+        {isReading ? "Checking…" : "Check again"}
       </button>
     </>
   );

@@ -2,9 +2,9 @@
 
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
+import type { Polled } from "../app/use-poll.ts";
 import { formatInteger, formatList } from "../format.ts";
 import type { Examination } from "./examine.ts";
-import type { Polled } from "./polled.tsx";
 import { Time } from "./time.tsx";
 
 const REASONS = {
@@ -15,7 +15,7 @@ const REASONS = {
 } as const;
 
 export function RefusalsCard({ examination }: { readonly examination: Polled<Examination> }): VNode {
-  const { value, atMs, problem } = examination;
+  const { data: value, atMs, error } = examination;
   const statuses = value?.polls.flatMap(({ status }) => status ?? []) ?? [];
   const nodes = formatList(statuses.map(({ id }) => id).toSorted());
   const rows = statuses
@@ -24,7 +24,7 @@ export function RefusalsCard({ examination }: { readonly examination: Polled<Exa
   const scope = value !== undefined && <p>On {nodes}, since each node started</p>;
   return (
     <Card name="refusals" title="Refused Redis commands" actions={scope}>
-      {value === undefined && <p class="faint">{problem ?? "Loading…"}</p>}
+      {value === undefined && <p class="faint">{error?.message ?? "Loading…"}</p>}
       {value !== undefined && rows.length === 0 && <p class="faint">No Redis command has been refused.</p>}
       {rows.length > 0 && (
         <table class="ops-table">

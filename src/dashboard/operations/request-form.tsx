@@ -1,9 +1,6 @@
-/** The form of a dialog that sends one request. */
-
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { OutcomeUnknown } from "../../client/index.ts";
-import { describeError } from "./polled.tsx";
 
 export interface RequestCallbacks {
   /** Called after the request, even if it failed, because it may still have taken effect. */
@@ -13,7 +10,6 @@ export interface RequestCallbacks {
 
 interface RequestFormProps extends RequestCallbacks {
   readonly send: (fields: FormData) => Promise<void>;
-  /** The label of the submit button. */
   readonly action: string;
   readonly tone: "primary" | "danger";
   /** Shown if the request may or may not have taken effect. */
@@ -41,7 +37,8 @@ export function RequestForm({
       await send(new FormData(event.currentTarget as HTMLFormElement));
       onClose();
     } catch (error) {
-      setProblem(error instanceof OutcomeUnknown ? ifUnknown : describeError(error));
+      const message = error instanceof Error ? error.message : String(error);
+      setProblem(error instanceof OutcomeUnknown ? ifUnknown : message);
       setBusy(false);
     }
     onSettled();

@@ -1,5 +1,3 @@
-/** Asks for confirmation, and then revokes a token. */
-
 import type { VNode } from "preact";
 import { useAccess, useServices } from "../app/services.ts";
 import { Dialog } from "./dialog.tsx";

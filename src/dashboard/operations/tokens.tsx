@@ -1,13 +1,12 @@
-/** Lists the API tokens, and offers to create and revoke them. */
-
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { Anyone, NewToken, Rights, TokenView } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { useServices } from "../app/services.ts";
+import { usePoll } from "../app/use-poll.ts";
 import { formatInteger } from "../format.ts";
 import { CreateToken, TokenSecret } from "./create-token.tsx";
-import { PollStatus, usePolled } from "./polled.tsx";
+import { PollStatus } from "./poll-status.tsx";
 import { RevokeToken } from "./revoke-token.tsx";
 import { Time } from "./time.tsx";
 
@@ -16,13 +15,18 @@ const COLUMNS = ["Name", "Permissions", "Tenant", "Rate limit", "Created", "Expi
 
 export function TokensCard(): VNode {
   const { writer } = useServices();
-  const polled = usePolled((signal) => writer.client().tokens({ signal }), POLL_MS);
+  const polled = usePoll({
+    id: "tokens",
+    read: (signal) => writer.client().tokens({ signal }),
+    intervalMs: POLL_MS,
+    startsWhileHidden: true,
+  });
   const [isCreating, setCreating] = useState(false);
   const [created, setCreated] = useState<readonly NewToken[]>([]);
   const [revoking, setRevoking] = useState<string | undefined>(undefined);
   const [revoked, setRevoked] = useState<string | undefined>(undefined);
   const createButton = useRef<HTMLButtonElement>(null);
-  const { value, atMs, reload } = polled;
+  const { data: value, atMs, reload } = polled;
   const hideSecret = (name: string): void => {
     setCreated((before) => before.filter((token) => token.name !== name));
     // The focused button is about to disappear. A timer lets an open dialog close first.

@@ -1,5 +1,3 @@
-/** The form that cuts the network links of the selected nodes, in one or both directions. */
-
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { NodeDot } from "../app/node-dot.tsx";

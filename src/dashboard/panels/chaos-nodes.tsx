@@ -1,5 +1,3 @@
-/** The nodes of a local cluster, each with buttons that kill, pause, restart or replace it. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { NodeDot } from "../app/node-dot.tsx";

@@ -1,5 +1,3 @@
-/** A line chart over time, drawn by uPlot. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
@@ -25,7 +23,6 @@ export interface ChartLine {
 interface PlotProps {
   readonly series: Pick<ChartSeries, "times" | "leaders">;
   readonly lines: readonly ChartLine[];
-  /** The length of the time axis. */
   readonly seconds: number;
   readonly format: (value: number) => string;
 }

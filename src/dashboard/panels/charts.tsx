@@ -1,5 +1,3 @@
-/** Charts of throughput, commit latency, fsync duration and lag over the last minutes. Leader changes are marked. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";

@@ -1,5 +1,3 @@
-/** The latencies and outcomes of this page's increments. */
-
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { useServices } from "../app/services.ts";

@@ -1,5 +1,3 @@
-/** The demo counter's value in large digits, and a caption with its revision and its rate of change. */
-
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { useServices } from "../app/services.ts";

@@ -1,5 +1,3 @@
-/** Shows the demo counter, with buttons to increment it. */
-
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";

@@ -1,5 +1,3 @@
-/** The list of events, newest first. It can be filtered by kind, searched and saved. */
-
 import type { VNode } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";

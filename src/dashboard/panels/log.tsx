@@ -1,5 +1,3 @@
-/** Shows the replicated log with one lane for each node. Entries with the same index are aligned. */
-
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { Card } from "../app/card.tsx";

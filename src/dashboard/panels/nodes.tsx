@@ -1,5 +1,3 @@
-/** The table of nodes, and the round-trip times between them. */
-
 import type { VNode } from "preact";
 import { formatBytes, formatTimeSpan } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";

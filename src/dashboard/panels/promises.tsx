@@ -11,7 +11,6 @@ import { formatInteger, formatList } from "../format.ts";
 import type { ClickTotals } from "../live/writer.ts";
 import type { ClusterView, Tone } from "../model/view.ts";
 
-/** The contents of a tile. */
 interface Finding {
   readonly tone: Tone;
   readonly figure: string;
@@ -156,7 +155,6 @@ function checkClicks({ sent, counted, refused, retried, unknown, sameRevision }:
   };
 }
 
-/** Formats a 52-bit digest. */
 function hex(digest: number): string {
   return digest.toString(16).padStart(13, "0");
 }

@@ -1,5 +1,3 @@
-/** The diagram of the cluster: the nodes, the links between them, and the messages in transit. */
-
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";

@@ -1,5 +1,3 @@
-/** A scene together with the positions of its nodes. */
-
 import { edgeSegment, type Layout, type NodePosition, type Point, RING_GAP } from "./layout.ts";
 import type { Scene } from "./scene.ts";
 

@@ -3,14 +3,12 @@
 import type { Point } from "./layout.ts";
 import type { MessageCategory } from "./message-dots.ts";
 
-/** Maximum number of moving dots. */
 export const DOTS_MAX = 64;
 /** The time that a dot takes to reach its recipient, ms. A real message is about a thousand times faster. */
 const TRAVEL_MS = 650;
 /** A dot fades in over this fraction of its route, and fades out over the same fraction. */
 const FADE = 0.15;
 
-/** The start and end points of a dot, in px. */
 export interface DotRoute {
   readonly from: Point;
   readonly to: Point;
@@ -23,7 +21,6 @@ export interface DotRoute {
 
 interface VisibleDot extends Point {
   readonly category: MessageCategory;
-  /** From 0 (invisible) to 1 (opaque). */
   readonly opacity: number;
 }
 
@@ -40,7 +37,6 @@ export class DotAnimation {
     this.#dots = [...this.#dots, ...added.map((dot) => ({ ...dot, startMs: nowMs + dot.delayMs }))];
   }
 
-  /** Whether no dot is moving or waiting to start. */
   get isOver(): boolean {
     return this.#dots.length === 0;
   }

@@ -1,5 +1,3 @@
-/** Shortens node IDs so that they fit into the diagram and stay distinct. */
-
 const LABEL_LENGTH_MAX = 9;
 
 /** Returns a label for each ID, in the same order. If no way of shortening keeps them distinct, returns the IDs. */

@@ -1,5 +1,3 @@
-/** The lines between the nodes, and their labels. */
-
 import type { VNode } from "preact";
 import { formatDuration } from "../format.ts";
 import { type Diagram, linkSegment } from "./diagram.ts";

@@ -5,7 +5,6 @@ import type { ClusterView, ViewedNode } from "../model/view.ts";
 /** Determines the shape and colour of a dot. Several kinds of Raft messages share one category. */
 export type MessageCategory = "append" | "response" | "heartbeat" | "vote" | "read" | "snapshot";
 
-/** A dot that represents one message from one node to another. */
 export interface MessageDot {
   readonly from: string;
   readonly to: string;
@@ -48,7 +47,6 @@ interface SeenSnapshot {
   readonly atMs: number;
 }
 
-/** Turns the messages in each new status snapshot into dots and message rates. */
 export class MessageTraffic {
   readonly #seen = new Map<string, SeenSnapshot>();
   readonly #rates = new Map<string, number>();

@@ -1,5 +1,3 @@
-/** One node of the diagram: a shape for its role, its ID, a label, and a ring for its election timer. */
-
 import type { VNode } from "preact";
 import { nodeHue } from "../format.ts";
 import { type NodePosition, polygon, RING_GAP } from "./layout.ts";
@@ -9,7 +7,6 @@ interface NodeFigureProps {
   readonly node: SceneNode;
   readonly position: NodePosition;
   readonly radius: number;
-  /** Called when the node is hovered or gets the focus. */
   readonly onEnter: () => void;
   readonly onLeave: () => void;
 }

@@ -1,7 +1,5 @@
-/** Computes the content of the cluster diagram: each node's appearance and description, and each link's state. */
-
 import { formatInteger, formatList } from "../format.ts";
-import type { ClusterView, ViewedNode } from "../model/view.ts";
+import { type ClusterView, SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
 import { nodeLabels } from "./labels.ts";
 
 /**
@@ -60,9 +58,6 @@ export interface Scene {
   readonly nodes: readonly SceneNode[];
   readonly edges: readonly SceneEdge[];
 }
-
-/** The interval between status snapshots, ms. */
-const SNAPSHOT_INTERVAL_MS = 250;
 
 export function buildScene(view: ClusterView): Scene {
   const edges = buildEdges(view.nodes);

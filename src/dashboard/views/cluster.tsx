@@ -1,5 +1,3 @@
-/** The cluster view: the state of the nodes, and a demonstration of Raft. */
-
 import type { VNode } from "preact";
 import { ChaosPanel } from "../panels/chaos.tsx";
 import { ChartsPanel } from "../panels/charts.tsx";

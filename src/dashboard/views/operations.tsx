@@ -1,17 +1,14 @@
-/** The operations view: the doctor's findings, backups, API tokens and refused Redis commands. */
-
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
 import { useAccess, useServices } from "../app/services.ts";
+import { usePoll } from "../app/use-poll.ts";
 import { BackupsCard } from "../operations/backups.tsx";
 import { examine } from "../operations/examine.ts";
 import { FindingsCard } from "../operations/findings.tsx";
-import { usePolled } from "../operations/polled.tsx";
 import { RefusalsCard } from "../operations/refusals.tsx";
 import { TokensCard } from "../operations/tokens.tsx";
 
-/** The cluster is examined again after this many ms. */
 const EXAMINE_MS = 60_000;
 
 export function OperationsPage(): VNode {
@@ -37,7 +34,12 @@ export function OperationsPage(): VNode {
 
 function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): VNode {
   const services = useServices();
-  const examination = usePolled((signal) => examine(services, managesTokens, signal), EXAMINE_MS);
+  const examination = usePoll({
+    id: "examination",
+    read: (signal) => examine(services, managesTokens, signal),
+    intervalMs: EXAMINE_MS,
+    startsWhileHidden: true,
+  });
   return (
     <>
       <FindingsCard examination={examination} />

@@ -197,7 +197,7 @@ function feed(input: Buffer): Verdict {
     return what === undefined ? refused("not understood") : accepted(what);
   } catch (error) {
     if (!(error instanceof ProblemError)) throw error;
-    demand(error.particulars.detail.length < 500, "refusal: it gives back all that was sent");
-    return refused(`${error.code} ${error.particulars.detail}`);
+    demand(error.details.detail.length < 500, "refusal: it gives back all that was sent");
+    return refused(`${error.code} ${error.details.detail}`);
   }
 }

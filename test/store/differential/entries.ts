@@ -1,10 +1,9 @@
 /** Generates log entries that are dense in the cases that a cache or a write-back could get wrong. */
 
 import type { Prng } from "../../../src/base/index.ts";
-import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
+import { BATCH_MAX, INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import {
   type Add,
-  BATCH_MAX,
   type Change,
   type Command,
   EXPIRY_MS_MAX,

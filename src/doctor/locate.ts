@@ -1,11 +1,22 @@
 /**
- * Finds every member of a cluster, starting from the URLs that the user gave. A member is queried at the URL that it
+ * Finds every member of a cluster, starting from the given URLs. A member is queried at the URL that it
  * advertises. If that URL is unreachable or leads to another node, the member is queried through a given URL.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
-import type { Target, UrlProblem } from "../doctor/index.ts";
-import { cancellingPendingConnections } from "./pending-connections.ts";
+import { sleep } from "./sleep.ts";
+
+/** Where to send a request. With `node`, the node at `url` relays the request to that member. */
+export interface Target {
+  readonly url: string;
+  readonly node?: string;
+}
+
+/** Why a member's advertised URL cannot be used from this machine. */
+export interface UrlProblem {
+  readonly kind: "unreachable" | "wrongNode";
+  readonly api: string;
+  readonly reason: string;
+}
 
 export type Reply<S> =
   | { readonly status: S }
@@ -30,8 +41,7 @@ interface Member {
   readonly api: string;
 }
 
-export type Located<S> = Reply<S> & {
-  /** The URL that was queried. */
+type Located<S> = Reply<S> & {
   readonly url: string;
   /** Whether the status came through whichever node responded at `url`. */
   readonly relayed?: true;
@@ -39,7 +49,7 @@ export type Located<S> = Reply<S> & {
   readonly urlProblem?: UrlProblem;
 };
 
-export interface LocateOptions<S> {
+interface LocateOptions<S> {
   readonly timeoutMs: number;
   /** How long to keep waiting for a member's advertised URL once the member has responded through another URL, in ms. */
   readonly graceMs: number;
@@ -61,7 +71,7 @@ export function locateNodes<S>(
   options: LocateOptions<S>,
 ): Promise<readonly Located<S>[]> {
   const search = new Search(urls, options);
-  return cancellingPendingConnections(() => search.run().finally(() => search.abort()));
+  return search.run().finally(() => search.abort());
 }
 
 /** A member to look for, as a node has listed it. */
@@ -139,7 +149,7 @@ class Search<S> {
 
   /** Gets the member's status through a given URL, unless its advertised URL works at once. */
   async #fallBack(wanted: Wanted, direct: Promise<Reply<S>>): Promise<Located<S> | undefined> {
-    const early = await Promise.race([direct, this.#pause(HEDGE_MS)]);
+    const early = await Promise.race([direct, sleep(HEDGE_MS, this.#finished.signal)]);
     if (early !== undefined && this.#findProblem(wanted, early) === undefined) return undefined;
     const findEntry = (): Located<S> | undefined =>
       this.#entries.find((entry) => this.#isMember(wanted, entry));
@@ -159,7 +169,7 @@ class Search<S> {
     const { graceMs } = this.#options;
     const givenUp = fallback.then(async (other): Promise<Reply<S>> => {
       if (other === undefined) return direct;
-      await this.#pause(graceMs);
+      await sleep(graceMs, this.#finished.signal);
       return { status: undefined, reason: `no answer in ${(graceMs / 1_000).toFixed(1)} s` };
     });
     return Promise.race([direct, givenUp]);
@@ -222,9 +232,5 @@ class Search<S> {
       if (!signal.aborted) throw error;
       return { status: undefined, reason: "the request was cancelled" };
     }
-  }
-
-  #pause(ms: number): Promise<undefined> {
-    return sleep(ms, undefined, { signal: this.#finished.signal }).catch(() => undefined);
   }
 }
