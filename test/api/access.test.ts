@@ -4,7 +4,7 @@ import type { RoutePermission } from "../../src/api/http/call.ts";
 import { createApi } from "../../src/api/index.ts";
 import { type Operation, packOperation } from "../../src/counter/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { bodyOf, expectRefusal, get, INCREMENT, makeBench, OPERATOR, post } from "./kit.ts";
+import { bodyOf, expectRefusal, get, INCREMENT, makeBench, message, OPERATOR, post } from "./kit.ts";
 import { MemoryService } from "./memory-service.ts";
 import { OPERATIONS } from "./operations-list.ts";
 import { requestOf, send } from "./requests.ts";
@@ -128,7 +128,7 @@ describe("a token for some keys", () => {
     const document = await expectRefusal(
       await post(bench, INCREMENT, { headers }),
       "NOT_ALLOWED",
-      'the token shop may only count in keys that begin with "stock:"',
+      message("other prefix", "shop", "count", '"stock:"'),
     );
     expect(document["prefixes"]).toEqual(["stock:"]);
     expect(bench.service.counter("hits")).toBeUndefined();

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { createApi, serveApi } from "../../src/api/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { type Bench, expectRefusal, get, makeBench } from "./kit.ts";
+import { type Bench, expectRefusal, get, makeBench, message } from "./kit.ts";
 
 let bench: Bench;
 beforeEach(() => {
@@ -39,7 +39,7 @@ describe("a badge", () => {
     await expectRefusal(
       await get(bench, "/hit/a/b.svg"),
       "ROUTE_NOT_FOUND",
-      /encode a slash in a key as %2F/,
+      message("decoded slash", "/hit/a/b.svg"),
     );
   });
 
@@ -77,20 +77,16 @@ describe("a badge", () => {
   });
 
   it.each([
-    [
-      "/hit/home.svg?color=url(x)",
-      "INVALID_QUERY",
-      /^color must be 3 or 6 hex digits, or one of blue, green, /,
-    ],
-    ["/hit/home.svg?color=constructor", "INVALID_QUERY", /^color must be/],
-    ["/hit/home.svg?color=12345", "INVALID_QUERY", /^color must be/],
-    [`/hit/home.svg?label=${"a".repeat(65)}`, "INVALID_QUERY", /^label must have at most 64 characters/],
-    ["/hit/home.svg?label=a%0Ab", "INVALID_QUERY", /^label must have/],
-    ["/hit/home.svg?size=1", "INVALID_QUERY", 'unknown query parameter "size"; known: label, color'],
+    ["/hit/home.svg?color=url(x)", "INVALID_QUERY", message("invalid color")],
+    ["/hit/home.svg?color=constructor", "INVALID_QUERY", message("invalid color")],
+    ["/hit/home.svg?color=12345", "INVALID_QUERY", message("invalid color")],
+    [`/hit/home.svg?label=${"a".repeat(65)}`, "INVALID_QUERY", message("invalid label", 65)],
+    ["/hit/home.svg?label=a%0Ab", "INVALID_QUERY", message("invalid label", 3)],
+    ["/hit/home.svg?size=1", "INVALID_QUERY", message("unknown query parameter", '"size"', "label, color")],
     ["/hit/.svg", "INVALID_KEY", /empty/],
     ["/hit/..svg", "INVALID_KEY", /^the key must not be "\."/],
     ["/hit/%ff.svg", "INVALID_KEY", /UTF-8/],
-    ["/hit/home.png", "ROUTE_NOT_FOUND", "there is no /hit/home.png; badges are at /hit/{key}.svg"],
+    ["/hit/home.png", "ROUTE_NOT_FOUND", message("not a badge", "/hit/home.png")],
   ] as const)("refuses %s, and counts nothing", async (path, code, detail) => {
     await expectRefusal(await get(bench, path), code, detail);
     expect(bench.service.index).toBe(0);

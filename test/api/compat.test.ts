@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { createApi, serveApi } from "../../src/api/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { deadUrl } from "./fake-peer.ts";
-import { type Bench, get, type Headers, makeBench, post } from "./kit.ts";
+import { type Bench, get, type Headers, makeBench, matching, message, post } from "./kit.ts";
 
 let bench: Bench;
 beforeEach(() => {
@@ -150,14 +150,14 @@ describe("POST /increment", () => {
   });
 
   it.each([
-    [undefined, 400, "INVALID_BODY", 'this takes a body such as {"key":"visits","value":1}'],
-    ["{", 400, "INVALID_JSON", /^the body is not valid JSON/],
-    ["[]", 400, "INVALID_BODY", "the body must be an object; got an array"],
-    ['{"value":1}', 400, "INVALID_BODY", "key is missing"],
-    ['{"key":"a"}', 400, "INVALID_BODY", "value is missing"],
-    ['{"key":"a","value":"1"}', 400, "INVALID_BODY", 'value must be an integer; got the string "1"'],
-    ['{"key":"a","value":1.5}', 400, "INVALID_BODY", "value must be an integer; got 1.5"],
-    ['{"key":7,"value":1}', 400, "INVALID_BODY", "key must be a string; got 7"],
+    [undefined, 400, "INVALID_BODY", message("key and value without a body")],
+    ["{", 400, "INVALID_JSON", message("invalid JSON", /(?<=: ).*/)],
+    ["[]", 400, "INVALID_BODY", message("array as body")],
+    ['{"value":1}', 400, "INVALID_BODY", message("missing field", "key")],
+    ['{"key":"a"}', 400, "INVALID_BODY", message("missing field", "value")],
+    ['{"key":"a","value":"1"}', 400, "INVALID_BODY", message("string as integer", "value", '"1"')],
+    ['{"key":"a","value":1.5}', 400, "INVALID_BODY", message("not an integer", "value", "1.5")],
+    ['{"key":7,"value":1}', 400, "INVALID_BODY", message("not a string", "key", "7")],
     ['{"key":"","value":1}', 400, "INVALID_KEY", /^key must not be empty/],
   ])("refuses %s", async (body, status, code, error) => {
     const [given, text] = await send("/increment", body);
@@ -165,7 +165,7 @@ describe("POST /increment", () => {
     const answer = JSON.parse(text) as Record<string, unknown>;
     expect(Object.keys(answer)).toEqual(["error", "code", "outcome"]);
     expect(answer).toMatchObject({
-      error: typeof error === "string" ? error : expect.stringMatching(error),
+      error: matching(error),
       code,
       outcome: "not-applied",
     });
@@ -188,19 +188,21 @@ describe("/api/v1/increment", () => {
   });
 
   it("names every field that is wrong, with 422", async () => {
-    const [status, text] = await send("/api/v1/increment", '{"key":5,"value":"x"}');
-    expect([status, text]).toEqual([
-      422,
-      '{"errors":{"key":["key must be a string; got 5"],"value":["value must be an integer; got the string \\"x\\""]}}',
-    ]);
-    expect(await send("/api/v1/increment", "{}")).toEqual([
-      422,
-      '{"errors":{"key":["key is missing"],"value":["value is missing"]}}',
-    ]);
-    expect(await send("/api/v1/increment", "3")).toEqual([
-      422,
-      '{"errors":{"body":["the body must be an object; got 3"]}}',
-    ]);
+    const refusal = async (body: string): Promise<unknown> => {
+      const [status, text] = await send("/api/v1/increment", body);
+      expect(status).toBe(422);
+      return JSON.parse(text);
+    };
+    expect(await refusal('{"key":5,"value":"x"}')).toEqual({
+      errors: {
+        key: [message("not a string", "key", 5)],
+        value: [message("string as integer", "value", '"x"')],
+      },
+    });
+    expect(await refusal("{}")).toEqual({
+      errors: { key: [message("missing field", "key")], value: [message("missing field", "value")] },
+    });
+    expect(await refusal("3")).toEqual({ errors: { body: [message("scalar as body", 3)] } });
     expect(bench.service.index).toBe(0);
   });
 
@@ -270,7 +272,7 @@ describe("items", () => {
     const [status, text] = await send("/items", items(1_001));
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({
-      error: "one request takes at most 1000 items; got 1001",
+      error: message("too many items", "1000", "1001"),
       code: "INVALID_BATCH",
     });
     expect(bench.service.index).toBe(0);
@@ -281,24 +283,21 @@ describe("items", () => {
   });
 
   it.each([
-    ['{"id":"x","tenant":"a"}', "the body must be an array; got an object"],
-    ['["x"]', '[0] must be an object; got the string "x"'],
-    ['[{"id":"x","tenant":"a"},{"tenant":"a"}]', "[1].id is missing"],
-    ['[{"id":1.5,"tenant":"a"}]', "[0].id must be a string or an integer; got 1.5"],
-    ['[{"id":null,"tenant":"a"}]', "[0].id must be a string or an integer; got null"],
+    ['{"id":"x","tenant":"a"}', message("object as list body")],
+    ['["x"]', message("string as object", "[0]", '"x"')],
+    ['[{"id":"x","tenant":"a"},{"tenant":"a"}]', message("missing field", "[1].id")],
+    ['[{"id":1.5,"tenant":"a"}]', message("invalid item ID", "[0].id", "1.5")],
+    ['[{"id":null,"tenant":"a"}]', message("invalid item ID", "[0].id", "null")],
     ['[{"id":"","tenant":"a"}]', /^\[0\]\.id must not be empty/],
-    ['[{"id":"x"}]', "[0].tenant is missing"],
-    ['[{"id":"x","tenant":7}]', "[0].tenant must be a string; got 7"],
+    ['[{"id":"x"}]', message("missing field", "[0].tenant")],
+    ['[{"id":"x","tenant":7}]', message("not a string", "[0].tenant", "7")],
     ['[{"id":"x","tenant":""}]', "[0].tenant must not be empty"],
-    [
-      `[{"id":"x","tenant":"${"a".repeat(507)}"}]`,
-      /^\[0\]\.tenant cannot be counted as items:…: a key .*512/,
-    ],
+    [`[{"id":"x","tenant":"${"a".repeat(507)}"}]`, message("long tenant", "[0].tenant", "512")],
   ])("are refused entirely: %s", async (body, error) => {
     const [status, text] = await send("/items", body);
     expect(status).toBe(400);
     expect(JSON.parse(text)).toMatchObject({
-      error: typeof error === "string" ? error : expect.stringMatching(error),
+      error: matching(error),
       outcome: "not-applied",
     });
     expect(bench.service.index).toBe(0);

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { type ApiServer, serveApi } from "../../src/api/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { type Bench, expectProblem, expectRefusal, get, INCREMENT, makeBench, post } from "./kit.ts";
+import { type Bench, expectProblem, expectRefusal, get, INCREMENT, makeBench, message, post } from "./kit.ts";
 
 const OTHER = "http://10.0.0.2:4000";
 const FOREIGN = "https://evil.example";
@@ -150,11 +150,7 @@ it("takes text for JSON from pages only, which a beacon can send without asking 
 
 it("says of a page without an origin why it has none", async () => {
   const response = await post(bench, INCREMENT, { headers: { Origin: "null" } });
-  await expectRefusal(
-    response,
-    "FOREIGN_ORIGIN",
-    /browsers send the origin null for files, .*Referrer-Policy/,
-  );
+  await expectRefusal(response, "FOREIGN_ORIGIN", message("origin null"));
 });
 
 it("lets pages ask that whoever runs the node has named", async () => {
@@ -192,7 +188,11 @@ describe("a page of anybody else", () => {
     ]) {
       expect(response.status).toBe(403);
       expect(response.headers.get("access-control-allow-origin")).toBeNull();
-      await expectRefusal(response, "FOREIGN_ORIGIN", /^pages of ".{4,100}" may not change anything here/);
+      await expectRefusal(
+        response,
+        "FOREIGN_ORIGIN",
+        origin === "null" ? message("origin null") : message("foreign origin", /".{4,100}?"/),
+      );
     }
     const read = await get(bench, "/v1/counters", headers);
     expect(read.status).toBe(200);

@@ -89,7 +89,7 @@ describe("events", () => {
     const reader = await open("", { "Last-Event-ID": "another-run-1" });
     await reader.until((seen) => seqsOf(seen).length === 2);
     expect(reader.events.map(({ event }) => event)).toEqual(["resync", "event", "event"]);
-    expect(reader.events[0]?.data).toMatch(/has restarted since that event/);
+    expect(reader.events[0]?.data).toBeMessage("resync after a restart");
   });
 
   it("say so when what was missed is not remembered any more", async () => {

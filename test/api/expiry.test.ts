@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { type Bench, expectRefusal, get, INCREMENT, makeBench, post } from "./kit.ts";
+import { type Bench, expectRefusal, GOT, get, INCREMENT, makeBench, message, post } from "./kit.ts";
 
 const HITS = "/v1/counters/hits";
 const START = Date.parse("2030-01-31T12:00:00Z");
@@ -259,15 +259,15 @@ describe("a hold whose time is over before it begins", () => {
 
 describe("what is no end", () => {
   it.each([
-    [{ expires: "60" }, /^expires must be a duration such as "90s"/],
-    [{ expires: 60 }, /^expires must be a string; got 60$/],
-    [{ expires: "0s" }, /^expires must be a duration/],
-    [{ expires: "40000d" }, /at most 100 years/],
-    [{ expires: "2030-01-31" }, /or a timestamp such as/],
-    [{ expires: "never" }, /^expires must be/],
-    [{ hold: "1m" }, "hold needs once, the member that holds"],
-    [{ hold: "1m", once: "a", expires: "1m" }, "hold does not go together with expires"],
-    [{ renew: true }, "renew needs expires or hold"],
+    [{ expires: "60" }, message("invalid expiry", "expires", GOT)],
+    [{ expires: 60 }, message("not a string", "expires", "60")],
+    [{ expires: "0s" }, message("invalid expiry", "expires", GOT)],
+    [{ expires: "40000d" }, message("invalid expiry", "expires", GOT)],
+    [{ expires: "2030-01-31" }, message("invalid expiry", "expires", GOT)],
+    [{ expires: "never" }, message("invalid expiry", "expires", GOT)],
+    [{ hold: "1m" }, message("hold without once")],
+    [{ hold: "1m", once: "a", expires: "1m" }, message("hold with expires")],
+    [{ renew: true }, message("renew without an expiry")],
   ])("is refused: %j", async (body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);
     expect(bench.service.index).toBe(0);

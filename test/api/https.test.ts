@@ -9,7 +9,7 @@ import { type ApiServer, type ServeOptions, serveApi } from "../../src/api/index
 import { nodeId } from "../../src/raft/index.ts";
 import { Authority, type CertificateWishes } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
-import { type Bench, INCREMENT, makeBench, RawConnection } from "./kit.ts";
+import { type Bench, INCREMENT, makeBench, message, RawConnection } from "./kit.ts";
 
 const AUTHORITY = new Authority();
 const DAY_MS = 86_400_000;
@@ -186,7 +186,7 @@ describe("a server with a certificate", () => {
     expect(plain.headers.get("location")).toBe(`https://127.0.0.1:${port}${INCREMENT}?a=b`);
     expect(await plain.json()).toMatchObject({
       status: 307,
-      detail: "this node serves only https: use a URL that begins with https://",
+      detail: message("only https"),
     });
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
     expect((await fetch(`http://127.0.0.1:${port}/readyz?leader`)).status).toBe(200);

@@ -65,11 +65,25 @@ export async function bodyOf(response: Response): Promise<AnswerBody> {
 
 export const INCREMENT = "/v1/counters/hits/increment";
 
+interface Message {
+  asymmetricMatch(text: unknown): boolean;
+}
+
+export type Detail = string | RegExp | Message;
+
+/** Matches the text with this name in messages.snap.json. */
+export function message(...nameAndValues: Parameters<typeof expect.toBeMessage>): Message {
+  return expect.toBeMessage(...nameAndValues);
+}
+
+/** For {@link message}: the rejected value that an error quotes at its end. */
+export const GOT: RegExp = /(?<=; got ).*$/;
+
 /** Expects `document` to be the complete problem document of `code`, and returns it. */
 export function expectProblem(
   document: unknown,
   code: ErrorCode,
-  detail?: string | RegExp,
+  detail?: Detail,
 ): Readonly<Record<string, unknown>> {
   const info = ERRORS[code];
   expect(document).toMatchObject({
@@ -79,21 +93,21 @@ export function expectProblem(
     code,
     outcome: info.outcome,
     instance: expect.stringMatching(/^\S+$/),
-    detail: detail === undefined ? expect.any(String) : expect.stringMatching(asPattern(detail)),
+    detail: detail === undefined ? expect.any(String) : matching(detail),
   });
   return document as Readonly<Record<string, unknown>>;
 }
 
-function asPattern(detail: string | RegExp): RegExp {
-  if (typeof detail !== "string") return detail;
-  return new RegExp(`^${detail.replace(/[.*+?^${}()|[\]\\]/g, "\\$&")}$`, "u");
+/** Converts a `detail` to a value for `toEqual`. */
+export function matching(detail: Detail): unknown {
+  return detail instanceof RegExp ? expect.stringMatching(detail) : detail;
 }
 
 /** Like {@link expectProblem}, but for a whole response with its status and headers. */
 export async function expectRefusal(
   response: Response,
   code: ErrorCode,
-  detail?: string | RegExp,
+  detail?: Detail,
 ): Promise<Readonly<Record<string, unknown>>> {
   const document = expectProblem(await response.json(), code, detail);
   expect(response.status).toBe(ERRORS[code].status);

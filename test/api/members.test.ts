@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../src/base/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import type { MembershipRefusal, NodeRefusal } from "../../src/service/index.ts";
-import { type Bench, expectRefusal, get, makeBench, post } from "./kit.ts";
+import { type Bench, type Detail, expectRefusal, GOT, get, makeBench, message, post } from "./kit.ts";
 import { OWN } from "./memory-service.ts";
 
 const MEMBERS = "/v1/cluster/members";
@@ -108,102 +108,130 @@ describe.each(CHANGES)("%s %s", (method, path, body, request) => {
   it("takes no idempotency key, for it could not keep its promise", async () => {
     const headers = { "Content-Type": "application/json", "Idempotency-Key": "k" };
     const init = body === undefined ? { method, headers } : { method, headers, body };
-    await expectRefusal(await bench.api.request(path, init), "INVALID_HEADER", /to check the result$/);
+    await expectRefusal(
+      await bench.api.request(path, init),
+      "INVALID_HEADER",
+      message("membership with an idempotency key"),
+    );
     expect(bench.service.changes).toEqual([]);
   });
 });
 
 describe("a change of the membership is refused", () => {
   const ADD = (changes: Readonly<Record<string, unknown>>): string => JSON.stringify({ ...N4, ...changes });
-  const cases: readonly (readonly [string, string, string | undefined, ErrorCode, string | RegExp])[] = [
-    ["POST", MEMBERS, undefined, "INVALID_BODY", /^a body such as \{"id":"n4",/],
-    ["POST", MEMBERS, "[]", "INVALID_BODY", "the body must be an object; got an array"],
-    ["POST", MEMBERS, "{", "INVALID_JSON", /not valid JSON/],
-    ["POST", MEMBERS, "{}", "INVALID_BODY", "id is missing"],
+  const cases: readonly (readonly [string, string, string | undefined, ErrorCode, Detail])[] = [
+    ["POST", MEMBERS, undefined, "INVALID_BODY", message("new member without a body")],
+    ["POST", MEMBERS, "[]", "INVALID_BODY", message("array as body")],
+    ["POST", MEMBERS, "{", "INVALID_JSON", message("invalid JSON", /(?<=: ).*/)],
+    ["POST", MEMBERS, "{}", "INVALID_BODY", message("missing field", "id")],
     [
       "POST",
       MEMBERS,
       ADD({ role: "voter" }),
       "INVALID_BODY",
-      'unknown field "role"; known: id, incarnation, peer, api',
+      message("unknown field", '"role"', "id, incarnation, peer, api"),
     ],
-    ["POST", MEMBERS, ADD({ id: 4 }), "INVALID_BODY", "id must be a string; got 4"],
+    ["POST", MEMBERS, ADD({ id: 4 }), "INVALID_BODY", message("not a string", "id", "4")],
     [
       "POST",
       MEMBERS,
       ADD({ id: "N4" }),
       "INVALID_BODY",
-      /^id must be 1 to 32 characters .*; got the string "N4"$/,
+      message("invalid node ID", "id", /(?<=; got ).*"N4"$/),
     ],
-    ["POST", MEMBERS, ADD({ id: "n4-" }), "INVALID_BODY", /^id must be/],
-    ["POST", MEMBERS, ADD({ id: "n".repeat(33) }), "INVALID_BODY", /^id must be/],
-    ["POST", MEMBERS, ADD({ incarnation: "abc" }), "INVALID_BODY", /^incarnation must be the 32 hex digits/],
-    ["POST", MEMBERS, ADD({ incarnation: "G".repeat(32) }), "INVALID_BODY", /^incarnation must be/],
+    ["POST", MEMBERS, ADD({ id: "n4-" }), "INVALID_BODY", message("invalid node ID", "id", GOT)],
+    ["POST", MEMBERS, ADD({ id: "n".repeat(33) }), "INVALID_BODY", message("invalid node ID", "id", GOT)],
+    ["POST", MEMBERS, ADD({ incarnation: "abc" }), "INVALID_BODY", message("invalid incarnation", GOT)],
     [
       "POST",
       MEMBERS,
-      ADD({ peer: "10.0.0.4" }),
+      ADD({ incarnation: "G".repeat(32) }),
       "INVALID_BODY",
-      /^peer must be host:port .*; got the string/,
+      message("invalid incarnation", GOT),
     ],
-    ["POST", MEMBERS, ADD({ peer: "10.0.0.4:0" }), "INVALID_BODY", /^peer must be host:port/],
-    ["POST", MEMBERS, ADD({ peer: "10.0.0.4:65536" }), "INVALID_BODY", /^peer must be host:port/],
-    ["POST", MEMBERS, ADD({ peer: "::1:4100" }), "INVALID_BODY", /^peer must be host:port/],
-    ["POST", MEMBERS, ADD({ peer: "http://a:1" }), "INVALID_BODY", /^peer must be host:port/],
-    ["POST", MEMBERS, ADD({ peer: `${"a".repeat(300)}:1` }), "INVALID_BODY", /^peer must be host:port/],
-    ["POST", MEMBERS, ADD({ api: "10.0.0.4:4000" }), "INVALID_BODY", /^api must be a URL such as/],
-    ["POST", MEMBERS, ADD({ api: "ftp://a" }), "INVALID_BODY", /^api must be a URL/],
-    ["POST", MEMBERS, ADD({ api: "http://me:pw@a:1" }), "INVALID_BODY", /^api must be a URL[^@]*$/],
-    ["POST", MEMBERS, ADD({ api: "http://a:1/?x=1" }), "INVALID_BODY", /^api must be a URL/],
-    ["POST", MEMBERS, ADD({ api: "http://a:1/#x" }), "INVALID_BODY", /^api must be a URL/],
-    ["POST", MEMBERS, ADD({ api: null }), "INVALID_BODY", "api must be a string; got null"],
-    ["PATCH", `${MEMBERS}/n1`, "{}", "INVALID_BODY", /must name a new peer address, a new api URL, or both$/],
-    ["PATCH", `${MEMBERS}/n1`, '{"id":"n2"}', "INVALID_BODY", 'unknown field "id"; known: peer, api'],
-    ["PATCH", `${MEMBERS}/n1`, '{"peer":"x"}', "INVALID_BODY", /^peer must be host:port/],
-    ["PATCH", `${MEMBERS}/n1`, undefined, "INVALID_BODY", /^a body such as \{"peer"/],
+    ["POST", MEMBERS, ADD({ peer: "10.0.0.4" }), "INVALID_BODY", message("invalid peer address", GOT)],
+    ["POST", MEMBERS, ADD({ peer: "10.0.0.4:0" }), "INVALID_BODY", message("invalid peer address", GOT)],
+    ["POST", MEMBERS, ADD({ peer: "10.0.0.4:65536" }), "INVALID_BODY", message("invalid peer address", GOT)],
+    ["POST", MEMBERS, ADD({ peer: "::1:4100" }), "INVALID_BODY", message("invalid peer address", GOT)],
+    ["POST", MEMBERS, ADD({ peer: "http://a:1" }), "INVALID_BODY", message("invalid peer address", GOT)],
     [
-      "PATCH",
-      `${MEMBERS}/n9`,
-      '{"peer":"a:1"}',
-      "MEMBER_NOT_FOUND",
-      "n9 is not a member; the members are n1",
+      "POST",
+      MEMBERS,
+      ADD({ peer: `${"a".repeat(300)}:1` }),
+      "INVALID_BODY",
+      message("invalid peer address", GOT),
     ],
-    ["POST", `${MEMBERS}/n1/replace`, undefined, "INVALID_BODY", 'a body such as {"by":"n4"} is needed'],
-    ["POST", `${MEMBERS}/n1/replace`, '{"by":"_"}', "INVALID_BODY", /^by must be 1 to 32/],
-    ["POST", `${MEMBERS}/n1/replace`, '{"with":"n4"}', "INVALID_BODY", 'unknown field "with"; known: by'],
-    ["POST", `${MEMBERS}/n1/promote`, "{}", "INVALID_BODY", "promoting a member takes no body"],
-    ["DELETE", `${MEMBERS}/n1`, "{}", "INVALID_BODY", "removing a member takes no body"],
+    ["POST", MEMBERS, ADD({ api: "10.0.0.4:4000" }), "INVALID_BODY", message("invalid API URL", GOT)],
+    ["POST", MEMBERS, ADD({ api: "ftp://a" }), "INVALID_BODY", message("invalid API URL", GOT)],
+    ["POST", MEMBERS, ADD({ api: "http://me:pw@a:1" }), "INVALID_BODY", message("URL with credentials")],
+    ["POST", MEMBERS, ADD({ api: "http://a:1/?x=1" }), "INVALID_BODY", message("invalid API URL", GOT)],
+    ["POST", MEMBERS, ADD({ api: "http://a:1/#x" }), "INVALID_BODY", message("invalid API URL", GOT)],
+    ["POST", MEMBERS, ADD({ api: null }), "INVALID_BODY", message("not a string", "api", "null")],
+    ["PATCH", `${MEMBERS}/n1`, "{}", "INVALID_BODY", message("empty move")],
+    ["PATCH", `${MEMBERS}/n1`, '{"id":"n2"}', "INVALID_BODY", message("unknown field", '"id"', "peer, api")],
+    ["PATCH", `${MEMBERS}/n1`, '{"peer":"x"}', "INVALID_BODY", message("invalid peer address", GOT)],
+    ["PATCH", `${MEMBERS}/n1`, undefined, "INVALID_BODY", message("move without a body")],
+    ["PATCH", `${MEMBERS}/n9`, '{"peer":"a:1"}', "MEMBER_NOT_FOUND", message("not a member", "n9", "n1")],
+    ["POST", `${MEMBERS}/n1/replace`, undefined, "INVALID_BODY", message("replacement without a body")],
+    ["POST", `${MEMBERS}/n1/replace`, '{"by":"_"}', "INVALID_BODY", message("invalid node ID", "by", GOT)],
+    [
+      "POST",
+      `${MEMBERS}/n1/replace`,
+      '{"with":"n4"}',
+      "INVALID_BODY",
+      message("unknown field", '"with"', "by"),
+    ],
+    ["POST", `${MEMBERS}/n1/promote`, "{}", "INVALID_BODY", message("promoting with a body")],
+    ["DELETE", `${MEMBERS}/n1`, "{}", "INVALID_BODY", message("removing with a body")],
     [
       "DELETE",
       `${MEMBERS}/N1`,
       undefined,
       "MEMBER_NOT_FOUND",
-      /^"N1" in the path is not a valid node id; an id has 1 to/,
+      message("invalid node ID in the path", '"N1"'),
     ],
-    ["DELETE", `${MEMBERS}/%zz`, undefined, "MEMBER_NOT_FOUND", /^"%zz" in the path/],
-    ["DELETE", `${MEMBERS}/`, undefined, "MEMBER_NOT_FOUND", /^"" in the path/],
-    ["POST", `${MEMBERS}//promote`, undefined, "MEMBER_NOT_FOUND", /^"" in the path/],
+    [
+      "DELETE",
+      `${MEMBERS}/%zz`,
+      undefined,
+      "MEMBER_NOT_FOUND",
+      message("invalid node ID in the path", '"%zz"'),
+    ],
+    ["DELETE", `${MEMBERS}/`, undefined, "MEMBER_NOT_FOUND", message("invalid node ID in the path", '""')],
+    [
+      "POST",
+      `${MEMBERS}//promote`,
+      undefined,
+      "MEMBER_NOT_FOUND",
+      message("invalid node ID in the path", '""'),
+    ],
     ["GET", `${MEMBERS}/n1`, undefined, "METHOD_NOT_ALLOWED", /allowed: DELETE, PATCH$/],
     ["PUT", MEMBERS, undefined, "METHOD_NOT_ALLOWED", /allowed: GET, HEAD, POST$/],
-    ["DELETE", `${MEMBERS}/n1?dryRun=1`, undefined, "INVALID_QUERY", 'dryRun must be true or false; got "1"'],
+    ["DELETE", `${MEMBERS}/n1?dryRun=1`, undefined, "INVALID_QUERY", message("invalid dryRun", '"1"')],
     [
       "DELETE",
       `${MEMBERS}/n1?force`,
       undefined,
       "INVALID_QUERY",
-      'unknown query parameter "force"; known: dryRun',
+      message("unknown query parameter", '"force"', "dryRun"),
     ],
-    ["POST", "/v1/cluster/transfer?dryRun=true", undefined, "INVALID_QUERY", /this route takes none$/],
-    ["POST", "/v1/cluster/transfer", '{"to":"N2"}', "INVALID_BODY", /^to must be 1 to 32/],
+    [
+      "POST",
+      "/v1/cluster/transfer?dryRun=true",
+      undefined,
+      "INVALID_QUERY",
+      message("no query parameters", '"dryRun"'),
+    ],
+    ["POST", "/v1/cluster/transfer", '{"to":"N2"}', "INVALID_BODY", message("invalid node ID", "to", GOT)],
     [
       "POST",
       "/v1/cluster/transfer",
       '{"till":"n2"}',
       "INVALID_BODY",
-      'unknown field "till"; known: to, from',
+      message("unknown field", '"till"', "to, from"),
     ],
-    ["POST", "/v1/cluster/transfer", '{"to":"n2","from":"n1"}', "INVALID_BODY", /^from does not go together/],
-    ["GET", `${MEMBERS}?from=n2`, undefined, "INVALID_QUERY", 'from must be leader; got "n2"'],
+    ["POST", "/v1/cluster/transfer", '{"to":"n2","from":"n1"}', "INVALID_BODY", message("from with to")],
+    ["GET", `${MEMBERS}?from=n2`, undefined, "INVALID_QUERY", message("invalid from", '"n2"')],
   ];
 
   it.each(cases)("%s %s %s with %s", async (method, path, body, code, detail) => {

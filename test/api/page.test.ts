@@ -89,7 +89,7 @@ describe("the root", () => {
     async (accept) => {
       const response = await ask(pageBench(), "/", { accept });
       expect(response.headers.get("content-type")).toContain("text/plain");
-      expect(await response.text()).toContain("counters that do not lose a count");
+      expect(await response.text()).toContain("/v1/counters/{key}/increment");
     },
   );
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { type Bench, expectRefusal, get, INCREMENT, makeBench, post } from "./kit.ts";
+import { type Bench, expectRefusal, GOT, get, INCREMENT, makeBench, message, post } from "./kit.ts";
 
 let bench: Bench;
 beforeEach(() => {
@@ -214,27 +214,27 @@ describe("an ambiguous option", () => {
 
 describe("a period that is no period", () => {
   it.each([
-    [{ per: "fortnight" }, /^per must be "minute" or "hour" or "day" or "week" or "month" or "year"; got/],
-    [{ per: "day", zone: "Mars" }, /^zone must be the name of a time zone/],
-    [{ zone: "UTC" }, /^zone needs per/],
-    [{ at: "2030-01-01T00:00:00Z" }, /^at needs per/],
-    [{ per: "day", at: "2030-01-01T00:00:00" }, /^at must be a timestamp with a time zone/],
-    [{ per: "day", at: "9999-12-31T23:00:00Z" }, /^at must be .* in the years 1970 to 9998/],
-    [{ per: "day", anchor: "2030-01-01" }, /^anchor needs per to be "month"/],
-    [{ per: "month", anchor: "2030-02-29" }, /^anchor must be a date/],
+    [{ per: "fortnight" }, message("invalid per in a body", '"fortnight"')],
+    [{ per: "day", zone: "Mars" }, message("invalid zone", /(?<=; got ).*"Mars"$/)],
+    [{ zone: "UTC" }, message("option without per", "zone")],
+    [{ at: "2030-01-01T00:00:00Z" }, message("option without per", "at")],
+    [{ per: "day", at: "2030-01-01T00:00:00" }, message("invalid at", GOT)],
+    [{ per: "day", at: "9999-12-31T23:00:00Z" }, message("invalid at", GOT)],
+    [{ per: "day", anchor: "2030-01-01" }, message("anchor without month")],
+    [{ per: "month", anchor: "2030-02-29" }, message("invalid anchor", GOT)],
   ])("is refused in the body %j", async (body, detail) => {
-    expect((await expectRefusal(await increment(body), "INVALID_BODY"))["detail"]).toMatch(detail);
+    await expectRefusal(await increment(body), "INVALID_BODY", detail);
   });
 
   it.each([
-    ["per=fortnight", /^per must be minute or hour or day or week or month or year; got "fortnight"/],
-    ["per=day&zone=Mars", /^zone must be the name of a time zone/],
-    ["zone=UTC", /^zone needs per/],
-    ["anchor=2030-01-01", /^anchor needs per to be "month"/],
-    ["per=day&at=yesterday", /^at must be a timestamp/],
+    ["per=fortnight", message("invalid per in a query", '"fortnight"')],
+    ["per=day&zone=Mars", message("invalid zone", /(?<=; got ).*"Mars"$/)],
+    ["zone=UTC", message("option without per", "zone")],
+    ["anchor=2030-01-01", message("anchor without month")],
+    ["per=day&at=yesterday", message("invalid at", GOT)],
   ])("is refused in the query %s", async (query, detail) => {
     const refused = await get(bench, `/v1/counters/hits?${query}`);
-    expect((await expectRefusal(refused, "INVALID_QUERY"))["detail"]).toMatch(detail);
+    await expectRefusal(refused, "INVALID_QUERY", detail);
   });
 
   it.each([

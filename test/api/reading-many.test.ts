@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import { type Bench, bodyOf, expectRefusal, get, makeBench } from "./kit.ts";
+import { type Bench, bodyOf, expectRefusal, get, makeBench, message } from "./kit.ts";
 
 let bench: Bench;
 beforeEach(() => {
@@ -56,7 +56,7 @@ describe("every read", () => {
   it.each(READS)("is refused as the node refuses it, and for an index that is none: %s", async (path) => {
     const and = path.includes("?") ? "&" : "?";
     for (const index of ["-1", "1.5", "", "9007199254740992", "x"]) {
-      const wanted = `minIndex must be a whole number from 0 to 9007199254740991; got "${index}"`;
+      const wanted = message("not a whole number", "minIndex", 0, Number.MAX_SAFE_INTEGER, `"${index}"`);
       await expectRefusal(await get(bench, `${path}${and}minIndex=${index}`), "INVALID_QUERY", wanted);
     }
     bench.service.refuseReads = {
@@ -81,7 +81,7 @@ describe("every read", () => {
 });
 
 describe("a plus sign in a query", () => {
-  const hint = "a + in a query is a space; a plus sign is written %2B";
+  const hint = message("plus sign");
 
   it.each([
     "/v1/counters?prefix=phone:+49",
@@ -138,7 +138,7 @@ describe("listing by pattern and order", () => {
 
   it("refuses a cursor of another order or prefix", async () => {
     const { next = "" } = await bodyOf(await get(bench, "/v1/counters?order=value&limit=1"));
-    const wanted = "cursor must be the `next` of a page that was listed with the same prefix and order";
+    const wanted = message("invalid cursor");
     for (const query of ["order=-value", "order=key", "match=*", "order=value&prefix=b"]) {
       const response = await get(bench, `/v1/counters?${query}&cursor=${next}`);
       await expectRefusal(response, "INVALID_QUERY", wanted);
@@ -158,13 +158,17 @@ describe("listing by pattern and order", () => {
   });
 
   it.each([
-    ["order=size", 'order must be key, value or -value; got "size"'],
-    ["match=", "match must not be empty: no key is"],
-    [`match=${"a".repeat(1_025)}`, "match must be at most 1024 bytes of UTF-8"],
-    ["limit=0", 'limit must be a whole number from 1 to 1000; got "0"'],
+    ["order=size", message("invalid order", '"size"')],
+    ["match=", message("empty match")],
+    [`match=${"a".repeat(1_025)}`, message("long parameter", "match", "1024")],
+    ["limit=0", message("not a whole number", "limit", "1", "1000", '"0"')],
     [
       "sort=key",
-      /^unknown query parameter "sort"; known: prefix, match, order, limit, cursor, consistency, minIndex$/,
+      message(
+        "unknown query parameter",
+        '"sort"',
+        "prefix, match, order, limit, cursor, consistency, minIndex",
+      ),
     ],
   ])("refuses %s", async (query, detail) => {
     await expectRefusal(await get(bench, `/v1/counters?${query}`), "INVALID_QUERY", detail);
@@ -206,7 +210,7 @@ describe("a sum", () => {
   });
 
   it.each(["9", "-1", "1.0", "", "x"])("refuses depth=%s", async (depth) => {
-    const detail = `depth must be a whole number from 0 to 8; got "${depth}"`;
+    const detail = message("not a whole number", "depth", 0, 8, `"${depth}"`);
     await expectRefusal(await get(bench, `/v1/sum?depth=${depth}`), "INVALID_QUERY", detail);
   });
 });
@@ -240,17 +244,17 @@ describe("an expression", () => {
   it("takes 100 names and no more", async () => {
     const names = (count: number): string => Array.from({ length: count }, (_, n) => `k${n}`).join(",");
     expect((await get(bench, `/v1/query?expression=${names(100)}`)).status).toBe(200);
-    const detail = "expression must contain at most 100 names";
+    const detail = message("too many names", "100");
     await expectRefusal(await get(bench, `/v1/query?expression=${names(101)}`), "INVALID_QUERY", detail);
   });
 
   it.each([
-    ["", "INVALID_QUERY", "expression is missing: name counters, such as expression=a,b,items:*"],
-    ["?expression=", "INVALID_QUERY", "expression is missing: name counters, such as expression=a,b,items:*"],
-    ["?expression=a,,b", "INVALID_QUERY", "expression contains an empty name"],
-    ["?expression=a,", "INVALID_QUERY", "expression contains an empty name"],
-    ["?expression=a&expression=b", "INVALID_QUERY", "expression is given more than once"],
-    ["?expression=%ff", "INVALID_QUERY", "expression is not valid UTF-8 after percent-decoding"],
+    ["", "INVALID_QUERY", message("missing expression")],
+    ["?expression=", "INVALID_QUERY", message("missing expression")],
+    ["?expression=a,,b", "INVALID_QUERY", message("empty name")],
+    ["?expression=a,", "INVALID_QUERY", message("empty name")],
+    ["?expression=a&expression=b", "INVALID_QUERY", message("repeated parameter", "expression")],
+    ["?expression=%ff", "INVALID_QUERY", message("invalid UTF-8 in a parameter", "expression")],
     ["?expression=..", "INVALID_KEY", /^the key "\.\." in expression must not be/],
     ["?expression=a%0A", "INVALID_KEY", /control characters/],
     [`?expression=${"a".repeat(513)}`, "INVALID_KEY", /512/],

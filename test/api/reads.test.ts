@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { nodeId } from "../../src/raft/index.ts";
-import { type Bench, bodyOf, expectRefusal, get, makeBench, post } from "./kit.ts";
+import { type Bench, bodyOf, expectRefusal, get, makeBench, message, post } from "./kit.ts";
 
 let bench: Bench;
 beforeEach(() => {
@@ -31,7 +31,7 @@ describe("reading a counter", () => {
     await expectRefusal(
       await get(bench, "/v1/counters/nope"),
       "COUNTER_NOT_FOUND",
-      '"nope" has never been written, was deleted, or has expired',
+      message("no such counter", '"nope"'),
     );
   });
 

@@ -1,9 +1,19 @@
 /** Every refusal of a request: its status, code and sentence, and that nothing has changed. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
+import { ERRORS, type ErrorCode, INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import { IS_QUICK } from "../support/cases.ts";
-import { type Bench, bodyOf, expectRefusal, type Headers, INCREMENT, makeBench, post } from "./kit.ts";
+import {
+  type Bench,
+  bodyOf,
+  type Detail,
+  expectRefusal,
+  type Headers,
+  INCREMENT,
+  makeBench,
+  message,
+  post,
+} from "./kit.ts";
 
 let bench: Bench;
 beforeEach(async () => {
@@ -15,7 +25,7 @@ beforeEach(async () => {
 async function refuses(
   send: () => Response | Promise<Response>,
   code: ErrorCode,
-  detail?: string | RegExp,
+  detail?: Detail,
 ): Promise<Response> {
   const before = [bench.service.index, bench.service.digest];
   const response = await send();
@@ -25,76 +35,101 @@ async function refuses(
   return response;
 }
 
-const RANGE = "must be between -9223372036854775808 and 9223372036854775807";
+/** What the JSON parser has found wrong. */
+const CAUSE = /(?<=: ).+/;
 
 describe("a body of an increment is refused", () => {
-  const cases: readonly (readonly [string, string, ErrorCode, string | RegExp])[] = [
-    ["no JSON", "by=5", "INVALID_JSON", /^the body is not valid JSON: /],
-    ["blank", " \n", "INVALID_JSON", /^the body is not valid JSON: /],
-    ["two documents", '{"by":1}{"by":1}', "INVALID_JSON", /not valid JSON/],
-    ["a number that JSON does not know", '{"by":01}', "INVALID_JSON", /not valid JSON/],
-    ["NaN", '{"by":NaN}', "INVALID_JSON", /not valid JSON/],
-    ["a field twice", '{"by":1,"by":2}', "INVALID_JSON", 'the field "by" is given twice'],
+  const cases: readonly (readonly [string, string, ErrorCode, Detail])[] = [
+    ["no JSON", "by=5", "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["blank", " \n", "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["two documents", '{"by":1}{"by":1}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["a number that JSON does not know", '{"by":01}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["NaN", '{"by":NaN}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["a field twice", '{"by":1,"by":2}', "INVALID_JSON", message("repeated field", '"by"')],
     [
       "a field twice, the same",
       '{"by":1,"min":0,"by" \n:1}',
       "INVALID_JSON",
-      'the field "by" is given twice',
+      message("repeated field", '"by"'),
     ],
-    ["a field twice, once escaped", '{"by":1,"\\u0062y":2}', "INVALID_JSON", 'the field "by" is given twice'],
+    [
+      "a field twice, once escaped",
+      '{"by":1,"\\u0062y":2}',
+      "INVALID_JSON",
+      message("repeated field", '"by"'),
+    ],
     [
       "a field twice after a quote",
       '{"once":"\\"\\\\","by":1,"by":2}',
       "INVALID_JSON",
-      /"by" is given twice/,
+      message("repeated field", '"by"'),
     ],
     [
       "a field twice with big numbers",
       '{"max":1234567890123456789,"max":5}',
       "INVALID_JSON",
-      /"max" is given/,
+      message("repeated field", '"max"'),
     ],
-    ["__proto__ twice", '{"__proto__":1,"__proto__":2}', "INVALID_JSON", /"__proto__" is given twice/],
-    ["an array", "[]", "INVALID_BODY", "the body must be an object; got an array"],
-    ["a number", "5", "INVALID_BODY", "the body must be an object; got 5"],
-    ["a string", '"x"', "INVALID_BODY", 'the body must be an object; got the string "x"'],
-    ["null", "null", "INVALID_BODY", "the body must be an object; got null"],
-    ["a fraction", '{"by":1.5}', "INVALID_BODY", "by must be an integer; got 1.5"],
-    ["a whole fraction", '{"by":1.0}', "INVALID_BODY", "by must be an integer; got 1.0"],
-    ["an exponent", '{"by":1e3}', "INVALID_BODY", "by must be an integer; got 1e3"],
-    ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", "by must be an integer; got 1E-400"],
-    ["a huge exponent", '{"max":1e400}', "INVALID_BODY", "max must be an integer; got 1e400"],
-    ["text", '{"by":"5"}', "INVALID_BODY", 'by must be an integer; got the string "5"'],
-    ["null for a number", '{"by":null}', "INVALID_BODY", "by must be an integer; got null"],
-    ["a list", '{"min":[1]}', "INVALID_BODY", "min must be an integer; got an array"],
+    [
+      "__proto__ twice",
+      '{"__proto__":1,"__proto__":2}',
+      "INVALID_JSON",
+      message("repeated field", '"__proto__"'),
+    ],
+    ["an array", "[]", "INVALID_BODY", message("array as body")],
+    ["a number", "5", "INVALID_BODY", message("scalar as body", "5")],
+    ["a string", '"x"', "INVALID_BODY", message("string as body", '"x"')],
+    ["null", "null", "INVALID_BODY", message("scalar as body", "null")],
+    ["a fraction", '{"by":1.5}', "INVALID_BODY", message("not an integer", "by", "1.5")],
+    ["a whole fraction", '{"by":1.0}', "INVALID_BODY", message("not an integer", "by", "1.0")],
+    ["an exponent", '{"by":1e3}', "INVALID_BODY", message("not an integer", "by", "1e3")],
+    ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
+    ["a huge exponent", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
+    ["text", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
+    ["null for a number", '{"by":null}', "INVALID_BODY", message("not an integer", "by", "null")],
+    ["a list", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
     [
       "one more than fits",
       '{"by":9223372036854775808}',
       "INVALID_BODY",
-      `by ${RANGE}; got 9223372036854775808`,
+      message("out of range", "by", INT64_MIN, INT64_MAX, "9223372036854775808"),
     ],
     [
       "one less than fits",
       '{"min":-9223372036854775809}',
       "INVALID_BODY",
-      `min ${RANGE}; got -9223372036854775809`,
+      message("out of range", "min", INT64_MIN, INT64_MAX, "-9223372036854775809"),
     ],
     [
       "a million digits",
       `{"by":${"9".repeat(1_000_000)}}`,
       "INVALID_BODY",
-      /^by must be between .*… \(1000000 ch/,
+      message("long number", "by", "1000000"),
     ],
     [
       "an unknown field",
       '{"step":5}',
       "INVALID_BODY",
-      'unknown field "step"; known: by, min, max, onLimit, once, expires, hold, renew, per, zone, anchor, at',
+      message(
+        "unknown field",
+        '"step"',
+        "by, min, max, onLimit, once, expires, hold, renew, per, zone, anchor, at",
+      ),
     ],
-    ["__proto__", '{"__proto__":{"by":5}}', "INVALID_BODY", /^unknown field "__proto__"/],
-    ["constructor", '{"constructor":1,"by":1}', "INVALID_BODY", /^unknown field "constructor"/],
-    ["bounds the wrong way round", '{"min":5,"max":4}', "INVALID_BODY", "min must not be above max; got 5"],
-    ["a member that is no text", '{"once":5}', "INVALID_BODY", "once must be a string; got 5"],
+    [
+      "__proto__",
+      '{"__proto__":{"by":5}}',
+      "INVALID_BODY",
+      message("unknown field", '"__proto__"', /by, min, .*$/),
+    ],
+    [
+      "constructor",
+      '{"constructor":1,"by":1}',
+      "INVALID_BODY",
+      message("unknown field", '"constructor"', /by, min, .*$/),
+    ],
+    ["bounds the wrong way round", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
+    ["a member that is no text", '{"once":5}', "INVALID_BODY", message("not a string", "once", "5")],
     ["an empty member", '{"once":""}', "INVALID_BODY", "once must not be empty"],
     ["a long member", `{"once":"${"é".repeat(257)}"}`, "INVALID_BODY", /^once must take at most 512 bytes/],
     ["half a character", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
@@ -120,7 +155,7 @@ describe("a body of an increment is refused", () => {
     await refuses(
       () => post(bench, INCREMENT, { body }),
       "INVALID_JSON",
-      /^the body is not valid UTF-8: byte 10 /,
+      message("invalid UTF-8 in a body", "10"),
     );
   });
 
@@ -164,7 +199,7 @@ describe("a body of an increment is refused", () => {
 
   it("without a type", async () => {
     const init = { method: "POST", body: Buffer.from('{"by":1}') };
-    const detail = "a body needs Content-Type: application/json; there is no Content-Type";
+    const detail = message("no Content-Type");
     await refuses(() => bench.api.request(INCREMENT, init), "UNSUPPORTED_MEDIA_TYPE", detail);
   });
 });
@@ -176,130 +211,163 @@ it("takes a batch whose operations each have the same fields", async () => {
 
 describe("a batch is refused", () => {
   const many = `{"operations":[${Array.from({ length: 1_001 }, () => '{"key":"a"}').join(",")}]}`;
-  const cases: readonly (readonly [string, string | undefined, ErrorCode, string | RegExp])[] = [
-    ["without a body", undefined, "INVALID_BODY", /^a batch needs a body such as/],
-    ["of nothing", '{"operations":[]}', "INVALID_BATCH", "a batch takes 1 to 1000 operations; got 0"],
-    ["of 1,001", many, "INVALID_BATCH", "a batch takes 1 to 1000 operations; got 1001"],
+  const cases: readonly (readonly [
+    name: string,
+    body: string | undefined,
+    code: ErrorCode,
+    detail: Detail,
+    position?: number,
+  ])[] = [
+    ["without a body", undefined, "INVALID_BODY", message("batch without a body")],
+    ["of nothing", '{"operations":[]}', "INVALID_BATCH", message("batch size", "1000", "0")],
+    ["of 1,001", many, "INVALID_BATCH", message("batch size", "1000", "1001")],
     [
       "a field twice in one operation",
       '{"operations":[{"key":"a"},{"key":"b","by":1,"by":2}]}',
       "INVALID_JSON",
-      'the field "by" is given twice',
+      message("repeated field", '"by"'),
     ],
     [
       "operations twice",
       '{"operations":[{"key":"a"}],"operations":[]}',
       "INVALID_JSON",
-      /"operations" is given/,
+      message("repeated field", '"operations"'),
     ],
-    ["without operations", "{}", "INVALID_BODY", "operations is missing"],
-    ["a bare list", "[]", "INVALID_BODY", "the body must be an object; got an array"],
-    ["no list", '{"operations":{}}', "INVALID_BODY", "operations must be an array; got an object"],
-    ["under another name", '{"commands":[]}', "INVALID_BODY", 'unknown field "commands"; known: operations'],
+    ["without operations", "{}", "INVALID_BODY", message("missing field", "operations")],
+    ["a bare list", "[]", "INVALID_BODY", message("array as body")],
+    ["no list", '{"operations":{}}', "INVALID_BODY", message("object as array", "operations")],
+    [
+      "under another name",
+      '{"commands":[]}',
+      "INVALID_BODY",
+      message("unknown field", '"commands"', "operations"),
+    ],
     [
       "no object in it",
       '{"operations":[{"key":"a"},5]}',
       "INVALID_BODY",
-      "operations[1] must be an object; got 5",
+      message("not an object", "operations[1]", "5"),
+      1,
     ],
-    ["without a key", '{"operations":[{}]}', "INVALID_BODY", "operations[0].key is missing"],
-    ["an empty key", '{"operations":[{"key":""}]}', "INVALID_KEY", "operations[0].key must not be empty"],
+    [
+      "without a key",
+      '{"operations":[{}]}',
+      "INVALID_BODY",
+      message("missing field", "operations[0].key"),
+      0,
+    ],
+    ["an empty key", '{"operations":[{"key":""}]}', "INVALID_KEY", "operations[0].key must not be empty", 0],
     [
       "a key of dots",
       '{"operations":[{"key":".."}]}',
       "INVALID_KEY",
       /^operations\[0\]\.key must not be "\."/,
+      0,
     ],
     [
       "half a character",
       '{"operations":[{"key":"\\udc00"}]}',
       "INVALID_KEY",
       /^operations\[0\]\.key must be valid/,
+      0,
     ],
     [
       "an unknown operation",
       '{"operations":[{"key":"a","op":"double"}]}',
       "INVALID_BODY",
-      'operations[0].op must be "increment", "set", "delete", "expire", "confirm", "release" or "resize"; got the string "double"',
+      message("invalid op", "operations[0].op", '"double"'),
+      0,
     ],
     [
       "a misspelt field",
       '{"operations":[{"op":"set","key":"a","val":1}]}',
       "INVALID_BODY",
-      'unknown field "val" in operations[0]; known: op, key, value, expires, ifRevision',
+      message("unknown nested field", '"val"', "operations[0]", "op, key, value, expires, ifRevision"),
+      0,
     ],
     [
       "set without a value",
       '{"operations":[{"op":"set","key":"a"}]}',
       "INVALID_BODY",
-      "operations[0].value is missing",
+      message("missing field", "operations[0].value"),
+      0,
     ],
     [
       "a fraction",
       '{"operations":[{"key":"a"},{"key":"a","by":0.5}]}',
       "INVALID_BODY",
-      "operations[1].by must be an integer; got 0.5",
+      message("not an integer", "operations[1].by", "0.5"),
+      1,
     ],
     [
       "a negative revision",
       '{"operations":[{"op":"delete","key":"a","ifRevision":-1}]}',
       "INVALID_BODY",
-      'operations[0].ifRevision must be a revision, 0 or "any"; got -1',
+      message("invalid ifRevision", "operations[0].ifRevision", "-1"),
+      0,
     ],
     [
       "bounds the wrong way round",
       '{"operations":[{"key":"a","min":2,"max":1}]}',
       "INVALID_BODY",
-      "operations[0].min must not be above max; got 2",
+      message("min above max", "operations[0].min", "2"),
+      0,
     ],
   ];
-  it.each(cases)("%s", async (_name, body, code, detail) => {
+  it.for(cases)("%s", async ([, body, code, detail, expected]) => {
     const response = await refuses(
       () => post(bench, "/v1/batch", body === undefined ? {} : { body }),
       code,
       detail,
     );
     const { position } = await bodyOf(response);
-    const place = /operations\[(\d)\]/.exec(String(detail).replaceAll("\\", ""))?.[1];
-    expect(position).toBe(place === undefined ? undefined : Number(place));
+    expect(position).toBe(expected);
   });
 });
 
 describe("a header is refused", () => {
-  const cases: readonly (readonly [string, Headers, string | RegExp])[] = [
+  const cases: readonly (readonly [string, Headers, Detail])[] = [
     ["an empty key", { "Idempotency-Key": "" }, "Idempotency-Key must not be empty"],
     ["an empty quoted key", { "Idempotency-Key": '""' }, "Idempotency-Key must not be empty"],
     ["a key of 256", { "Idempotency-Key": "k".repeat(256) }, /^Idempotency-Key must have at most 255/],
-    ["a bare key with a space", { "Idempotency-Key": "a b" }, /^Idempotency-Key without quotes/],
-    ["two bare keys", { "Idempotency-Key": "a, b" }, /^Idempotency-Key without quotes/],
-    ["two quoted keys", { "Idempotency-Key": '"a", "b"' }, /not a valid quoted ASCII string/],
-    ["a key with parameters", { "Idempotency-Key": '"a";v=1' }, /not a valid quoted ASCII string/],
-    ["an open quote", { "Idempotency-Key": '"abc' }, /not a valid quoted ASCII string/],
-    ["a wrong escape", { "Idempotency-Key": '"a\\n"' }, /not a valid quoted ASCII string/],
-    ["no ASCII", { "Idempotency-Key": "clé" }, /^Idempotency-Key without quotes/],
+    ["a bare key with a space", { "Idempotency-Key": "a b" }, message("invalid bare idempotency key")],
+    ["two bare keys", { "Idempotency-Key": "a, b" }, message("invalid bare idempotency key")],
+    ["two quoted keys", { "Idempotency-Key": '"a", "b"' }, message("invalid quoted idempotency key")],
+    ["a key with parameters", { "Idempotency-Key": '"a";v=1' }, message("invalid quoted idempotency key")],
+    ["an open quote", { "Idempotency-Key": '"abc' }, message("invalid quoted idempotency key")],
+    ["a wrong escape", { "Idempotency-Key": '"a\\n"' }, message("invalid quoted idempotency key")],
+    ["no ASCII", { "Idempotency-Key": "clé" }, message("invalid bare idempotency key")],
     [
       "both kinds of place",
       { "Idempotency-Key": "k", "Raftally-Session": "id=1,seq=1,first=1" },
-      /not both$/,
+      message("key and session"),
     ],
-    ["an empty session", { "Raftally-Session": "" }, /must be of the form/],
-    ["a session without first", { "Raftally-Session": "id=1, seq=1" }, /must be of the form/],
+    ["an empty session", { "Raftally-Session": "" }, message("malformed session")],
+    ["a session without first", { "Raftally-Session": "id=1, seq=1" }, message("malformed session")],
     [
       "a session number twice",
       { "Raftally-Session": "id=1, seq=1, first=1, id=2" },
-      /id is unknown or given twice/,
+      message("invalid session field", /id(?= is)/),
     ],
-    ["an unknown session field", { "Raftally-Session": "id=1, seq=1, first=1, x=2" }, /x is unknown/],
+    [
+      "an unknown session field",
+      { "Raftally-Session": "id=1, seq=1, first=1, x=2" },
+      message("invalid session field", /x(?= is)/),
+    ],
     ["first after seq", { "Raftally-Session": "id=1, seq=1, first=2" }, /1 <= first <= seq/],
     ["session 0", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
     [
       "a number of 16 digits",
       { "Raftally-Session": "id=1, seq=1000000000000000, first=1" },
-      /must be of the form/,
+      message("malformed session"),
     ],
-    ["a negative number", { "Raftally-Session": "id=1, seq=-1, first=1" }, /must be of the form/],
-    ["a condition", { "If-Match": '"1"' }, /^if-match does not apply/],
-    ["a negative condition", { "If-None-Match": "*" }, /^if-none-match does not apply/],
+    ["a negative number", { "Raftally-Session": "id=1, seq=-1, first=1" }, message("malformed session")],
+    ["a condition", { "If-Match": '"1"' }, message("condition on another route", "if-match")],
+    [
+      "a negative condition",
+      { "If-None-Match": "*" },
+      message("condition on another route", "if-none-match"),
+    ],
   ];
   it.each(cases)("%s", async (_name, headers, detail) => {
     await refuses(() => post(bench, INCREMENT, { headers }), "INVALID_HEADER", detail);
@@ -317,11 +385,11 @@ describe("a header is refused", () => {
 describe("a target is refused", () => {
   it.each([
     ["/v1/counters//increment", "the key must not be empty"],
-    ["/v1/counters/%zz/increment", "the key in the path contains a % that is not followed by two hex digits"],
-    ["/v1/counters/a%/increment", "the key in the path contains a % that is not followed by two hex digits"],
-    ["/v1/counters/%ff/increment", "the key in the path is not valid UTF-8 after percent-decoding"],
-    ["/v1/counters/%c0%af/increment", "the key in the path is not valid UTF-8 after percent-decoding"],
-    ["/v1/counters/%ed%a0%80/increment", "the key in the path is not valid UTF-8 after percent-decoding"],
+    ["/v1/counters/%zz/increment", message("invalid escape in a key")],
+    ["/v1/counters/a%/increment", message("invalid escape in a key")],
+    ["/v1/counters/%ff/increment", message("invalid UTF-8 in a key")],
+    ["/v1/counters/%c0%af/increment", message("invalid UTF-8 in a key")],
+    ["/v1/counters/%ed%a0%80/increment", message("invalid UTF-8 in a key")],
     [
       `/v1/counters/${"a".repeat(513)}/increment`,
       /^the key must take at most 512 bytes of UTF-8, but takes 513$/,
@@ -360,16 +428,12 @@ describe("a target is refused", () => {
     const response = await bench.api.request(path, { method });
     expect(response.status).toBe(404);
     if (method === "HEAD") return;
-    await expectRefusal(response, "ROUTE_NOT_FOUND", /; encode a slash in a key as %2F\. .* decoded it/);
+    await expectRefusal(response, "ROUTE_NOT_FOUND", message("decoded slash", path));
   });
 
   it("a path that no key explains by naming the list of routes", async () => {
     for (const path of ["/v1/cluster/members/a/b", "/v1/counter/a/increment", "/v1"]) {
-      await refuses(
-        () => post(bench, path),
-        "ROUTE_NOT_FOUND",
-        `there is no ${path}; GET / lists the routes`,
-      );
+      await refuses(() => post(bench, path), "ROUTE_NOT_FOUND", message("no such route", path));
     }
   });
 
@@ -401,34 +465,46 @@ describe("a target is refused", () => {
   });
 
   it.each([
-    ["POST", `${INCREMENT}?by=5`, 'unknown query parameter "by"; this route takes none'],
-    ["POST", "/v1/batch?x", 'unknown query parameter "x"; this route takes none'],
-    ["POST", "/v1/sessions?x=1", 'unknown query parameter "x"; this route takes none'],
+    ["POST", `${INCREMENT}?by=5`, message("no query parameters", '"by"')],
+    ["POST", "/v1/batch?x", message("no query parameters", '"x"')],
+    ["POST", "/v1/sessions?x=1", message("no query parameters", '"x"')],
     [
       "GET",
       "/v1/counters/hits?stale=1",
-      'unknown query parameter "stale"; known: per, zone, anchor, at, consistency, minIndex',
+      message("unknown query parameter", '"stale"', "per, zone, anchor, at, consistency, minIndex"),
     ],
-    ["GET", "/v1/counters/hits?consistency=no", 'consistency must be linearizable or stale; got "no"'],
-    ["GET", "/v1/counters/hits?consistency", 'consistency must be linearizable or stale; got ""'],
-    ["GET", "/v1/counters/hits?consistency=stale&consistency=stale", "consistency is given more than once"],
+    ["GET", "/v1/counters/hits?consistency=no", message("invalid consistency", '"no"')],
+    ["GET", "/v1/counters/hits?consistency", message("invalid consistency", '""')],
+    [
+      "GET",
+      "/v1/counters/hits?consistency=stale&consistency=stale",
+      message("repeated parameter", "consistency"),
+    ],
     [
       "GET",
       "/v1/counters?offset=5",
-      /^unknown query parameter "offset"; known: prefix, match, order, limit, /,
+      message(
+        "unknown query parameter",
+        '"offset"',
+        "prefix, match, order, limit, cursor, consistency, minIndex",
+      ),
     ],
-    ["GET", "/v1/counters?limit=1001", 'limit must be a whole number from 1 to 1000; got "1001"'],
-    ["GET", "/v1/counters?limit=1e2", 'limit must be a whole number from 1 to 1000; got "1e2"'],
-    ["GET", "/v1/counters?prefix=%ff", "prefix is not valid UTF-8 after percent-decoding"],
-    ["GET", "/v1/counters?prefix=%2", "prefix contains a % that is not followed by two hex digits"],
-    ["GET", `/v1/counters?prefix=${"a".repeat(513)}`, "prefix must be at most 512 bytes of UTF-8"],
-    ["GET", "/v1/counters?cursor=", /^cursor must be/],
-    ["GET", "/v1/counters?cursor=MWE=", /^cursor must be/],
-    ["GET", "/v1/counters?cursor=%20", /^cursor must be/],
-    ["GET", "/v1/counters?prefix=b&cursor=MWE", /listed with the same prefix and order$/],
-    ["GET", "/v1/cluster?x=1", 'unknown query parameter "x"; known: node'],
-    ["GET", "/readyz?exclude=leader", 'unknown query parameter "exclude"; known: verbose, leader, node'],
-    ["GET", "/?page=1", 'unknown query parameter "page"; this route takes none'],
+    ["GET", "/v1/counters?limit=1001", message("not a whole number", "limit", "1", "1000", '"1001"')],
+    ["GET", "/v1/counters?limit=1e2", message("not a whole number", "limit", "1", "1000", '"1e2"')],
+    ["GET", "/v1/counters?prefix=%ff", message("invalid UTF-8 in a parameter", "prefix")],
+    ["GET", "/v1/counters?prefix=%2", message("invalid escape in a parameter", "prefix")],
+    ["GET", `/v1/counters?prefix=${"a".repeat(513)}`, message("long parameter", "prefix", "512")],
+    ["GET", "/v1/counters?cursor=", message("invalid cursor")],
+    ["GET", "/v1/counters?cursor=MWE=", message("invalid cursor")],
+    ["GET", "/v1/counters?cursor=%20", message("invalid cursor")],
+    ["GET", "/v1/counters?prefix=b&cursor=MWE", message("invalid cursor")],
+    ["GET", "/v1/cluster?x=1", message("unknown query parameter", '"x"', "node")],
+    [
+      "GET",
+      "/readyz?exclude=leader",
+      message("unknown query parameter", '"exclude"', "verbose, leader, node"),
+    ],
+    ["GET", "/?page=1", message("no query parameters", '"page"')],
   ])("%s %s for its query", async (method, path, detail) => {
     await refuses(() => bench.api.request(path, { method }), "INVALID_QUERY", detail);
   });

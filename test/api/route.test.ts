@@ -11,7 +11,7 @@ import { KEY } from "../../src/api/request/parameters.ts";
 import { query, wholeNumber } from "../../src/api/request/query.ts";
 import { mount, type RouteServices, route } from "../../src/api/route.ts";
 import { jsonContent } from "../../src/api/routes/content.ts";
-import { expectRefusal, makeBench, OPERATOR } from "./kit.ts";
+import { expectRefusal, makeBench, message, OPERATOR } from "./kit.ts";
 
 const JSON_TYPE = { "Content-Type": "application/json" };
 
@@ -49,8 +49,8 @@ describe("a route declaration", () => {
         })
       ).json();
     expect(await send("2", '{"text":"x"}')).toEqual(["a/b", "xx"]);
-    expect(await send("0", '{"text":"x"}')).toBe('times must be a whole number from 1 to 9; got "0"');
-    expect(await send("2", '{"txet":"x"}')).toBe('unknown field "txet"; known: text');
+    expect(await send("0", '{"text":"x"}')).toBeMessage("not a whole number", "times", "1", "9", '"0"');
+    expect(await send("2", '{"txet":"x"}')).toBeMessage("unknown field", '"txet"', "text");
     expect(await send("2", "")).toBe("a body is needed");
   });
 
@@ -70,18 +70,23 @@ describe("a route declaration", () => {
 });
 
 describe("invalid permissions", () => {
-  const known = "known: read, increment, count, write, operate";
+  const known = "read, increment, count, write, operate";
   it.each([
-    ["POST", "/v1/tokens", '{"name":"shop","may":{"raed":[""]}}', `unknown field "raed" in may; ${known}`],
-    ["PUT", "/v1/access", '{"anyone":{"raed":[""]}}', `unknown field "raed" in anyone; ${known}`],
-    ["PUT", "/v1/access", '{"anyone":{"read":"a"}}', 'anyone.read must be an array; got the string "a"'],
-    ["PUT", "/v1/access", "{}", "anyone is missing"],
+    [
+      "POST",
+      "/v1/tokens",
+      '{"name":"shop","may":{"raed":[""]}}',
+      message("unknown nested field", '"raed"', "may", known),
+    ],
     [
       "PUT",
       "/v1/access",
-      '{"anyone":"all"}',
-      'anyone must be "everything" or an object of permissions, such as {"read":[""]}; got the string "all"',
+      '{"anyone":{"raed":[""]}}',
+      message("unknown nested field", '"raed"', "anyone", known),
     ],
+    ["PUT", "/v1/access", '{"anyone":{"read":"a"}}', message("string as array", "anyone.read", '"a"')],
+    ["PUT", "/v1/access", "{}", message("missing field", "anyone")],
+    ["PUT", "/v1/access", '{"anyone":"all"}', message("invalid anyone", '"all"')],
   ])("%s %s explains what is wrong with %s", async (method, path, body, detail) => {
     const headers = { ...JSON_TYPE, Authorization: `Bearer ${OPERATOR}` };
     const response = await makeBench().api.request(path, { method, headers, body });

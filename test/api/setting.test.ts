@@ -1,7 +1,17 @@
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { createApi, serveApi } from "../../src/api/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { type Bench, expectRefusal, get, type Headers, INCREMENT, makeBench, post } from "./kit.ts";
+import {
+  type Bench,
+  expectRefusal,
+  GOT,
+  get,
+  type Headers,
+  INCREMENT,
+  makeBench,
+  message,
+  post,
+} from "./kit.ts";
 
 const HITS = "/v1/counters/hits";
 const ALLOCATE = `${HITS}/allocate`;
@@ -56,17 +66,21 @@ describe("setting a counter", () => {
   });
 
   it.each([
-    [undefined, "INVALID_BODY", 'setting a counter needs a body such as {"value":5}'],
-    ["{}", "INVALID_BODY", "value is missing"],
-    ['{"value":"5"}', "INVALID_BODY", 'value must be an integer; got the string "5"'],
-    ['{"value":1.5}', "INVALID_BODY", "value must be an integer; got 1.5"],
+    [undefined, "INVALID_BODY", message("set without a body")],
+    ["{}", "INVALID_BODY", message("missing field", "value")],
+    ['{"value":"5"}', "INVALID_BODY", message("string as integer", "value", '"5"')],
+    ['{"value":1.5}', "INVALID_BODY", message("not an integer", "value", "1.5")],
     [
       '{"value":9223372036854775808}',
       "INVALID_BODY",
-      "value must be between -9223372036854775808 and 9223372036854775807; got 9223372036854775808",
+      message("out of range", "value", "-9223372036854775808", "9223372036854775807", "9223372036854775808"),
     ],
-    ['{"value":1,"ifRevision":2}', "INVALID_BODY", 'unknown field "ifRevision"; known: value, expires'],
-    ['{"value":1,"value":2}', "INVALID_JSON", 'the field "value" is given twice'],
+    [
+      '{"value":1,"ifRevision":2}',
+      "INVALID_BODY",
+      message("unknown field", '"ifRevision"', "value, expires"),
+    ],
+    ['{"value":1,"value":2}', "INVALID_JSON", message("repeated field", '"value"')],
   ] as const)("refuses %s", async (body, code, detail) => {
     await expectRefusal(await send("PUT", body), code, detail);
     expect(bench.service.index).toBe(0);
@@ -127,9 +141,9 @@ describe("deleting a counter", () => {
 
   it("takes no body, and no If-None-Match", async () => {
     await post(bench, INCREMENT);
-    await expectRefusal(await send("DELETE", "{}"), "INVALID_BODY", "deleting a counter takes no body");
+    await expectRefusal(await send("DELETE", "{}"), "INVALID_BODY", message("deleting with a body"));
     const none = await remove({ "If-None-Match": "*" });
-    await expectRefusal(none, "INVALID_HEADER", "If-None-Match does not apply to deleting");
+    await expectRefusal(none, "INVALID_HEADER", message("deleting with If-None-Match"));
     expect(bench.service.counter("hits")?.value).toBe(1n);
   });
 });
@@ -139,7 +153,7 @@ describe("a condition", () => {
     "that cannot be checked exactly is refused: If-Match: %s",
     async (value) => {
       await post(bench, INCREMENT);
-      const wanted = /^If-Match must be \* or a single ETag value, such as "12"; got /;
+      const wanted = message("invalid If-Match", GOT);
       await expectRefusal(await put(5, { "If-Match": value }), "INVALID_HEADER", wanted);
       expect(bench.service.counter("hits")?.value).toBe(1n);
     },
@@ -147,18 +161,14 @@ describe("a condition", () => {
 
   it("of both kinds, or on a revision that must not be, is refused", async () => {
     const both = await put(5, { "If-Match": '"1"', "If-None-Match": "*" });
-    await expectRefusal(both, "INVALID_HEADER", "specify either If-Match or If-None-Match, not both");
+    await expectRefusal(both, "INVALID_HEADER", message("both conditions"));
     const tag = await put(5, { "If-None-Match": '"1"' });
-    await expectRefusal(tag, "INVALID_HEADER", /^If-None-Match can only be \*/);
+    await expectRefusal(tag, "INVALID_HEADER", message("invalid If-None-Match"));
   });
 
   it.each([INCREMENT, ALLOCATE, "/v1/batch", "/v1/sessions"])("is refused on %s", async (path) => {
     const response = await post(bench, path, { headers: { "If-Match": '"1"' } });
-    await expectRefusal(
-      response,
-      "INVALID_HEADER",
-      "if-match does not apply to this route, which cannot check it",
-    );
+    await expectRefusal(response, "INVALID_HEADER", message("condition on another route", "if-match"));
   });
 });
 
@@ -220,12 +230,12 @@ describe("handing out numbers", () => {
   });
 
   it.each([
-    [undefined, 'handing out numbers needs a body such as {"count":100}'],
-    ["{}", "count is missing"],
-    ['{"count":0}', "count must be between 1 and 1000000000; got 0"],
-    ['{"count":1000000001}', "count must be between 1 and 1000000000; got 1000000001"],
-    ['{"count":-1}', "count must be between 1 and 1000000000; got -1"],
-    ['{"count":1,"by":1}', 'unknown field "by"; known: count, max, per, zone, anchor, at'],
+    [undefined, message("allocate without a body")],
+    ["{}", message("missing field", "count")],
+    ['{"count":0}', message("out of range", "count", "1", "1000000000", "0")],
+    ['{"count":1000000001}', message("out of range", "count", "1", "1000000000", "1000000001")],
+    ['{"count":-1}', message("out of range", "count", "1", "1000000000", "-1")],
+    ['{"count":1,"by":1}', message("unknown field", '"by"', "count, max, per, zone, anchor, at")],
   ])("refuses %s", async (body, detail) => {
     const response = await post(bench, ALLOCATE, body === undefined ? {} : { body });
     await expectRefusal(response, "INVALID_BODY", detail);
@@ -261,15 +271,23 @@ describe("a bound with onLimit", () => {
   });
 
   it.each([
-    ['{"onLimit":"saturate"}', "onLimit saturate needs a bound: give min, max or both"],
-    ['{"max":1,"onLimit":"clamp"}', 'onLimit must be "reject" or "saturate"; got the string "clamp"'],
-    ['{"max":1,"onLimit":true}', 'onLimit must be "reject" or "saturate"; got true'],
-    ['{"min":2,"max":1,"onLimit":"saturate"}', "min must not be above max; got 2"],
-  ])("is refused: %s", async (body, detail) => {
-    await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_BODY", detail);
+    ['{"onLimit":"saturate"}', "onLimit", "saturate without a limit", []],
+    ['{"max":1,"onLimit":"clamp"}', "onLimit", "unknown onLimit", ['"clamp"']],
+    ['{"max":1,"onLimit":true}', "onLimit", "onLimit that is not a string", ["true"]],
+    ['{"min":2,"max":1,"onLimit":"saturate"}', "min", "min above max", ["2"]],
+  ])("is refused: %s", async (body, field, name, values) => {
+    await expectRefusal(
+      await post(bench, INCREMENT, { body }),
+      "INVALID_BODY",
+      message(name, field, ...values),
+    );
     const batch = `{"operations":[{"key":"a"},{"key":"a",${body.slice(1)}]}`;
     const within = await post(bench, "/v1/batch", { body: batch });
-    const problem = await expectRefusal(within, "INVALID_BODY", `operations[1].${detail}`);
+    const problem = await expectRefusal(
+      within,
+      "INVALID_BODY",
+      message(name, `operations[1].${field}`, ...values),
+    );
     expect(problem["position"]).toBe(1);
   });
 });

@@ -2,7 +2,17 @@
 
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, it } from "vitest";
-import { type Bench, expectRefusal, get, INCREMENT, makeBench, post } from "./kit.ts";
+import {
+  type Bench,
+  type Detail,
+  expectRefusal,
+  get,
+  INCREMENT,
+  makeBench,
+  matching,
+  message,
+  post,
+} from "./kit.ts";
 
 let bench: Bench;
 beforeEach(() => {
@@ -32,52 +42,36 @@ describe("a byte-order mark before a body", () => {
 
 describe("a body that cannot be read is refused with its true cause, and shown", () => {
   const utf16 = Buffer.from('{"by":5}', "utf16le");
-  it.each<[string, string | Uint8Array, RegExp]>([
-    [
-      "UTF-16 with its mark",
-      Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]),
-      /it is UTF-16, .* -Encoding utf8\)$/,
-    ],
-    ["UTF-16 whose zeros curl -d has dropped", Buffer.from('\xff\xfe{"by":5}', "latin1"), /it is UTF-16/],
+  it.each<[string, string | Uint8Array, Detail]>([
+    ["UTF-16 with its mark", Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]), message("UTF-16")],
+    ["UTF-16 whose zeros curl -d has dropped", Buffer.from('\xff\xfe{"by":5}', "latin1"), message("UTF-16")],
     [
       "UTF-16 the other way round",
       Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]),
-      /it is UTF-16/,
+      message("UTF-16"),
     ],
-    ["UTF-16 without a mark", Buffer.from('{"by":5}', "utf16le"), /it is UTF-16/],
+    ["UTF-16 without a mark", Buffer.from('{"by":5}', "utf16le"), message("UTF-16")],
     [
       "a Western code page",
       Buffer.from('{"once":"caf\xe9"}', "latin1"),
-      /UTF-8: byte 13 is E9, which is é in .* charset=utf-8'; got \{"once":"café"\}$/,
+      message("Western code page", "13", "E9", '{"once":"café"}'),
     ],
+    ["gzip that nothing announces", gzipSync('{"by":5}'), message("gzip")],
+    ["quotes that PowerShell took out", "{by:5}", message("no quotes", "{by:5}")],
+    ["the same of text with a space", "{by:", message("no quotes", "{by:")],
     [
-      "gzip that nothing announces",
-      gzipSync('{"by":5}'),
-      /it is compressed with gzip; send it uncompressed$/,
+      "the same of a list",
+      "[{id:order-17,tenant:acme}]",
+      message("no quotes", "[{id:order-17,tenant:acme}]"),
     ],
-    [
-      "quotes that PowerShell took out",
-      "{by:5}",
-      /quotes, and there are none\. .*backslash.*; got \{by:5\}$/,
-    ],
-    ["the same of text with a space", "{by:", /there are none.*; got \{by:$/],
-    ["the same of a list", "[{id:order-17,tenant:acme}]", /there are none/],
-    [
-      "single quotes that cmd.exe left",
-      "'{by:5}'",
-      /begins with a single quote, .*cmd\.exe.*; got '\{by:5\}'$/,
-    ],
-    [
-      "single quotes inside",
-      "{'by': 5}",
-      /double quotes, but the body has single quotes, .*; got \{'by': 5\}$/,
-    ],
-    ["single quotes around sound JSON", `'{"by":5}'`, /begins with a single quote/],
-    ["backslashes that a shell left", '{\\"by\\":5}', /backslash before the double quotes/],
-    ["quotes of a word processor", "{“by”:5}", /typographic/],
+    ["single quotes that cmd.exe left", "'{by:5}'", message("single quotes around", "'{by:5}'")],
+    ["single quotes inside", "{'by': 5}", message("single quotes inside", "{'by': 5}")],
+    ["single quotes around sound JSON", `'{"by":5}'`, message("single quotes around", "'{\"by\":5}'")],
+    ["backslashes that a shell left", '{\\"by\\":5}', message("backslashes")],
+    ["quotes of a word processor", "{“by”:5}", message("typographic quotes")],
     ["a space that cannot be seen", '{"by":\u00a05}', /'<U\+00A0>'.*; got \{"by":<U\+00A0>5\}$/],
     ["a second mark", `${MARK}${MARK}{}`, /; got <U\+FEFF>\{\}$/],
-    ["nothing but a space", " ", /^the body is not valid JSON: it is blank$/],
+    ["nothing but a space", " ", message("blank body")],
     ["a form", "by=5", /; got by=5$/],
     ["too much to show", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
   ])("%s", async (_name, body, detail) => {
@@ -85,7 +79,7 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     const elsewhere = await post(bench, "/increment", { body, headers: { "Content-Type": "text/plain" } });
     expect(await elsewhere.json()).toMatchObject({
       code: "INVALID_JSON",
-      error: expect.stringMatching(detail),
+      error: matching(detail),
     });
     expect(bench.service.index).toBe(0);
   });
@@ -103,7 +97,7 @@ describe("a body that cannot be read is refused with its true cause, and shown",
     const response = await post(bench, "/increment", { body: gzipSync("{}"), headers });
     expect(response.status).toBe(415);
     expect(await response.json()).toMatchObject({
-      error: "Content-Encoding is not supported; send the body uncompressed",
+      error: message("Content-Encoding"),
     });
     expect((await get(bench, "/v1/counters")).status).toBe(200);
   });

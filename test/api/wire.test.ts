@@ -4,7 +4,16 @@ import { createServer } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type ApiServer, serveApi } from "../../src/api/index.ts";
 import type { ErrorCode } from "../../src/base/index.ts";
-import { type Bench, expectProblem, INCREMENT, makeBench, RawConnection } from "./kit.ts";
+import {
+  type Bench,
+  type Detail,
+  expectProblem,
+  INCREMENT,
+  makeBench,
+  matching,
+  message,
+  RawConnection,
+} from "./kit.ts";
 
 let bench: Bench;
 let server: ApiServer;
@@ -156,7 +165,7 @@ describe("a body on the wire", () => {
     const type = "Content-Type: application/json";
     const request = `${post(INCREMENT, type, type.toUpperCase(), "Content-Length: 8")}{"by":5}`;
     const answer = await open().send(request).answer();
-    expectProblem(JSON.parse(answer.body), "UNSUPPORTED_MEDIA_TYPE", "Content-Type is given more than once");
+    expectProblem(JSON.parse(answer.body), "UNSUPPORTED_MEDIA_TYPE", message("repeated Content-Type"));
     expect(bench.service.index).toBe(0);
   });
 
@@ -229,7 +238,7 @@ describe("a connection", () => {
     expect(bench.service.counter("hits")?.value).toBe(1n);
   });
 
-  it.each<[string, string, number, ErrorCode, RegExp]>([
+  it.each<[string, string, number, ErrorCode, Detail]>([
     ["no HTTP", "hello\r\n\r\n", 400, "MALFORMED_REQUEST", /not an HTTP\/1\.1 request: .*method/i],
     ["another protocol", "GET / FTP/1.1\r\n\r\n", 400, "MALFORMED_REQUEST", /request: \w/],
     [
@@ -263,15 +272,15 @@ describe("a connection", () => {
       "INVALID_HEADER",
       /Transfer-Encoding/i,
     ],
-    ["no host", lines("GET /livez HTTP/1.1"), 400, "INVALID_HEADER", /needs a Host header/],
-    ["two hosts", get("/livez", "Host: y"), 400, "INVALID_HEADER", /Host header is given more than once/],
-    ["the same host twice", get("/livez", "hOST: x"), 400, "INVALID_HEADER", /given more than once/],
+    ["no host", lines("GET /livez HTTP/1.1"), 400, "INVALID_HEADER", message("missing Host")],
+    ["two hosts", get("/livez", "Host: y"), 400, "INVALID_HEADER", message("repeated Host")],
+    ["the same host twice", get("/livez", "hOST: x"), 400, "INVALID_HEADER", message("repeated Host")],
     [
       "two hosts in HTTP/1.0",
       lines("GET /livez HTTP/1.0", "Host: x", "Host: y"),
       400,
       "INVALID_HEADER",
-      /given more than once/,
+      message("repeated Host"),
     ],
     ["a strange expectation", post(INCREMENT, "Expect: frob"), 417, "INVALID_HEADER", /100-continue/],
   ])("with %s is answered with a problem and closed", async (_name, bytes, status, code, detail) => {
@@ -281,14 +290,14 @@ describe("a connection", () => {
     expect(answer.head).toMatch(/^content-type: application\/problem\+json\r?$/im);
     const document = JSON.parse(answer.body) as { readonly detail: string };
     expect(document).toMatchObject({ code, status, outcome: "not-applied" });
-    expect(document.detail).toMatch(detail);
+    expect(document.detail).toEqual(matching(detail));
     await connection.untilClosed();
     expect(bench.service.index).toBe(0);
   });
 
   it("with a host that is none is answered with a problem", async () => {
     const answer = await open().send(lines("GET / HTTP/1.1", "Host: a b")).answer();
-    expectProblem(JSON.parse(answer.body), "INVALID_HEADER", "the Host header is not valid");
+    expectProblem(JSON.parse(answer.body), "INVALID_HEADER", message("invalid Host"));
   });
 
   it("without a Host is served in HTTP/1.0", async () => {
@@ -314,14 +323,14 @@ describe("a server", () => {
     await expect(serveApi(bench.api, { host: "127.0.0.1", port: server.port })).rejects.toMatchObject({
       name: "ListenError",
       code: "EADDRINUSE",
-      message: `cannot listen on 127.0.0.1:${server.port}: the port is in use by another program or node`,
+      message: message("port in use", `127.0.0.1:${server.port}`),
     });
   });
 
   it("says that an address is not this machine's", async () => {
     await expect(serveApi(bench.api, { host: "192.0.2.1", port: 0 })).rejects.toMatchObject({
       code: "EADDRNOTAVAIL",
-      message: "cannot listen on 192.0.2.1:0: this machine does not have that address",
+      message: message("address of another machine", "192.0.2.1:0"),
     });
   });
 

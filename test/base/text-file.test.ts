@@ -27,12 +27,12 @@ describe("parseJson", () => {
   });
 
   it.each([
-    ["", "it is empty"],
-    ["\r\n", "it is empty"],
-    ['{\n  "secret": "hush",\n}', "it is not JSON from line 3, column 1 on"],
-    ['{"secret": "hush"', "it is not JSON from line 1, column 18 on"],
-    ['{"secret": hush}', 'it is not JSON: unexpected "h"'],
-    ["[1,", "it is not JSON, or cut off at its end"],
+    ["", expect.toBeMessage("empty")],
+    ["\r\n", expect.toBeMessage("empty")],
+    ['{\n  "secret": "hush",\n}', expect.toBeMessage("position", 3, 1)],
+    ['{"secret": "hush"', expect.toBeMessage("position", 1, 18)],
+    ['{"secret": hush}', expect.toBeMessage("character", '"h"')],
+    ["[1,", expect.toBeMessage("cut off")],
   ])("says why %j is none, and quotes no more than a character", (text, fault) => {
     expect(parseJson(text)).toEqual({ ok: false, fault });
   });

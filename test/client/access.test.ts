@@ -38,9 +38,7 @@ describe("tokens", () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
     const error = await failure(clientOf(node).createToken("shop", SHOP.may));
     expect(error).toBeInstanceOf(OutcomeUnknown);
-    expect(String(error)).toContain(
-      "the token shop may exist although you did not receive it: revoke it, and create it again",
-    );
+    expect(error).toBeMessage("token may exist", "shop");
     // The first time the cluster says no by itself.
     const taken = await failure(clientOf(await fakeNode(problem("TOKEN_EXISTS"))).createToken("shop", {}));
     expect(taken).toMatchObject({ name: "Refused", code: "TOKEN_EXISTS" });

@@ -122,7 +122,11 @@ describe("the options of every method", () => {
     expect(misspelt).toBeInstanceOf(method === "combining" ? RangeError : Refused);
     expect(String(misspelt)).toMatch(/unknown field "singal" .*; did you mean "signal"\?$/);
     for (const options of ["stale", 5, true, null, [], new Map(), AbortSignal.abort(), () => undefined]) {
-      expect(String(await errorOf(method, ...before, options))).toContain("must be an object, not ");
+      expect(await errorOf(method, ...before, options)).toBeMessage(
+        "options of another type",
+        /\w+\(\)|this \w+/,
+        /(?<=, not ).+$/,
+      );
     }
     const controller = await errorOf(method, ...before, { signal: new AbortController() });
     expect(String(controller)).toContain("must be an AbortSignal; got AbortController");
@@ -156,57 +160,59 @@ describe("the amount of an increment", () => {
 });
 
 describe("the message", () => {
-  it.each<[string, unknown[], string]>([
-    ["increment", ["k", 1, { idempotency_key: "a" }], 'did you mean "idempotencyKey"?'],
-    ["increment", ["k", { ttl: "1m" }], 'did you mean "expires"?'],
-    ["increment", ["k", { amount: 5 }], 'did you mean "by"?'],
-    ["increment", ["k", -3, { min: 0 }], 'did you mean "min" in the second argument'],
-    ["increment", ["k", {}, { ttl: "1m" }], 'did you mean "expires" in the second argument'],
-    ["increment", ["k", { idempotency_key: "a" }], '"idempotencyKey" in the options, the third argument?'],
-    ["increment", ["k", { expires: 60 }], 'must be a duration such as "60s"'],
-    ["set", ["k", 1, { TTL: "1m" }], 'did you mean "expires"?'],
-    ["set", ["k", 1, { ifAbsent: "true" }], "ifAbsent in the options of set() must be a boolean; got string"],
-    ["delete", ["k", { ifMatch: 3 }], 'did you mean "ifRevision"?'],
-    ["get", ["k", { timeout: 5 }], 'did you mean "timeoutMs"?'],
-    ["get", ["k", { timeoutMs: "5" }], "timeoutMs must be a number of ms, not string"],
-    ["get", ["k", { constructor: 1 }], "the fields are signal, timeoutMs, consistency, minIndex, per, zone"],
-    ["list", [{ prefix: null }], "must be a string; got null"],
-    ["sum", [{ match: "a*" }], 'unknown field "match" in the options of sum()'],
-    ["query", ["k"], "the names must be an array, not string"],
-    ["query", [[undefined]], "a name must be a string, not undefined"],
-    ["batch", [{ key: "k" }], "the operations must be an array, not object"],
-    ["batch", [[null]], "must be an object, not null"],
-    ["batch", [["k"]], "must be an object, not string"],
-    ["batch", [[{ key: "k", op: null }]], 'op must be one of "increment", "set"'],
-    ["batch", [[{ key: "k", delta: 2 }]], 'did you mean "by"?'],
-    ["batch", [[{ key: "k", idempotencyKey: "a" }]], "in the options of batch()?"],
-    ["batch", [[{ op: "set", key: "k", value: 1, ttl: "1m" }]], 'did you mean "expires"?'],
-    ["batch", [[{ op: "confirm", key: "k", onec: "a" }]], 'did you mean "once"?'],
-    ["change", [{ kind: "remove", id: "n1", dryRun: true }], 'unknown field "dryRun"'],
-    ["change", [{ kind: "delete", id: "n1" }], 'kind must be one of "add"'],
-    ["moveMember", ["n1", { peer: MEMBER.peer, apii: MEMBER.api }], 'did you mean "api"?'],
-    ["removeMember", [], "is not a valid node id"],
-    ["revokeToken", [], "is not a valid token name"],
-    ["createToken", ["shop", { raed: [""] }], 'did you mean "read"?'],
-    ["createToken", ["shop", {}, { ttl: "1d" }], 'did you mean "expires"?'],
-    ["setAccess", [true], "the permissions must be an object, not boolean"],
-    ["setAccess", [[]], "the permissions must be an object, not an array"],
-  ])("of %s(%j) contains: %s", async (method, args, message) => {
-    expect(String(await errorOf(method, ...args))).toContain(message);
+  it.each<[string, unknown[]]>([
+    ["increment", ["k", 1, { idempotency_key: "a" }]],
+    ["increment", ["k", { ttl: "1m" }]],
+    ["increment", ["k", { amount: 5 }]],
+    ["increment", ["k", -3, { min: 0 }]],
+    ["increment", ["k", {}, { ttl: "1m" }]],
+    ["increment", ["k", { idempotency_key: "a" }]],
+    ["increment", ["k", { expires: 60 }]],
+    ["set", ["k", 1, { TTL: "1m" }]],
+    ["set", ["k", 1, { ifAbsent: "true" }]],
+    ["delete", ["k", { ifMatch: 3 }]],
+    ["get", ["k", { timeout: 5 }]],
+    ["get", ["k", { timeoutMs: "5" }]],
+    ["get", ["k", { constructor: 1 }]],
+    ["list", [{ prefix: null }]],
+    ["sum", [{ match: "a*" }]],
+    ["query", ["k"]],
+    ["query", [[undefined]]],
+    ["batch", [{ key: "k" }]],
+    ["batch", [[null]]],
+    ["batch", [["k"]]],
+    ["batch", [[{ key: "k", op: null }]]],
+    ["batch", [[{ key: "k", delta: 2 }]]],
+    ["batch", [[{ key: "k", idempotencyKey: "a" }]]],
+    ["batch", [[{ op: "set", key: "k", value: 1, ttl: "1m" }]]],
+    ["batch", [[{ op: "confirm", key: "k", onec: "a" }]]],
+    ["change", [{ kind: "remove", id: "n1", dryRun: true }]],
+    ["change", [{ kind: "delete", id: "n1" }]],
+    ["moveMember", ["n1", { peer: MEMBER.peer, apii: MEMBER.api }]],
+    ["removeMember", []],
+    ["revokeToken", []],
+    ["createToken", ["shop", { raed: [""] }]],
+    ["createToken", ["shop", {}, { ttl: "1d" }]],
+    ["setAccess", [true]],
+    ["setAccess", [[]]],
+  ])("of %s(%j) explains the mistake", async (method, args) => {
+    expect(await errorOf(method, ...args)).toBeMessage(`${method}(${JSON.stringify(args).slice(1, -1)})`);
   });
 
   const urls = ["http://127.0.0.1:4000"];
 
-  it.each<[unknown, string]>([
-    [{ url: urls[0] }, 'did you mean "urls"?'],
-    [{ urls, exactly_once: "sessions" }, 'did you mean "exactlyOnce"?'],
-    [{ urls, exactlyOnce: "session" }, 'must be "keys" or "sessions"'],
-    [{ urls, token: 5 }, "must be a string or a function"],
-    [urls, "must be an object, not an array"],
-    [undefined, "must be an object, not undefined"],
-  ])("of the constructor with %j contains: %s", (options, message) => {
+  it.each<[unknown]>([
+    [{ url: urls[0] }],
+    [{ urls, exactly_once: "sessions" }],
+    [{ urls, exactlyOnce: "session" }],
+    [{ urls, token: 5 }],
+    [urls],
+    [undefined],
+  ])("of the constructor with %j explains the mistake", (options) => {
     expect(() => new Client(options as never)).toThrow(RangeError);
-    expect(() => new Client(options as never)).toThrow(message);
+    expect(() => new Client(options as never)).toThrow(
+      expect.toBeMessage(`new RaftallyClient(${JSON.stringify(options)})`),
+    );
   });
 });
 

@@ -306,7 +306,7 @@ describe.concurrent("how a write ends without an answer", () => {
     const node = await fakeNode(json(404, "<html>"));
     const error = await failure(clientOf(node).increment("k", {}, NO_DEADLINE));
     expect(error).toBeInstanceOf(OutcomeUnknown);
-    expect(String(error)).toContain("without a Raftally problem document");
+    expect(error).toBeMessage("no problem document", 404, /\(.*\)$/);
   });
 
   it("is OutcomeUnknown when the answer is not what a node gives", async () => {

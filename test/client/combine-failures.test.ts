@@ -215,7 +215,7 @@ describe("when no node can serve", PATIENT, () => {
     expect(first).toMatchObject({ name: "Unavailable", code: "NO_LEADER" });
     for (const error of errors) {
       expect(error).toBeInstanceOf(Unavailable);
-      expect(String(error)).toContain("behind requests that no node could serve");
+      expect(error).toBeMessage("timeout in the queue");
     }
     expect(sent(node)).toEqual(["k0 1"]);
     expect(counting.pending).toBe(0);

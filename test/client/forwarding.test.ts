@@ -140,9 +140,7 @@ describe("a redirect", () => {
       connect(follower, { backoffMsMin: 20_000, backoffMsMax: 20_000 }).increment("k"),
     );
     expect(error).toBeInstanceOf(Unavailable);
-    expect(String(error)).toContain(
-      `${stranger.url}: the server there did not identify itself as that member`,
-    );
+    expect(error).toBeMessage("not that member", new RegExp(`\\(.*${stranger.url}: .*\\)$`));
     expect(calls(stranger)).toEqual([]);
   });
 

@@ -37,17 +37,13 @@ describe("a client that is given the authority", () => {
   });
 
   it.each([
-    [
-      "has expired",
-      { begins: new Date(0), ends: new Date(DAY_MS) },
-      "has expired: |renew the --tls-cert file",
-    ],
-    ["is for another name", { names: ["n1.example"] }, "does not match the host name in the URL.*use a name"],
-    ["is not valid yet", { begins: new Date(Date.now() + DAY_MS) }, "not valid yet.*check the clocks"],
-  ])("says at once what to do if the certificate %s", async (_, wishes, sentence) => {
+    ["has expired", { begins: new Date(0), ends: new Date(DAY_MS) }, "certificate expired"],
+    ["is for another name", { names: ["n1.example"] }, "certificate for another name"],
+    ["is not valid yet", { begins: new Date(Date.now() + DAY_MS) }, "certificate not valid yet"],
+  ])("says at once what to do if the certificate %s", async (_, wishes, name) => {
     const error = await failureOf(await node(wishes), AUTHORITY.cert);
     expect(error).toBeInstanceOf(Unavailable);
-    expect(error.message).toMatch(new RegExp(sentence));
+    expect(error).toBeMessage(name);
   });
 });
 
@@ -59,23 +55,23 @@ describe("a client that does not know the authority", () => {
     const error = await failureOf(await node(), ca);
     // Nothing was sent, so it is certain that nothing has changed.
     expect(error).toBeInstanceOf(Unavailable);
-    expect(error.message).toMatch(
-      /issued by an untrusted certificate authority .*; specify the authority's certificate with/,
-    );
+    expect(error).toBeMessage("untrusted authority");
   });
 });
 
 it("refuses the name of a file, and two ways to say whom to trust", () => {
   const urls = ["https://localhost:1"];
-  expect(() => new RaftallyClient({ urls, ca: "/etc/ca.pem" })).toThrow(/the text of a certificate/);
-  expect(() => new RaftallyClient({ urls, ca: AUTHORITY.cert, fetch })).toThrow("either fetch or ca");
+  expect(() => new RaftallyClient({ urls, ca: "/etc/ca.pem" })).toThrow(
+    expect.toBeMessage("file name as ca"),
+  );
+  expect(() => new RaftallyClient({ urls, ca: AUTHORITY.cert, fetch })).toThrow(
+    expect.toBeMessage("fetch and ca"),
+  );
 });
 
 it("says that a node answers http only", async () => {
   const server = await serveApi(makeBench().api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0));
   const error = await failureOf(`https://127.0.0.1:${server.port}`);
-  expect(error.message).toMatch(
-    /it serves http, not https, on that port .*; use a URL that begins with http:/,
-  );
+  expect(error).toBeMessage("http instead of https");
 });

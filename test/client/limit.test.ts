@@ -161,33 +161,33 @@ describe("invalid quotas are refused before anything is sent", () => {
     const node = await fakeNode();
     const error = await failure(call(clientOf(node)));
     expect(error).toBeInstanceOf(Refused);
-    expect(String(error)).toContain(message);
+    expect(error).toBeMessage(`limit: ${message}`);
     expect(node.asked).toEqual([]);
   }
 
   it.each([
-    [undefined, "the quota must be an object"],
-    [{ window: "1m" }, "max must be a bigint or a number"],
-    [{ max: -1 }, "max must not be negative"],
-    [{ max: 1, cost: -1 }, "cost must not be negative"],
-    [{ max: 1, cost: 0.5 }, "cost must be a whole number"],
-    [{ max: 1, window: 60 }, 'must be a duration such as "1m"'],
-    [{ max: 1, window: "1m", per: "day" }, "either window or per"],
-    [{ max: 1, expires: "1m" }, 'use "window"'],
-    [{ max: 1, by: 2 }, 'did you mean "cost"'],
-    [{ max: 1, windowMs: 5 }, 'did you mean "window"'],
+    [undefined, "no quota"],
+    [{ window: "1m" }, "no max"],
+    [{ max: -1 }, "negative max"],
+    [{ max: 1, cost: -1 }, "negative cost"],
+    [{ max: 1, cost: 0.5 }, "fractional cost"],
+    [{ max: 1, window: 60 }, "number as window"],
+    [{ max: 1, window: "1m", per: "day" }, "window and per"],
+    [{ max: 1, expires: "1m" }, "expires without per"],
+    [{ max: 1, by: 2 }, "by for cost"],
+    [{ max: 1, windowMs: 5 }, "windowMs for window"],
   ])("%o", (quota, message) => expectRefusal((client) => client.limit("k", quota as Quota), message));
 
   it.each([
-    [[], "at least one quota"],
-    [[null], "a quota must be an object"],
-    [[{ max: 1 }], "key"],
+    [[], "empty list"],
+    [[null], "null in the list"],
+    [[{ max: 1 }], "no key"],
     [
       [
         { key: "k", max: 1, window: "1s" },
         { key: "k", max: 9, window: "1m" },
       ],
-      "give each its own key",
+      "repeated key",
     ],
   ])("%j", (quotas, message) => expectRefusal((client) => client.limit(quotas as KeyedQuota[]), message));
 });

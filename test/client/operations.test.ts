@@ -313,6 +313,6 @@ describe.concurrent("a backup", () => {
   it("is not guessed when a header is missing", async () => {
     const node = await fakeNode(file("onetwo", { "raftally-backup-digest": "x" }));
     const error = await failure(clientOf(node).backup());
-    expect(String(error)).toContain("the header raftally-backup-digest is not a whole number");
+    expect(error).toBeMessage("invalid backup header", "raftally-backup-digest");
   });
 });

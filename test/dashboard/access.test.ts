@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, expect, it } from "vitest";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
-import { verdict } from "./browser.ts";
+import { awaitText, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
 beforeEach((context) => requires(context, "patience"));
@@ -33,7 +33,7 @@ it("asks for a token, says that one is wrong, and forgets it with the page", LON
   expect(await field.getAttribute("type")).toBe("password");
   expect(await page.locator("#counter-card").isVisible()).toBe(false);
   await signIn(page, "operator-2");
-  await page.getByRole("alert").filter({ hasText: "does not know this token" }).waitFor();
+  expect(await awaitText(page.locator("#access-problem"))).toBeMessage("unknown token");
   expect(await field.getAttribute("aria-invalid")).toBe("true");
   await signIn(page, " operator-1 ");
   await verdict(page, /3 of 3 nodes/);
@@ -62,7 +62,7 @@ it("asks again when the token has been revoked", LONG, async (context) => {
   await cluster.require({});
   // The page's watch may notice the revocation first, which removes the button. The shortcut does not wait for it.
   await page.keyboard.press("i");
-  await page.getByRole("alert").filter({ hasText: "does not know your token any more" }).waitFor();
+  expect(await awaitText(page.locator("#access-problem"))).toBeMessage("revoked token");
   await cluster.require(GRANTS);
   await signIn(page, "operator-1");
   await page.getByRole("button", { name: "Sign out" }).waitFor();
@@ -107,7 +107,7 @@ it(
     await cluster.require(GRANTS);
     const { page } = await stage.open(cluster.url);
     const breaks = page.locator("#chaos-card");
-    const note = page.getByText("Anyone who can reach this node can change every counter.");
+    const note = page.locator("#access").getByRole("note");
     // As a node of a local cluster answers that other machines can reach.
     await page.route("**/v1/control", async (route) => {
       const response = await route.fetch();

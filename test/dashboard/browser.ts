@@ -1,6 +1,9 @@
 /** Opens a page in a real Chromium and records its errors. */
 
-import type { Browser, BrowserContext, Page } from "playwright-core";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Browser, BrowserContext, Locator, Page } from "playwright-core";
+import { SNAPSHOT } from "../support/messages.ts";
 
 export interface PageOptions {
   readonly width?: number;
@@ -43,6 +46,22 @@ export async function open(browser: Browser, url: string, options: PageOptions =
   });
   await page.goto(url);
   return { page, context, complaints };
+}
+
+/**
+ * Returns a pattern for a message that a test of the model has recorded. `toBeMessage` cannot wait for a text.
+ * @param values - the source of a pattern for each placeholder.
+ */
+export function messagePattern(name: string, ...values: readonly string[]): RegExp {
+  const template: string = JSON.parse(readFileSync(join(import.meta.dirname, SNAPSHOT), "utf8"))[name];
+  const parts = template.split(/\{(\d)\}/);
+  const escaped = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+  return new RegExp(parts.map((part, at) => (at % 2 === 0 ? escaped(part) : values[Number(part)])).join(""));
+}
+
+/** Waits until the element has text, and returns it. */
+export function awaitText(locator: Locator): Promise<string | null> {
+  return locator.filter({ hasText: /\S/ }).textContent();
 }
 
 /** Resolves once the verdict matches. @throws {Error} with the actual verdict. */

@@ -3,7 +3,7 @@
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { LocalCluster } from "../../chaos/index.ts";
-import { verdict } from "./browser.ts";
+import { messagePattern, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -97,7 +97,7 @@ describe("the chaos panel", { timeout: 180_000 }, () => {
     await page.locator(".chaos-cut select").selectOption({ label: "only what they say" });
     await page.locator("#chaos button", { hasText: `Cut off ${follower}` }).click();
     await told(new RegExp(`Cut what ${follower} says to`));
-    await verdict(page, new RegExp(`${follower}.* receives messages from the others, but they receive none`));
+    await verdict(page, messagePattern("only receives", `${follower}.*`));
     await page
       .locator(".topology-label", { hasText: new RegExp(`${follower} → n\\d cut`) })
       .nth(1)

@@ -7,7 +7,17 @@ import { operatorToken } from "../../src/access/index.ts";
 import type { RaftallyClient, Rights } from "../../src/client/index.ts";
 import { counterAddress } from "../../src/dashboard/app/route.ts";
 import { violations } from "./axe.ts";
-import { beginChange, button, copyCode, expectText, runCode, signIn, type Tool } from "./counter-steps.ts";
+import { awaitText } from "./browser.ts";
+import {
+  beginChange,
+  button,
+  copyCode,
+  expectMissing,
+  expectText,
+  runCode,
+  signIn,
+  type Tool,
+} from "./counter-steps.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -22,7 +32,7 @@ function operator(cluster: LocalCluster): RaftallyClient {
 
 async function confirmAndConflict(dialog: Locator, name: string): Promise<void> {
   await button(dialog, name).click();
-  await dialog.getByText("your change was not applied").waitFor();
+  expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("conflict");
 }
 
 /** Changes the view as a link does, so that the page keeps its token. */
@@ -122,7 +132,7 @@ it("previews each change, and asks again after a conflict", LONG, async (context
   await button(dialog, "Delete").click();
   await dialog.getByText("loses its 11 holds").waitFor();
   await button(dialog, "Delete").click();
-  await page.getByText("This counter does not exist.").waitFor();
+  await expectMissing(page);
   expect(await client.get("seats")).toBeUndefined();
 });
 
@@ -139,7 +149,7 @@ it("creates a counter, and keeps its expiry and its IDs when it adds", LONG, asy
   await client.increment("new", { once: "ann" });
   expect(await client.get("new")).toMatchObject({ value: 4n, expiresAt });
   await client.expire("new", "1s");
-  await page.getByText("This counter does not exist.").waitFor();
+  await expectMissing(page);
 });
 
 it("explains an invalid key, and offers no action for it", LONG, async (context) => {
@@ -166,11 +176,11 @@ it("counts once when the responses to an unguarded add are lost", LONG, async (c
     await route.abort();
   });
   await button(dialog, "Add").click();
-  await dialog.getByText("may or may not have been applied").waitFor();
+  expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("outcome unknown");
   await page.unrouteAll({ behavior: "wait" });
   expect((await client.get("lost"))?.value).toBe(6n);
   await button(dialog, "Retry").click();
-  await page.getByText("The value after your change was 6.").waitFor();
+  expect(await awaitText(page.locator("p.small[role=status]", { hasText: "6" }))).toBeMessage("added", 6);
   expect((await client.get("lost"))?.value).toBe(6n);
 });
 
@@ -204,7 +214,10 @@ it("offers only what the token may do", LONG, async (context) => {
   const dialog = await beginChange(page, "Add", "500");
   await client.increment("a:count", -1);
   await button(dialog, "Add").click();
-  await dialog.getByText("only if the value is still 6.").waitFor();
+  expect(await awaitText(dialog.locator("p.small.faint", { hasText: "6" }))).toBeMessage(
+    "guarded by value",
+    6,
+  );
   await button(dialog, "Add").click();
   await expectText(page.locator(".one-value"), ["506"]);
 

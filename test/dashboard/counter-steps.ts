@@ -63,3 +63,9 @@ function trust(ca: string): Readonly<Record<string, string>> {
   writeFileSync(file, ca);
   return { CURL_CA_BUNDLE: file, NODE_EXTRA_CA_CERTS: file, SSL_CERT_FILE: file };
 }
+
+/** Waits until the counter's page shows that the counter does not exist. */
+export async function expectMissing(page: Page): Promise<void> {
+  const facts = page.locator(".one-facts", { hasNotText: /revision/ });
+  expect(await facts.locator("span:not(.tag)").textContent()).toBeMessage("no such counter");
+}

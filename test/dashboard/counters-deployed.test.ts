@@ -9,7 +9,15 @@ import { type HiddenNode, SECRET, startBalancer, startHiddenNodes } from "../sup
 import { until } from "../support/until.ts";
 import { violations } from "./axe.ts";
 import { verdict } from "./browser.ts";
-import { beginChange, button, copyCode, expectText, runCode, signIn } from "./counter-steps.ts";
+import {
+  beginChange,
+  button,
+  copyCode,
+  expectMissing,
+  expectText,
+  runCode,
+  signIn,
+} from "./counter-steps.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -93,7 +101,7 @@ it("finds and changes one of 100,000 counters through a load balancer", LONG, as
   await signIn(second, token);
   await expectText(listedKeys(second), userKeys(94_949));
   await button(await beginChange(page, "Delete"), "Delete").click();
-  await page.getByText("This counter does not exist.").waitFor();
+  await expectMissing(page);
 
   // The cluster view works in the same setup. This token may not write the demo counter.
   await page.getByRole("link", { name: "Cluster", exact: true }).click();

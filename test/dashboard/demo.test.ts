@@ -63,7 +63,9 @@ it("offers the buttons and their shortcuts only to a token that may use them", L
   });
   const shop = await openWithToken(cluster.url, "shop");
   const writes = recordWrites(shop);
-  await shop.getByText("You may not read the demo counter.").waitFor();
+  expect(await shop.locator(".counter-under", { hasNotText: "…" }).textContent()).toBeMessage(
+    "demo counter not readable",
+  );
   expect(await shop.locator("#counter-card button").count()).toBe(0);
   for (const key of ["i", "I", "h"]) await shop.keyboard.press(key);
   expect(await listShortcuts(shop)).not.toContain("i");

@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { LocalCluster } from "../../chaos/index.ts";
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
-import { verdict } from "./browser.ts";
+import { messagePattern, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -290,13 +290,13 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
       state: "that two lead one term, which must never be",
       count: 3,
       changes: { n2: { status: { role: "leader" } } },
-      says: /both claim to lead term 7: this must never happen/,
+      says: messagePattern("two leaders", "n1 and n2", "7"),
     },
     {
       state: "that the leader of an older term still thinks that it leads",
       count: 3,
       changes: { n2: { status: { role: "leader", term: 8 } } },
-      says: /n2 leads term 8.*n1 still claims to lead term 7/,
+      says: messagePattern("former leader", "n2 leads term 8.*n1", "7"),
     },
     {
       state: "that the founding members wait for each other",
@@ -306,7 +306,7 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
         n2: { status: { state: "forming" } },
         n3: { status: { state: "forming" } },
       },
-      says: /n1, n2 and n3 wait for the other founding members/,
+      says: messagePattern("nodes forming", "n1, n2 and n3"),
     },
     {
       state: "that a disk is slow",
@@ -338,7 +338,7 @@ describe("the verdict on recorded pictures", { timeout: 180_000 }, () => {
     const { page } = await stage.open(cluster.url);
     await verdict(page, /3 of 3 nodes/);
     for (const { id } of cluster.seats) await cluster.down(id);
-    await verdict(page, /No node answers: n\d was the last to answer/);
+    await verdict(page, messagePattern("all lost", "n\\d", ".*"));
   });
 
   it("believes the others of a node that only this page cannot hear", async (context) => {

@@ -9,7 +9,7 @@ import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { start } from "../cli/processes.ts";
 import { raftally } from "../cli/terminal.ts";
 import { until } from "../support/until.ts";
-import { verdict } from "./browser.ts";
+import { messagePattern, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -43,7 +43,7 @@ it("shows a node that joins as a learner that has no vote, then as a voter, and 
   const learner = page.locator('.topology-node[data-node="n9"][data-look="learner"]');
   await learner.waitFor();
   expect(await learner.locator(".topology-role").textContent()).toBe("learner");
-  expect(await verdict(page, /n9 is a learner: it follows without a vote\./)).toMatch(
+  expect(await verdict(page, messagePattern("learner", "n9"))).toMatch(
     /3 of 3 nodes, \w+ leads term \d+, can lose 1 more/,
   );
   // It is no one of whom a majority is made.

@@ -8,6 +8,7 @@ import { raftally } from "../cli/terminal.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { violations } from "./axe.ts";
+import { awaitText } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
 beforeEach((context) => requires(context, "patience"));
@@ -87,7 +88,9 @@ it("searches, pages, sorts and exports, and keeps its state in the URL", LONG, a
   expect(await field.inputValue()).toBe("user:");
 
   await field.fill("acme");
-  await page.getByText("No counter matches this search.").waitFor();
+  expect(await awaitText(page.locator("#list-card .list-status", { hasNotText: "…" }))).toBeMessage(
+    "no match",
+  );
   const create = page.getByRole("link", { name: "Open or create “acme”" });
   expect(await create.getAttribute("href")).toBe("/counters?key=acme");
   await page.getByRole("link", { name: "Match anywhere in the key" }).click();
@@ -160,7 +163,9 @@ it(
     await makeBusy(page, () => writer.batch([{ key: "user:007" }, { key: "visits", by: 99 }]), "user:007");
     await page.locator("#busiest-card .tag", { hasText: "sampled" }).waitFor();
     await page.getByRole("searchbox").fill("visits");
-    await page.getByText("You may not read the keys that this search matches.").waitFor();
+    expect(await awaitText(page.locator("#list-card .list-status", { hasNotText: "…" }))).toBeMessage(
+      "search not readable",
+    );
     expect(await page.getByRole("link", { name: "Open or create" }).count()).toBe(0);
     await page.getByRole("searchbox").fill("*e");
     await lists(page, ["items:acme"]);

@@ -6,7 +6,7 @@ import { RaftallyClient } from "../../src/client/index.ts";
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { raftally } from "../cli/terminal.ts";
 import { SECRET, startBalancer, startHiddenNodes } from "../support/one-address.ts";
-import { verdict } from "./browser.ts";
+import { messagePattern, verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
 
 const stage = new Stage();
@@ -60,7 +60,11 @@ it(
     home?.process.child.kill("SIGKILL");
     await verdict(
       page,
-      new RegExp(`4 of 5 nodes, .*${home?.id} does not answer.*It is down, or cut off from raftally-`),
+      messagePattern(
+        "node beyond the relay",
+        `4 of 5 nodes, .*${home?.id} does not answer.*`,
+        "raftally-\\d",
+      ),
     );
     await count(page, 3);
   },
@@ -104,7 +108,9 @@ it(
     const { page } = await stage.open(balancer.url);
     await showsAll(page, 3);
     await cluster.control("PUT", "/v1/local/links", { groups: [["n1"], ["n2", "n3"]] });
-    await verdict(page, /No majority at n1: .*The nodes that n1 cannot reach may still have a majority/);
+    expect(await verdict(page, messagePattern("majority beyond the relay", "n1", "n1"))).toContain(
+      "No majority at n1",
+    );
 
     balancer.route(cluster.urls.slice(1));
     await verdict(page, /2 of 3 nodes, n[23] leads.*n1 does not answer/);

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeEach, expect, it, onTestFinished } from "vit
 import { DEMO_KEY } from "../../src/dashboard/live/demo.ts";
 import { requires } from "../support/capability.ts";
 import { until } from "../support/until.ts";
-import { showsDots, verdict } from "./browser.ts";
+import { awaitText, showsDots, verdict } from "./browser.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 import { Stage } from "./stage.ts";
 
@@ -170,7 +170,7 @@ it("filters the events by text and by kind, and saves all of them", { timeout: 1
   await page.locator("#events li", { hasNotText: "won" }).first().waitFor({ state: "detached" });
   expect(await elections.count()).toBeGreaterThan(0);
   await page.getByRole("button", { name: "Elections", pressed: true }).click();
-  await page.getByText("No event matches the filter.").waitFor();
+  expect(await awaitText(page.locator("#events > p"))).toBeMessage("no matching event");
   const download = page.waitForEvent("download");
   await page.getByRole("button", { name: "Save as JSON" }).click();
   expect(readFileSync(await (await download).path(), "utf8")).toContain("won the election");

@@ -28,6 +28,14 @@ it("is healthy with relayed snapshots, and sends requests only to its own origin
   expect(rankUrls(view, "leader")).toEqual([HOME]);
 });
 
+it("warns that a node which the relaying node cannot reach may still run", () => {
+  const model = new ClusterModel(HOME, START);
+  model.addSnapshot(HOME, snapshot("n1", undefined, { misses: ["n2", "n3"] }), START + 5_000);
+  const [caveat, , missing] = model.view(START + 5_000).verdict.notes;
+  expect(caveat).toBeMessage("majority beyond the relay", "n1", "n1");
+  expect(missing).toBeMessage("node beyond the relay", /^n2[^.]*/, "n1");
+});
+
 it("uses one stream for each node: the direct one, unless it falls silent", () => {
   const model = relayAll();
   const add = (url: string, picture: NodePicture, afterMs: number): number | undefined => {

@@ -44,7 +44,7 @@ describe("sceneOf", () => {
     const view = viewOf(3, { n2: { status: { role: "leader", term: 8 } } });
     const [old, leader] = buildScene(view).nodes;
     expect(old?.appearance).toBe("formerLeader");
-    expect(old?.description).toContain("still claims to lead term 7");
+    expect(old?.description).toBeMessage("figure of a former leader");
     expect(leader?.appearance).toBe("leader");
   });
 
@@ -81,11 +81,11 @@ describe("sceneOf", () => {
   it("tells cut links from half cut ones, and from those to a node that is gone", () => {
     const both = buildScene(viewOf(3, { n1: cutFrom("n2"), n2: cutFrom("n1") }));
     expect(both.edges.map(({ state }) => state)).toEqual(["cut", "open", "open"]);
-    expect(both.nodes[0]?.description).toBe("n1 leads term 7. Linked to n3. The link to n2 is cut.");
+    expect(both.nodes[0]?.description).toBeMessage("figure with a cut link");
     const half = buildScene(viewOf(3, { n1: cutFrom("n2") }));
     expect(half.edges[0]).toMatchObject({ state: "halfCut", blockedSender: "n1" });
-    expect(half.nodes[0]?.description).toContain("Its messages do not reach n2.");
-    expect(half.nodes[1]?.description).toContain("It gets no messages from n1.");
+    expect(half.nodes[0]?.description).toBeMessage("figure that cannot send", "n3", "n2");
+    expect(half.nodes[1]?.description).toBeMessage("figure that cannot receive");
     expect(buildScene(viewOf(3, { n1: cutFrom("n3"), n3: "unheard" })).edges[1]?.state).toBe("gone");
   });
 
@@ -94,7 +94,7 @@ describe("sceneOf", () => {
     expect(late?.description).toMatch(/340 entries behind/);
     const wrong = buildScene(viewOf(3, { n3: { status: { alarm: "its digest differs." } } })).nodes[2];
     expect(wrong).toMatchObject({ alarm: true });
-    expect(wrong?.description).toContain("Do not trust its counters: its digest differs. Linked");
+    expect(wrong?.description).toBeMessage("figure with an alarm", "its digest differs");
   });
 });
 

@@ -1,7 +1,7 @@
 /** The picture and the lanes in a real browser: keyboard, words, motion, and every width. */
 
 import { afterAll, afterEach, describe, expect, it } from "vitest";
-import { showsDots, verdict } from "./browser.ts";
+import { messagePattern, showsDots, verdict } from "./browser.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 import { Stage } from "./stage.ts";
 
@@ -18,9 +18,9 @@ describe("the picture", { timeout: 180_000 }, () => {
     const { page } = await stage.open(cluster.url);
     const node = page.locator('.topology-node[data-node="n1"]');
     await node.focus();
-    const words = "n1 leads term 7. Linked to n2. Its messages do not reach n3.";
+    const words = messagePattern("figure that cannot send", "n2", "n3");
     await page.locator(".topology-told", { hasText: words }).waitFor();
-    expect(await node.getAttribute("aria-label")).toBe(words);
+    expect(await node.getAttribute("aria-label")).toBeMessage("figure that cannot send", "n2", "n3");
     await page.keyboard.press("Tab");
     await page.locator(".topology-told", { hasText: "n2 follows n1 in term 7." }).waitFor();
     await page.locator(".topology-details summary").click();

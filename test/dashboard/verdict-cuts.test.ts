@@ -21,24 +21,20 @@ describe("the verdict on nodes that are cut off", () => {
     });
     expect(verdict).toMatchObject({
       kind: "degraded",
-      sentence: "2 of 3 nodes, n1 leads term 7, cannot lose another",
-      notes: ["n3 runs, but is cut off: it reaches no other node."],
+      sentence: expect.toBeMessage("no spare node", 2, 3, "n1", 7),
+      notes: [expect.toBeMessage("cut off", "n3")],
     });
   });
 
   it("says so of the node that served the page", () => {
     const nodes = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] }, n3: cut };
-    expect(verdictOf({ nodes, home: "n3" }).notes).toEqual([
-      "n3, which served this page, is cut off from the other nodes. The page itself reaches all of them.",
-    ]);
+    expect(verdictOf({ nodes, home: "n3" }).notes).toEqual([expect.toBeMessage("home cut off", "n3")]);
   });
 
   it("is no majority where the node that served the page is all that is heard", () => {
     const verdict = verdictOf({ nodes: { n3: cut }, home: "n3", gone: { n1: 4_000, n2: 4_000 } });
     expect(verdict.kind).toBe("noQuorum");
-    expect(verdict.notes).toContain(
-      "n3, which served this page, reaches no other node, and neither does the page.",
-    );
+    expect(verdict.notes.join("\n")).toBeMessage("notes when home is alone");
   });
 
   it("calls nobody cut off where the others are dead", () => {
@@ -58,22 +54,22 @@ describe("the verdict on nodes that are cut off", () => {
     expect(verdict).toMatchObject({
       kind: "twoLeaders",
       tone: "warn",
-      sentence: "2 of 3 nodes, n2 leads term 8, cannot lose another",
+      sentence: expect.toBeMessage("no spare node", 2, 3, "n2", 8),
     });
-    expect(verdict.notes[0]).toBe("n1 still claims to lead term 7, which is over: it can commit nothing.");
+    expect(verdict.notes[0]).toBeMessage("former leader", "n1", 7);
   });
 
   it("is alarmed by two leaders of one term", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: LEADS, n3: {} } });
     expect(verdict).toMatchObject({ kind: "twoLeaders", tone: "bad" });
-    expect(verdict.sentence).toBe("n1 and n2 both claim to lead term 7: this must never happen");
+    expect(verdict.sentence).toBeMessage("two leaders", "n1 and n2", 7);
   });
 
   it("names a single link that is cut", () => {
     const nodes = { n1: { misses: ["n3"] }, n2: LEADS, n3: { misses: ["n1"] } };
     const verdict = verdictOf({ nodes });
-    expect(verdict.sentence).toBe("3 of 3 nodes, n2 leads term 7, can lose 1 more");
-    expect(verdict.notes).toEqual(["n1 and n3 do not reach each other."]);
+    expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n2", 7, 1);
+    expect(verdict.notes).toEqual([expect.toBeMessage("cut link", "n1", "n3")]);
   });
 
   it("is no majority where three nodes all run and none reaches another", () => {
@@ -84,10 +80,8 @@ describe("the verdict on nodes that are cut off", () => {
     };
     const verdict = verdictOf({ nodes });
     expect(verdict).toMatchObject({ kind: "noQuorum", tone: "bad" });
-    expect(verdict.sentence).toBe("No majority: no node reaches any of the other 2, and 2 are needed");
-    expect(verdict.notes).toContain(
-      "n1, n2 and n3 run and answer this page, but the links between them are cut.",
-    );
+    expect(verdict.sentence).toBeMessage("no links");
+    expect(verdict.notes.join("\n")).toBeMessage("notes without links");
     expect(verdict.notes).toHaveLength(2);
   });
 
@@ -104,10 +98,8 @@ describe("the verdict on nodes that are cut off", () => {
       n5: { misses: few },
     };
     const verdict = verdictOf({ configuration: FIVE, nodes });
-    expect(verdict.sentence).toBe("3 of 5 nodes, n3 leads term 7, cannot lose another");
-    expect(verdict.notes).toEqual([
-      "The network is split: n1 and n2 on one side, n3, n4 and n5 on the other.",
-    ]);
+    expect(verdict.sentence).toBeMessage("no spare node", 3, 5, "n3", 7);
+    expect(verdict.notes).toEqual([expect.toBeMessage("partition", "n1 and n2", "n3, n4 and n5")]);
     expect(verdict.concerns.toSorted()).toEqual(["n1", "n2", "n3", "n4", "n5"]);
   });
 
@@ -120,25 +112,25 @@ describe("the verdict on nodes that are cut off", () => {
       n5: {},
     };
     const ring = { ...nodes, n2: { misses: ["n1", "n3"] }, n3: { misses: ["n1", "n2"] } };
-    expect(verdictOf({ configuration: FIVE, nodes }).notes).toEqual(["n1 does not reach n2 and n3."]);
+    expect(verdictOf({ configuration: FIVE, nodes }).notes).toEqual([
+      expect.toBeMessage("cut links of one node", "n1", "n2 and n3"),
+    ]);
     expect(verdictOf({ configuration: FIVE, nodes: ring }).notes).toEqual([
-      "n1 and n2 do not reach each other.",
-      "n1 and n3 do not reach each other.",
-      "n2 and n3 do not reach each other.",
+      expect.toBeMessage("cut link", "n1", "n2"),
+      expect.toBeMessage("cut link", "n1", "n3"),
+      expect.toBeMessage("cut link", "n2", "n3"),
     ]);
   });
 
   it("tells a node that speaks to deaf ears from one that is deaf itself", () => {
     const unheard = { n1: LEADS, n2: {}, n3: cut };
-    expect(verdictOf({ nodes: unheard }).notes).toEqual([
-      "n3 receives messages from the others, but they receive none from it.",
-    ]);
+    expect(verdictOf({ nodes: unheard }).notes).toEqual([expect.toBeMessage("only receives", "n3")]);
     const deaf = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] }, n3: {} };
     expect(verdictOf({ nodes: deaf, home: "n3" }).notes).toEqual([
-      "n3, which served this page, reaches the others, but receives no messages from them.",
+      expect.toBeMessage("home only sends", "n3"),
     ]);
     expect(verdictOf({ nodes: { n1: { misses: ["n3"] }, n2: LEADS, n3: {} } }).notes).toEqual([
-      "Messages from n1 do not reach n3.",
+      expect.toBeMessage("one-way cut", "n1", "n3"),
     ]);
   });
 });
@@ -152,16 +144,14 @@ describe("the verdict on a change of the membership", () => {
     expect(verdictOf({ configuration, nodes })).toMatchObject({
       kind: "changing",
       tone: "busy",
-      notes: ["n4 is a learner: it follows without a vote; 3,000 entries to go."],
+      notes: [expect.toBeMessage("learner behind", "n4", "3,000")],
     });
   });
 
   it("tells it by the leader's word where the page does not hear the learner", () => {
     const configuration = configurationOf(["n1", "n2", "n3"], { learners: ["n4"] });
     const nodes = { n1: { ...LEADS, matches: { n4: 60 } }, n2: {}, n3: {} };
-    expect(verdictOf({ configuration, nodes }).notes).toContain(
-      "n4 is a learner: it follows without a vote; 40 entries to go.",
-    );
+    expect(verdictOf({ configuration, nodes }).notes.join("\n")).toBeMessage("notes on a silent learner");
   });
 
   it("does not miss a learner that was let in a moment ago, whose links do not stand yet", () => {
@@ -173,10 +163,10 @@ describe("the verdict on a change of the membership", () => {
     };
     const recent = verdictOf({ configuration, nodes, asked: { n4: 1_000 } });
     expect(recent).toMatchObject({ kind: "changing", tone: "busy" });
-    expect(recent.notes).toEqual(["n4 is a learner: it follows without a vote; 40 entries to go."]);
+    expect(recent.notes).toEqual([expect.toBeMessage("learner behind", "n4", 40)]);
     const late = verdictOf({ configuration, nodes, asked: { n4: 6_000 } });
     expect(late.tone).toBe("warn");
-    expect(late.notes).toContain("n4 does not answer.");
+    expect(late.notes.join("\n")).toBeMessage("notes on a lost learner");
   });
 
   it("is not worried by the silence of a node that leaves", () => {
@@ -191,8 +181,8 @@ describe("the verdict on a change of the membership", () => {
     const verdict = verdictOf({ configuration, nodes: { n1: LEADS, n2: {}, n3: {}, n4: {} } });
     expect(verdict).toMatchObject({
       kind: "changing",
-      sentence: "4 of 4 nodes, n1 leads term 7, can lose 1 more",
-      notes: ["The voters are changing: n4 gets a vote, n3 leaves."],
+      sentence: expect.toBeMessage("spare nodes", 4, 4, "n1", 7, 1),
+      notes: [expect.toBeMessage("voters change", "n4", "n3")],
     });
   });
 
@@ -202,20 +192,27 @@ describe("the verdict on a change of the membership", () => {
     const nodes = { n1: { misses }, n2: { misses }, n3: { misses } };
     const verdict = verdictOf({ configuration, nodes });
     expect(verdict).toMatchObject({ kind: "noQuorum", tone: "bad" });
-    expect(verdict.sentence).toContain("of the old voters and of the new ones");
+    expect(verdict.sentence).toBeMessage("no joint majority");
   });
 
   it("knows nodes that wait for each other before there is a cluster", () => {
     const configuration = configurationOf([]);
     const verdict = verdictOf({ configuration, nodes: { n1: { state: "forming" } } });
     expect(verdict).toMatchObject({ kind: "forming", tone: "busy" });
-    expect(verdict.sentence).toBe(
-      "n1 waits for the other founding members: the cluster starts when all have met",
-    );
+    expect(verdict.sentence).toBeMessage("one node forming", "n1");
+  });
+
+  it("names all nodes that wait for each other", () => {
+    const forming = { state: "forming" } as const;
+    const { sentence } = verdictOf({
+      configuration: configurationOf([]),
+      nodes: { n1: forming, n2: forming },
+    });
+    expect(sentence).toBeMessage("nodes forming", "n1 and n2");
   });
 
   it("knows a node that asks to be taken in", () => {
     const verdict = verdictOf({ configuration: configurationOf([]), nodes: { n4: { state: "joining" } } });
-    expect(verdict.sentence).toBe("n4 asks to join the cluster");
+    expect(verdict.sentence).toBeMessage("joining", "n4");
   });
 });

@@ -17,7 +17,7 @@ describe("the verdict on a cluster that is well", () => {
     expect({ kind, tone, sentence, notes }).toEqual({
       kind: "healthy",
       tone: "good",
-      sentence: "3 of 3 nodes, n2 leads term 7, can lose 1 more",
+      sentence: expect.toBeMessage("spare nodes", 3, 3, "n2", 7, 1),
       notes: [],
     });
   });
@@ -32,7 +32,7 @@ describe("the verdict on a cluster that is well", () => {
   it("calls one node well, and says that it may not be lost", () => {
     const verdict = verdictOf({ configuration: configurationOf(["n1"]), nodes: { n1: LEADS } });
     expect(verdict.tone).toBe("good");
-    expect(verdict.sentence).toBe("1 of 1 node, n1 leads term 7, cannot lose another");
+    expect(verdict.sentence).toBeMessage("single node", "n1", 7);
   });
 
   it("counts no learner among those who may fail", () => {
@@ -41,9 +41,9 @@ describe("the verdict on a cluster that is well", () => {
       configuration,
       nodes: { n1: LEADS, n2: {}, n3: {}, n4: { role: "learner" } },
     });
-    expect(verdict.sentence).toBe("3 of 3 nodes, n1 leads term 7, can lose 1 more");
+    expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n1", 7, 1);
     expect(verdict).toMatchObject({ kind: "changing", tone: "busy" });
-    expect(verdict.notes).toEqual(["n4 is a learner: it follows without a vote."]);
+    expect(verdict.notes).toEqual([expect.toBeMessage("learner", "n4")]);
   });
 });
 
@@ -53,19 +53,22 @@ describe("the verdict when nobody is heard", () => {
     expect(verdict).toMatchObject({
       kind: "unheard",
       tone: "none",
-      sentence: "Connecting to 127.0.0.1:4000 …",
+      sentence: expect.toBeMessage("connecting", "127.0.0.1:4000"),
     });
   });
 
   it("is that nobody answers, after a while", () => {
     const verdict = new ClusterModel("http://127.0.0.1:4000", START).view(START + 5_000).verdict;
-    expect(verdict).toMatchObject({ tone: "bad", sentence: "No node answers at 127.0.0.1:4000" });
+    expect(verdict).toMatchObject({
+      tone: "bad",
+      sentence: expect.toBeMessage("no response", "127.0.0.1:4000"),
+    });
   });
 
   it("names who was heard last, once all have gone", () => {
     const verdict = verdictOf({ nodes: {}, gone: { n1: 20_000, n2: 12_000, n3: 30_000 } });
     expect(verdict).toMatchObject({ kind: "lost", tone: "bad" });
-    expect(verdict.sentence).toBe("No node answers: n2 was the last to answer, 12 s ago");
+    expect(verdict.sentence).toBeMessage("all lost", "n2", "12 s");
   });
 
   it("is that the page connects again, once somebody looks at it who had turned away", () => {
@@ -73,8 +76,8 @@ describe("the verdict when nobody is heard", () => {
     model.addSnapshot(urlOf("n1"), pictureOf("n1", configurationOf(["n1"]), {}), START);
     model.resetWait(START + 600_000);
     const sentenceAfter = (ms: number): string => model.view(START + 600_000 + ms).verdict.sentence;
-    expect(sentenceAfter(0)).toMatch(/^Connecting to /);
-    expect(sentenceAfter(5_000)).toMatch(/^No node answers: n1 was the last to answer, 10 min ago/);
+    expect(sentenceAfter(0)).toBeMessage("connecting", new URL(urlOf("n1")).host);
+    expect(sentenceAfter(5_000)).toBeMessage("all lost", "n1", "10 min");
   });
 });
 
@@ -93,8 +96,8 @@ describe("the verdict on a node that is missing", () => {
     expect(both).toMatchObject({
       kind: "degraded",
       tone: "warn",
-      sentence: "2 of 3 nodes, n1 leads term 7, cannot lose another",
-      notes: ["n3 does not answer; it last answered 9 s ago."],
+      sentence: expect.toBeMessage("no spare node", 2, 3, "n1", 7),
+      notes: [expect.toBeMessage("node lost", "n3", "9 s")],
       concerns: ["n3"],
     });
   });
@@ -102,34 +105,34 @@ describe("the verdict on a node that is missing", () => {
   it("says with whom the page goes on when the node that served it is gone", () => {
     const missed = { n1: { misses: ["n3"] }, n2: { ...LEADS, misses: ["n3"] } };
     expect(verdictOf({ nodes: missed, gone: { n3: 4_000 }, home: "n3" }).notes).toEqual([
-      "n3, which served this page, does not answer; it last answered 4 s ago. The page continues with n1 and n2.",
+      expect.toBeMessage("home lost", "n3", "4 s", "n1 and n2"),
     ]);
   });
 
   it("does not speak of 0 seconds", () => {
     const missed = { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] } };
     expect(verdictOf({ nodes: missed, gone: { n3: 400 } }).notes).toEqual([
-      "n3 does not answer; it last answered just now.",
+      expect.toBeMessage("node just lost", "n3"),
     ]);
   });
 
   it("knows one that never answered", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, misses: ["n3"] }, n2: { misses: ["n3"] } } });
-    expect(verdict.notes).toEqual(["n3 does not answer."]);
+    expect(verdict.notes).toEqual([expect.toBeMessage("node never seen", "n3")]);
   });
 
   it("does not call down what only the page cannot hear", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: {} } });
-    expect(verdict.sentence).toBe("3 of 3 nodes, n1 leads term 7, can lose 1 more");
-    expect(verdict.notes).toEqual(["This page does not reach n3, but n1 and n2 do."]);
+    expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n1", 7, 1);
+    expect(verdict.notes).toEqual([expect.toBeMessage("reached by peers", "n3", "n1 and n2")]);
   });
 
   it("believes a node about a leader, and about others, that only the page cannot hear", () => {
     const verdict = verdictOf({ nodes: { n1: { leader: "n2" } } });
-    expect(verdict.sentence).toBe("3 of 3 nodes, n2 leads term 7, can lose 1 more");
+    expect(verdict.sentence).toBeMessage("spare nodes", 3, 3, "n2", 7, 1);
     expect(verdict.notes).toEqual([
-      "This page does not reach n2, but n1 does.",
-      "This page does not reach n3, but n1 does.",
+      expect.toBeMessage("reached by one peer", "n2", "n1"),
+      expect.toBeMessage("reached by one peer", "n3", "n1"),
     ]);
   });
 
@@ -140,7 +143,7 @@ describe("the verdict on a node that is missing", () => {
 
   it("says of one whose origin the page may not ask that loading again helps", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: {} }, blocked: ["n3"] });
-    expect(verdict.notes).toEqual(["n3 joined after this page was loaded. Reload the page to see it."]);
+    expect(verdict.notes).toEqual([expect.toBeMessage("blocked origin", "n3")]);
     expect(verdict.tone).toBe("busy");
   });
 
@@ -149,19 +152,14 @@ describe("the verdict on a node that is missing", () => {
     expect(verdict).toMatchObject({
       kind: "noQuorum",
       tone: "bad",
-      sentence: "No majority: n1 reaches none of the other 2, and 2 are needed",
+      sentence: expect.toBeMessage("one node left", "n1"),
     });
-    expect(verdict.notes).toContain(
-      "Writes and linearizable reads wait. Nothing that was acknowledged is lost.",
-    );
-    expect(verdict.notes).toContain("n2 does not answer; it last answered 3 s ago.");
+    expect(verdict.notes.join("\n")).toBeMessage("notes when one node is left");
   });
 
   it("is no majority of five with two that reach each other", () => {
     const nodes = { n1: { misses: ["n3", "n4", "n5"] }, n2: { misses: ["n3", "n4", "n5"] } };
-    expect(verdictOf({ configuration: FIVE, nodes }).sentence).toBe(
-      "No majority: 2 of 5 nodes reach each other, and 3 are needed",
-    );
+    expect(verdictOf({ configuration: FIVE, nodes }).sentence).toBeMessage("no majority", 2, 5, 3);
   });
 
   it("believes no leader that has lost its majority and does not know it", () => {
@@ -179,19 +177,17 @@ describe("the verdict on an election", () => {
     expect(verdict).toMatchObject({
       kind: "electing",
       tone: "busy",
-      sentence: "Electing: 2 of 3 nodes are up, n2 stands for term 8",
+      sentence: expect.toBeMessage("candidate", 2, 3, "n2", 8),
     });
   });
 
   it("takes asking beforehand for standing in the next term", () => {
     const nodes = { n1: { role: "preCandidate" }, n2: {}, n3: {} } as const;
-    expect(verdictOf({ nodes }).sentence).toBe("Electing: 3 of 3 nodes are up, n1 stands for term 8");
+    expect(verdictOf({ nodes }).sentence).toBeMessage("candidate", 3, 3, "n1", 8);
   });
 
   it("knows the pause in which nobody stands yet", () => {
-    expect(verdictOf({ nodes: { n1: {}, n2: {}, n3: {} } }).sentence).toBe(
-      "Electing: 3 of 3 nodes are up, nobody stands yet",
-    );
+    expect(verdictOf({ nodes: { n1: {}, n2: {}, n3: {} } }).sentence).toBeMessage("no candidate");
   });
 
   it("does not take the word of a leader that is cut off while the others elect", () => {
@@ -203,7 +199,7 @@ describe("the verdict on an election", () => {
       },
     });
     expect(verdict.kind).toBe("electing");
-    expect(verdict.notes).toContain("n1 still claims to lead term 7, but reaches no majority.");
+    expect(verdict.notes.join("\n")).toBeMessage("notes on a leader without a majority");
   });
 });
 
@@ -220,21 +216,19 @@ describe("the verdict on copies that differ", () => {
     expect(verdict).toMatchObject({
       kind: "digests",
       tone: "bad",
-      sentence: "Replicas differ: at index 1,024 n3 has different counters than n1 and n2",
+      sentence: expect.toBeMessage("one replica differs", "1,024", "n3", "n1 and n2"),
       concerns: ["n3"],
     });
   });
 
   it("sees it in what nodes have right now, too", () => {
     const nodes = { n1: LEADS, n2: {}, n3: { digest: 1 } };
-    expect(verdictOf({ nodes }).sentence).toBe(
-      "Replicas differ: at index 100 n3 has different counters than n1 and n2",
-    );
+    expect(verdictOf({ nodes }).sentence).toBeMessage("one replica differs", 100, "n3", "n1 and n2");
   });
 
   it("blames nobody where it is one against one", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: { digest: 1 } }, gone: { n3: 5_000 } });
-    expect(verdict.sentence).toBe("Replicas differ: at index 100 n1 and n2 have different counters");
+    expect(verdict.sentence).toBeMessage("two replicas differ", 100, "n1 and n2");
   });
 
   it("believes a node's own alarm", () => {
@@ -257,12 +251,16 @@ describe("the verdict on what is slow", () => {
       n3: { commit: 5_000, applied: 3_766 },
     };
     const verdict = verdictOf({ nodes });
-    expect(verdict).toMatchObject({ kind: "degraded", tone: "warn", notes: ["n3 is 1,234 entries behind."] });
+    expect(verdict).toMatchObject({
+      kind: "degraded",
+      tone: "warn",
+      notes: [expect.toBeMessage("behind", "n3", "1,234")],
+    });
   });
 
   it("names a disk that takes long", () => {
     const verdict = verdictOf({ nodes: { n1: LEADS, n2: { fsyncMs: 340 }, n3: { fsyncMs: 120 } } });
-    expect(verdict.notes).toEqual(["The disk of n2 is slow: an fsync took 340 ms."]);
+    expect(verdict.notes).toEqual([expect.toBeMessage("slow disk", "n2", "340 ms")]);
   });
 
   it("reports a cluster time that is ahead of most clocks, but not one slow clock", () => {
@@ -275,7 +273,7 @@ describe("the verdict on what is slow", () => {
 
   it("speaks of several slow disks at once", () => {
     const verdict = verdictOf({ nodes: { n1: { ...LEADS, fsyncMs: 900 }, n2: { fsyncMs: 1_340 }, n3: {} } });
-    expect(verdict.notes).toEqual(["The disks of n1 and n2 are slow: an fsync took up to 1,340 ms."]);
+    expect(verdict.notes).toEqual([expect.toBeMessage("slow disks", "n1 and n2", "1,340 ms")]);
   });
 
   it("gives a node's own words where it is not ready for another reason", () => {

@@ -39,8 +39,8 @@ it("asks no node to relay while the advertised URLs work", async () => {
 
 it("does not wait for an advertised URL that hangs", async () => {
   expect(await locate(["lb"], ({ url, node = "n1" }) => (url === "lb" ? node : "hangs"))).toEqual([
-    "n1 at lb: no answer in 0.0 s",
-    "n2 via lb: no answer in 0.0 s",
+    expect.toBeMessage("no response", "n1 at lb"),
+    expect.toBeMessage("no response", "n2 via lb"),
   ]);
 });
 
@@ -49,14 +49,14 @@ it("does not take a node of another cluster for the member of the same name", as
     url === "a2" ? "n2 other" : node === undefined ? "n1" : "refused";
   expect(await locate(["a1"], network)).toEqual([
     "n1 at a1",
-    '? at a2: the URL reaches n2 of cluster "other"',
+    expect.toBeMessage("other cluster", "? at a2", "n2", '"other"'),
   ]);
 });
 
 it("does not trust a URL that all members advertise", async () => {
   expect(await locate(["lb"], ({ node = "n2" }) => node, ["lb", "lb"])).toEqual([
-    "n2 at lb: other members advertise the same URL",
-    "n1 via lb: other members advertise the same URL",
+    expect.toBeMessage("shared URL", "n2 at lb"),
+    expect.toBeMessage("shared URL", "n1 via lb"),
   ]);
 });
 
