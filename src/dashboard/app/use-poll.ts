@@ -2,7 +2,7 @@
 
 import { useCallback, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-export interface PollPlan<T> {
+interface PollPlan<T> {
   /** Polling starts over when this changes. Undefined sends no request. */
   readonly id: unknown;
   readonly read: (signal: AbortSignal) => Promise<T>;
