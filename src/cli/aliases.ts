@@ -66,15 +66,11 @@ const COMMAND_HINTS: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** Returns the hint for a command that has no raftally equivalent, or undefined if there is no hint for `word`. */
 export function findCommandHint(word: string): string | undefined {
   return COMMAND_HINTS.find(([alias]) => alias.test(word))?.[1];
 }
 
-/**
- * Translates a command line of another program, such as `decr k`, to the equivalent raftally command line. Returns
- * undefined if `words` does not start with a known alias.
- */
+/** Translates a command line of another program, such as `decr k`. Returns undefined for an unknown alias. */
 export function translateAlias(words: readonly string[]): readonly string[] | undefined {
   const [first = "", key, ...after] = words;
   if (/^dec(?:r|rby|rement)?$/i.test(first) && key !== undefined) {
@@ -91,10 +87,7 @@ export function translateAlias(words: readonly string[]): readonly string[] | un
   return undefined;
 }
 
-/**
- * Replaces `-h 10.0.0.1 -p 4000`, as used by redis-cli and psql, with --url. Returns undefined unless `-h` is followed
- * by an IPv4 address or localhost.
- */
+/** Replaces `-h 10.0.0.1 -p 4000`, as used by redis-cli and psql, with --url. */
 export function translateHostFlags(words: readonly string[]): readonly string[] | undefined {
   const hostAt = words.indexOf("-h");
   const host = hostAt < 0 ? undefined : words[hostAt + 1];
@@ -121,10 +114,7 @@ const FLAG_ALIASES: Readonly<Record<string, readonly string[]>> = {
   limit: ["count", "head", "max", "n"],
 };
 
-/**
- * Returns the flag in `known` for which `name` is an alias. If `name` is a single letter and exactly one known flag
- * starts with that letter, that flag matches too.
- */
+/** A single letter also matches the only known flag that starts with it. */
 export function findFlagAlias(name: string, known: readonly string[]): string | undefined {
   const alias = known.find((flag) => FLAG_ALIASES[flag]?.includes(name) === true);
   if (alias !== undefined || name.length > 1) return alias;

@@ -1,6 +1,7 @@
 /** The list of all commands, in the order in which the help shows them. They are declared in commands/. */
 
-import type { Command, CommandGroup } from "./command.ts";
+import { defined } from "../base/index.ts";
+import { type Command, type CommandGroup, type Option, SHARED } from "../command/index.ts";
 import { CLOCK_COMMANDS, CLOCK_GROUP } from "./commands/clock.ts";
 import { COUNTER_COMMANDS } from "./commands/counters.ts";
 import { DATA_COMMANDS } from "./commands/data.ts";
@@ -11,7 +12,6 @@ import { MEMBER_COMMANDS, MEMBER_GROUP } from "./commands/members.ts";
 import { NODE_COMMANDS } from "./commands/nodes.ts";
 import { REPORT_COMMANDS } from "./commands/reports.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./commands/tokens.ts";
-import { type Option, SHARED } from "./options.ts";
 
 export const COMMANDS: readonly Command[] = [
   ...NODE_COMMANDS,
@@ -35,7 +35,25 @@ export const GROUPS: readonly CommandGroup[] = [
   DATABASES_GROUP,
 ];
 
-/** The options of all commands, without duplicates. */
 export const OPTIONS: readonly Option<unknown>[] = [
   ...new Set([SHARED.help, SHARED.version, ...COMMANDS.flatMap(({ options }) => Object.values(options))]),
 ];
+
+/** Finds a command by its name or an alias. As in redis-cli, the match is case-insensitive. */
+export function findByName(words: string): Command | undefined {
+  const called = normalizeWord(words);
+  return COMMANDS.find(({ name, aliases = [] }) => name === called || aliases.includes(called));
+}
+
+export function normalizeWord(text: string): string {
+  return withoutReturn(text).toLowerCase();
+}
+
+/** Removes the carriage return that a script with Windows line endings leaves on the last word of each line. */
+export function withoutReturn(word: string): string {
+  return word.replace(/\r$/, "");
+}
+
+export function getOption({ options }: Command, name: string): Option<unknown> {
+  return defined(options[name], "an unflagged option is one of the options of its command");
+}

@@ -2,13 +2,18 @@
 
 import { countOf } from "../base/index.ts";
 import { type Operation, RaftallyError } from "../client/index.ts";
-import { commandFailure } from "./backup.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT, UsageError } from "./command.ts";
+import {
+  commandFailure,
+  createClient,
+  displayKey,
+  EXIT,
+  explainingErrors,
+  omitUndefined,
+  type ParsedBy,
+  type Terminal,
+  UsageError,
+} from "../command/index.ts";
 import type { DELETE_OPTIONS } from "./commands/lazy-options.ts";
-import { displayKey } from "./output.ts";
-import { createClient, explainingErrors, omitUndefined } from "./request.ts";
-import type { Terminal } from "./terminal.ts";
 
 /** The number of keys per request, both when listing counters and when deleting them. */
 const BATCH_SIZE = 1_000;

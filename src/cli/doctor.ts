@@ -2,16 +2,12 @@
 
 import { countOf } from "../base/index.ts";
 import { printExact } from "../client/index.ts";
+import { EXIT, type ParsedBy, printable, type Terminal, withLocalNodes, wrap } from "../command/index.ts";
 import { describeUrlProblems, judgeCluster, type NodePoll, summary } from "../doctor/index.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT } from "./command.ts";
+import { pollCluster } from "../survey/index.ts";
 import type { DOCTOR_OPTIONS } from "./commands/lazy-options.ts";
 import { anonymousFindings } from "./doctor/anonymous.ts";
 import { type Examined, examineDirectory, NOTHING } from "./doctor/examine.ts";
-import { pollCluster } from "./doctor/poll.ts";
-import { withLocalNodes } from "./local/here.ts";
-import { printable, wrap } from "./output.ts";
-import type { Terminal } from "./terminal.ts";
 
 export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: Terminal): Promise<number> {
   const { data, url, timeout, json, token } = parsed.values;
@@ -22,17 +18,19 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
   const anonymous = await anonymousFindings(nodes, timeout, token);
   const findings = [...cluster.findings, ...anonymous, ...directory.findings];
-  const blind = [...cluster.blind, ...directory.blind];
+  const unchecked = [...cluster.unchecked, ...directory.unchecked];
   const wrong = findings.filter(({ severity }) => severity !== "note");
-  const isBlind = blind.length > 0 && wrong.length === 0;
+  const isInconclusive = unchecked.length > 0 && wrong.length === 0;
   if (json) {
     const shown = findings.map((finding) => ({ ...finding }));
     const seen = [...cluster.seen, ...directory.seen];
-    terminal.out(printExact({ healthy: wrong.length === 0 && !isBlind, findings: shown, seen, blind }, 2));
+    const healthy = wrong.length === 0 && !isInconclusive;
+    // `blind` is the released name of the field.
+    terminal.out(printExact({ healthy, findings: shown, seen, blind: unchecked }, 2));
   } else {
-    print({ findings, seen: [...cluster.seen, ...directory.seen], blind }, terminal);
+    print({ findings, seen: [...cluster.seen, ...directory.seen], unchecked }, terminal);
   }
-  if (isBlind) return EXIT.blind;
+  if (isInconclusive) return EXIT.unchecked;
   return wrong.length > 0 ? EXIT.unhealthy : EXIT.healthy;
 }
 
@@ -40,16 +38,16 @@ function examineCluster(nodes: readonly NodePoll[], urls: readonly string[]): Ex
   if (nodes.every(({ status }) => status === undefined)) {
     const reasons = nodes.map(({ url, reason = "no answer" }) => `${url}: ${reason}`).join("; ");
     const subject = urls.length === 1 ? "The specified node does not answer" : "No node answers";
-    return { ...NOTHING, blind: [`${subject} (${reasons}). Use --data to check its data directory.`] };
+    return { ...NOTHING, unchecked: [`${subject} (${reasons}). Use --data to check its data directory.`] };
   }
   const isHidden = nodes.some(({ status }) => status?.state === "running" && status.digest === undefined);
   const seen = [summary(nodes), ...describeUrlProblems(nodes), ...(isHidden ? [DIGESTS_HIDDEN] : [])];
-  return { findings: judgeCluster(nodes, urls), seen, blind: [] };
+  return { findings: judgeCluster(nodes, urls), seen, unchecked: [] };
 }
 
 const DIGESTS_HIDDEN = "The state digests were not compared: that needs a token that may read every counter.";
 
-function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
+function print({ findings, seen, unchecked }: Examined, terminal: Terminal): void {
   for (const line of seen) for (const part of wrap(printable(line), 0)) terminal.out(part);
   for (const { severity, about, what, todo, command, section } of findings) {
     terminal.out("");
@@ -60,7 +58,7 @@ function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
     if (command !== undefined) terminal.out(`  run: ${printable(command)}`);
     terminal.out(`  see: docs/operations.md, "${section}" (/docs/operations on any node)`);
   }
-  for (const line of blind) terminal.error(`raftally: ${printable(line)}`);
+  for (const line of unchecked) terminal.error(`raftally: ${printable(line)}`);
   if (seen.length === 0) return;
   const count = (severity: string): number => findings.filter((each) => each.severity === severity).length;
   const wrong = (["fault", "warning"] as const)
@@ -70,6 +68,6 @@ function print({ findings, seen, blind }: Examined, terminal: Terminal): void {
   if (wrong.length > 0) terminal.out(`${wrong.join(" and ")}.`);
   else
     terminal.out(
-      blind.length > 0 ? "No problem was found, but some checks could not run." : "Nothing is wrong.",
+      unchecked.length > 0 ? "No problem was found, but some checks could not run." : "Nothing is wrong.",
     );
 }

@@ -7,16 +7,23 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { compileGlob, countOf, visible } from "../base/index.ts";
+import {
+  commandFailure,
+  copyState,
+  EXIT,
+  type ExportedCounter,
+  explainBackupError,
+  explainingErrors,
+  fileExistsError,
+  formatLines,
+  type ParsedBy,
+  publishFile,
+  type Terminal,
+  withCleanup,
+} from "../command/index.ts";
 import { countersIn } from "../node/index.ts";
-import { commandFailure, copyState, explainBackupError, fileExistsError, publishFile } from "./backup.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT } from "./command.ts";
 import type { EXPORT_OPTIONS } from "./commands/lazy-options.ts";
 import { parseExportTarget } from "./export-target.ts";
-import { type ExportedCounter, formatLines } from "./formats.ts";
-import { explainingErrors } from "./request.ts";
-import { withCleanup } from "./signals.ts";
-import type { Terminal } from "./terminal.ts";
 
 /** The exported counters that have some state which an export cannot contain. */
 interface Affected {
@@ -84,10 +91,7 @@ function describeOmissions({ withHolds, withOnceIds }: Counted): readonly string
     : [...warnings, "To keep holds and once IDs, use raftally backup and raftally restore."];
 }
 
-/**
- * Creates a scratch folder next to the backup, where there is likely room to unpack the backup. Returns `other` if the
- * folder cannot be created.
- */
+/** Prefers a folder next to the backup, where there is likely room to unpack it, and falls back to `other`. */
 function makeScratchFolder(backup: string, other: string): string {
   try {
     return mkdtempSync(join(dirname(backup), ".raftally-export-"));

@@ -1,11 +1,17 @@
 /** Builds the help texts from the command declarations. */
 
-import { type Command, type CommandGroup, EXIT, EXIT_MEANINGS, type Example } from "./command.ts";
+import {
+  type Command,
+  type CommandGroup,
+  EXIT,
+  EXIT_MEANINGS,
+  type Example,
+  type Option,
+  SHARED,
+  wrap,
+} from "../command/index.ts";
 import { COMMANDS, GROUPS } from "./commands.ts";
-import { type Option, SHARED } from "./options.ts";
-import { wrap } from "./output.ts";
 
-/** The text of `raftally --help`. */
 export function generalHelp(): string {
   const rows = [...COMMANDS.filter(({ name }) => !name.includes(" ")), ...GROUPS];
   return `${[
@@ -30,7 +36,6 @@ export function generalHelp(): string {
   ].join("\n")}\n`;
 }
 
-/** The text of `raftally GROUP --help`. */
 export function groupHelp({ name: group, about }: CommandGroup): string {
   const commands = COMMANDS.filter(({ name }) => name.startsWith(`${group} `));
   return `${[
@@ -49,7 +54,6 @@ function list(rows: readonly { readonly name: string; readonly summary: string }
   return rows.map(({ name, summary }) => `  ${name.padEnd(widest)}  ${summary}`);
 }
 
-/** The text of `raftally COMMAND --help`. */
 export function commandHelp(command: Command): string {
   const rows = Object.entries({ ...command.options, help: SHARED.help }).map(
     ([name, option]) => [formatFlag(option), describeOption(option, command.defaults?.[name])] as const,

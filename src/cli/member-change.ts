@@ -11,27 +11,27 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
-import type { Parsed } from "./command.ts";
-import { EXIT } from "./command.ts";
-import { CommandFailure } from "./command-failure.ts";
 import {
+  type ClientValues,
+  CommandFailure,
+  createClient,
+  EXIT,
   faultTolerance,
   formatCatchUp,
   formatChange,
   formatPlan,
   formatTolerance,
+  hasTimedOut,
   membershipJson,
+  omitUndefined,
+  type Parsed,
+  printable,
+  url as readUrl,
   roleOf,
-} from "./membership.ts";
-import type { ClientValues } from "./options.ts";
-import { hasTimedOut, printable } from "./output.ts";
-import { createClient, omitUndefined } from "./request.ts";
-import type { Terminal } from "./terminal.ts";
-import { url as readUrl } from "./values.ts";
+  type Terminal,
+} from "../command/index.ts";
 
-/**
- * The steps that `raftally member add`, `promote`, `remove` and `replace` share. Each invocation creates one instance.
- */
+/** The steps that `raftally member add`, `promote`, `remove` and `replace` share. */
 export class MemberSession {
   readonly change: MemberChange;
   readonly #client: RaftallyClient;
@@ -46,7 +46,6 @@ export class MemberSession {
     this.change = new MemberChange({ calls: this.#client, timeoutMs: parsed.values.timeout, report });
   }
 
-  /** Prints a progress message, unless --json is given. */
   report(line: string): void {
     if (!this.#parsed.values.json) this.#terminal.error(printable(line));
   }
@@ -55,10 +54,7 @@ export class MemberSession {
     return (await this.change.contact((wait) => this.#client.members(wait))).members;
   }
 
-  /**
-   * Returns the identity of the node at `url`, which is waiting to be added.
-   * @throws {CommandFailure} if the node cannot be added to this cluster.
-   */
+  /** @throws {CommandFailure} if the node at `url` cannot be added to this cluster. */
   async waitingNode(url: string): Promise<NewMember> {
     const read = readUrl(url);
     if (!read.ok) throw cannotAdd(url, `the address must be ${read.expected}`);
@@ -120,8 +116,7 @@ export class MemberSession {
   async done(request: MembershipChange, lines: readonly string[]): Promise<number> {
     const members = await this.members();
     const { out } = this.#terminal;
-    if (this.#parsed.values.json)
-      out(printExact({ done: request.kind, ...(membershipJson(members) as object) }));
+    if (this.#parsed.values.json) out(printExact({ done: request.kind, ...membershipJson(members) }));
     else for (const line of [...lines, `${formatTolerance(faultTolerance(members))}.`]) out(line);
     return EXIT.done;
   }
@@ -146,9 +141,7 @@ export interface ChangeOptions {
   readonly calls: ChangeCalls;
   /** The timeout for the whole change, including all retries and waits. */
   readonly timeoutMs: number;
-  /** Receives progress messages. */
   readonly report: (line: string) => void;
-  /** The interval at which the member list is polled. */
   readonly pollMs?: number;
 }
 
@@ -159,10 +152,7 @@ const POLL_MS = 250;
  */
 const ATTEMPT_MS = 3_800;
 const POLL_TIMEOUT_MS = 2_000;
-/**
- * The timeout for the first attempt of a request in `contact`. It is short so that a mistyped URL is not retried for
- * minutes.
- */
+/** The timeout of a first attempt is short, so that a mistyped URL is not retried for minutes. */
 const CONTACT_MS = 5_000;
 const LINK_MS = 2_000;
 /** A member counts as removed once the leader has not listed it in this many consecutive polls. */
@@ -260,10 +250,7 @@ export class MemberChange {
     }
   }
 
-  /**
-   * Polls the member list until `done` returns true, because the responding node may lag behind the node that made the
-   * change.
-   */
+  /** Polls, because the responding node may lag behind the node that made the change. */
   async #waitUntil(done: (members: readonly MemberView[]) => boolean): Promise<readonly MemberView[]> {
     for (;;) {
       const members = await this.#fetchMembers();
@@ -273,10 +260,7 @@ export class MemberChange {
     }
   }
 
-  /**
-   * Waits until `id` is a member of the cluster.
-   * @throws {CommandFailure} on timeout.
-   */
+  /** @throws {CommandFailure} on timeout. */
   async waitForJoin(id: string): Promise<MemberView> {
     const line = `waiting for ${id} to join: start it with raftally serve --id ${id} --join and an empty directory`;
     for (;;) {
@@ -352,7 +336,6 @@ export class MemberChange {
     }
   }
 
-  /** Reports a progress message, unless it equals the previous one. */
   #reportOnce(line: string): void {
     if (line === this.#last) return;
     this.#last = line;

@@ -1,10 +1,7 @@
 /** The options that select the counter of one period. */
 
 import type { PeriodOptions } from "../client/index.ts";
-import { UsageError } from "./command.ts";
-import { optional } from "./options.ts";
-import { omitUndefined } from "./request.ts";
-import { choice, text } from "./values.ts";
+import { choice, omitUndefined, optional, text, UsageError } from "../command/index.ts";
 
 export const PERIOD_OPTIONS = {
   per: optional("per", {

@@ -4,6 +4,16 @@ import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
 import { CLUSTER_TIME_OFF_MS, countOf, defined, formatTimeSpan } from "../base/index.ts";
 import { type Json, printExact } from "../client/index.ts";
+import {
+  address,
+  EXIT,
+  formatAddress,
+  type ParsedBy,
+  StartRefusal,
+  type Terminal,
+  UsageError,
+  wrap,
+} from "../command/index.ts";
 import { TOKEN_SETTING } from "../counter/index.ts";
 import {
   describeFailure,
@@ -17,17 +27,12 @@ import {
   recoveryOutlook,
   restoreBackup,
 } from "../node/index.ts";
+import { reachableOwnAddress } from "../server/index.ts";
 import { describeClockReset, nodeId } from "../service/index.ts";
 import { clockResetLines } from "./clock-reset.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT, UsageError } from "./command.ts";
 import type { RECOVER_OPTIONS, RESTORE_OPTIONS } from "./commands/lazy-options.ts";
 import { formatSkipCommand } from "./failing-entry.ts";
-import { StartRefusal, wrap } from "./output.ts";
-import { reachableOwnAddress } from "./serve-config.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
-import type { Terminal } from "./terminal.ts";
-import { address, formatAddress } from "./values.ts";
 
 export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal: Terminal): Promise<number> {
   const [file = ""] = parsed.positionals;
@@ -55,30 +60,35 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
   return EXIT.done;
 }
 
-function restoredJson(restored: Restored, data: string): Json {
-  const { identity, backup, base, digest, counters, newRevision, ended } = restored;
-  const { clusterId, id } = identity;
-  const { revision, meta } = backup;
-  const from = { clusterId: backup.clusterId, index: meta.index, term: meta.term };
-  const tokens = countTokens(restored);
-  const clockReset = restored.clockReset && describeClockReset(restored.clockReset);
+/** The JSON fields that describe the new cluster, after a restore or a recovery. */
+function newClusterJson(
+  { identity, base, counters, newRevision, digest }: Restored | Recovery,
+  revision: number,
+  data: string,
+) {
   return {
     data,
-    clusterId,
-    id,
+    clusterId: identity.clusterId,
+    id: identity.id,
     index: base.index,
     counters,
     revision,
     newRevision,
     digest,
-    ended,
-    tokens,
-    clockReset,
-    from,
   };
 }
 
-/** Counts the access tokens in the backup. */
+function restoredJson(restored: Restored, data: string): Json {
+  const { clusterId, revision, meta } = restored.backup;
+  return {
+    ...newClusterJson(restored, revision, data),
+    ended: restored.ended,
+    tokens: countTokens(restored),
+    clockReset: restored.clockReset && describeClockReset(restored.clockReset),
+    from: { clusterId, index: meta.index, term: meta.term },
+  };
+}
+
 function countTokens({ settings }: Restored): number {
   return settings.filter((name) => name.startsWith(TOKEN_SETTING)).length;
 }
@@ -138,7 +148,6 @@ function formatRestored(
   ];
 }
 
-/** Returns the only member of the new cluster, with the values that are needed to start it. */
 function findSoleMember({ clusterId, id, members }: Restored["identity"], data: string): SoleMember {
   const self = members.find((member) => member.id === id);
   return { data, clusterId, self: defined(self, "restore: the only member is the node itself") };
@@ -176,10 +185,7 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
   return EXIT.done;
 }
 
-/**
- * Builds the error for a log entry that prevents a recovery. It suggests `skip-entry` even for an uncommitted entry,
- * because a recovery applies uncommitted entries too.
- */
+/** Suggests `skip-entry` even for an uncommitted entry, because a recovery applies those too. */
 function refuseFailingEntry(directory: string, { details }: EntryFailure): StartRefusal {
   const upgrade = details.isUnreadable
     ? " If a newer version of Raftally wrote it, recover with that version."
@@ -191,7 +197,6 @@ function refuseFailingEntry(directory: string, { details }: EntryFailure): Start
   );
 }
 
-/** Returns the warning about data loss that the operator must read before confirming. */
 function warning(
   directory: string,
   { identity, last, knownCommitted, voters }: RecoveryOutlook,
@@ -234,22 +239,11 @@ async function confirmed(terminal: Terminal): Promise<boolean> {
 }
 
 function recoveryJson(recovery: Recovery, data: string): Json {
-  const { identity, previous, base, knownCommitted, unconfirmed, wasVoter, counters, revision, digest } =
-    recovery;
-  const { clusterId, id } = identity;
-  const removed = recovery.removed.map((member) => ({ ...member }));
-  const from = { clusterId: previous.clusterId, knownCommitted, unconfirmed, wasVoter };
+  const { previous, knownCommitted, unconfirmed, wasVoter, revision } = recovery;
   return {
-    data,
-    clusterId,
-    id,
-    index: base.index,
-    counters,
-    revision,
-    newRevision: recovery.newRevision,
-    digest,
-    from,
-    removed,
+    ...newClusterJson(recovery, revision, data),
+    from: { clusterId: previous.clusterId, knownCommitted, unconfirmed, wasVoter },
+    removed: recovery.removed.map((member) => ({ ...member })),
   };
 }
 
@@ -279,7 +273,6 @@ function formatRecovery(recovery: Recovery, data: string): readonly string[] {
   ];
 }
 
-/** The only member of a new cluster, and its data directory. */
 export interface SoleMember {
   readonly data: string;
   readonly clusterId: string;
@@ -295,10 +288,7 @@ interface AddressFlags {
 const DEFAULT_LISTEN = "127.0.0.1:4000";
 const DEFAULT_LISTEN_PEER = "127.0.0.1:4100";
 
-/**
- * Returns the command that starts the restored or recovered node, and a note if flags are missing. The command never
- * has `--new-cluster`, because the directory already holds the node.
- */
+/** The printed command never has `--new-cluster`, because the directory already holds the node. */
 export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): readonly string[] {
   const { data, clusterId, self } = sole;
   const whole = [

@@ -1,19 +1,28 @@
 /** Parses a command line, runs the command, and prints usage errors. */
 
 import { suggest } from "../base/index.ts";
-import { type Adapt, type Command, type CommandGroup, EXIT, type Parsed, UsageError } from "./command.ts";
+import {
+  type Adapt,
+  type Command,
+  type CommandGroup,
+  EXIT,
+  type Parsed,
+  readAuthorities,
+  StartRefusal,
+  shellWord,
+  type Terminal,
+  UsageError,
+  unwrap,
+  version,
+  withCredentials,
+} from "../command/index.ts";
+import { trustOnly } from "../service/index.ts";
 import { OPTIONS } from "./commands.ts";
-import { withCredentials } from "./credentials.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
-import { StartRefusal, shellWord } from "./output.ts";
 import { type Environment, parseCommandLine, suggestedLine } from "./parse.ts";
 import { redact, redactErrors } from "./redact.ts";
-import type { Terminal } from "./terminal.ts";
-import { unwrap } from "./values.ts";
-import { version } from "./version.ts";
 
 /**
- * Runs one command line.
  * @param argv - the arguments after the program name.
  * @param adapt - lets the caller change the options of the node that `serve` starts.
  * @returns the exit code.
@@ -73,18 +82,8 @@ async function runCommand(
   const terminal = (command.isLongRunning ? given.nonBlocking?.() : undefined) ?? given;
   const warnings = [...strayVariables(environment), emptyVariables(parsed, environment) ?? []].flat();
   for (const warning of warnings) terminal.error(`raftally: warning: ${warning}`);
-  if (!command.isLongRunning && typeof tlsCa === "string") await trust(tlsCa);
+  if (!command.isLongRunning && typeof tlsCa === "string") trustOnly(await readAuthorities(tlsCa));
   return await command.run(withCredentials(parsed), terminal, adapt);
-}
-
-/**
- * Trusts only the certificate authorities in `file`.
- * @throws {StartRefusal} if the file is invalid.
- */
-async function trust(file: string): Promise<void> {
-  const { readAuthorities } = await import("./certificate.ts");
-  const { trustOnly } = await import("../service/index.ts");
-  trustOnly(await readAuthorities(file));
 }
 
 function versionText(): string {
@@ -96,16 +95,10 @@ function helpText(about: Command | CommandGroup | undefined): string {
   return "options" in about ? commandHelp(about) : groupHelp(about);
 }
 
-/**
- * Internal variables, which are not reported as unknown. `raftally cluster --chaos` sets the first two for the
- * dashboard, and signals.ts sets RAFTALLY_HUP.
- */
+/** Internal variables: `raftally cluster --chaos` sets the first two, and command/signals.ts the last. */
 const FROM_LAUNCHER: readonly string[] = ["RAFTALLY_CONTROL_URL", "RAFTALLY_CONTROL_TOKEN", "RAFTALLY_HUP"];
 
-/**
- * Returns warnings for unknown RAFTALLY_ variables, which are probably typos. Ignores the service variables that
- * Kubernetes sets.
- */
+/** Warns of unknown RAFTALLY_ variables, except the service variables that Kubernetes sets. */
 export function strayVariables(environment: Environment): readonly string[] {
   const known = [...OPTIONS.flatMap((option) => option.env ?? []), ...FROM_LAUNCHER];
   const strays: string[] = [];

@@ -1,14 +1,11 @@
 /** `raftally skip-entry`: gets a stopped node past a log entry that it cannot apply. */
 
 import { printExact } from "../client/index.ts";
+import { EXIT, type ParsedBy, printable, type Terminal, UsageError, wrap } from "../command/index.ts";
 import { skipEntry as skipInDirectory } from "../node/index.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT, UsageError } from "./command.ts";
 import type { SKIP_ENTRY_OPTIONS } from "./commands/lazy-options.ts";
 import { describeLoss } from "./failing-entry.ts";
-import { printable, wrap } from "./output.ts";
 import { preservingOwner, requireDataOption } from "./stopped-node.ts";
-import type { Terminal } from "./terminal.ts";
 
 export async function skipEntry(
   parsed: ParsedBy<typeof SKIP_ENTRY_OPTIONS>,

@@ -1,94 +1,23 @@
 /** `raftally status`: shows every node of a cluster in one table. */
 
+import { type Json, type NodeView, printExact, RaftallyClient, RaftallyError } from "../client/index.ts";
 import {
-  type Json,
-  type NodeView,
-  printExact,
-  RaftallyClient,
-  RaftallyError,
-  Refused,
-} from "../client/index.ts";
-import { locateNodes, type Reply, type Target } from "../doctor/index.ts";
-import type { Parsed } from "./command.ts";
-import { EXIT } from "./command.ts";
-import { accessAdvice } from "./credentials.ts";
-import { withLocalNodes } from "./local/here.ts";
-import { formatCatchUp, formatChangeWithAdvice } from "./membership.ts";
-import { type ClientValues, DEFAULT_DATA } from "./options.ts";
-import { type Column, printExplanation, silenceAdvice, table } from "./output.ts";
-import { cancellingPendingConnections } from "./pending-connections.ts";
-import { omitUndefined } from "./request.ts";
-import type { Terminal } from "./terminal.ts";
-
-/** The status of one node, or the reason why it is not available. */
-export type SurveyedNode =
-  | {
-      readonly url: string;
-      readonly view: NodeView;
-      /** Whether the status came through another node, which responded at `url`. */
-      readonly relayed: boolean;
-    }
-  | {
-      readonly url: string;
-      readonly view: undefined;
-      readonly reason: string;
-      /** Set if the node responded but refused the request. */
-      readonly refusal: Refused | undefined;
-    };
-
-/** Requests the status from the nodes at `urls`, and from all peers that they report. */
-export async function survey(
-  urls: readonly string[],
-  timeoutMs: number,
-  token: string | undefined,
-): Promise<readonly SurveyedNode[]> {
-  const found = await cancellingPendingConnections(() =>
-    locateNodes<NodeView>(urls, {
-      timeoutMs,
-      graceMs: 0,
-      query: (target, ms, signal) => queryNode(target, { timeoutMs: ms, signal, token }),
-      identify: ({ id, clusterId, apiUrl = "", peers }) => ({
-        id,
-        clusterId,
-        incarnation: undefined,
-        members: [{ id, api: apiUrl }, ...peers],
-      }),
-    }),
-  );
-  return found.map((node): SurveyedNode => {
-    const { url } = node;
-    if (!("reason" in node)) return { url, view: node.status, relayed: node.relayed === true };
-    const refusal = node.cause instanceof Refused ? node.cause : undefined;
-    return { url, view: undefined, reason: node.reason, refusal };
-  });
-}
-
-async function queryNode(
-  { url, node }: Target,
-  {
-    timeoutMs,
-    signal,
-    token,
-  }: { readonly timeoutMs: number; readonly signal: AbortSignal; readonly token: string | undefined },
-): Promise<Reply<NodeView>> {
-  try {
-    // Make exactly one attempt with the full timeout: the backoff is longer than the timeout, so there is no retry.
-    const once = { attemptTimeoutMs: timeoutMs, backoffMsMin: 2 * timeoutMs, backoffMsMax: 2 * timeoutMs };
-    const client = new RaftallyClient({
-      urls: [url],
-      timeoutMs,
-      discoverMs: 0,
-      ...once,
-      ...omitUndefined({ token }),
-    });
-    return { status: await client.status({ signal, ...omitUndefined({ node }) }) };
-  } catch (error) {
-    if (!(error instanceof RaftallyError)) throw error;
-    const reason =
-      error instanceof Refused ? error.message : (error.attempts.at(-1)?.result ?? error.message);
-    return { status: undefined, reason, cause: error };
-  }
-}
+  accessAdvice,
+  type ClientValues,
+  type Column,
+  DEFAULT_DATA,
+  EXIT,
+  formatCatchUp,
+  formatChangeWithAdvice,
+  omitUndefined,
+  type Parsed,
+  printExplanation,
+  silenceAdvice,
+  type Terminal,
+  table,
+  withLocalNodes,
+} from "../command/index.ts";
+import { type SurveyedNode, survey } from "../survey/index.ts";
 
 export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {
   const { url, timeout, json, data = DEFAULT_DATA, token } = parsed.values;
@@ -115,9 +44,7 @@ export async function status(parsed: Parsed<ClientValues>, terminal: Terminal): 
   return hasLeader ? EXIT.done : EXIT.failed;
 }
 
-/**
- * Describes the membership change in progress, as the leader sees it. Without a leader, any running node is queried.
- */
+/** Queries the leader, or any running node if there is no leader. */
 async function describeChanges(
   views: readonly NodeView[],
   timeoutMs: number,

@@ -2,8 +2,7 @@
 
 import { existsSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { type Parsed, UsageError } from "./command.ts";
-import { StartRefusal } from "./output.ts";
+import { type Parsed, StartRefusal, UsageError } from "../command/index.ts";
 
 /** The names of errors whose message is written for the operator, and is printed without a stack trace. */
 const OPERATOR_ERRORS: ReadonlySet<string> = new Set([
@@ -16,7 +15,6 @@ const OPERATOR_ERRORS: ReadonlySet<string> = new Set([
   "StorageFailure",
 ]);
 
-/** Awaits `work`, and converts an error that is listed in `OPERATOR_ERRORS` to a StartRefusal. */
 async function explained<T>(work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -41,9 +39,7 @@ export async function preservingOwner<T>(directory: string, work: () => Promise<
   }
 }
 
-/**
- * Lists the files that root owns in another user's data directory. The list is empty unless this process runs as root.
- */
+/** Empty unless this process runs as root in another user's data directory. */
 function listRootOwned(directory: string): readonly string[] {
   const isOwn =
     process.getuid?.() !== 0 ||
@@ -55,9 +51,7 @@ function listRootOwned(directory: string): readonly string[] {
     .filter((path) => lstatSync(path, { throwIfNoEntry: false })?.uid === 0);
 }
 
-/**
- * Requires an explicit --data, so that a forgotten flag cannot cause an irreversible change to the default directory.
- */
+/** A forgotten --data must not cause an irreversible change to the default directory. */
 export function requireDataOption(parsed: Parsed<{ readonly data: string }>, command: string): string {
   if (parsed.source("data") !== "default") return parsed.values.data;
   throw new UsageError("--data (or RAFTALLY_DATA) is required: specify the node's data directory", command);

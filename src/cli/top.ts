@@ -3,13 +3,22 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { countOf, PAGE_MAX } from "../base/index.ts";
 import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT } from "./command.ts";
+import {
+  type Column,
+  createClient,
+  displayKey,
+  EXIT,
+  explain,
+  explainingErrors,
+  omitUndefined,
+  type ParsedBy,
+  printable,
+  type Screen,
+  StopCondition,
+  type Terminal,
+  table,
+} from "../command/index.ts";
 import type { TOP_OPTIONS } from "./commands/lazy-options.ts";
-import { type Column, displayKey, explain, printable, table } from "./output.ts";
-import { createClient, explainingErrors, omitUndefined } from "./request.ts";
-import { StopCondition } from "./signals.ts";
-import type { Screen, Terminal } from "./terminal.ts";
 
 /** One sample: the largest counters, and the sum and number of all counters. */
 interface TopCounters {
@@ -40,9 +49,7 @@ export async function top(parsed: ParsedBy<typeof TOP_OPTIONS>, terminal: Termin
   });
 }
 
-/**
- * Redraws the screen until the command is stopped. If the cluster stops responding, shows the error and keeps polling.
- */
+/** If the cluster stops responding, shows the error and keeps polling. */
 async function refresh(
   parsed: ParsedBy<typeof TOP_OPTIONS>,
   client: RaftallyClient,

@@ -1,13 +1,19 @@
 /** `raftally watch`: prints a line for each change until it is stopped. */
 
 import { type Json, printExact, type WatchEvent } from "../client/index.ts";
-import type { ParsedBy } from "./command.ts";
-import { EXIT, UsageError } from "./command.ts";
+import {
+  createClient,
+  displayKey,
+  EXIT,
+  explainingErrors,
+  omitUndefined,
+  type ParsedBy,
+  printable,
+  StopCondition,
+  type Terminal,
+  UsageError,
+} from "../command/index.ts";
 import type { WATCH_OPTIONS } from "./commands/lazy-options.ts";
-import { displayKey, printable } from "./output.ts";
-import { createClient, explainingErrors, omitUndefined } from "./request.ts";
-import { StopCondition } from "./signals.ts";
-import type { Terminal } from "./terminal.ts";
 
 export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Terminal): Promise<number> {
   const [key] = parsed.positionals;

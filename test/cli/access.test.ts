@@ -51,9 +51,7 @@ describe("raftally token create", () => {
     expect(await raftally([...line.split(" "), node.url])).toEqual({
       exitCode: 0,
       out: "raftally_abc",
-      error:
-        "(shop may count stock:*; the token is not shown again)\n" +
-        "(everything is allowed without a token, until raftally access require)",
+      error: expect.toBeMessage("token created", "shop", "count stock:*"),
     });
     expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ name: "shop", may, expires: "90d" });
   });
@@ -71,26 +69,32 @@ describe("raftally token create", () => {
     expect(JSON.parse(node.asked[0]?.body ?? "")).toEqual({ name: "shop", may });
   });
 
-  it.each([
-    [["--may", "count", "--prefix", ""], "--prefix must be key prefixes such as"],
-    [["--may", "count", "--prefix", "a b, c"], "--prefix must be key prefixes such as"],
-    [["--may", "count="], "--may must be read, increment, count, write or operate"],
-    [["--may", "operate=a:"], "--may must be read, increment, count, write or operate"],
-    [["--may", "operate", "--prefix", "a:"], "--prefix cannot limit operate"],
-    [["--may", "operate,count", "--prefix", "a:"], "--prefix cannot limit operate"],
-    [["--may", "counts"], "did you mean count?"],
-    [[], "--may is required"],
-  ])("refuses %j, which could allow more than was meant", async (words, sentence) => {
+  it.each(
+    [
+      ["--may", "count", "--prefix", ""],
+      ["--may", "count", "--prefix", "a b, c"],
+      ["--may", "count="],
+      ["--may", "operate=a:"],
+      ["--may", "operate", "--prefix", "a:"],
+      ["--may", "operate,count", "--prefix", "a:"],
+      ["--may", "counts"],
+      [],
+    ].map((words) => [words]),
+  )("refuses %j, which could allow more than was meant", async (words) => {
     const node = await fakeNode(made({ may: {} }));
     const ran = await raftally(["token", "create", "shop", ...words, "--url", node.url]);
-    expect([ran.exitCode, ran.error, node.asked]).toEqual([2, expect.stringContaining(sentence), []]);
+    expect([ran.exitCode, ran.error, node.asked]).toEqual([
+      2,
+      expect.toBeMessage(["token create shop", ...words].join(" ")),
+      [],
+    ]);
   });
 
   it("says what to do when the answer, and the token in it, were lost", async () => {
     const node = await fakeNode(hangUp, problem("TOKEN_EXISTS"));
     const ran = await raftally(["token", "create", "shop", "--may", "read", "--url", node.url]);
     expect([ran.exitCode, ran.out]).toEqual([3, ""]);
-    expect(ran.error).toContain("try: raftally token revoke shop, then the same command again");
+    expect(ran.error).toBeMessage("token create: outcome unknown", "raftally token revoke shop");
   });
 });
 
@@ -130,9 +134,9 @@ describe("raftally token list", () => {
       "shop  read, count a:* b:*  2026-12-01 10:20  never      2026-12-24 09:00".replace("*   ", "*  "),
       "till  read, count a:* b:*  2026-12-01 10:20  has ended",
       "",
-      "Access is required: without a token, nothing is allowed.",
+      expect.toBeMessage("access required"),
     ]);
-    expect(ran.error).toBe("(n3 did not respond, so the times of last use may be out of date)");
+    expect(ran.error).toBeMessage("token list: silent member", "n3");
   });
 });
 
@@ -144,11 +148,12 @@ describe("raftally token revoke, access require and access open", () => {
     const { url, asked } = await fakeNode(set);
     const run = async (line: string): Promise<string> =>
       (await raftally([...line.split(" "), "--url", url])).out;
-    expect(await run("access require")).toBe("Access is required: without a token, nothing is allowed.");
-    expect(await run("access require --anyone-may count --prefix views:")).toBe(
-      "Access is required: without a token, clients may only count views:*.",
+    expect(await run("access require")).toBeMessage("access required");
+    expect(await run("access require --anyone-may count --prefix views:")).toBeMessage(
+      "access required, with exceptions",
+      "count views:*",
     );
-    expect(await run("access open")).toMatch(/^Access is open: everything is allowed/);
+    expect(await run("access open")).toBeMessage("access open");
     expect(asked.map(({ body }) => body)).toEqual([
       '{"anyone":{}}',
       '{"anyone":{"count":["views:"]}}',
@@ -209,10 +214,7 @@ describe("a command asks", () => {
     expect(authorizations(node)).toEqual([OPERATOR, OPERATOR]);
     expect((await raftally(["token", "operator"], ofNode)).out).toBe(shown.out);
     const none = await raftally(["token", "revoke", "shop", "--data", folder()]);
-    expect([none.exitCode, none.error]).toEqual([
-      2,
-      expect.stringContaining("does not contain a local cluster: specify --url"),
-    ]);
+    expect([none.exitCode, none.error]).toEqual([2, expect.toBeMessage("no local cluster in --data")]);
   });
 
   it("without a secret that is of no use, and says so when a token is required", async () => {
@@ -220,18 +222,13 @@ describe("a command asks", () => {
     const line = ["incr", "k", "--url", node.url];
     const tried = async (environment: Record<string, string>, ...more: readonly string[]): Promise<string> =>
       (await raftally([...line, ...more], environment)).error.split("try: ")[1] ?? "";
-    expect(await tried({})).toMatch(
-      /^--token \(or RAFTALLY_TOKEN\) with a token of this cluster, or --secret-file/,
+    expect(await tried({})).toBeMessage("advice without credentials", "--token", "--secret-file");
+    expect(await tried({ RAFTALLY_SECRET: "short" })).toBeMessage("advice for a short secret", 16);
+    expect(await tried({ RAFTALLY_SECRET: SECRET })).toBeMessage(
+      "advice for a wrong secret",
+      "RAFTALLY_SECRET",
     );
-    expect(await tried({ RAFTALLY_SECRET: "short" })).toContain(
-      "the secret must have at least 16 characters",
-    );
-    expect(await tried({ RAFTALLY_SECRET: SECRET })).toContain(
-      "the secret from RAFTALLY_SECRET does not match it",
-    );
-    expect(await tried({ RAFTALLY_TOKEN: "t" })).toContain(
-      "a different token from the one in RAFTALLY_TOKEN (see raftally token create",
-    );
+    expect(await tried({ RAFTALLY_TOKEN: "t" })).toBeMessage("advice for a wrong token", "RAFTALLY_TOKEN");
     expect(authorizations(node)).toEqual([undefined, undefined, OPERATOR, "Bearer t"]);
     const typed = await raftally([...line, "--secret", "short"]);
     expect([typed.exitCode, typed.error]).toEqual([2, expect.stringContaining("raftally incr --help")]);
@@ -289,7 +286,7 @@ describe("operate with a prefix", () => {
     ]);
     expect([ran.exitCode, ran.error, node.asked]).toEqual([
       2,
-      expect.stringContaining("cannot limit operate"),
+      expect.toBeMessage("access require: operate with a prefix", "--prefix", "operate"),
       [],
     ]);
   });

@@ -41,17 +41,21 @@ describe("raftally set", () => {
     const node = await fakeNode(problem("REVISION_MISMATCH", { detail: "it is at revision 14" }));
     const ran = await raftally(["set", "k", "1", "--if-revision", "12", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain('refused to set "k" to 1; nothing has changed (REVISION_MISMATCH)');
-    expect(ran.error).toContain("try: raftally get KEY --json shows the current value and revision");
+    expect(ran.error).toBeMessage(
+      "set: other revision",
+      'set "k" to 1',
+      "REVISION_MISMATCH",
+      "it is at revision 14",
+    );
   });
 
   it("refuses what is no value, and two conditions, before anything is sent", async () => {
     const node = await fakeNode(json(200, ROW));
     const wrong = await raftally(["set", "k", "many", "--url", node.url]);
     expect(wrong.exitCode).toBe(2);
-    expect(wrong.error).toContain("VALUE must be a whole number from");
+    expect(wrong.error).toBeMessage("set: no number", "VALUE", "many");
     const both = await raftally(["set", "k", "1", "--if-absent", "--if-exists", "--url", node.url]);
-    expect(both.error).toContain("specify only one of --if-revision, --if-absent and --if-exists");
+    expect(both.error).toBeMessage("set: two conditions", "--if-absent", "--if-exists");
     expect(node.asked).toEqual([]);
   });
 });
@@ -84,7 +88,7 @@ describe("raftally delete", () => {
     const node = await fakeNode(hangUp);
     const ran = await raftally(["delete", "k", "--url", node.url, "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(3);
-    expect(ran.error).toContain("the same command again with --idempotency-key");
+    expect(ran.error).toBeMessage("delete: outcome unknown", /(?<=why: ).*/, /--idempotency-key [^,]+/);
   });
 });
 
@@ -123,7 +127,7 @@ describe("the period options", () => {
   it("are mentioned if the counter does not exist", async () => {
     const node = await fakeNode(problem("COUNTER_NOT_FOUND"));
     const ran = await raftally(["get", "k", "--per", "week", "--url", node.url]);
-    expect(ran.error).toContain('There is no counter "k" for that week.');
+    expect(ran.error).toBeMessage("get: no counter in the period", '"k"', "week");
   });
 
   it.each([
@@ -145,7 +149,7 @@ describe("raftally incr --on-limit saturate", () => {
     const line = "incr k --by 5 --max 10 --on-limit saturate";
     const ran = await raftally([...line.split(" "), "--url", node.url]);
     expect(node.asked[0]?.body).toBe('{"by":5,"max":10,"onLimit":"saturate"}');
-    expect(ran.error).toBe("(only 2 of 5 could be added)");
+    expect(ran.error).toBeMessage("incr: saturated", 2, 5);
   });
 });
 
@@ -200,7 +204,7 @@ describe("raftally sum", () => {
       ["v:b", "0", "1"],
       ["(all)", huge, "1,200"],
     ]);
-    expect(ran.error).toContain("some groups are not shown");
+    expect(ran.error).toBeMessage("sum: more groups");
   });
 
   it("prints JSON without losing a digit", async () => {
@@ -242,10 +246,7 @@ describe("raftally watch", () => {
     );
     const ran = await raftally(["watch", "--prefix", "a", "--after", "4", "--limit", "2", "--url", node.url]);
     expect(ran.out).toBe("5 a\\u{9}b\n9 a\\u{9}b");
-    expect(ran.error).toContain(
-      `(lost the connection to ${node.url}: the node closed the stream; continuing on another node)`,
-    );
-    expect(ran.error).toContain("(changes may have been missed: too old)");
+    expect(ran.error).toBeMessage("watch: reconnected", node.url, "too old");
     expect(node.asked.map(({ headers }) => headers["last-event-id"])).toEqual(["4", "5"]);
   });
 
@@ -282,7 +283,7 @@ describe("raftally watch", () => {
     expect(await raftally([...line, "--limit", "2"])).toEqual({
       exitCode: 1,
       out: "12\n5",
-      error: "(timed out after 1 of 2 changes)",
+      error: expect.toBeMessage("watch: timed out", 1, 2),
     });
     const nobody = await raftally(["watch", "k", "--url", await deadUrl(), "--timeout", "300ms"]);
     expect(nobody).toMatchObject({ exitCode: 1, error: expect.stringContaining("Could not watch") });

@@ -7,7 +7,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Cluster, type Ended } from "../../chaos/index.ts";
 import { clusterCommand } from "../../src/cli/commands/nodes.ts";
-import { planCluster, savePlan } from "../../src/cli/local/cluster-file.ts";
+import { savePlan } from "../../src/command/cluster-file.ts";
+import { planCluster } from "../../src/local/plan.ts";
 import { requires } from "../support/capability.ts";
 import { parseAs } from "./arguments.ts";
 import { run } from "./processes.ts";
@@ -75,8 +76,8 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     expect(said.text).toMatch(
       /Asked 3 nodes; n1, n2 and n3 of cluster "[^"]+" answered, and n\d leads term \d+\./,
     );
-    expect(said.text).toContain("the directory of n1, which is running");
-    expect(said.text).toContain("state.db was not read, because its node is running");
+    expect(said.text).toContain(`${data}, the directory of n1, which is running`);
+    expect(/state\.db [^;.]*/.exec(said.text)?.[0]).toBeMessage("doctor: state of a running node");
   });
 
   it("names the node that is down, and later the majority that is missing", async (context) => {
@@ -175,7 +176,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
   it("says when there is no directory, or no node in it", async () => {
     const none = await raftally(["doctor", "--data", join(directory, "none")]);
     expect(none.exitCode).toBe(2);
-    expect(none.error).toContain("There is no directory");
+    expect(none.error).toBeMessage("doctor: no directory", join(directory, "none"));
     const empty = mkdtempSync(join(directory, "empty-"));
     expect(await doctor("--data", empty)).toMatchObject({ exitCode: 1, codes: ["no-node"] });
   });
@@ -204,7 +205,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
       under: ["strace", "-f", "-qq", "-o", "/dev/null", ...slow],
     });
     expect(ran.exitCode).toBe(1);
-    expect(flat(ran.out)).toMatch(/is slow to sync: half of \d+ syncs took (?:[6-9]\d|\d{3,}) ms or more/);
+    expect(Number(/half of \d+ syncs took (\d+) ms/.exec(flat(ran.out))?.[1])).toBeGreaterThanOrEqual(60);
   });
 });
 

@@ -86,6 +86,9 @@ interface Report {
   readonly codes: readonly string[];
   readonly text: string;
   readonly sections: readonly string[];
+  /** The descriptions of the findings with this code. */
+  readonly what: (code: string) => string;
+  readonly todo: (code: string) => string;
 }
 
 function withoutFigures(text: string): string {
@@ -109,7 +112,13 @@ async function doctor(urls: readonly string[], ...options: readonly string[]): P
     expect(said.includes(withoutFigures(what.replaceAll(/\s+/g, " "))), what).toBe(true);
     expect(said.includes(withoutFigures(`do: ${todo}`)), todo).toBe(true);
   }
+  const field =
+    (name: "what" | "todo") =>
+    (code: string): string =>
+      findings.flatMap((finding) => (finding.code === code ? finding[name] : [])).join("\n");
   return {
+    what: field("what"),
+    todo: field("todo"),
     exitCode: ran.exitCode,
     codes: findings.map(({ code }) => code),
     sections: findings.map(({ section }) => section),
@@ -120,8 +129,8 @@ async function doctor(urls: readonly string[], ...options: readonly string[]): P
 const OPERATIONS = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8");
 const ENTRIES: readonly string[] = [...OPERATIONS.matchAll(/\[(.*?)\]\(/g)].map(([, title = ""]) => title);
 
-/** A fault, the cluster that has it, what is special about its configuration, and the sentence. */
-type Row = readonly [string, readonly Planned[], Extra, string];
+/** A fault, the cluster that has it, what is special about its configuration, and the name and values of the message. */
+type Row = readonly [string, readonly Planned[], Extra, string, ...string[]];
 
 describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   it("says that it has not compared the states if the token may not see their digests", async () => {
@@ -129,22 +138,19 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       await cluster(WELL.map((node) => ({ ...node, status: { digest: undefined } }))),
     );
     expect([report.exitCode, report.codes]).toEqual([0, []]);
-    expect(report.text).toContain("needs a token that may read every counter");
+    expect(report.text).toBeMessage("doctor: digests hidden");
   });
 
   it("says that nothing is wrong where nothing is, on loopback too", async () => {
     const report = await doctor((await cluster(WELL)).slice(0, 1));
     expect(report).toMatchObject({ exitCode: 0, codes: [] });
-    expect(report.text).toContain(
-      'Asked 3 nodes; n1, n2 and n3 of cluster "c" answered, and n1 leads term 4.',
-    );
-    expect(report.text).toContain("Nothing is wrong.");
+    expect(report.text).toBeMessage("doctor: healthy", "n1, n2 and n3", "term 4");
   });
 
   it("exits with 2 when nobody answers", async () => {
     const ran = await raftally(["doctor", "--url", await deadUrl(), "--timeout", "5s"]);
     expect(ran.exitCode).toBe(2);
-    expect(ran.error).toContain("does not answer");
+    expect(ran.error).toBeMessage("doctor: no answer");
   });
 
   const SENDING_A_SNAPSHOT = [
@@ -152,19 +158,16 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     { id: "n3", reachable: true, state: "snapshot" },
   ];
   const rows: readonly Row[] = [
-    [
-      "node-behind",
-      with_("n3", { status: { applied: 20, commit: 20 } }),
-      {},
-      "n3 is 30 entries behind the others. It is making no progress.",
-    ],
+    ["node-behind", with_("n3", { status: { applied: 20, commit: 20 } }), {}, "no progress", "n3", "30"],
     [
       "node-behind",
       with_("n3", { status: { applied: 20, commit: 20 } }).map((node) =>
         node.id === "n1" ? { ...node, status: { ...node.status, peers: SENDING_A_SNAPSHOT } } : node,
       ),
       {},
-      "n3 is 30 entries behind the others. It is loading a snapshot from the leader.",
+      "loading a snapshot",
+      "n3",
+      "30",
     ],
     [
       "cannot-catch-up",
@@ -173,7 +176,8 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
         readyz: "[-]catchup failed: this node cannot catch up: it needed 2 snapshots in a row\n",
       }),
       {},
-      "It cannot catch up: it needed 2 snapshots in a row",
+      "repeated snapshots",
+      "2 snapshots",
     ],
     [
       "cluster-time-ahead",
@@ -182,40 +186,44 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
         status: { ...node.status, clockAheadMs: node.id === "n1" ? 0 : -28_800_000 },
       })),
       {},
+      "two nodes",
       "8 h",
     ],
-    ["cluster-time-differs", with_("n2", { status: { clockAheadMs: -28_800_000 } }), {}, "8 h"],
+    ["cluster-time-differs", with_("n2", { status: { clockAheadMs: -28_800_000 } }), {}, "one node", "8 h"],
     [
       "clock-off",
       with_("n2", { headers: { date: new Date(Date.now() + 3_600_000).toUTCString() } }),
       {},
-      "The clock of n2 is 60 minutes ahead of that of this machine.",
+      "one node",
+      "n2",
+      "60 minutes",
     ],
-    [
-      "digest-differs",
-      with_("n2", { status: { digest: 78 } }),
-      {},
-      "At index 50 the nodes have different counters: n1 and n3 differ from n2.",
-    ],
+    ["digest-differs", with_("n2", { status: { digest: 78 } }), {}, "status", "50", "n1 and n3", "n2"],
     [
       "digest-differs",
       with_("n2", { picture: { digests: [{ index: 1024, digest: 5 }] } }).map((node) =>
         node.id === "n1" ? { ...node, picture: { digests: [{ index: 1024, digest: 6 }] } } : node,
       ),
       {},
-      "At index 1024 the nodes have different counters",
+      "checkpoint",
+      "1024",
     ],
     [
       "digest-differs",
-      with_("n3", { status: { alarm: "the digest of n3 differs from that of the majority" } }),
+      with_("n3", { status: { alarm: "digest 78, not 77" } }),
       {},
-      "n3 raises an alarm: the digest of n3 differs",
+      "alarm",
+      "n3",
+      "digest 78, not 77",
     ],
     [
       "disk-nearly-full",
       with_("n2", { metrics: "raftally_disk_free_bytes 5e8\nraftally_disk_size_bytes 2e10\n" }),
       {},
-      "The disk of n2 is nearly full: 477 MiB of 18.6 GiB are free.",
+      "one node",
+      "n2",
+      "477 MiB",
+      "18.6 GiB",
     ],
     [
       "disk-below-reserve",
@@ -224,7 +232,10 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
           "raftally_disk_free_bytes 8e9\nraftally_disk_size_bytes 2e10\nraftally_disk_reserve_bytes 9e9\nraftally_disk_level 1\n",
       }),
       {},
-      "The disk of n2 is below its reserve: 7.5 GiB of 18.6 GiB are free.",
+      "one node",
+      "n2",
+      "7.5 GiB",
+      "18.6 GiB",
     ],
     [
       "certificate-ends",
@@ -232,13 +243,18 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
         metrics: `raftally_certificate_expiry_timestamp_seconds ${Math.floor(Date.now() / 1_000) + 300_000}\n`,
       }),
       {},
-      "The certificate of n2 for https expires in 3 days.",
+      "soon",
+      "n2",
+      "3 days",
     ],
     [
       "slow-fsync",
       with_("n2", { picture: { fsync: { count: 40, p50: 61, p99: 210, max: 400 } } }),
       {},
-      "The disk of n2 is slow to sync: half of 40 syncs took 61 ms or more",
+      "one node",
+      "n2",
+      "40",
+      "61 ms",
     ],
     [
       "broken-link",
@@ -251,53 +267,51 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
         },
       }),
       {},
-      "n1 and n2 both answer here, but have no link to each other (n2 is expected at 127.0.0.1:4101).",
+      "one link",
+      "n1 and n2",
+      "127.0.0.1:4101",
     ],
     [
       "version-mix",
       with_("n2", { status: { version: "1.1.0" } }),
       {},
-      "The nodes run different versions: 1.0.0 on n1 and n3, 1.1.0 on n2.",
+      "two versions",
+      "1.0.0 on n1 and n3",
+      "1.1.0 on n2",
     ],
-    [
-      "upgrade-waits",
-      with_("n1", { status: { upgradeAwaits: ["n3"] } }),
-      {},
-      "The features of version 1.0.0 are not enabled yet: n3 is down or runs an older version.",
-    ],
+    ["upgrade-waits", with_("n1", { status: { upgradeAwaits: ["n3"] } }), {}, "one node", "1.0.0", "n3"],
     [
       "not-ready",
       with_("n3", { readyz: "[-]applied failed: 12,000 entries to go\nreadyz check failed\n" }),
       {},
-      "n3 is not ready to serve: applied failed: 12,000 entries to go.",
+      "failed check",
+      "n3",
+      "applied failed: 12,000 entries to go",
     ],
-    [
-      "short-window",
-      with_("n1", { status: { idempotencyWindowMs: 90_000 } }),
-      {},
-      "each is kept for only 90 s",
-    ],
+    ["short-window", with_("n1", { status: { idempotencyWindowMs: 90_000 } }), {}, "leader", "90 s"],
     [
       "not-in-cluster",
       with_("n3", { status: { state: "joining", clusterId: "" } }),
       { voters: ["n1", "n2", "n4"] },
-      "is not serving yet: it is joining.",
+      "joining",
+      "joining",
     ],
     [
       "not-in-cluster",
       with_("n3", { status: { state: "forming", configuration: {}, peers: [] } }),
       {},
-      "is not serving yet: it is starting. do: Wait, and run the doctor again: the node reads its log and counters first.",
+      "starting",
+      "starting",
     ],
   ];
 
   it(`says in a sentence what is wrong, of each of ${rows.length} faults`, async () => {
     // All at once, for each takes its time to look twice.
-    const judged = rows.map(async ([code, plan, configuration, sentence]) => {
+    const judged = rows.map(async ([code, plan, configuration, name, ...values]) => {
       const report = await doctor(await cluster(plan, configuration));
       expect(report.exitCode, code).toBe(1);
       expect(report.codes, code).toContain(code);
-      expect(report.text).toContain(sentence);
+      expect(`${report.what(code)}\n${report.todo(code)}`).toBeMessage(`${code}: ${name}`, ...values);
     });
     await Promise.all(judged);
   });
@@ -312,8 +326,10 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       { id: "n2", metrics: metrics({ shop: 400_000 }) },
       { id: "n3", metrics: metrics({ shop: 300_000 }) },
     ]);
-    expect((await doctor(urls)).text).toContain(
-      "the most keys came from the token shop (700,000) and clients without a token (500,000).",
+    expect((await doctor(urls)).what("short-window")).toBeMessage(
+      "short-window: tokens",
+      "shop (700,000)",
+      "500,000",
     );
   });
 
@@ -321,9 +337,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const status = { accessRequired: false, apiUrl: "http://10.0.0.1:4000" };
     const report = await doctor(await cluster(with_("n1", { status })));
     expect(report).toMatchObject({ exitCode: 0, codes: ["open-access"] });
-    expect(report.text).toContain(
-      "anyone who can reach http://10.0.0.1:4000 can read and change every counter",
-    );
+    expect(report.what("open-access")).toBeMessage("open-access", "http://10.0.0.1:4000");
     const closed = { ...status, accessRequired: true };
     expect((await doctor(await cluster(with_("n1", { status: closed })))).codes).toEqual([]);
   });
@@ -340,8 +354,11 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const urls = await cluster(with_("n3", { status: { applied: 20 }, later: { applied: 30 } }));
     const ran = await raftally(["doctor", "--url", urls.join(","), "--timeout", "5s"]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.out.replaceAll(/\s+/g, " ")).toContain(
-      "WARNING (n3): n3 is 20 entries behind the others. It is catching up, 10 entries in half a second.",
+    expect(ran.out.replaceAll(/\s+/g, " ")).toBeMessage(
+      "node-behind: catching up",
+      "WARNING (n3)",
+      "20 entries",
+      "10 entries",
     );
   });
 
@@ -349,16 +366,14 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const headers = { date: new Date(Date.now() - 90_000).toUTCString() };
     const report = await doctor(await cluster(WELL.map((node) => ({ ...node, headers }))));
     expect(report.codes).toEqual(["clock-off"]);
-    expect(report.text).toMatch(/The clock of this machine is (?:89|90|91) s ahead of those of all nodes\./);
+    expect(report.what("clock-off")).toBeMessage("clock-off: this machine", /(?:89|90|91) s/);
   });
 
   it("tells a node of another cluster among the URLs", async () => {
     const other = await cluster([{ id: "x1", status: { clusterId: "other" } }]);
     const report = await doctor([...(await cluster(WELL)), ...other]);
     expect(report.codes).toContain("wrong-cluster");
-    expect(report.text).toContain(
-      `The node at ${other[0]} (x1) belongs to cluster "other", but the other nodes belong to "c".`,
-    );
+    expect(report.what("wrong-cluster")).toBeMessage("wrong-cluster", `${other[0]} (x1)`, '"other"', '"c"');
     expect(report.text).toContain(
       'n1, n2 and n3 of cluster "c" answered, as did x1 of "other", and n1 leads term 4.',
     );
@@ -368,16 +383,14 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const other = await cluster([{ id: "x1", status: { clusterId: "other" } }]);
     const report = await doctor([...other, ...(await cluster(WELL))]);
     expect(report.codes).toContain("wrong-cluster");
-    expect(report.text).toContain("(x1) belongs to cluster");
+    expect(report.what("wrong-cluster")).toBeMessage("wrong-cluster", `${other[0]} (x1)`, '"other"', '"c"');
   });
 
   it("does not pass over a URL that was named, where nobody is", async () => {
     const nowhere = await deadUrl();
     const report = await doctor([nowhere, ...(await cluster(WELL))]);
     expect(report).toMatchObject({ exitCode: 1, codes: ["silent-url"] });
-    expect(report.text).toContain(
-      `${nowhere} was specified, but no node answers there: nothing listens there.`,
-    );
+    expect(report.what("silent-url")).toBeMessage("silent-url", nowhere);
   });
 
   it("says who is missing when there is no majority, and what not to do", async (context) => {
@@ -389,8 +402,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
     const report = await doctor(await cluster(plan));
     expect(report.codes.slice(0, 3)).toEqual(["no-quorum", "unreachable-peer", "unreachable-peer"]);
-    expect(report.text).toContain("There is no majority: 1 of 3 voters answer, and 2 are needed.");
-    expect(report.text).toContain("n2 (nothing listens there)");
+    expect(report.what("no-quorum")).toBeMessage("no-quorum", "1 of 3", 2);
     expect(report.text).toContain('see: docs/operations.md, "Lost majority"');
   });
 
@@ -404,7 +416,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   it("tells a node that is down from one that only cannot be reached from here", async () => {
     const down = await doctor(await cluster(with_("n3", { isDown: true })));
     expect(down.codes).toEqual(["unreachable-peer"]);
-    expect(down.text).toContain("n3 is down or cut off");
+    expect(down.what("unreachable-peer")).toBeMessage("unreachable-peer", "n3");
     const elsewhere = await cluster(
       with_("n3", { isDown: true }).map((node) =>
         node.id === "n2" ? { ...node, status: { peers: [{ id: "n3", reachable: true }] } } : node,
@@ -412,7 +424,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     );
     const report = await doctor(elsewhere);
     expect(report.codes).toEqual(["unreachable-from-here"]);
-    expect(report.text).toContain("n3 runs, because n2 reaches it, but it is unreachable from here");
+    expect(report.what("unreachable-from-here")).toBeMessage("unreachable-from-here", "n3", "n2");
   });
 
   it("notes a learner and an even number of voters, which are nothing wrong", async () => {
@@ -431,7 +443,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     const urls = await cluster(WELL, { members });
     const report = await doctor(urls);
     expect(report.codes).toContain("one-host");
-    expect(report.text).toContain("n1 and n2 run on one machine, 10.0.0.1");
+    expect(report.what("one-host")).toBeMessage("one-host", "n1 and n2", "10.0.0.1");
   });
 
   /** n3 is `roundTripMs` away from the others. With `backMs`, its own pings take that long instead. */
@@ -452,7 +464,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   ])("recommends timeouts for a round trip of %s ms", async (roundTripMs, options) => {
     const report = await doctor(await cluster(distant(300, roundTripMs)));
     expect(report.codes).toEqual(["short-timeout"]);
-    expect(report.text).toContain(`A round trip between n1 and n3 takes ${roundTripMs} ms`);
+    expect(report.what("short-timeout")).toBeMessage("short-timeout", "n1 and n3", `${roundTripMs} ms`);
     expect(report.text).toContain(options);
   });
 

@@ -20,7 +20,7 @@ it("warns about the holds and once IDs of exactly the exported counters", { time
   await client.increment("renewed");
 
   expect((await warnings("seats:")).split("\n")).toEqual([
-    expect.stringContaining("omits the holds of 2 counters (seats:a, ...)"),
+    expect.toBeMessage("export: holds omitted", "2 counters (seats:a, ...)"),
     expect.stringContaining("raftally backup"),
   ]);
   expect((await warnings("paid")).split("\n")).toEqual([
@@ -29,5 +29,8 @@ it("warns about the holds and once IDs of exactly the exported counters", { time
   ]);
   expect([await warnings("plain"), await warnings("renewed")]).toEqual(["", ""]);
   await client.increment("renewed", { once: "next", hold: "1h" });
-  expect(await warnings("renewed")).toContain("omits the holds of 1 counter (renewed)");
+  expect((await warnings("renewed")).split("\n")[0]).toBeMessage(
+    "export: holds omitted",
+    "1 counter (renewed)",
+  );
 });

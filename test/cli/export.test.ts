@@ -3,14 +3,14 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { runCommandLine } from "../../src/cli/index.ts";
 import {
   type ExportedCounter,
   FORMATS,
   type Format,
   formatFromExtension,
   formatLines,
-} from "../../src/cli/formats.ts";
-import { runCommandLine } from "../../src/cli/index.ts";
+} from "../../src/command/formats.ts";
 import { oldBackup } from "../store/backup-source.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { raftally } from "./terminal.ts";
@@ -100,13 +100,14 @@ describe("raftally export", () => {
     const target = join(directory.path, "counts.tsv");
     expect(await raftally(["export", target, "--from-backup", file])).toMatchObject({ exitCode: 0, out: "" });
     expect(readFileSync(target, "utf8")).toBe("key\tvalue\texpires\nhits\t39\t\nvisitors\t1\t\n");
-    expect((await raftally(["export", target, "--from-backup", file])).error).toContain(
-      "an export never overwrites a file",
+    expect((await raftally(["export", target, "--from-backup", file])).error).toBeMessage(
+      "export: file exists",
+      target,
     );
     const none = join(directory.path, "none.csv");
     expect(await raftally(["export", none, "--from-backup", target])).toMatchObject({
       exitCode: 1,
-      error: expect.stringContaining("The backup cannot be read."),
+      error: expect.toBeMessage("export: not a backup", target),
     });
     expect(existsSync(none)).toBe(false);
     expect(readdirSync(directory.path).filter((name) => name.endsWith(".part"))).toEqual([]);
@@ -147,7 +148,7 @@ describe("raftally export", () => {
     expect(await raftally(["export", "--from-backup", none])).toMatchObject(refused);
     expect(await raftally(["export", "--from-backup", directory.path])).toMatchObject({
       ...refused,
-      error: expect.stringContaining("is a directory; specify a backup file in it, such as the latest."),
+      error: expect.toBeMessage("export: backup is a directory", directory.path),
     });
   });
 

@@ -74,20 +74,23 @@ describe("a growing cluster", () => {
       expect((await raftally(["health", "--url", url(2)])).exitCode).toBe(1);
 
       const added = await raftally(["member", "add", url(2), "--url", url(1)]);
-      expect(added.out).toContain("n2 is a learner and has caught up.");
+      expect(added.out).toBeMessage("member add: done, one voter", "n2");
       expect(await roles(1)).toBe("n1 voter, n2 learner");
-      expect((await raftally(["member", "promote", "n2", "--url", url(1)])).out).toBe(
-        "n2 is now a voter.\n2 voters, none may fail.",
+      expect((await raftally(["member", "promote", "n2", "--url", url(1)])).out).toBeMessage(
+        "member promote: done",
+        "n2",
+        "2 voters",
       );
-      expect((await raftally(["member", "transfer", "n2", "--url", url(1)])).out).toBe(
-        "n2 is now the leader.",
+      expect((await raftally(["member", "transfer", "n2", "--url", url(1)])).out).toBeMessage(
+        "member transfer: done",
+        "n2",
       );
 
       const removed = await raftally(["member", "remove", "n1", "--url", url(2)]);
       expect(removed.out).toContain("n1 was removed.");
       const ended = await n1.ended;
       expect(ended.exitCode).toBe(2);
-      expect(ended.error).toMatch(/^raftally: n1 was removed from its cluster[^\n]*\n$/);
+      expect(ended.error).toBeMessage("removed node exits", "n1");
       expect((await raftally(["get", "k", "--url", url(2)])).out).toBe("5");
 
       // Neither its directory nor its id comes back.
@@ -115,8 +118,7 @@ describe("a growing cluster", () => {
       serve("n4", 4, "--join", `${peer(2)},${peer(3)}`);
       const { exitCode, out, error } = await replacing;
       expect(error).toMatch(/^waiting for n4 to join/);
-      expect(out).toContain("n4 has replaced n2, which can be switched off.");
-      expect(out).toContain("\n3 voters, 1 may fail.");
+      expect(out).toBeMessage("member replace: done", "n4", "n2", "3 voters, 1 may fail");
       expect(exitCode).toBe(0);
       expect(await roles(1)).toBe("n1 voter, n3 voter, n4 voter");
     },

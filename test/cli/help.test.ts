@@ -70,8 +70,11 @@ describe("help", () => {
 
   it("is pointed to by every refusal", async () => {
     const { error, exitCode } = await raftally(["incr", "--bye", "3"]);
-    expect(error).toBe(
-      "raftally: raftally incr has no option --bye; did you mean --by?\n  try: raftally incr --help",
+    expect(error).toBeMessage(
+      "unknown option, without a correction",
+      "--bye",
+      "--by",
+      "try: raftally incr --help",
     );
     expect(exitCode).toBe(2);
   });

@@ -20,7 +20,7 @@ describe("the commands for holds", () => {
   it("report what is held when a hold is repeated", async () => {
     const node = await fakeNode(json(200, UNCHANGED));
     const line = [..."incr k --by -2 --once a --hold 5m --url".split(" "), node.url];
-    expect((await raftally(line)).error).toContain("-1 is already held until 2030-01-01T00:00:00.000Z");
+    expect((await raftally(line)).error).toBeMessage("incr: hold repeated", "-1", "2030-01-01T00:00:00.000Z");
     expect(JSON.parse((await raftally([...line, "--json"])).out).hold.by).toBe(-1);
   });
 });

@@ -140,7 +140,7 @@ it("refuses to start with a certificate that does not fit its key", async () => 
   ]);
   expect([ended.exitCode, ended.error]).toEqual([
     2,
-    expect.stringContaining("does not match the first certificate"),
+    expect.toBeMessage("serve: key of another certificate", /\/[^\s:]+/, /\/[^\s:]+/),
   ]);
 });
 

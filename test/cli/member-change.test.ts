@@ -68,7 +68,7 @@ describe("a change of the membership", () => {
     const { change, said } = play(script);
     await change.apply(PROMOTE, votes);
     expect(script.changes).toBe(3);
-    expect(said).toEqual(["A membership change is in progress: n5 will vote."]);
+    expect(said).toEqual([expect.toBeMessage("change in progress", "n5")]);
   });
 
   it("tells how far the newcomer is that has to catch up first", async () => {
@@ -79,8 +79,8 @@ describe("a change of the membership", () => {
     );
     await change.apply(PROMOTE, votes);
     expect(said).toEqual([
-      "n4 is catching up, 20 %, about 4 s left",
-      "n4 is catching up, 62 %, about 4 s left",
+      expect.toBeMessage("catching up", "n4", "20 %", "4 s"),
+      expect.toBeMessage("catching up", "n4", "62 %", "4 s"),
     ]);
   });
 
@@ -109,7 +109,9 @@ describe("a change of the membership", () => {
     const script = new Script([[...VOTERS, member("n4")], down]);
     const { change } = play(script);
     await change.apply(PROMOTE, votes);
-    await expect(change.contact(() => script.members())).rejects.toThrow("The membership was changed");
+    await expect(change.contact(() => script.members())).rejects.toThrow(
+      expect.toBeMessage("changed, then failed"),
+    );
   });
 
   it("ends at a refusal for good", async () => {
@@ -137,16 +139,14 @@ describe("waiting for a newcomer", () => {
     const lagging = [behind, VOTERS, VOTERS, ...Array.from({ length: 20 }, () => leaderless)];
     await play(new Script([...lagging, learner({ match: 9 })])).change.waitForCatchUp("n4");
     await expect(play(new Script([behind, VOTERS])).change.waitForCatchUp("n4")).rejects.toThrow(
-      "n4 is no longer a member: it was removed while this command was waiting.",
+      expect.toBeMessage("removed while waiting", "n4"),
     );
   });
 
   it("lasts until it is a member, and says how to start it", async () => {
     const { change, said } = play(new Script([VOTERS, VOTERS, learner()]));
     expect((await change.waitForJoin("n4")).role).toBe("learner");
-    expect(said).toEqual([
-      "waiting for n4 to join: start it with raftally serve --id n4 --join and an empty directory",
-    ]);
+    expect(said).toEqual([expect.toBeMessage("waiting to join", "n4", "n4")]);
   });
 
   it("lasts until it has caught up, in the eyes of a leader", async () => {
@@ -155,7 +155,10 @@ describe("waiting for a newcomer", () => {
     const script = new Script([catching, new Unavailable("NO_LEADER", "no leader", []), electing, learner()]);
     const { change, said } = play(script);
     await change.waitForCatchUp("n4");
-    expect(said).toEqual(["n4 is catching up, 50 %", "waiting for a leader to report the progress of n4"]);
+    expect(said).toEqual([
+      expect.toBeMessage("catching up, without a time", "n4", "50 %"),
+      expect.toBeMessage("waiting for progress", "n4"),
+    ]);
   });
 
   it("ends when the time is over, and says that the newcomer goes on by itself", async () => {
@@ -163,8 +166,8 @@ describe("waiting for a newcomer", () => {
     await expect(play(new Script([catching]), 20).change.waitForCatchUp("n4")).rejects.toMatchObject({
       name: "CommandFailure",
       explanation: {
-        what: "n4 has not caught up within 0.02 s (--timeout).",
-        why: "it is a member and continues to catch up in the background (n4 is catching up, 50 %, about 60 s left)",
+        what: expect.toBeMessage("catch-up timed out", "n4", "0.02 s"),
+        why: expect.toBeMessage("catch-up continues", "n4", "50 %", "60 s"),
       },
     });
     await expect(play(new Script([VOTERS]), 20).change.waitForJoin("n4")).rejects.toMatchObject({

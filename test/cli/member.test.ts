@@ -59,7 +59,7 @@ describe.concurrent("raftally member list", () => {
   it("says how to find a cluster where none is", async () => {
     const ran = await raftally(["member", "list", "--url", await deadUrl(), "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain("Could not list the members; nothing has changed (UNREACHABLE).");
+    expect(ran.error).toBeMessage("member list: unreachable", "UNREACHABLE", /(?<=why: ).*/);
   });
 });
 
@@ -77,29 +77,27 @@ describe.concurrent("raftally member add", () => {
     expect(JSON.parse(asked.find(({ method }) => method === "POST")?.body ?? "")).toEqual(NEWCOMER);
     expect(ran).toEqual({
       exitCode: 0,
-      error: "n4 is a learner now\nn4 is catching up, 62 %, about 4 s left",
-      out:
-        "n4 is a learner and has caught up.\n" +
-        "To make it a voter, run raftally member promote n4.\n3 voters, 1 may fail.",
+      error: expect.toBeMessage("member add: progress", "62 %", "4 s"),
+      out: expect.toBeMessage("member add: done", "n4", "raftally member promote n4", "3 voters, 1 may fail"),
     });
   });
 
   it.each([
-    [{ state: "forming" }, "n4 is forming a new cluster and is waiting for its other members"],
-    [{ state: "running", clusterId: "other" }, 'n4 already belongs to the cluster "other"'],
-    [{ incarnation: "" }, "n4 has not reported its identity yet; try again in a moment"],
+    [{ state: "forming" }, "forming"],
+    [{ state: "running", clusterId: "other" }, "other cluster"],
+    [{ incarnation: "" }, "no identity"],
   ])("adds no node that says %o of itself", async (extra, why) => {
     const fresh = await fakeNode(nodeView(extra));
     const { url, asked } = await fakeNode(cluster([THREE]));
     const ran = await raftally(["member", "add", fresh.url, "--url", url]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain(`The node at ${fresh.url} cannot be added.\n  why: ${why}\n  try: start`);
+    expect(ran.error).toBeMessage(`member add: ${why}`, fresh.url, "n4");
     expect(asked.filter(({ method }) => method === "POST")).toEqual([]);
   });
 
   it("says so when the argument is no URL", async () => {
     const ran = await raftally(["member", "add", "n4", "--url", await deadUrl()]);
-    expect(ran.error).toContain("why: the address must be a URL such as http://127.0.0.1:4000");
+    expect(ran.error).toBeMessage("member add: no URL", "n4");
   });
 
   it("with --dry-run only says what it would mean", async () => {
@@ -121,10 +119,7 @@ describe.concurrent("raftally member remove", () => {
     const { url } = await fakeNode(cluster([THREE, THREE.slice(0, 2)], routes));
     const ran = await raftally(["member", "remove", "n3", "--url", url]);
     expect(ran.exitCode).toBe(0);
-    expect(ran.out).toContain(
-      "n3 was removed.\nIf the node is running, it stops automatically. Its ID and data directory cannot",
-    );
-    expect(ran.out).toContain("\n2 voters, none may fail.");
+    expect(ran.out).toBeMessage("member remove: done", "n3", "2 voters");
   });
 
   it("is refused with the reason and what to do, also as a plan", async () => {
@@ -139,12 +134,11 @@ describe.concurrent("raftally member remove", () => {
     const { url } = await fakeNode(cluster([THREE], routes));
     const ran = await raftally(["member", "remove", "n3", "--url", url]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain("The cluster refused to remove n3; nothing has changed (WOULD_LOSE_QUORUM).");
-    expect(ran.error).toContain(`why: ${detail}`);
+    expect(ran.error).toBeMessage("member remove: refused", "n3", "WOULD_LOSE_QUORUM", detail);
     const planned = await raftally(["member", "remove", "n3", "--dry-run", "--url", url]);
     expect(planned.exitCode).toBe(1);
-    expect(planned.out).toContain("3 voters, 1 may fail → 2 voters, none may fail");
-    expect(planned.error).toBe(`It would be refused now (WOULD_LOSE_QUORUM): ${detail}`);
+    expect(planned.out).toBeMessage("member remove: plan", "3 voters, 1 may fail", "2 voters");
+    expect(planned.error).toBeMessage("member remove: plan refused", "WOULD_LOSE_QUORUM", detail);
     const forPrograms = await raftally(["member", "remove", "n3", "--dry-run", "--json", "--url", url]);
     expect(JSON.parse(forPrograms.out)).toEqual(plan);
   });
@@ -176,11 +170,8 @@ describe.concurrent("raftally member replace", () => {
     const { url, asked } = await fakeNode(cluster([THREE, before, before, before, after], routes));
     const ran = await raftally(["member", "replace", "n3", "n4", "--url", url]);
     expect(asked.find(({ method }) => method === "POST")?.body).toBe('{"by":"n4"}');
-    expect(ran.error).toBe(
-      "waiting for n4 to join: start it with raftally serve --id n4 --join and an empty directory\n" +
-        "replacing n3 with n4",
-    );
-    expect(ran.out).toContain("n4 has replaced n3, which can be switched off.\n");
+    expect(ran.error).toBeMessage("member replace: progress", "n4", "n3");
+    expect(ran.out).toBeMessage("member replace: done", "n4", "n3", "3 voters, 1 may fail");
     expect(ran.exitCode).toBe(0);
   });
 
@@ -211,14 +202,17 @@ describe.concurrent("raftally member promote and transfer", () => {
   it("leave a voter as it is", async () => {
     const { url, asked } = await fakeNode(cluster([THREE]));
     const ran = await raftally(["member", "promote", "n3", "--url", url]);
-    expect(ran.out).toBe("n3 is already a voter.\n3 voters, 1 may fail.");
+    expect(ran.out).toBeMessage("member promote: already a voter", "n3");
     expect(asked.every(({ method }) => method === "GET")).toBe(true);
   });
 
   it("say who leads now", async () => {
     const leader = json(200, '{"leader":{"id":"n2","url":"http://10.0.0.2:4000"}}');
     const { url, asked } = await fakeNode(cluster([THREE], { "POST /v1/cluster/transfer": leader }));
-    expect((await raftally(["member", "transfer", "n2", "--url", url])).out).toBe("n2 is now the leader.");
+    expect((await raftally(["member", "transfer", "n2", "--url", url])).out).toBeMessage(
+      "member transfer: done",
+      "n2",
+    );
     expect(asked[0]?.body).toBe('{"to":"n2"}');
   });
 });

@@ -4,12 +4,12 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { editDistance, suggest } from "../../src/base/suggest.ts";
-import type { Parsed } from "../../src/cli/command.ts";
 import { serveCommand } from "../../src/cli/commands/nodes.ts";
 import { COMMANDS, OPTIONS, parseCommandLine, UsageError } from "../../src/cli/index.ts";
-import { SHARED } from "../../src/cli/options.ts";
 import { suggestedLine } from "../../src/cli/parse.ts";
 import { emptyVariables, strayVariables } from "../../src/cli/run.ts";
+import type { Parsed } from "../../src/command/command.ts";
+import { SHARED } from "../../src/command/options.ts";
 import { parseAs } from "./arguments.ts";
 
 function run(line: string, environment: Record<string, string> = {}): Parsed {
@@ -123,103 +123,69 @@ describe("what a command line may look like", () => {
 });
 
 describe("what is refused", () => {
-  const cases: readonly (readonly [string, string])[] = [
-    ["clutser", "unknown command clutser; did you mean cluster?"],
-    ["xyzzy", "unknown command xyzzy"],
-    ["--nodes 3", "the first argument must be a command, but it is --nodes"],
-    ["cluster --noeds 3", "raftally cluster has no option --noeds; did you mean --nodes?"],
-    ["cluster --qqqq", "raftally cluster has no option --qqqq"],
-    ["cluster --members n1", "raftally cluster has no option --members; it belongs to raftally serve"],
-    ["cluster --nodes 3 --nodes 5", "--nodes was specified twice"],
-    ["cluster --nodes", "--nodes needs a value: --nodes N"],
-    ["cluster --data --port 1", "--data needs a value: --data DIR"],
-    ["cluster --nodes 0", '--nodes must be a whole number from 1 to 9; it is "0"'],
-    ["cluster --nodes 3.0", '--nodes must be a whole number from 1 to 9; it is "3.0"'],
-    ["cluster --port 65536", '--port must be a whole number from 1 to 65400; it is "65536"'],
-    ["cluster now", 'the N of raftally cluster must be a whole number from 1 to 9; it is "now"'],
-    ["cluster 3 5", 'unexpected argument "5": raftally cluster takes one N'],
-    ["backup a b", 'unexpected argument "b": raftally backup takes one FILE'],
-    ["serve now", 'unexpected argument "now": raftally serve takes no arguments'],
-    ["incr", "raftally incr needs a KEY"],
-    [
-      "incr k 1.5",
-      "the N of raftally incr must be a whole number from -9223372036854775808 to 9223372036854775807; " +
-        'it is "1.5"',
-    ],
-    ["incr k 5 --by 3", 'unexpected argument "5": raftally incr takes one KEY and one N'],
-    [
-      "incr k --by 9223372036854775808",
-      '--by must be a whole number from -9223372036854775808 to 9223372036854775807; it is "9223372036854775808"',
-    ],
-    ["member ad http://h:1", "unknown command member ad; did you mean member add?"],
-    [
-      "member --json",
-      "raftally member needs one of these commands: list, add, promote, remove, replace, transfer",
-    ],
-    ["member promote", "raftally member promote needs an ID"],
-    ["member replace n1", "raftally member replace needs a NEW"],
-    ["member replace a b c", 'unexpected argument "c": raftally member replace takes one OLD and one NEW'],
-    ["member transfer a b", 'unexpected argument "b": raftally member transfer takes one ID'],
-    ["member list --by 3", "raftally member list has no option --by; it belongs to raftally incr"],
-    [
-      "serve --join n1",
-      '--join must be host:port, separated by commas, such as 10.0.0.1:4100,10.0.0.2:4100; it is "n1"',
-    ],
-    [
-      "serve --discover peers:4100",
-      "--discover must be dns:NAME:PORT, where NAME is looked up in DNS, such as dns:raftally-peers:4100; " +
-        'it is "peers:4100"',
-    ],
-    [
-      "serve --join-as leader",
-      '--join-as must be wait or learner or voter; it is "leader"; did you mean learner?',
-    ],
-    ["incr k --json=maybe", '--json must be true or false; it is "maybe"'],
-    ["get k --consistency eventual", '--consistency must be linearizable or stale; it is "eventual"'],
-    [
-      "get k --timeout 5",
-      '--timeout must be a duration such as 250ms or 5s, from 10ms to 24h; it is "5"; did you mean 5s?',
-    ],
-    [
-      "get k --url localhost",
-      "--url must be URLs separated by commas, such as http://127.0.0.1:4000,http://127.0.0.1:4001; " +
-        'it is "localhost"; did you mean http://localhost:4000?',
-    ],
-    [
-      "serve --id N1",
-      '--id must be 1 to 32 characters from a-z, 0-9 and - (not first or last); it is "N1"; did you mean n1?',
-    ],
-    [
-      "serve --listen 4000",
-      '--listen must be host:port with a port from 1 to 65535, such as 127.0.0.1:4000 or [::1]:4000; it is "4000"; ' +
-        "did you mean 127.0.0.1:4000?",
-    ],
-    [
-      "serve --cluster-id a/b",
-      '--cluster-id must be 1 to 64 letters, digits or . _ -, starting and ending with a letter or digit; it is "a/b"',
-    ],
+  const cases: readonly string[] = [
+    "clutser",
+    "xyzzy",
+    "--nodes 3",
+    "cluster --noeds 3",
+    "cluster --qqqq",
+    "cluster --members n1",
+    "cluster --nodes 3 --nodes 5",
+    "cluster --nodes",
+    "cluster --data --port 1",
+    "cluster --nodes 0",
+    "cluster --nodes 3.0",
+    "cluster --port 65536",
+    "cluster now",
+    "cluster 3 5",
+    "backup a b",
+    "serve now",
+    "incr",
+    "incr k 1.5",
+    "incr k 5 --by 3",
+    "incr k --by 9223372036854775808",
+    "member ad http://h:1",
+    "member --json",
+    "member promote",
+    "member replace n1",
+    "member replace a b c",
+    "member transfer a b",
+    "member list --by 3",
+    "serve --join n1",
+    "serve --discover peers:4100",
+    "serve --join-as leader",
+    "incr k --json=maybe",
+    "get k --consistency eventual",
+    "get k --timeout 5",
+    "get k --url localhost",
+    "serve --id N1",
+    "serve --listen 4000",
+    "serve --cluster-id a/b",
   ];
 
-  it.each(cases)("says of `%s`: %s", (line, sentence) => {
-    expect(refusal(line)).toBe(sentence);
+  it.each(cases)("says what is wrong with `%s`", (line) => {
+    expect(refusal(line)).toBeMessage(`usage: ${line}`);
   });
 
   it("names the variable when the environment is wrong", () => {
-    expect(refusal("cluster", { RAFTALLY_NODES: "x" })).toBe(
-      'RAFTALLY_NODES must be a whole number from 1 to 9; it is "x"',
+    expect(refusal("cluster", { RAFTALLY_NODES: "x" })).toBeMessage(
+      "invalid number",
+      "RAFTALLY_NODES",
+      9,
+      '"x"',
     );
   });
 
   it.each([
-    ["n1", 'a list such as n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=… (member 1 is "n1")'],
-    ["n1=h:1@http://h:1,N2=h:2@http://h:2", "a list whose ids are 1 to 32 characters from a-z"],
-    ["n1=h@http://h:1", "a list whose peer addresses are host:port"],
-    ["n1=h:1@h", 'each @ is followed by a URL such as http://127.0.0.1:4000 (member 1 is "n1=h:1@h")'],
-    ["n1=h:1@http://h:2,n1=h:3@http://h:4", "without duplicates (id n1 occurs twice)"],
-    ["n1=h:1@http://h:2,n2=h:1@http://h:4", "without duplicates (peer address h:1 occurs twice)"],
-    ["n1=h:1@http://h:2,n2=h:3@http://h:2", "without duplicates (URL http://h:2 occurs twice)"],
-  ])("says what is wrong with the members %s", (list, sentence) => {
-    expect(refusal(`serve --members ${list}`)).toContain(sentence);
+    "n1",
+    "n1=h:1@http://h:1,N2=h:2@http://h:2",
+    "n1=h@http://h:1",
+    "n1=h:1@h",
+    "n1=h:1@http://h:2,n1=h:3@http://h:4",
+    "n1=h:1@http://h:2,n2=h:1@http://h:4",
+    "n1=h:1@http://h:2,n2=h:3@http://h:2",
+  ])("says what is wrong with the members %s", (list) => {
+    expect(refusal(`serve --members ${list}`)).toBeMessage(`usage: serve --members ${list}`);
   });
 });
 
@@ -286,6 +252,7 @@ describe("what users of other programs type", () => {
     ["list -o json", "list --json"],
     ["list --output=json", "list --json"],
     ["cluster -p 5400", "cluster --port 5400"],
+    ["serve --listen 4000", "serve --listen 127.0.0.1:4000"],
     ["serve --listen :4000", "serve --listen 0.0.0.0:4000"],
     ["serve --listen ::1:4000", "serve --listen [::1]:4000"],
     ["serve --allow-origin shop.example", "serve --allow-origin https://shop.example"],
@@ -336,8 +303,11 @@ describe("values as files and editors leave them", () => {
   });
 
   it("are shown with what cannot be seen, if it stands in the middle", () => {
-    expect(refusal("cluster", { RAFTALLY_PORT: "59\u200b00" })).toBe(
-      'RAFTALLY_PORT must be a whole number from 1 to 65400; it is "59<U+200B>00"',
+    expect(refusal("cluster", { RAFTALLY_PORT: "59\u200b00" })).toBeMessage(
+      "invalid number",
+      "RAFTALLY_PORT",
+      65400,
+      '"59<U+200B>00"',
     );
   });
 
@@ -377,8 +347,9 @@ describe("empty variables", () => {
 
   it("count as not set, and are told with what holds instead", () => {
     expect(run("get k", { RAFTALLY_URL: '""\r' }).values["url"]).toEqual(["http://127.0.0.1:4000"]);
-    expect(said("get k", { RAFTALLY_URL: "", RAFTALLY_TOKEN: " ", RAFTALLY_TIMEOUT: "1s" })).toBe(
-      "empty variables are treated as unset: RAFTALLY_URL (--url is http://127.0.0.1:4000), RAFTALLY_TOKEN",
+    expect(said("get k", { RAFTALLY_URL: "", RAFTALLY_TOKEN: " ", RAFTALLY_TIMEOUT: "1s" })).toBeMessage(
+      "empty variables",
+      "RAFTALLY_URL (--url is http://127.0.0.1:4000), RAFTALLY_TOKEN",
     );
   });
 
@@ -390,7 +361,7 @@ describe("empty variables", () => {
 describe("stray variables", () => {
   it("are reported with what was probably meant", () => {
     expect(strayVariables({ RAFTALLY_ADVERTIZE: "x", PATH: "y", RAFTALLY_ID: "n1" })).toEqual([
-      "unknown variable RAFTALLY_ADVERTIZE is ignored; did you mean RAFTALLY_ADVERTISE?",
+      expect.toBeMessage("unknown variable", "RAFTALLY_ADVERTIZE", "RAFTALLY_ADVERTISE"),
     ]);
   });
 

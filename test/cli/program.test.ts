@@ -65,7 +65,7 @@ describe("the executable", () => {
     const args = ["--id", "n1", "--cluster-id", "c", "--new-cluster", "--data", data, ...listen];
     const ended = await run(["serve", ...args], { node });
     expect(ended).toMatchObject({ exitCode: 2 });
-    expect(ended.error).toMatch(/^raftally: a node needs Linux with glibc 2\.34 or newer [^\n]*\n$/);
+    expect(ended.error).toBeMessage("serve: unsupported system", "2.34", /(?<=cannot run).*(?=\. Use)/);
   });
 
   it("prints its version", async () => {
@@ -82,7 +82,7 @@ describe("the executable", () => {
       exitCode: 2,
       signal: undefined,
       out: "",
-      error: "raftally: unknown command clutser; did you mean cluster?\n  try: raftally cluster\n",
+      error: expect.toBeMessage("unknown command", "clutser", "try: raftally cluster"),
     });
   });
 
@@ -110,23 +110,21 @@ describe("a refusal to start", () => {
   }
 
   it("comes from a node without a name", async () => {
-    expect(await refused(["serve"])).toBe(
-      "raftally: --id (or RAFTALLY_ID) is required: specify the ID of this node\n  try: raftally serve --help\n",
-    );
+    expect(await refused(["serve"])).toBeMessage("serve: no ID", "--id");
   });
 
   it("comes from a node on an open network without a secret", async () => {
     const line = "serve --id n1 --cluster-id c --listen-peer 0.0.0.0:4100 --members n1=h:1@http://h:2";
-    expect(await refused(line.split(" "))).toContain("so the nodes need a secret");
+    expect(await refused(line.split(" "))).toBeMessage("serve: no secret", "0.0.0.0:4100");
   });
 
   it("comes from a cluster whose data directory cannot be made", async () => {
     const file = join(directory, "file");
     writeFileSync(file, "");
     const port = await freePortRange(3);
-    expect(await refused(["cluster", "--port", String(port), "--data", join(file, "below")])).toBe(
-      `raftally: the data directory ${join(file, "below")} cannot be written: ` +
-        "a part of the path is a file, not a directory.\n",
+    expect(await refused(["cluster", "--port", String(port), "--data", join(file, "below")])).toBeMessage(
+      "cluster: unwritable directory",
+      join(file, "below"),
     );
   });
 
@@ -136,9 +134,9 @@ describe("a refusal to start", () => {
     await new Promise<void>((resolve) => server.listen(port + 101, "127.0.0.1", resolve));
     try {
       const data = join(directory, "busy");
-      expect(await refused(["cluster", "--port", String(port), "--data", data])).toBe(
-        `raftally: port ${port + 101} of 127.0.0.1 is in use by another program: ` +
-          "stop that program, or choose another --port (raftally status shows whether a cluster is already running).\n",
+      expect(await refused(["cluster", "--port", String(port), "--data", data])).toBeMessage(
+        "cluster: port in use",
+        port + 101,
       );
     } finally {
       server.close();
@@ -147,8 +145,6 @@ describe("a refusal to start", () => {
 
   it("comes from a cluster that was made by a newer version", async () => {
     writeFileSync(join(directory, "cluster.json"), '{"format":99}');
-    expect(await refused(["cluster", "--data", directory])).toContain(
-      "it was written by a newer version of raftally",
-    );
+    expect(await refused(["cluster", "--data", directory])).toBeMessage("cluster: newer format", 99);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { parseCommandLine } from "../../src/cli/index.ts";
-import { formatRate, rate } from "../../src/cli/values.ts";
+import { formatRate, rate } from "../../src/command/values.ts";
 
 describe("--rate-limit", () => {
   it.each([
@@ -29,7 +29,7 @@ describe("--rate-limit", () => {
   ])("refuses %j", (text) => {
     expect(rate(text)).toMatchObject({
       ok: false,
-      expected: expect.stringMatching(/^requests per time, such as 100\/10s/),
+      expected: expect.toBeMessage("invalid rate"),
     });
   });
 });

@@ -58,13 +58,13 @@ it("prints totals beyond 64 bits exactly", async () => {
 });
 
 it.each([
-  ["history k --last 7", "needs --per"],
-  ["history k --per day --from 2026 --last 1", "either --from or --last"],
-  ["top --last 7", "needs --per"],
-  ["top --per day --last 7 --match a*", "--match does not work"],
-])("refuses %s", async (line, message) => {
+  "history k --last 7",
+  "history k --per day --from 2026 --last 1",
+  "top --last 7",
+  "top --per day --last 7 --match a*",
+])("refuses %s", async (line) => {
   expect(await raftally(line.split(" "))).toMatchObject({
     exitCode: 2,
-    error: expect.stringContaining(message),
+    error: expect.toBeMessage(`usage: ${line}`),
   });
 });

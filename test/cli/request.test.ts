@@ -52,9 +52,12 @@ describe("raftally incr", () => {
     expect(await raftally(["incr", "visits", "--max", "10", "--url", node.url])).toEqual({
       exitCode: 1,
       out: "",
-      error:
-        'The cluster refused to add 1 to "visits"; nothing has changed (LIMIT_REACHED).\n' +
-        "  why: 12 is above 10\n  try: raftally get shows the current value",
+      error: expect.toBeMessage(
+        "incr: limit reached",
+        'add 1 to "visits"',
+        "LIMIT_REACHED",
+        "12 is above 10",
+      ),
     });
   });
 
@@ -63,9 +66,7 @@ describe("raftally incr", () => {
     const ran = await raftally(["incr", "visits", "--url", node.url, "--timeout", "400ms"]);
     expect(ran.exitCode).toBe(3);
     const key = node.asked[0]?.idempotencyKey?.replaceAll('"', "");
-    expect(ran.error).toContain(
-      `try: the same command again with --idempotency-key ${key}, which prevents it from being applied twice`,
-    );
+    expect(ran.error).toBeMessage("incr: outcome unknown", /(?<=why: ).*/, `--idempotency-key ${key}`);
   });
 
   it("names a key that a shell would take apart so that it can be pasted", async () => {
@@ -100,9 +101,7 @@ describe("raftally incr", () => {
   it("says how to start a cluster when there is none", async () => {
     const ran = await raftally(["incr", "visits", "--url", await deadUrl(), "--timeout", "300ms"]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain('Could not add 1 to "visits"; nothing has changed (UNREACHABLE).');
-    expect(ran.error).toContain("why: nothing listens there");
-    expect(ran.error).toContain("try: raftally cluster to start a local cluster");
+    expect(ran.error).toBeMessage("incr: unreachable", 'add 1 to "visits"', "UNREACHABLE");
   });
 });
 
@@ -110,8 +109,7 @@ describe("a port that fetch refuses to use", () => {
   it("is told from a lost answer: nothing was sent there", async () => {
     const ran = await raftally(["incr", "visits", "--url", "http://127.0.0.1:9", "--timeout", "300ms"]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain('Could not add 1 to "visits"; nothing has changed (UNREACHABLE).');
-    expect(ran.error).toContain("why: fetch refuses to use this port");
+    expect(ran.error).toBeMessage("incr: port refused by fetch", 'add 1 to "visits"', "UNREACHABLE");
   });
 });
 
@@ -127,7 +125,7 @@ describe("raftally get", () => {
     const node = await fakeNode(problem("COUNTER_NOT_FOUND"));
     const ran = await raftally(["get", "visits", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain('There is no counter "visits".');
+    expect(ran.error).toBeMessage("get: no counter", '"visits"');
   });
 });
 
@@ -170,7 +168,7 @@ describe("raftally list", () => {
     expect(await raftally(["list", "--url", node.url])).toEqual({
       exitCode: 0,
       out: "",
-      error: "There are no counters yet.",
+      error: expect.toBeMessage("list: empty"),
     });
   });
 });
@@ -231,8 +229,8 @@ describe("raftally status", () => {
       ["n4", "joining"],
     ]);
     expect(lines.slice(4)).toEqual([
-      "A membership change is in progress: n3 will vote.",
-      "n2 is catching up, 62 %, about 4 s left",
+      expect.toBeMessage("change in progress", "n3"),
+      expect.toBeMessage("catching up", "n2", "62 %", "4 s"),
     ]);
   });
 
@@ -257,7 +255,7 @@ describe("raftally status", () => {
     const node = await fakeNode(json(200, view("n1", {})));
     const ran = await raftally(["status", "--url", node.url]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toBe("No leader: a majority of the nodes must be up and connected.");
+    expect(ran.error).toBeMessage("status: no leader");
   });
 
   it("shows an alarm", async () => {
@@ -268,7 +266,7 @@ describe("raftally status", () => {
   it("says so when no node answers", async () => {
     const ran = await raftally(["status", "--url", await deadUrl(), "--timeout", "200ms"]);
     expect(ran.exitCode).toBe(1);
-    expect(ran.error).toContain("No node answered.");
+    expect(ran.error).toBeMessage("status: no answer");
   });
 
   it("waits for busy nodes as long as --timeout says, and asks the others meanwhile", async () => {
@@ -334,9 +332,9 @@ describe("raftally health", () => {
   });
 
   it("exits with 1 and the node's own words when it is not ready", async () => {
-    const node = await fakeNode(json(503, "[-]leader failed: no leader is known"));
+    const node = await fakeNode(json(503, "[-]leader failed: the node's reason"));
     const ran = await raftally(["health", "--url", node.url]);
-    expect(ran).toEqual({ exitCode: 1, out: "", error: "[-]leader failed: no leader is known" });
+    expect(ran).toEqual({ exitCode: 1, out: "", error: "[-]leader failed: the node's reason" });
   });
 
   it("exits with 1 when nothing answers in time", async () => {

@@ -124,11 +124,10 @@ describe("raftally backup and restore", () => {
       const { file } = await oldBackup(directory, 4, { settings: ["access", "token:a", "token:b"] });
       const restore = (id: string, ...more: string[]): ReturnType<typeof raftally> =>
         raftally(["restore", file, ...flags(id), "--cluster-id", "new", ...more]);
-      expect((await restore("r1")).out).toMatch(
-        /^2 access tokens restored: .* are valid again; use --without-tokens/m,
-      );
+      const tokenLine = (out: string): string | undefined => /^2 access tokens .*/m.exec(out)?.[0];
+      expect(tokenLine((await restore("r1")).out)).toBeMessage("restore: tokens", "--without-tokens");
       const without = await restore("r2", "--without-tokens");
-      expect(without.out).toMatch(/^2 access tokens in the backup not restored: /m);
+      expect(tokenLine(without.out)).toBeMessage("restore: without tokens");
       expect(JSON.parse((await restore("r3", "--json")).out)).toMatchObject({ tokens: 2 });
     },
     PROCESS_MS,
@@ -141,30 +140,30 @@ describe("raftally backup and restore", () => {
       const first = await raftally(["backup", path("b"), "--url", wrong.url]);
       expect([first.exitCode, first.error]).toEqual([
         1,
-        expect.stringContaining("The downloaded backup is incomplete or corrupted, and was deleted."),
+        expect.toBeMessage("backup: corrupted", /b\.\d+\.part/),
       ]);
       const ready = json(200, "ok");
       const refusing = await fakeNode(ready, problem("SHUTTING_DOWN", { detail: "it is stopping" }));
       const second = await raftally(["backup", path("b"), "--url", refusing.url]);
-      expect(second.error).toContain("did not provide a backup.\n  why: it is stopping");
+      expect(second.error).toBeMessage("backup: refused", "it is stopping");
       const nowhere = await raftally(["backup", path("no/b"), "--url", refusing.url]);
-      expect(nowhere.error).toContain(`The directory ${path("no")} does not exist.`);
+      expect(nowhere.error).toBeMessage("backup: no directory", path("no"));
       expect(readdirSync(directory)).toEqual([]);
     },
     PROCESS_MS,
   );
 
   it.each([
-    ["restore b --id r1 --cluster-id new", "--data (or RAFTALLY_DATA) is required"],
-    ["restore b --data d --cluster-id new", "--id (or RAFTALLY_ID) is required"],
-    ["restore b --data d --id r1", "--cluster-id (or RAFTALLY_CLUSTER_ID) is required"],
-    ["recover", "--data (or RAFTALLY_DATA) is required"],
-    ["recover --data /nowhere", "/nowhere is not the data directory of a node"],
+    "restore b --id r1 --cluster-id new",
+    "restore b --data d --cluster-id new",
+    "restore b --data d --id r1",
+    "recover",
+    "recover --data /nowhere",
   ])(
-    "say of `%s`: %s",
-    async (line, sentence) => {
+    "say what is wrong with `%s`",
+    async (line) => {
       const { exitCode, error } = await raftally(line.split(" "));
-      expect(error).toContain(`raftally: ${sentence}`);
+      expect(error).toBeMessage(`usage: ${line}`);
       expect(exitCode).toBe(2);
     },
     PROCESS_MS,
@@ -207,19 +206,22 @@ describe("raftally recover", () => {
       await until(votes, "two voters");
       await raftally(["incr", "k", "--by", "7", "--url", url()]);
       const running = await raftally(["recover", "--data", path("n1")]);
-      expect([running.exitCode, running.error]).toEqual([2, expect.stringContaining("a node is running on")]);
+      expect([running.exitCode, running.error]).toEqual([
+        2,
+        expect.toBeMessage("recover: node is running", path("n1")),
+      ]);
       await stop(n1);
       await stop(n2);
 
       const asked = await raftally(["recover", "--data", path("n1")]);
       expect(asked.exitCode).toBe(2);
-      expect(asked.error).toMatch(/Its log ends in term\s\d+ at index \d+/);
-      expect(asked.error.replaceAll("\n", " ")).toContain(
-        "If a majority of its voters runs again, the old cluster accepts writes",
-      );
-      expect(asked.error).toContain("THIS CAN LOSE COUNTS");
-      expect(asked.error).toContain(
-        "Nothing was done: there is no terminal to ask for confirmation. Specify --yes-lose-data to continue.",
+      expect(asked.error.replaceAll(/\s+/g, " ")).toBeMessage(
+        "recover: warning",
+        path("n1"),
+        /term \d+ at index \d+/,
+        /index \d+/,
+        /recovered-[0-9a-f]{8}/,
+        "--yes-lose-data",
       );
       const hesitant = await raftally(["recover", "--data", path("n1")], {}, "no");
       expect([hesitant.exitCode, hesitant.error]).toEqual([

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { isPageCurrent } from "../../src/cli/page.ts";
+import { isPageCurrent } from "../../src/server/page.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 

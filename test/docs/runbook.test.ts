@@ -30,7 +30,7 @@ function block(part: string): string {
   return dedented(found);
 }
 
-interface Manner {
+interface TranscriptOptions {
   /** The program wraps long lines. */
   readonly wrapped?: boolean;
   /** Repeat the command until the output fits: the nodes need a moment to notice. */
@@ -41,7 +41,7 @@ interface Manner {
 async function transcript(
   part: string,
   shell: (command: string) => Promise<Printed>,
-  { wrapped = false, again = false }: Manner = {},
+  { wrapped = false, again = false }: TranscriptOptions = {},
 ): Promise<void> {
   for (const { command, printed } of exchangesOf(block(part))) {
     let wrong: string | undefined;
@@ -82,7 +82,7 @@ function founderLine(id: string): string {
   return `raftally serve ${own} --listen ${host(id)}:4000 --listen-peer ${host(id)}:4100 --writes forward`;
 }
 
-const authenticator = (command: string): Promise<Printed> => machines.shell(command);
+const operator = (command: string): Promise<Printed> => machines.shell(command);
 
 function client(): RaftallyClient {
   const hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
@@ -90,25 +90,22 @@ function client(): RaftallyClient {
 }
 
 async function listed(pattern: RegExp): Promise<void> {
-  await until(
-    async () => pattern.test((await authenticator("raftally member list")).out),
-    `${pattern} is listed`,
-  );
+  await until(async () => pattern.test((await operator("raftally member list")).out), `${pattern} is listed`);
 }
 
 describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () => {
   it("looks at a cluster that is well, and asks a node that passes a write on", async (context) => {
     requires(context, "patience", "curl");
     await Promise.all(FOUNDERS.map((id) => machines.bootUntil(founderLine(id), id, /ready/)));
-    await authenticator("raftally member transfer n1");
+    await operator("raftally member transfer n1");
     await listed(/n1 +voter, leads/);
-    await transcript("$ curl -s -D - -X POST http://10.0.0.2:4000", authenticator);
+    await transcript("$ curl -s -D - -X POST http://10.0.0.2:4000", operator);
     // The page shows 40,000 counters.
     const keys = Array.from({ length: 39_999 }, (_, at) => `shop:${at}`);
     while (keys.length > 0)
       await client().batch(keys.splice(0, 1_000).map((key) => ({ op: "increment", key })));
-    await transcript("n1      voter         yes         10", authenticator, { again: true });
-    await transcript("$ raftally status\n", authenticator, { again: true });
+    await transcript("n1      voter         yes         10", operator, { again: true });
+    await transcript("$ raftally status\n", operator, { again: true });
   });
 
   it("asks the doctor", async (context) => {
@@ -121,7 +118,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
       expect(all).not.toContain("FAULT");
     }
     await machines.end("n1", "SIGKILL");
-    await transcript("$ raftally doctor --url http://10.0.0.2:4000", authenticator, {
+    await transcript("$ raftally doctor --url http://10.0.0.2:4000", operator, {
       wrapped: true,
       again: true,
     });
@@ -132,26 +129,26 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     requires(context, "patience");
     const line = block("raftally serve --id n4 --join 10.0.0.1:4100");
     const waits = line.replace("--join-as voter", "--join-as wait");
-    const n4 = await machines.bootUntil(waits, "n4", /waits until somebody adds it/);
-    heard("info  n4 waits until somebody adds it", n4);
+    const n4 = await machines.bootUntil(waits, "n4", /raftally member add/);
+    heard("info  n4 waits until", n4);
     await transcript("$ raftally member add http://10.0.0.4:4000", async (command) => {
-      const { all, ...ran } = await authenticator(command);
+      const { all, ...ran } = await operator(command);
       return { ...ran, all: withoutProgress(all) };
     });
-    await transcript("$ raftally member promote n4 --dry-run", authenticator);
+    await transcript("$ raftally member promote n4 --dry-run", operator);
     const fifth = line.replace("--id n4", "--id n5").replaceAll("10.0.0.4:", "10.0.0.5:");
     await machines.bootUntil(fifth, "n5", /ready/);
-    await transcript("5 voters, 2 may fail.", authenticator, { again: true });
+    await transcript("5 voters, 2 may fail.", operator, { again: true });
   });
 
   it("removes nodes, for good, and none that would be missed", async (context) => {
     requires(context, "patience");
-    await authenticator("raftally member transfer n1");
+    await operator("raftally member transfer n1");
     const n5 = machines.running("n5");
-    await transcript("$ raftally member remove n5", authenticator);
+    await transcript("$ raftally member remove n5", operator);
     expect(await n5.ended).toBe(2);
-    heard("raftally: n5 was removed from its cluster", n5);
-    expect((await authenticator("raftally member remove n4")).exitCode).toBe(0);
+    heard("raftally: n5 was removed", n5);
+    expect((await operator("raftally member remove n4")).exitCode).toBe(0);
     await machines.end("n4", "SIGKILL");
     rmSync(machines.data("n4"), { recursive: true });
     const again = machines.boot(block("raftally serve --id n4 --join 10.0.0.1:4100"), "n4");
@@ -159,7 +156,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     heard("raftally: n4 cannot join", again);
     await machines.end("n2", "SIGKILL");
     await listed(/^n2 +voter +no/m);
-    await transcript("$ raftally member remove n3", authenticator);
+    await transcript("$ raftally member remove n3", operator);
   });
 
   it("replaces a lost disk, and refuses those that forgot", async (context) => {
@@ -203,20 +200,20 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
       `--members ${members}`,
     );
     await machines.bootUntil(line, "n3", /ready/);
-    await transcript("n3      voter         yes         25", authenticator, { again: true });
+    await transcript("n3      voter         yes         25", operator, { again: true });
   });
 
   it("backs up and restores", async (context) => {
     requires(context, "patience");
-    const { exitCode } = await authenticator(block("\nraftally backup counts-$(date +%F).backup"));
+    const { exitCode } = await operator(block("\nraftally backup counts-$(date +%F).backup"));
     expect(exitCode).toBe(0);
     const file = join(machines.directory, "desk", `counts-${TODAY}.backup`);
     rmSync(file);
-    await transcript("$ raftally backup counts-$(date +%F).backup", authenticator);
+    await transcript("$ raftally backup counts-$(date +%F).backup", operator);
     const bytes = readFileSync(file);
     bytes[bytes.length >> 1] = (bytes[bytes.length >> 1] ?? 0) ^ 1;
     writeFileSync(join(machines.directory, "desk", "bad.backup"), bytes);
-    const bad = await authenticator("raftally restore bad.backup --data elsewhere --id r9 --cluster-id bad");
+    const bad = await operator("raftally restore bad.backup --data elsewhere --id r9 --cluster-id bad");
     expect(bad.exitCode).not.toBe(0);
     expect(difference(block("raftally: bad.backup is damaged"), bad.all)).toBeUndefined();
 
@@ -228,7 +225,7 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
     });
     const restored = await machines.bootUntil(start, "r2", /leads/);
     expect(restored.text()).toContain("ready");
-    const counters = await authenticator("raftally sum --url http://10.0.0.31:4000 ''");
+    const counters = await operator("raftally sum --url http://10.0.0.31:4000 ''");
     expect(counters.out.trim()).toBe("40000");
     await machines.end("r2", "SIGTERM");
   });
@@ -236,22 +233,22 @@ describe("the runbook, played on several machines", { timeout: PATIENT_MS }, () 
   it("goes on from one survivor when a majority is lost for good", async (context) => {
     requires(context, "patience");
     await Promise.all(["n1", "n6"].map((id) => machines.end(id, "SIGKILL")));
-    await transcript("$ raftally status --url http://10.0.9.3:4000", authenticator, { again: true });
+    await transcript("$ raftally status --url http://10.0.9.3:4000", operator, { again: true });
     await machines.end("n3", "SIGTERM");
     const line = block("raftally recover --data /var/lib/raftally");
     // Without a terminal it explains what it would do, and does nothing.
     const unasked = await machines.shell(line, "n3");
     expect(unasked.exitCode).not.toBe(0);
-    const warning = block("/var/lib/raftally is the data directory of n3").replace(/Type "yes".*/, "");
-    const refusal =
-      "Nothing was done: there is no terminal to ask for confirmation. Specify --yes-lose-data to continue.";
+    const warning = block("THIS CAN LOSE COUNTS").replace(/Type "yes".*/, "");
+    const [refusal = ""] = /.*\n?$/.exec(unasked.error) ?? [];
+    expect(refusal.trimEnd()).toBeMessage("recover: no terminal", "--yes-lose-data");
     expect(difference(`${warning}${refusal}`, unasked.error, true)).toBeUndefined();
     const done = await machines.shell(`${line} --yes-lose-data`, "n3");
     expect(difference(warning, done.error, true)).toBeUndefined();
     expect(difference(block("/var/lib/raftally: cluster recovered-"), done.out, true)).toBeUndefined();
     const start = /^Start it: +(.*)$/m.exec(done.out)?.[1] ?? "";
     await machines.bootUntil(start, "n3", /n3 leads/);
-    const counters = await authenticator("raftally sum --url http://10.0.9.3:4000 ''");
+    const counters = await operator("raftally sum --url http://10.0.9.3:4000 ''");
     expect(counters.out.trim()).toBe("40000");
   });
 });
@@ -265,8 +262,7 @@ function damageLog(machine: string): void {
 }
 
 /** What `npm start` prints. */
-const LAUNCHED = `Starting 3 nodes in ./data; this can take a while on a busy machine.
-raftally 0.4.0: created a cluster of 3 in ./data
+const LAUNCHED = `raftally 0.4.0: created a cluster of 3 in ./data
 
   node  role      url                      pid
   n1    follower  http://127.0.0.1:4000  13530
@@ -287,8 +283,8 @@ describe("the runbook, played on a local cluster", { timeout: PATIENT_MS }, () =
     const shell = (command: string): Promise<Printed> => scene.shell(command);
     // The first line goes to standard error, so its place differs.
     const [first = ""] = /^Starting .*\n/m.exec(scene.launched) ?? [];
-    const printed = first + scene.launched.replace(first, "");
-    expect(difference(LAUNCHED, printed)).toBeUndefined();
+    expect(first).toBeMessage("cluster: starting", "3 nodes", "./data");
+    expect(difference(LAUNCHED, scene.launched.replace(first, ""))).toBeUndefined();
     await transcript("$ raftally rolling-restart", shell);
     await transcript("$ raftally member transfer", shell);
     await shell("raftally member transfer n3");

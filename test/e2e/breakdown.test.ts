@@ -114,13 +114,11 @@ describe("a node that breaks", { timeout: PATIENT_MS }, () => {
     await expectRecovered(load);
   });
 
-  it.each([
-    ["state", "its worker ended with exit code 7"],
-    ["http", "the front-end thread has exited: exit code 7"],
-  ])("in its thread raftally-%s: the same", async (thread, sentence) => {
+  it.each(["state", "http"])("in its thread raftally-%s: the same", async (thread) => {
     const { load, text, exitCode } = await breakUnderLoad(`raftally-${thread}`);
     expect(exitCode).toBe(1);
-    expect(text).toContain(sentence);
+    const fatal = /^\{"level":"fatal".*/m.exec(text)?.[0] ?? "{}";
+    expect(JSON.parse(fatal).msg).toBeMessage(`thread exits: ${thread}`, "exit code 7");
     await expectRecovered(load);
   });
 

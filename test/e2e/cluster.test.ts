@@ -56,7 +56,7 @@ describe("the command line, asking a running cluster", { timeout: PATIENT_MS }, 
     expect(list.out).toMatch(/^key +value\ncli:a +42\n$/);
     expect(JSON.parse(listed.out)).toMatchObject({ key: "cli:a", value: 42 });
     expect(missing.exitCode).not.toBe(0);
-    expect(missing.error).toMatch(/^There is no counter "cli:none"\./);
+    expect(missing.error).toBeMessage("get: no counter", '"cli:none"');
     const leader = await cluster.leader();
     for (const { id } of cluster.nodes)
       expect(status.out).toMatch(new RegExp(`${id} +${id === leader ? "leader" : "follower"} `));
@@ -89,7 +89,7 @@ describe("the command line, asking a running cluster", { timeout: PATIENT_MS }, 
       "saturate",
       ...url,
     ]);
-    expect(saturated).toMatchObject({ out: "5\n", error: "(only 5 of 9 could be added)\n" });
+    expect(saturated).toMatchObject({ out: "5\n", error: expect.toBeMessage("incr: saturated", 5, 9) });
     const [sum, groups, top, list] = await Promise.all([
       run(["sum", "line:", ...url]),
       run(["sum", "line:", "--depth", "1", "--json", ...url]),
@@ -179,9 +179,7 @@ describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
     rmSync(join(cluster.directory, "n3"), { recursive: true });
     const refused = await run(cluster.args("n3"));
     expect(refused.exitCode).toBe(2);
-    expect(refused.error).toMatch(
-      /^raftally: .*n3 was wiped or replaced after n[12] first connected to n3 .*\n$/,
-    );
+    expect(refused.error).toBeMessage("wiped node", join(cluster.directory, "n3"), /n[12]/);
     expect((await cluster.client().increment("after")).value).toBe(1n);
     const status = await run(["status", "--url", cluster.urls.join(",")]);
     expect(status.out).toContain(`down: nothing listens there  ${cluster.node("n3").url}`);
@@ -197,7 +195,10 @@ describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
     await alone.until(/"msg":"ready"/);
     expect((await probe(url, "livez")).status).toBe(200);
     const { status, text } = await probe(url, "readyz");
-    expect([status, text.includes("[-]leader failed: no leader is known")]).toEqual([503, true]);
+    expect([status, /^\[-\]leader .*/m.exec(text)?.[0]]).toEqual([
+      503,
+      expect.toBeMessage("readyz: no leader", /\d+/),
+    ]);
     const [write, read, stale] = await Promise.all([
       ask(`${url}/v1/counters/after/increment`),
       ask(`${url}/v1/counters/after`, { method: "GET" }),
@@ -219,6 +220,6 @@ describe("what is left of a cluster", { timeout: PATIENT_MS }, () => {
     await held;
     // With an error, because the second one cut it short; unless it was quicker than that.
     const { exitCode, out } = await alone.ended;
-    expect(exitCode).toBe(out.includes("received a second signal; exiting immediately") ? 1 : 0);
+    expect(exitCode).toBe(out.includes('"signal":"SIGINT"') ? 1 : 0);
   });
 });

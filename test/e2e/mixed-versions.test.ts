@@ -183,7 +183,7 @@ it("holds back version 3 while a node of version 2 is a member, and no longer", 
   const builtIn = ["EVALSHA", "628bd136a573a06b346879695681af12ccef300f", "1", "limit", "60", "1"];
   expect(await redis(cluster, "n1", builtIn, ["EVAL", "return 1", "0"])).toEqual([
     ":1\r\n",
-    expect.stringMatching(/^-UPGRADEPENDING Lua scripts need cluster version 4/),
+    expect.toBeMessage("EVAL before the upgrade", "-UPGRADEPENDING", "version 4"),
   ]);
   expect(cluster.crashes).toEqual([]);
 });

@@ -100,7 +100,7 @@ it("nodes that were all killed refuse a token that they had refused before", LON
   const staleRead = "GET /v1/counters?consistency=stale";
   const hasState = async (): Promise<boolean> =>
     (await statusOf(send(cluster, "n1", OPERATOR, "GET /v1/backup")).catch(() => 0)) === 200;
-  await until(hasState, "the operator token gets a backup from a node without a majority");
+  await until(hasState, "the operator can download a backup despite the lost majority");
   const alone = [staleRead, "GET /v1/backup"].map((request) => statusOf(send(cluster, "n1", token, request)));
   for (const code of await Promise.all(alone)) expect([401, 503]).toContain(code);
 

@@ -61,10 +61,12 @@ function skip(cluster: Cluster, id: string, command: readonly string[], part = "
   return run([...command, "--data", cluster.data(id)], bugIn(part));
 }
 
+const NUMBERS = [/\b\d+\b/, /\b\d+\b/];
+
 /** The last node of a crashing cluster may not have received the entry. */
 async function skipIfReceived(cluster: Cluster, id: string, command: readonly string[]): Promise<void> {
-  const { out, error } = await skip(cluster, id, command);
-  expect(out + error).toMatch(/skipped entry|the log of this node ends at/);
+  const { exitCode, error } = await skip(cluster, id, command);
+  if (exitCode !== 0) expect(error).toBeMessage("skip-entry: entry not received", ...NUMBERS);
 }
 
 /** The value in the node's own state, once the node has caught up. */
@@ -88,7 +90,10 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     await skipIfReceived(cluster, third, command);
     await Promise.all([first, third].map((id) => cluster.startNode(id)));
     expect((await cluster.clientOf(first).increment("hits")).value).toBe(601n);
-    expect((await skip(cluster, first, command)).error).toContain("is in use by another process");
+    expect((await skip(cluster, first, command)).error).toBeMessage(
+      "skip-entry: node is running",
+      cluster.data(first),
+    );
 
     // A node without the skip stops again when it replays its log.
     cluster.spawn(second);
@@ -125,7 +130,10 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     await cluster.kill("n1", "n2");
     const command = await diagnose(cluster, crashed);
     for (const id of ["n1", "n2"]) expect((await skip(cluster, id, command)).exitCode).toBe(0);
-    expect((await skip(cluster, "n3", command)).error).toContain("start this node after them");
+    expect((await skip(cluster, "n3", command)).error).toBeMessage(
+      "skip-entry: entry not received",
+      ...NUMBERS,
+    );
     await cluster.startAll();
     expect(await hitsAt(cluster, "n3")).toBe(600n);
     expect((await cluster.clientOf("n3").get("other"))?.value).toBe(1n);
@@ -138,8 +146,7 @@ describe("an entry that crashes every node", { timeout: PATIENT_MS }, () => {
     const [first, second, third] = await awaitCrash(cluster);
     const command = await diagnose(cluster, first);
     const { out } = await skip(cluster, first, command);
-    expect(out).toContain("A skip discards the entry's command.");
-    expect(out.replaceAll("\n", " ")).toContain("a leader on an earlier release may have acknowledged them");
+    expect(out.split("\n").slice(1).join(" ")).toBeMessage("skip-entry: loss", "hits  +66");
     expect(out).toContain("\n  hits  +66\n");
     await skipIfReceived(cluster, third, command);
     await Promise.all([first, third].map((id) => cluster.startNode(id)));

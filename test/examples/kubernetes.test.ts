@@ -10,14 +10,14 @@ import { join as joinPath } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, it } from "vitest";
 import { NODE_FLAGS } from "../../src/base/index.ts";
-import type { ParsedBy } from "../../src/cli/command.ts";
 import { serveCommand } from "../../src/cli/commands/nodes.ts";
-import type { SERVE_OPTIONS } from "../../src/cli/commands/serve-options.ts";
 import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import { strayVariables } from "../../src/cli/run.ts";
-import { type ServeConfig, serveConfig } from "../../src/cli/serve-config.ts";
+import type { ParsedBy } from "../../src/command/command.ts";
+import type { SERVE_OPTIONS } from "../../src/command/serve-options.ts";
 import { listenForProbes } from "../../src/front-end/index.ts";
 import { LocalService } from "../../src/node/index.ts";
+import { type ServeConfig, serveConfig } from "../../src/server/serve-config.ts";
 import { get, makeBench } from "../api/kit.ts";
 import { parseAs } from "../cli/arguments.ts";
 import { parseDockerfile, textsOf } from "../cli/dockerfile.ts";
@@ -168,7 +168,7 @@ describe("the nodes of examples/kubernetes", () => {
       ["serve", "--id", podName(0)],
       environmentOf(podName(0), placeholder),
     );
-    expect(() => serveConfig(values)).toThrow("the secret must have at least 16 characters");
+    expect(() => serveConfig(values)).toThrow(expect.toBeMessage("placeholder secret", 16));
   });
 });
 
@@ -214,7 +214,7 @@ describe("the life of a pod", () => {
     for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
       expect(httpGet.port).toBe("probes");
       const answer = await (await fetch(`http://127.0.0.1:${port}${httpGet.path}`)).text();
-      expect(answer).toMatch(httpGet.path === "/livez" ? /^ok/ : /this node is still starting/);
+      expect(answer).toMatch(httpGet.path === "/livez" ? /^ok/ : /^\[-\]started failed/m);
     }
     expect([startupProbe, livenessProbe].map(({ httpGet }) => httpGet.path)).toEqual(["/livez", "/livez"]);
     expect(readinessProbe.httpGet.path).toBe("/readyz");

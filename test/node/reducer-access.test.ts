@@ -94,7 +94,7 @@ describe("a restarted node that is cut off", () => {
     ["serves stale reads if its log has only increments", add("a"), "answer"],
   ])("%s", (_, logged, kind) => {
     const cluster = new Cluster(3);
-    const log = [entry(cluster.at(2).position, 1, payload([command(logged)]))];
+    const log = [entry({ ...cluster.at(2).position, kind: "noop" }, 1, payload([command(logged)]))];
     const restarted = cluster.another(2, 9, log);
     cluster.members[1] = restarted;
     cluster.cut.add(restarted.id);

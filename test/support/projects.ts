@@ -12,7 +12,8 @@ export const INSTALLED = "test/**/node_modules/**";
 export const QUICK: readonly string[] = [
   "test/{access,api,base,client,counter,doctor,legacy-forwarding,mutants,node,paper,raft,resp,service,transport}/*.test.ts",
   "test/chaos/checkers/{anomalies,verdicts,witness}.test.ts",
-  "test/cli/{discovery,help,member,membership,operations}.test.ts",
+  "test/cli/{help,member,operations}.test.ts",
+  "test/command/{discovery,membership}.test.ts",
   "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",
   "test/store/{commit-schedule,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
 ];
@@ -50,9 +51,12 @@ export const LONG: readonly string[] = [
   // Tests that start a cluster of processes for each case.
   "test/dashboard/{counter-page,counters-deployed}.test.ts",
   "test/e2e/revocation.test.ts",
-  "test/cli/{doctor-real,growing,local,package,rolling-restart,saving}.test.ts",
+  "test/cli/{doctor-real,growing,package,saving}.test.ts",
+  "test/local/{cluster,local,rolling-restart}.test.ts",
   "test/docs/{migrate-from-redis,runbook}.test.ts",
-  "test/cli/{access,cluster,doctor,export-holds,https,import,import-kinds,request,scheduled-backups,serve,serve-log}.test.ts",
+  "test/cli/{access,doctor,export-holds,https,request}.test.ts",
+  "test/import/{import,import-kinds}.test.ts",
+  "test/server/{scheduled-backups,serve,serve-log}.test.ts",
   "test/{access/file-modes,client/package,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
   "test/resp/{every-node,follower,like-redis,script-cluster}.test.ts",
   // Tests that start a worker thread or a process for each case.

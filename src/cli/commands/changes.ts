@@ -1,10 +1,16 @@
 /** Argument parsing and output that the commands which change a counter share. */
 
 import { type Incremented, printExact } from "../../client/index.ts";
-import { EXIT, type Parsed, UsageError } from "../command.ts";
-import type { ClientValues } from "../options.ts";
-import type { Terminal } from "../terminal.ts";
-import { describeInvalid, int64, readValue } from "../values.ts";
+import {
+  type ClientValues,
+  describeInvalid,
+  EXIT,
+  int64,
+  type Parsed,
+  readValue,
+  type Terminal,
+  UsageError,
+} from "../../command/index.ts";
 
 export function parseInt64Argument(parsed: Parsed, word: string, text: string): bigint {
   const read = readValue(int64, text);

@@ -1,10 +1,18 @@
 /** `raftally clock`: the cluster time. */
 
 import { printExact } from "../../client/index.ts";
+import {
+  CLIENT_OPTIONS,
+  type Command,
+  type CommandGroup,
+  command,
+  createClient,
+  EXIT,
+  explainingErrors,
+  SHARED,
+  WRITE_EXITS,
+} from "../../command/index.ts";
 import { clockResetLines } from "../clock-reset.ts";
-import { type Command, type CommandGroup, command, EXIT, WRITE_EXITS } from "../command.ts";
-import { CLIENT_OPTIONS, SHARED } from "../options.ts";
-import { createClient, explainingErrors } from "../request.ts";
 
 export const CLOCK_GROUP: CommandGroup = {
   name: "clock",

@@ -3,21 +3,33 @@
 import { PAGE_MAX, visible } from "../../base/index.ts";
 import { type Counter, type Incremented, printExact } from "../../client/index.ts";
 import {
+  CLIENT_OPTIONS,
+  type Column,
   type Command,
+  choice,
   command,
+  createClient,
+  defaulted,
+  displayKey,
   EXIT,
+  explainingErrors,
+  int64,
   KEY_RULE,
+  omitUndefined,
+  optional,
   type ParsedBy,
+  printExplanation,
+  SHARED,
+  type Terminal,
+  table,
+  text,
+  toggle,
   USUAL_EXITS,
   UsageError,
   WRITE_EXITS,
-} from "../command.ts";
-import { CLIENT_OPTIONS, defaulted, optional, SHARED, toggle } from "../options.ts";
-import { type Column, displayKey, printExplanation, table } from "../output.ts";
+  wholeNumber,
+} from "../../command/index.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
-import { createClient, explainingErrors, omitUndefined } from "../request.ts";
-import type { Terminal } from "../terminal.ts";
-import { choice, int64, text, wholeNumber } from "../values.ts";
 import { parseInt64Argument, printChanged } from "./changes.ts";
 import { HOLD_COMMANDS } from "./hold-changes.ts";
 import { DELETE_OPTIONS, TOP_OPTIONS, WATCH_OPTIONS } from "./lazy-options.ts";
@@ -184,10 +196,6 @@ const get = command({
   },
 });
 
-/**
- * The maximum width of the key column of `raftally list`. A longer key is printed in full, and misaligns only its own
- * row.
- */
 const KEY_WIDTH_MAX = 60;
 
 const list = command({

@@ -1,14 +1,14 @@
 /** The commands that copy data into or out of a cluster, or repair a data directory. */
 
-import { type Command, command, LONG_TIMEOUT_DEFAULTS, USUAL_EXITS } from "../command.ts";
 import {
   BACKUP_OPTIONS,
-  EXPORT_OPTIONS,
+  type Command,
+  command,
   IMPORT_OPTIONS,
-  RECOVER_OPTIONS,
-  RESTORE_OPTIONS,
-  SKIP_ENTRY_OPTIONS,
-} from "./lazy-options.ts";
+  LONG_TIMEOUT_DEFAULTS,
+  USUAL_EXITS,
+} from "../../command/index.ts";
+import { EXPORT_OPTIONS, RECOVER_OPTIONS, RESTORE_OPTIONS, SKIP_ENTRY_OPTIONS } from "./lazy-options.ts";
 
 const importCommand = command({
   name: "import",
@@ -41,7 +41,7 @@ const importCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal) => (await import("../import/import.ts")).importCounters(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../../import/index.ts")).importCounters(parsed, terminal),
 });
 
 const exportCommand = command({
@@ -98,7 +98,7 @@ const backupCommand = command({
   async run(parsed, terminal): Promise<number> {
     const { every, keep, postCommand } = parsed.values;
     const isScheduled = [every, keep, postCommand].some((value) => value !== undefined);
-    if (isScheduled) return (await import("../scheduled-backups.ts")).runScheduledBackups(parsed, terminal);
+    if (isScheduled) return (await import("../../server/index.ts")).runScheduledBackups(parsed, terminal);
     return (await import("../backup.ts")).backup(parsed, terminal);
   },
 });

@@ -1,9 +1,17 @@
 /** `raftally databases`: the numbered databases of Redis clients. */
 
 import { printExact } from "../../client/index.ts";
-import { type Command, type CommandGroup, command, EXIT, WRITE_EXITS } from "../command.ts";
-import { CLIENT_OPTIONS, SHARED } from "../options.ts";
-import { createClient, explainingErrors } from "../request.ts";
+import {
+  CLIENT_OPTIONS,
+  type Command,
+  type CommandGroup,
+  command,
+  createClient,
+  EXIT,
+  explainingErrors,
+  SHARED,
+  WRITE_EXITS,
+} from "../../command/index.ts";
 
 export const DATABASES_GROUP: CommandGroup = {
   name: "databases",

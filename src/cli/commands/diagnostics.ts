@@ -1,9 +1,16 @@
 /** The commands that show the state of a cluster. */
 
 import { NodeClient, NoResponse } from "../../client/index.ts";
-import { type Command, command, EXIT, USUAL_EXITS } from "../command.ts";
-import { CLIENT_OPTIONS, SHARED, toggle } from "../options.ts";
-import { systemReason } from "../output.ts";
+import {
+  CLIENT_OPTIONS,
+  type Command,
+  command,
+  EXIT,
+  SHARED,
+  systemReason,
+  toggle,
+  USUAL_EXITS,
+} from "../../command/index.ts";
 import { DOCTOR_OPTIONS } from "./lazy-options.ts";
 
 const statusCommand = command({
@@ -92,7 +99,7 @@ const doctorCommand = command({
       line: "raftally doctor --data /var/lib/raftally",
     },
   ],
-  exits: ["healthy", "unhealthy", "blind"],
+  exits: ["healthy", "unhealthy", "unchecked"],
   run: async (parsed, terminal) => (await import("../doctor.ts")).doctor(parsed, terminal),
 });
 

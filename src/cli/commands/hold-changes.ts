@@ -1,10 +1,19 @@
 /** The commands that confirm, release and resize a hold. */
 
-import { type Command, command, WRITE_EXITS } from "../command.ts";
-import { CLIENT_OPTIONS, optional, SHARED } from "../options.ts";
+import {
+  CLIENT_OPTIONS,
+  type Command,
+  command,
+  createClient,
+  explainingErrors,
+  int64,
+  omitUndefined,
+  optional,
+  SHARED,
+  text,
+  WRITE_EXITS,
+} from "../../command/index.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
-import { createClient, explainingErrors, omitUndefined } from "../request.ts";
-import { int64, text } from "../values.ts";
 import { parseInt64Argument, printChanged } from "./changes.ts";
 
 const OPTIONS = { ...PERIOD_OPTIONS, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS };

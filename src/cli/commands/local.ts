@@ -1,7 +1,13 @@
 /** `raftally local`: injects faults into a cluster on this machine. */
 
-import { type Command, type CommandGroup, command, USUAL_EXITS } from "../command.ts";
-import { SHARED, toggle } from "../options.ts";
+import {
+  type Command,
+  type CommandGroup,
+  command,
+  SHARED,
+  toggle,
+  USUAL_EXITS,
+} from "../../command/index.ts";
 
 export const LOCAL_GROUP: CommandGroup = {
   name: "local",
@@ -16,7 +22,7 @@ export const LOCAL_GROUP: CommandGroup = {
 
 const LOCAL_OPTIONS = { data: SHARED.data, json: SHARED.json };
 
-const launcher = () => import("../local/requests.ts");
+const launcher = () => import("../launcher-requests.ts");
 
 const status = command({
   name: "local status",

@@ -2,21 +2,26 @@
 
 import { type MembershipChange, printExact } from "../../client/index.ts";
 import {
+  CLIENT_OPTIONS,
+  type ClientValues,
   type Command,
   type CommandGroup,
   command,
+  createClient,
   EXIT,
+  explainingErrors,
+  formatMembership,
   LONG_TIMEOUT_DEFAULTS,
+  membershipJson,
   type Parsed,
+  url as readUrl,
+  roleOf,
+  SHARED,
+  type Terminal,
   USUAL_EXITS,
   WRITE_EXITS,
-} from "../command.ts";
+} from "../../command/index.ts";
 import type { MemberSession } from "../member-change.ts";
-import { formatMembership, membershipJson, roleOf } from "../membership.ts";
-import { CLIENT_OPTIONS, type ClientValues, SHARED } from "../options.ts";
-import { createClient, explainingErrors } from "../request.ts";
-import type { Terminal } from "../terminal.ts";
-import { url as readUrl } from "../values.ts";
 
 export const MEMBER_GROUP: CommandGroup = {
   name: "member",
@@ -154,7 +159,6 @@ const memberRemove = command({
   },
 });
 
-/** Printed after a member has been removed. */
 const REMOVAL_NOTE =
   "If the node is running, it stops automatically. Its ID and data directory cannot be used again, and " +
   "you can delete the directory.";

@@ -1,7 +1,11 @@
-import { type Command, command, USUAL_EXITS } from "../command.ts";
-import { SHARED } from "../options.ts";
-import { CLUSTER_OPTIONS } from "./lazy-options.ts";
-import { SERVE_OPTIONS } from "./serve-options.ts";
+import {
+  CLUSTER_OPTIONS,
+  type Command,
+  command,
+  SERVE_OPTIONS,
+  SHARED,
+  USUAL_EXITS,
+} from "../../command/index.ts";
 
 export const clusterCommand = command({
   name: "cluster",
@@ -28,7 +32,7 @@ export const clusterCommand = command({
   ],
   exits: USUAL_EXITS,
   isLongRunning: true,
-  run: async (parsed, terminal) => (await import("../local/cluster.ts")).cluster(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../../local/index.ts")).cluster(parsed, terminal),
 });
 
 const rollingRestartCommand = command({
@@ -47,7 +51,7 @@ const rollingRestartCommand = command({
     { description: "restart the nodes after installing a new version", line: "raftally rolling-restart" },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal) => (await import("../local/requests.ts")).rollingRestart(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../launcher-requests.ts")).rollingRestart(parsed, terminal),
 });
 
 export const serveCommand = command({
@@ -89,7 +93,8 @@ export const serveCommand = command({
   ],
   exits: USUAL_EXITS,
   isLongRunning: true,
-  run: async (parsed, terminal, adapt) => (await import("../serve.ts")).serve(parsed, terminal, adapt),
+  run: async (parsed, terminal, adapt) =>
+    (await import("../../server/index.ts")).serve(parsed, terminal, adapt),
 });
 
 export const NODE_COMMANDS: readonly Command[] = [clusterCommand, rollingRestartCommand, serveCommand];

@@ -2,13 +2,28 @@
 
 import { countOf, PAGE_MAX } from "../../base/index.ts";
 import { type HistoryOptions, type Holds, printExact } from "../../client/index.ts";
-import { type Command, command, EXIT, type ParsedBy, USUAL_EXITS, UsageError } from "../command.ts";
-import { CLIENT_OPTIONS, optional, SHARED, type Values } from "../options.ts";
-import { type Column, displayKey, table } from "../output.ts";
+import {
+  CLIENT_OPTIONS,
+  type Column,
+  type Command,
+  command,
+  createClient,
+  displayKey,
+  EXIT,
+  explainingErrors,
+  omitUndefined,
+  optional,
+  type ParsedBy,
+  SHARED,
+  type Terminal,
+  table,
+  text,
+  USUAL_EXITS,
+  UsageError,
+  type Values,
+  wholeNumber,
+} from "../../command/index.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
-import { createClient, explainingErrors, omitUndefined } from "../request.ts";
-import type { Terminal } from "../terminal.ts";
-import { text, wholeNumber } from "../values.ts";
 import type { TOP_OPTIONS } from "./lazy-options.ts";
 
 const HOLD_COLUMNS: readonly Column[] = [
@@ -135,7 +150,6 @@ const history = command({
   },
 });
 
-/** Whether any option selects a range of periods. */
 export function hasRange(values: Values<typeof RANGE_OPTIONS>): boolean {
   return Object.keys(RANGE_OPTIONS).some((name) => values[name as keyof typeof RANGE_OPTIONS] !== undefined);
 }
@@ -155,7 +169,6 @@ const TOP_COLUMNS: readonly Column[] = [
   { title: "total", align: "right" },
 ];
 
-/** Prints the keys with the highest totals over a range of periods. */
 export async function topOfRange(
   parsed: ParsedBy<typeof TOP_OPTIONS & typeof RANGE_OPTIONS>,
   terminal: Terminal,

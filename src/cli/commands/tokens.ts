@@ -12,21 +12,32 @@ import {
   type TokenView,
 } from "../../client/index.ts";
 import {
+  CLIENT_OPTIONS,
+  type ClientValues,
+  type Column,
   type Command,
   type CommandGroup,
   command,
+  createClient,
   EXIT,
+  explainingErrors,
+  findSecret,
+  formatRate,
+  type Grant,
+  grants,
+  omitUndefined,
+  optional,
   type Parsed,
+  printable,
+  rate,
+  SHARED,
+  type Terminal,
+  table,
+  text,
   USUAL_EXITS,
   UsageError,
   WRITE_EXITS,
-} from "../command.ts";
-import { findSecret } from "../credentials.ts";
-import { CLIENT_OPTIONS, type ClientValues, optional, SHARED } from "../options.ts";
-import { type Column, printable, table } from "../output.ts";
-import { createClient, explainingErrors, omitUndefined } from "../request.ts";
-import type { Terminal } from "../terminal.ts";
-import { formatRate, type Grant, grants, rate, text } from "../values.ts";
+} from "../../command/index.ts";
 
 export const TOKEN_GROUP: CommandGroup = {
   name: "token",
@@ -48,10 +59,7 @@ export const ACCESS_GROUP: CommandGroup = {
   ],
 };
 
-/**
- * A longer default for --timeout, for the commands that change tokens or access settings. Such a change cannot be
- * retried safely, so it is better to wait for the response than to time out.
- */
+/** Changes of tokens and access cannot be retried safely, so these commands wait longer for the response. */
 const TOKEN_DEFAULTS = { timeout: "30s" } as const;
 
 const tokenCreate = command({
@@ -120,7 +128,7 @@ const tokenCreate = command({
         permissions,
         omitUndefined({ expires, tenant, rateLimit }),
       );
-      terminal.out(json ? printExact(created as unknown as Json) : created.token);
+      terminal.out(json ? printExact(tokenJson(created)) : created.token);
       if (json) return EXIT.done;
       const until = created.expiresAt === undefined ? "" : ` until ${formatToMinute(created.expiresAt)} UTC`;
       terminal.error(
@@ -133,10 +141,7 @@ const tokenCreate = command({
   },
 });
 
-/**
- * After creating a token, `raftally token create` asks the cluster whether tokens are required at all, and prints
- * `OPEN_ACCESS_NOTE` if they are not. This is the timeout of that request.
- */
+/** The timeout for asking, after a token was created, whether tokens are required at all. */
 const HINT_TIMEOUT_MS = 1_000;
 const OPEN_ACCESS_NOTE = "everything is allowed without a token, until raftally access require";
 
@@ -187,7 +192,7 @@ const tokenList = command({
     return explainingErrors(parsed, terminal, "list the tokens", async () => {
       const { tokens, anyone, silent } = await collectTokens(parsed);
       if (parsed.values.json) {
-        terminal.out(printExact({ tokens, anyone } as unknown as Json, 2));
+        terminal.out(printExact({ tokens: tokens.map(tokenJson), anyone: anyoneJson(anyone) }, 2));
         return EXIT.done;
       }
       const rows = tokens.map(({ name, may, created, expiresAt, lastUsed, tenant = "", rateLimit }) => [
@@ -211,16 +216,10 @@ const tokenList = command({
   },
 });
 
-/**
- * The timeout for asking one member when each token was last used. Every member is asked, because a node knows only
- * about the requests that it served itself.
- */
+/** Every member is asked when each token was last used, because a node knows only the requests that it served. */
 const MEMBER_TIMEOUT_MS = 2_000;
 
-/**
- * Returns the tokens, each with the latest use that any member knows of. `silent` lists the members that did not
- * respond.
- */
+/** `silent` lists the members that did not respond. */
 async function collectTokens({
   values,
 }: Parsed<ClientValues>): Promise<Tokens & { readonly silent: readonly string[] }> {
@@ -368,10 +367,19 @@ function setAccess(parsed: Parsed<ClientValues>, terminal: Terminal, wanted: Any
     const anyone = await createClient(parsed.values).setAccess(wanted);
     await sleep(PROPAGATION_MS);
     terminal.out(
-      parsed.values.json ? printExact({ anyone } as unknown as Json) : formatAnonymousAccess(anyone),
+      parsed.values.json ? printExact({ anyone: anyoneJson(anyone) }) : formatAnonymousAccess(anyone),
     );
     return EXIT.done;
   });
+}
+
+/** Keeps all fields of the token. */
+function tokenJson(token: Pick<TokenView, "may" | "rateLimit">): Json {
+  return { ...token, may: { ...token.may }, rateLimit: token.rateLimit && { ...token.rateLimit } };
+}
+
+function anyoneJson(anyone: Anyone): Json {
+  return anyone === "everything" ? anyone : { ...anyone };
 }
 
 function formatAnonymousAccess(anyone: Anyone): string {

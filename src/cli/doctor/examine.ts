@@ -3,10 +3,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { countOf } from "../../base/index.ts";
+import { storedPlan, systemReason } from "../../command/index.ts";
 import { type Finding, listed, type NodePoll, type Syncs } from "../../doctor/index.ts";
 import { inspectDirectory } from "../../node/index.ts";
-import { storedPlan } from "../local/cluster-file.ts";
-import { systemReason } from "../output.ts";
 import { type DirectoryInspection, judgeDirectory } from "./directory.ts";
 import { probeSyncs } from "./probe.ts";
 
@@ -15,17 +14,14 @@ export interface Examined {
   /** Sentences that describe what was examined. */
   readonly seen: readonly string[];
   /** What could not be examined, and why. */
-  readonly blind: readonly string[];
+  readonly unchecked: readonly string[];
 }
 
-export const NOTHING: Examined = { findings: [], seen: [], blind: [] };
+export const NOTHING: Examined = { findings: [], seen: [], unchecked: [] };
 
-/**
- * Examines the data directory `data`.
- * @param polls - the polled nodes of the cluster that the directory should belong to. Empty if no node was polled.
- */
+/** @param polls - the nodes of the cluster that the directory should belong to, if any were polled. */
 export async function examineDirectory(data: string, polls: readonly NodePoll[]): Promise<Examined> {
-  if (!existsSync(data)) return { ...NOTHING, blind: [`There is no directory ${data}.`] };
+  if (!existsSync(data)) return { ...NOTHING, unchecked: [`There is no directory ${data}.`] };
   try {
     const nodes = findLocalNodes(data);
     const syncs = probeSyncs(data);
@@ -41,17 +37,14 @@ export async function examineDirectory(data: string, polls: readonly NodePoll[])
     return {
       findings: parts.flatMap(({ findings }) => findings),
       seen: parts.flatMap(({ seen }) => seen),
-      blind: parts.flatMap(({ blind }) => blind),
+      unchecked: parts.flatMap(({ unchecked }) => unchecked),
     };
   } catch (error) {
-    return { ...NOTHING, blind: [`${data} cannot be examined: ${systemReason(error)}.`] };
+    return { ...NOTHING, unchecked: [`${data} cannot be examined: ${systemReason(error)}.`] };
   }
 }
 
-/**
- * Returns the nodes of a local cluster, or undefined if `data` is not a local cluster's directory. Nodes that were
- * replaced or whose directory was deleted are left out.
- */
+/** Returns undefined if `data` holds no local cluster. Leaves out replaced and deleted nodes. */
 function findLocalNodes(
   data: string,
 ): readonly { readonly id: string; readonly directory: string }[] | undefined {
@@ -73,7 +66,7 @@ async function examineNode(
   return {
     findings: [...judgeDirectory(inspection), ...compare(inspection, polls)],
     seen: [describeDirectory(inspection)],
-    blind: [],
+    unchecked: [],
   };
 }
 

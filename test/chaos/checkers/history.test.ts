@@ -174,7 +174,7 @@ describe("a reader", () => {
     },
     "a value that is no number": {
       lines: [{ ...INVOKE, op: { ...ADD, by: "0x1" } }],
-      error: "line 1: op.by: must be a whole number in decimal",
+      error: expect.toBeMessage("history: no number", "line 1: op.by"),
     },
     "an unknown kind of line": { lines: [{ ...INVOKE, type: "maybe" }], error: "line 1: type: Invalid" },
     "an unknown operation": {

@@ -1,0 +1,168 @@
+/** Downloads and saves backups, for `raftally backup`, scheduled backups and `raftally export`. */
+
+import { existsSync, linkSync, renameSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
+import { BadResponse, type Json, NodeClient, NoResponse, printExact, Refused } from "../client/index.ts";
+import type { BackupManifest } from "../node/index.ts";
+import type { Parsed } from "./command.ts";
+import { type CommandFailure, commandFailure } from "./command-failure.ts";
+import { withLocalNodes } from "./here.ts";
+import { type ClientValues, DEFAULT_DATA } from "./options.ts";
+import { printable, systemReason } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
+
+const RECORD_TIMEOUT_MS = 3_000;
+
+/** The HTTP statuses for a missing operator's token and for an older node. They would cause a warning on every backup. */
+const CANNOT_RECORD: readonly number[] = [401, 403, 404];
+
+/**
+ * Records a saved backup in the cluster, for the dashboard. The backup is valid even if this fails, as it does on an
+ * older node, without a majority, or without an operator's token.
+ */
+export async function recordBackup(
+  source: NodeClient,
+  { meta, counters }: BackupManifest,
+  terminal: Terminal,
+): Promise<void> {
+  try {
+    await source.recordBackup({ index: meta.index, counters }, { timeoutMs: RECORD_TIMEOUT_MS });
+  } catch (error) {
+    if (!(error instanceof BadResponse || error instanceof NoResponse)) throw error;
+    if (error instanceof BadResponse && CANNOT_RECORD.includes(error.status)) return;
+    terminal.error(`(the backup is saved, but the dashboard may not show it: ${printable(error.message)})`);
+  }
+}
+
+export function printManifest(
+  manifest: BackupManifest,
+  file: string,
+  { json, terminal }: { readonly json: boolean; readonly terminal: Terminal },
+): void {
+  if (json) terminal.out(printExact(manifestJson(manifest, file)));
+  else for (const line of formatManifest(manifest, file)) terminal.out(line);
+}
+
+interface CopyOptions {
+  readonly terminal: Terminal;
+  /** Called with the URL of the chosen node before the download starts. */
+  readonly onNode?: (node: string) => void;
+  readonly stop?: AbortSignal;
+}
+
+/**
+ * Downloads a backup from the first ready node to the file `part`.
+ * @returns the client of that node.
+ * @throws {CommandFailure | Refused}
+ */
+export async function copyState(
+  { values: { url, timeout, data = DEFAULT_DATA, token } }: Parsed<ClientValues>,
+  part: string,
+  { terminal, onNode, stop }: CopyOptions,
+): Promise<NodeClient> {
+  const deadline = AbortSignal.timeout(timeout);
+  const signal = stop === undefined ? deadline : AbortSignal.any([deadline, stop]);
+  const { node, isReady } = await firstReady(withLocalNodes(url, data), signal);
+  onNode?.(node);
+  if (!isReady) {
+    const caveat = "the backup may be missing recent writes";
+    terminal.error(`No node is ready. Using ${node}, so ${caveat}. See raftally status.`);
+  }
+  const source = new NodeClient(node, { token });
+  await download(source, part, signal);
+  return source;
+}
+
+function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
+  const { clusterId, meta, counters, revision, digest } = manifest;
+  return [
+    `${file}: cluster ${clusterId}, index ${meta.index} of term ${meta.term}`,
+    `${counters.toLocaleString("en")} counters, revision ${revision}, digest ${digest}, verified`,
+  ];
+}
+
+function manifestJson(manifest: BackupManifest, file: string): Json {
+  const { clusterId, meta, counters, revision, digest, bytes, sha256, createdBy } = manifest;
+  const { index, term } = meta;
+  return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy };
+}
+
+/** The initial timeout of a health probe. It doubles after a timeout, because the nodes may just be busy. */
+const PROBE_TIMEOUT_MS = 3_000;
+
+/** Falls back to a node that passes only /livez, which can still supply the state that it has applied. */
+async function firstReady(
+  urls: readonly string[],
+  signal: AbortSignal,
+): Promise<{ readonly node: string; readonly isReady: boolean }> {
+  let hasTimedOut = true;
+  for (let waitMs = PROBE_TIMEOUT_MS; hasTimedOut && !signal.aborted; waitMs *= 2) {
+    hasTimedOut = false;
+    for (const probe of ["readyz", "livez"] as const) {
+      for (const url of urls) {
+        const deadline = AbortSignal.timeout(waitMs);
+        const probeSignal = AbortSignal.any([signal, deadline]);
+        const response = await new NodeClient(url)
+          .probe(probe, { signal: probeSignal })
+          .catch(() => undefined);
+        if (response?.status === 200) return { node: url, isReady: probe === "readyz" };
+        hasTimedOut ||= deadline.aborted;
+      }
+    }
+  }
+  throw commandFailure(
+    `No node responded at ${urls.join(", ")}.`,
+    "nothing was copied",
+    "raftally status --url URL",
+  );
+}
+
+/**
+ * @throws {CommandFailure} if the download or the write to disk fails.
+ * @throws {Refused} if the token does not allow backups.
+ */
+async function download(node: NodeClient, part: string, signal: AbortSignal): Promise<void> {
+  let handle: FileHandle | undefined;
+  try {
+    const stream = await node.backup({ signal });
+    handle = await open(part, "wx", 0o600);
+    for await (const chunk of stream) await handle.write(chunk);
+    await handle.sync();
+  } catch (error) {
+    if (error instanceof BadResponse) {
+      if (error.status === 401) throw new Refused("TOKEN_REQUIRED", error.message, []);
+      if (error.status === 403) throw new Refused("NOT_ALLOWED", error.message, []);
+      throw commandFailure(`${node.url} did not provide a backup.`, error.message, "another --url");
+    }
+    const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+    const why = signal.aborted ? "it took longer than --timeout" : systemReason(cause);
+    throw commandFailure(
+      `The backup of ${node.url} could not be copied to ${part}.`,
+      why,
+      "again, or another --url",
+    );
+  } finally {
+    await handle?.close();
+  }
+}
+
+/** Converts the error of an unreadable backup to a CommandFailure. Returns undefined for any other error. */
+export function explainBackupError(error: unknown): CommandFailure | undefined {
+  if (!(error instanceof Error && error.name === "BackupError")) return undefined;
+  return commandFailure("The backup cannot be read.", error.message, "another backup file");
+}
+
+/** Uses a hard link, which never overwrites a file, or a rename on file systems without hard links. */
+export function publishFile(part: string, file: string): void {
+  try {
+    linkSync(part, file);
+  } catch (error) {
+    const code = error instanceof Error && "code" in error ? error.code : undefined;
+    if (code === "EEXIST" || existsSync(file)) throw fileExistsError(file);
+    renameSync(part, file);
+  }
+}
+
+export function fileExistsError(file: string, by = "a backup"): CommandFailure {
+  return commandFailure(`${file} already exists.`, `${by} never overwrites a file`, "another file name");
+}

@@ -1,0 +1,253 @@
+/**
+ * Terminal output: tables, wrapped text, and three-line error messages that say what happened, why, and what to try.
+ */
+
+import { createInterface } from "node:readline/promises";
+import { certificateReason, visible } from "../base/index.ts";
+import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../client/index.ts";
+import { EXIT, KEY_RULE } from "./command.ts";
+import { LogWriter } from "./log-writer.ts";
+import type { Screen, Terminal } from "./terminal.ts";
+
+export const CONSOLE: Terminal = {
+  out: (line) => void process.stdout.write(`${line}\n`),
+  error: (line) => void process.stderr.write(`${line}\n`),
+  nonBlocking: () => {
+    const gap = (lines: number): string =>
+      `raftally: ${lines} lines were dropped here because the output was not being read\n`;
+    const [out, error] = [new LogWriter(1, gap), new LogWriter(2, gap)];
+    return { out: (line) => out.write(`${line}\n`), error: (line) => error.write(`${line}\n`) };
+  },
+  get screen() {
+    return process.stdout.isTTY === true ? createScreen(process.stdout) : undefined;
+  },
+  ask: async (question) => {
+    if (process.stdin.isTTY !== true) return undefined;
+    const lines = createInterface({ input: process.stdin, output: process.stderr });
+    // Treat Ctrl-D as no answer. Otherwise `question` would wait forever.
+    const closed = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
+    try {
+      return await Promise.race([lines.question(question), closed]);
+    } finally {
+      lines.close();
+    }
+  },
+};
+
+/** The screen truncates long lines so that they do not wrap, and clears the rest of the previous frame. */
+function createScreen(stream: NodeJS.WriteStream): Screen {
+  const { rows, columns } = stream;
+  const show = (lines: readonly string[]): void => {
+    const body = lines.map((line) => `${line.slice(0, columns)}\u001b[K\n`).join("");
+    stream.write(`\u001b[H${body}\u001b[J`);
+  };
+  return { rows, columns, show };
+}
+
+export interface Column {
+  readonly title: string;
+  /** Set this for numbers, which are easier to compare when they are right-aligned. */
+  readonly align?: "right";
+  /** In characters. A longer cell is shown in full, but does not widen the column for other rows. */
+  readonly widthMax?: number;
+}
+
+/** Returns the lines of a table: the titles, then the rows, with each cell padded to the width of its column. */
+export function table(columns: readonly Column[], rows: readonly (readonly string[])[]): string[] {
+  const safe = rows.map((row) => row.map(printable));
+  const widths = columns.map((column, at) =>
+    safe.reduce(
+      (width, row) => Math.max(width, Math.min(row[at]?.length ?? 0, column.widthMax ?? Infinity)),
+      column.title.length,
+    ),
+  );
+  const line = (cells: readonly string[]): string =>
+    columns
+      .map(({ align }, at) => {
+        const cell = cells[at] ?? "";
+        const width = widths[at] ?? 0;
+        return align === "right" ? cell.padStart(width) : cell.padEnd(width);
+      })
+      .join("  ")
+      .trimEnd();
+  return [line(columns.map(({ title }) => title)), ...safe.map(line)];
+}
+
+const WIDTH = 92;
+
+/** Wraps text at spaces into indented lines of at most WIDTH characters. */
+export function wrap(text: string, indent: number): string[] {
+  const lines: string[] = [];
+  let line = "";
+  for (const word of text.split(" ")) {
+    if (line !== "" && indent + line.length + 1 + word.length > WIDTH) {
+      lines.push(line);
+      line = word;
+    } else {
+      line = line === "" ? word : `${line} ${word}`;
+    }
+  }
+  return [...lines, line].map((each) => " ".repeat(indent) + each);
+}
+
+/** Escapes control characters in text from a server or a user, so that the terminal does not interpret them. */
+export function printable(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\\]/gu, (char) => {
+    if (char === "\\") return "\\\\";
+    return `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`;
+  });
+}
+
+/** On a TTY, makes the invisible characters of a key visible. A pipe gets the key unchanged. */
+export function displayKey({ screen }: Pick<Terminal, "screen">, key: string): string {
+  return screen === undefined ? key : visible(key);
+}
+
+export interface Explanation {
+  readonly what: string;
+  readonly why: string;
+  readonly try: string;
+  readonly exitCode: number;
+}
+
+/** Quotes `text` for a shell, unless it is safe as a single word without quotes. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+/**
+ * Turns a `RaftallyError` into an explanation for the user. Rethrows any other error.
+ * @param operation - what the command tried to do, as in `increment "visits"`.
+ * @param advise - may return command-specific advice, which replaces the general advice.
+ */
+export function explain(
+  operation: string,
+  error: unknown,
+  advise: (failure: RaftallyError) => string | undefined = () => undefined,
+): Explanation {
+  if (!(error instanceof RaftallyError)) throw error;
+  const advice = advise(error);
+  const explained = explainByType(operation, error);
+  return advice === undefined ? explained : { ...explained, try: advice };
+}
+
+function explainByType(operation: string, error: RaftallyError): Explanation {
+  if (error instanceof OutcomeUnknown) {
+    const { idempotencyKey: key } = error;
+    return {
+      what: `It is not known whether this ${key === undefined ? "was done" : "counted"}: ${operation}.`,
+      why: error.message,
+      try:
+        key === undefined
+          ? SEE_MEMBERS
+          : `the same command again with --idempotency-key ${shellWord(key)}, which prevents it from being applied twice`,
+      exitCode: EXIT.unknown,
+    };
+  }
+  if (error instanceof Refused) {
+    return {
+      what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
+      why: error.message,
+      try: waitAdvice(error) ?? ADVICE[error.code] ?? "raftally COMMAND --help shows what is allowed",
+      exitCode: EXIT.failed,
+    };
+  }
+  const todo = distrust(error.cause)?.todo;
+  const advice = error.code === "UNREACHABLE" ? silenceAdvice(error) : ADVICE[error.code];
+  return {
+    what: `Could not ${operation}; nothing has changed (${error.code}).`,
+    why: todo === undefined ? error.message : error.message.replace(`; ${todo}`, ""),
+    try: todo ?? advice ?? "again in a moment",
+    exitCode: EXIT.failed,
+  };
+}
+
+function waitAdvice({ limit }: Refused): string | undefined {
+  if (limit?.expiresAt === undefined) return undefined;
+  const rest = limit.remaining === 0n ? "" : `; until then, ${limit.remaining} would still fit`;
+  return `again at ${limit.expiresAt}, when the counter expires${rest}`;
+}
+
+/** Returns true if a node accepted a connection but did not respond. Such a node is busy or paused. */
+export function hasTimedOut({ attempts }: Pick<RaftallyError, "attempts">): boolean {
+  return attempts.some(({ result }) => result.startsWith("no answer in"));
+}
+
+export function silenceAdvice(failure: Pick<RaftallyError, "attempts">): string {
+  if (!hasTimedOut(failure)) return ADVICE["UNREACHABLE"] ?? "";
+  return (
+    "a longer --timeout, because a node accepted the connection but is busy or paused; or add other nodes " +
+    "of the cluster to --url"
+  );
+}
+
+export function printExplanation(terminal: Terminal, { what, why, try: advice }: Explanation): void {
+  terminal.error(what);
+  terminal.error(`  why: ${printable(why)}`);
+  terminal.error(`  try: ${advice}`);
+}
+
+const SEE_STATUS = "raftally status shows which nodes are up; a majority must be running";
+
+const SEE_MEMBERS = "raftally member list shows the members and their progress";
+
+const ADVICE: Readonly<Record<string, string>> = {
+  COUNTER_NOT_FOUND: "raftally list shows the counters that exist",
+  HOLD_NOT_FOUND: "raftally incr with --hold to create a new hold, if enough is still available",
+  HOLD_TOO_SMALL: "--by with the same sign as the hold, or raftally resize to hold more first",
+  EXPIRY_PASSED: "a later timestamp, or a duration such as 15m",
+  COUNTER_OVERFLOW: "a smaller amount, or another counter: values are signed 64-bit integers",
+  REVISION_MISMATCH: "raftally get KEY --json shows the current value and revision",
+  LIMIT_REACHED: "raftally get shows the current value",
+  EVENT_TOO_LATE: "a longer --expires, which counts from the end of the period",
+  INVALID_KEY: `another key: ${KEY_RULE}`,
+  IDEMPOTENCY_KEY_REUSED: "another --idempotency-key, or omit it to use a random key",
+  UNREACHABLE: "raftally cluster to start a local cluster, or --url or RAFTALLY_URL to use a remote one",
+  UNEXPECTED_ANSWER:
+    "--url with the address of a Raftally node; a different service responded at this address",
+  NO_LEADER: SEE_STATUS,
+  READ_TIMEOUT: `${SEE_STATUS}; --consistency stale reads without a majority`,
+  OVERLOADED: "again in a moment, or with a longer --timeout",
+  PREFIX_IN_USE: "raftally list --prefix __db: shows the counters to rename or delete first",
+  TOKEN_EXISTS: "another name, or revoke the existing token first with raftally token revoke",
+  TOKEN_NOT_FOUND: "raftally token list shows the existing tokens",
+  MEMBER_NOT_FOUND: SEE_MEMBERS,
+  ID_USED: "another --id for the new node, because a cluster never reuses a node ID",
+  ALREADY_CHANGING: `again when the other change has finished; ${SEE_MEMBERS}`,
+  WOULD_LOSE_QUORUM: SEE_MEMBERS,
+  NOT_CAUGHT_UP: `again in a moment; ${SEE_MEMBERS}`,
+  INVALID_CHANGE: SEE_MEMBERS,
+  TRANSFER_FAILED: `again in a moment, or to another voter; ${SEE_MEMBERS}`,
+};
+
+/** The configuration or data directory prevents a start. The message is one sentence, and the exit code is 2. */
+export class StartRefusal extends Error {
+  override readonly name: string = "StartRefusal";
+}
+
+/** Translates the code of a system or TLS error into plain words. Falls back to the error's message. */
+export function systemReason(error: unknown): string {
+  const code = error instanceof Error && "code" in error ? String(error.code) : "";
+  return (
+    SYSTEM_REASONS[code] ??
+    certificateReason(code) ??
+    (error instanceof Error ? error.message : String(error))
+  );
+}
+
+const SYSTEM_REASONS: Readonly<Record<string, string>> = {
+  EACCES: "permission denied",
+  EPERM: "permission denied",
+  EROFS: "the file system is read-only",
+  ENOSPC: "the disk is full",
+  ENOTDIR: "a part of the path is a file, not a directory",
+  EISDIR: "it is a directory",
+  EEXIST: "a file with that name already exists",
+  ENOENT: "it does not exist",
+  ECONNREFUSED: "nothing listens there",
+  ECONNRESET: "the connection broke",
+  UND_ERR_SOCKET: "the connection broke",
+  ENOTFOUND: "unknown host name",
+  EHOSTUNREACH: "the host cannot be reached",
+  ENETUNREACH: "the network cannot be reached",
+};

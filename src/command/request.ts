@@ -1,0 +1,69 @@
+/** Helpers for the commands that send requests to a running cluster. */
+
+import {
+  type Json,
+  OutcomeUnknown,
+  printExact,
+  RaftallyClient,
+  RaftallyError,
+  Refused,
+} from "../client/index.ts";
+import type { Parsed } from "./command.ts";
+import { CommandFailure } from "./command-failure.ts";
+import { accessAdvice } from "./credentials.ts";
+import { withLocalNodes } from "./here.ts";
+import { type ClientValues, DEFAULT_DATA } from "./options.ts";
+import { explain, printExplanation } from "./output.ts";
+import type { Terminal } from "./terminal.ts";
+
+export function createClient({
+  url,
+  timeout,
+  token,
+  data = DEFAULT_DATA,
+  consistency,
+}: ClientValues): RaftallyClient {
+  // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
+  const urls = consistency === "stale" ? url : withLocalNodes(url, data);
+  return new RaftallyClient({ urls, timeoutMs: timeout, ...omitUndefined({ token }) });
+}
+
+/** If `action` throws, prints an explanation (as JSON with --json) and returns the error's exit code. */
+export async function explainingErrors(
+  parsed: Parsed<ClientValues>,
+  terminal: Terminal,
+  operation: string,
+  action: () => Promise<number>,
+): Promise<number> {
+  try {
+    return await action();
+  } catch (error) {
+    if (error instanceof CommandFailure) {
+      const { what: detail } = error.explanation;
+      if (parsed.values.json)
+        terminal.error(printExact({ code: "GAVE_UP", detail, why: error.explanation.why }));
+      else printExplanation(terminal, error.explanation);
+      return error.explanation.exitCode;
+    }
+    if (!(error instanceof RaftallyError)) throw error;
+    const explanation = explain(operation, error, (failure) => accessAdvice(parsed, failure));
+    if (parsed.values.json) terminal.error(printExact(errorAsJson(error)));
+    else printExplanation(terminal, explanation);
+    return explanation.exitCode;
+  }
+}
+
+function errorAsJson(error: RaftallyError): Json {
+  const common = { code: error.code, outcome: error.outcome, detail: error.message };
+  if (error instanceof OutcomeUnknown) return { ...common, idempotencyKey: error.idempotencyKey };
+  if (!(error instanceof Refused)) return common;
+  return { ...common, position: error.position, prefixes: error.prefixes, ...error.limit };
+}
+
+/** The client's optional fields must be absent rather than undefined. */
+export function omitUndefined<T extends object>(
+  fields: T,
+): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
+  const present = Object.entries(fields).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(present) as { [Name in keyof T]?: Exclude<T[Name], undefined> };
+}

@@ -1,0 +1,90 @@
+/** Reads the cluster secret from the options of a node or a command. */
+
+import { readFileSync } from "node:fs";
+import { encodingOf, visible } from "../base/index.ts";
+import { UsageError } from "./command.ts";
+import { SECRET_CHARACTERS_MIN } from "./options.ts";
+import { systemReason } from "./output.ts";
+import type { ServeValues } from "./serve-options.ts";
+import { unwrap } from "./values.ts";
+
+/**
+ * Returns the secret from --secret or --secret-file. If the secret has quotes around it or its file is UTF-16, a
+ * warning is returned but the secret is used unchanged. Running nodes may already use the secret in that form, and
+ * would reject a corrected one.
+ */
+export function resolveSecret(
+  { secret, secretFile }: Pick<ServeValues, "secret" | "secretFile">,
+  read: ReadFile = readFileSync,
+): { readonly secret: string; readonly warnings: readonly string[] } {
+  if (secret !== undefined && secretFile !== undefined) {
+    throw new UsageError("--secret and --secret-file (or their variables) cannot be combined", "serve");
+  }
+  const bytes = secretFile === undefined ? undefined : readSecret(secretFile, read);
+  const found = bytes?.toString("utf8").trim() ?? secret;
+  if (found === undefined) return { secret: "", warnings: [] };
+  if (found.length < SECRET_CHARACTERS_MIN) {
+    throw new UsageError(
+      `the secret must have at least ${SECRET_CHARACTERS_MIN} characters; it has ${found.length}`,
+      "serve",
+    );
+  }
+  if (bytes !== undefined && encodingOf(bytes) !== "utf-8") {
+    const same =
+      "the secret will not match on a node that receives the same text in another way; save the file as " +
+      "UTF-8 on every node";
+    return {
+      secret: found,
+      warnings: [`the file ${secretFile} is encoded in UTF-16, but is read as UTF-8: ${same}`],
+    };
+  }
+  const around = surroundings(found);
+  if (around === "") return { secret: found, warnings: [] };
+  const without = "a node that has the secret without them cannot authenticate";
+  return {
+    secret: found,
+    warnings: [`the secret is surrounded by ${around}, which count as part of it: ${without}`],
+  };
+}
+
+/** Returns the characters that {@link unwrap} would strip, in a visible form. */
+function surroundings(text: string): string {
+  const inner = unwrap(text);
+  const at = text.indexOf(inner);
+  const ends = [text.slice(0, at), text.slice(at + inner.length)];
+  return ends
+    .filter((end) => end !== "")
+    .map(visible)
+    .join(" and ");
+}
+
+/** Returns the secret from --next-secret-file, or undefined while that file is missing or empty. */
+export function resolveNextSecret(
+  { nextSecretFile: path }: Pick<ServeValues, "nextSecretFile">,
+  read: ReadFile = readFileSync,
+): string | undefined {
+  if (path === undefined) return undefined;
+  let found: string;
+  try {
+    found = read(path).toString("utf8").trim();
+  } catch (error) {
+    if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
+    throw new UsageError(`the --next-secret-file ${path} cannot be read: ${systemReason(error)}`, "serve");
+  }
+  if (found === "") return undefined;
+  if (found.length >= SECRET_CHARACTERS_MIN) return found;
+  throw new UsageError(
+    `the next secret must have at least ${SECRET_CHARACTERS_MIN} characters; it has ${found.length}`,
+    "serve",
+  );
+}
+
+export type ReadFile = (path: string) => Buffer;
+
+function readSecret(path: string, read: ReadFile): Buffer {
+  try {
+    return read(path);
+  } catch (error) {
+    throw new UsageError(`the --secret-file ${path} cannot be read: ${systemReason(error)}`, "serve");
+  }
+}

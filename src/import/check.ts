@@ -1,0 +1,257 @@
+/**
+ * Validates a whole file before anything is written, so that an error in its last line is reported before its first
+ * line is imported.
+ */
+
+import { KeyHashes } from "./duplicates.ts";
+import {
+  type Entry,
+  type EntryOptions,
+  formatExpiry,
+  hasExpired,
+  type Invalid,
+  parseEntry,
+  parseValue,
+} from "./entries.ts";
+import { Findings, ImportError, quote } from "./findings.ts";
+import type { DataRow, Layout, Row } from "./layout.ts";
+import { type DecimalMark, readNumber } from "./numbers.ts";
+import { type Total, TotalFinder } from "./totals.ts";
+
+export interface CheckOptions extends EntryOptions {
+  /** Whether rows with the same key add up. */
+  readonly add?: boolean | undefined;
+  /** Which of several rows with the same key to import. */
+  readonly duplicates?: "first" | "last" | undefined;
+  /** Whether rows that look like totals are left out or imported. */
+  readonly totals?: "skip" | "keep" | undefined;
+}
+
+export interface Checked {
+  /** The number of rows with data, including the skipped ones. */
+  readonly rows: number;
+  /** The numbers of rows that will be skipped. More rows may expire before they are written. */
+  readonly skipped: Readonly<Record<"totals" | "duplicates" | "expired", number>>;
+  /** A sentence about each skipped or doubtful line. */
+  readonly notes: readonly string[];
+  /** The first few entries, to show to the user. */
+  readonly examples: readonly Entry[];
+  /** The decimal mark of the file's numbers; undefined if point and comma give the same values. */
+  readonly mark: DecimalMark | undefined;
+  /** The time at which the expiries were checked, in Unix ms. */
+  readonly checkedAt: number;
+  /**
+   * Yields the entries to write, in chunks. Expired entries are included, because a resumed import must form the same
+   * batches as the first attempt.
+   */
+  readonly entries: () => AsyncGenerator<readonly Entry[], void, void>;
+}
+
+const EXAMPLES = 5;
+
+/** @throws {ImportError} with the invalid or ambiguous lines. */
+export async function check(layout: Layout, options: CheckOptions): Promise<Checked> {
+  const checker = new Checker(layout, options);
+  for await (const rows of layout.rows()) {
+    // Most files have only plain digits, and need no extra pass to find the decimal mark.
+    if (options.mark === undefined && !checker.hasSearchedMark && rows.some(hasMark))
+      checker.useMark(await findMark(layout));
+    for (const row of rows) checker.add(row);
+  }
+  return await checker.finish();
+}
+
+function hasMark(row: Row): boolean {
+  return row.kind === "data" && /[.,]/.test(row.value ?? "");
+}
+
+/** The first number that is valid with only one decimal mark, such as `1,234.00`, decides for the whole column. */
+async function findMark(layout: Layout): Promise<DecimalMark | undefined> {
+  for await (const rows of layout.rows()) {
+    for (const row of rows) {
+      const written = row.kind === "data" && row.value !== undefined ? readNumber(row.value) : undefined;
+      if (written?.kind === "whole" && written.proves !== undefined) return written.proves;
+    }
+  }
+  return undefined;
+}
+
+/** Matches a key that a spreadsheet has taken for a number and shortened, or that has lost characters in decoding. */
+const DAMAGED_KEY = /^[0-9][.,][0-9]+E\+[0-9]{2}$|\ufffd/;
+const WHICH_TOTALS = "--totals skip to leave out total rows, or --totals keep to import them as counters";
+const WHICH_DUPLICATES =
+  "--add to add up rows with the same key, --duplicates first or --duplicates last to keep one, or another --key-column";
+
+class Checker {
+  hasSearchedMark = false;
+  readonly #layout: Layout;
+  #options: CheckOptions;
+  readonly #now = Date.now();
+  readonly #errors = new Findings();
+  /** Each kind of note has its own list, so that many notes of one kind do not hide another kind. */
+  readonly #notes = {
+    lines: new Findings(),
+    totals: new Findings(),
+    duplicates: new Findings(),
+    expired: new Findings(),
+    doubts: new Findings(),
+  };
+  readonly #totals = new TotalFinder();
+  readonly #hashes = new KeyHashes();
+  /** The lines of the totals and duplicates that are left out. */
+  readonly #dropped = new Set<number>();
+  #rows = 0;
+  #lastKey = "";
+  /** Whether the file may be an unedited export, whose rows are sorted by key and include no totals. */
+  #isExport: boolean;
+
+  constructor(layout: Layout, options: CheckOptions) {
+    this.#layout = layout;
+    this.#options = options;
+    this.#isExport = layout.origin === "export";
+  }
+
+  useMark(mark: DecimalMark | undefined): void {
+    this.hasSearchedMark = true;
+    this.#options = { ...this.#options, mark };
+  }
+
+  add(row: Row): void {
+    if (row.kind === "data") this.#addData(row);
+    else if (row.kind === "invalid") this.#fail(row.line, row);
+    else this.#notes.lines.add(`${this.#at(row.line)} is skipped: ${row.why}.`);
+  }
+
+  #addData(row: DataRow): void {
+    const { line, key = "" } = row;
+    const { add, duplicates, totals, mark } = this.#options;
+    const entry = parseEntry(row, this.#options);
+    const findsTotals = this.#layout.origin !== "json" && totals !== "keep";
+    this.#rows += 1;
+    if ("why" in entry) {
+      const value = findsTotals && key === "" ? parseValue(row.value ?? "", mark) : undefined;
+      if (typeof value !== "bigint" || !this.#totals.add(line, key, value)) this.#fail(line, entry);
+      return;
+    }
+    if (findsTotals) this.#totals.add(line, key, entry.value);
+    if (add !== true || duplicates !== undefined) this.#hashes.add(entry.key);
+    // An export is sorted by UTF-8 bytes, which differs from the order of strings for some characters.
+    this.#isExport &&= this.#lastKey < key || Buffer.from(this.#lastKey).compare(Buffer.from(key)) < 0;
+    this.#lastKey = key;
+    if (hasExpired(entry, this.#now)) this.#noteExpired(entry);
+    else if (entry.isClockChange === true)
+      this.#notes.doubts.add(
+        `${this.#at(line)}: a clock change skips or repeats this local time. It is read as ${formatExpiry(entry)}.`,
+      );
+    if (DAMAGED_KEY.test(key))
+      this.#notes.doubts.add(
+        `${this.#at(line)}: the key ${quote(key)} seems to have lost characters when it was saved.`,
+      );
+  }
+
+  #noteExpired(entry: Entry): void {
+    const when = entry.expires === 0 ? "has expired" : `expired at ${formatExpiry(entry)}`;
+    this.#notes.expired.add(`${this.#at(entry.line)} is skipped: ${quote(entry.key)} ${when}.`);
+  }
+
+  #at(line: number): string {
+    return `${this.#layout.unit} ${line}`;
+  }
+
+  #fail(line: number, { why, advice }: Invalid): void {
+    const orHeader =
+      line === this.#layout.assumedDataLine ? `, or use --header-line ${line} if it is the header` : "";
+    this.#errors.add(`${this.#at(line)}: ${why}.`, advice + orHeader);
+  }
+
+  async finish(): Promise<Checked> {
+    const totals = this.#totals.finish().filter(({ key, isSum }) => key !== "" || isSum);
+    this.#settleTotals(totals);
+    await this.#settleDuplicates(new Set(totals.flatMap(({ line, isLikely }) => (isLikely ? line : []))));
+    this.#errors.throwIfAny();
+    if (this.#rows === 0)
+      throw new ImportError("The file has no rows with counters.", "check that it is the right file");
+    if (this.#dropped.size > 0 && this.#notes.expired.count > 0) {
+      // List the expired rows again, so that a row which is also a duplicate is counted once.
+      this.#notes.expired = new Findings();
+      for await (const entries of this.#entries())
+        for (const entry of entries) if (hasExpired(entry, this.#now)) this.#noteExpired(entry);
+    }
+    const { totals: skippedTotals, duplicates, expired } = this.#notes;
+    return {
+      rows: this.#rows,
+      skipped: { totals: skippedTotals.count, duplicates: duplicates.count, expired: expired.count },
+      notes: Object.values(this.#notes).flatMap((findings) => findings.lines()),
+      examples: await this.#examples(),
+      mark: this.#options.mark,
+      checkedAt: this.#now,
+      entries: () => this.#entries(),
+    };
+  }
+
+  #settleTotals(totals: readonly Total[]): void {
+    // A total that was appended to an export may happen to keep the keys sorted.
+    const stops = totals.some(
+      ({ key, isLikely }) => key === "" || (isLikely && (!this.#isExport || key === this.#lastKey)),
+    );
+    for (const { line, key, isSum, isLikely } of totals) {
+      const subject = key === "" ? "the row without a key" : quote(key);
+      const what = `${subject} ${isSum ? "is the sum of other rows, and may be" : "may be"} a total`;
+      if (this.#options.totals === "skip") {
+        this.#dropped.add(line);
+        this.#notes.totals.add(`${this.#at(line)} is skipped: ${isLikely ? `${subject} is a total` : what}.`);
+      } else if (stops) this.#errors.add(`${this.#at(line)}: ${what}.`, WHICH_TOTALS);
+      else this.#notes.doubts.add(`${this.#at(line)}: ${what}. It is imported unless you use --totals skip.`);
+    }
+  }
+
+  /** @param totals - the lines of likely totals, which are reported as totals even if their label repeats. */
+  async #settleDuplicates(totals: ReadonlySet<number>): Promise<void> {
+    const isSuspect = this.#hashes.suspects();
+    if (isSuspect === undefined) return;
+    const { duplicates } = this.#options;
+    const kept = new Map<string, number>();
+    for await (const entries of this.#entries()) {
+      for (const { key, line } of entries) {
+        if (!isSuspect(key) || totals.has(line)) continue;
+        const earlier = kept.get(key);
+        if (earlier === undefined || duplicates === "last") kept.set(key, line);
+        if (earlier === undefined) continue;
+        const [loser, winner] = duplicates === "last" ? [earlier, line] : [line, earlier];
+        const why = `duplicate key ${quote(key)}, also in ${this.#at(winner).toLowerCase()}`;
+        if (duplicates === undefined) this.#fail(line, { why, advice: WHICH_DUPLICATES });
+        else {
+          this.#dropped.add(loser);
+          this.#notes.duplicates.add(`${this.#at(loser)} is skipped: ${why}.`);
+        }
+      }
+    }
+  }
+
+  async #examples(): Promise<readonly Entry[]> {
+    const examples: Entry[] = [];
+    for await (const entries of this.#entries()) {
+      examples.push(
+        ...entries.filter((entry) => !hasExpired(entry, this.#now)).slice(0, EXAMPLES - examples.length),
+      );
+      if (examples.length === EXAMPLES) break;
+    }
+    return examples;
+  }
+
+  async *#entries(): AsyncGenerator<readonly Entry[], void, void> {
+    const isChecked = this.#errors.count === 0;
+    for await (const rows of this.#layout.rows()) {
+      yield rows.flatMap((row) => {
+        if (row.kind === "skipped" || this.#dropped.has(row.line)) return [];
+        const entry = row.kind === "data" ? parseEntry(row, this.#options) : row;
+        if (!("why" in entry)) return entry;
+        if (!isChecked) return [];
+        throw new ImportError(
+          `${this.#at(row.line)} changed during the import.`,
+          "import a copy of the file",
+        );
+      });
+    }
+  }
+}

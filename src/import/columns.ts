@@ -1,0 +1,202 @@
+/** Decides which columns of a table, or which fields of a JSON object, hold the key, the value and the expiry. */
+
+import { printable, shellWord } from "../command/index.ts";
+import { formatList, ImportError, quote } from "./findings.ts";
+import type { LayoutOptions } from "./layout.ts";
+
+export interface Column {
+  /** The position, from 0. */
+  readonly index: number;
+  /** The name in the header; empty if the column has none. */
+  readonly name: string;
+  /** Whether most cells in the first rows are numbers. */
+  readonly isNumeric: boolean;
+}
+
+export interface Roles {
+  readonly key: Column;
+  readonly value: Column;
+  readonly expires: Column | undefined;
+  /** Whether only the order of two numeric columns made the first one the key. */
+  readonly isByOrder: boolean;
+}
+
+/* These patterns match names in the form that `words` returns. */
+const KEY = /^(?:key|name|counter|id|sku)$/;
+/** Names that can only mean a count. */
+const COUNT = /^(?:counts?|quantity|qty|stock)$/;
+/** Names that may mean a count, but also a price or an article number. */
+const AMOUNT = /^(?:value|total|amount|number)$/;
+/** Numeric columns that nobody would import as the value. */
+const NEVER_A_VALUE =
+  /^$|(?:^| )(?:id|sku|no|nr|row|index|rank|year|month|week|day|date|time|timestamp|at|revision|version|term)$/;
+const EXPIRY =
+  /^(?:expir(?:e|es|y|ation) ?(?:at|on|in|date|time|timestamp)?|ends(?: at)?|valid ?until|p?ttl|time to live)(?: (?:utc|s|secs?|seconds|ms|millis|milliseconds|minutes|hours|days))?$/;
+/** Names such as `session_expires`, which may be the expiry of the counter or of something else. */
+const MAYBE_EXPIRY = /(?:^| )(?:expir(?:e|es|y|ation)|ttl|valid (?:to|till|through|until))(?: |$)/;
+
+/** Splits a name into lowercase words, so that `expiresAt`, `expires_at` and `Expires At` are the same. */
+export function words(name: string): string {
+  return name
+    .replace(/(?<=\p{Ll})(?=\p{Lu})/gu, " ")
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N}%#]+/gu, " ")
+    .trim();
+}
+
+export function isKeyName(name: string): boolean {
+  return KEY.test(words(name));
+}
+
+export function isValueName(name: string): boolean {
+  return COUNT.test(words(name)) || AMOUNT.test(words(name));
+}
+
+export function isPosition(choice: string): boolean {
+  return /^[1-9][0-9]*$/.test(choice);
+}
+
+export function isSameName(a: string, b: string): boolean {
+  return a.trim().toLowerCase() === b.trim().toLowerCase();
+}
+
+export function label({ name, index }: Column): string {
+  return name === "" ? `column ${index + 1}` : name;
+}
+
+/** @throws {ImportError} if no column or several columns fit a role. */
+export function assignRoles(all: readonly Column[], options: LayoutOptions, noun: "column" | "field"): Roles {
+  const key = findChosen(all, options.keyColumn, "--key-column");
+  const value = findChosen(all, options.valueColumn, "--value-column");
+  const free = all.filter((column) => column !== key && column !== value);
+  const expires = findChosen(all, options.expiresColumn, "--expires-column") ?? findExpiry(free, options);
+  const chosen = [key, value, expires].filter((column) => column !== undefined);
+  if (new Set(chosen).size < chosen.length)
+    throw new ImportError(
+      `The same ${noun} was chosen twice.`,
+      `a different ${noun} for each of --key-column, --value-column and --expires-column`,
+    );
+  const rest = free.filter((column) => column !== expires);
+  const [first, second] = rest;
+  if (first !== undefined && rest.length === 1 && (key === undefined) !== (value === undefined))
+    return { key: key ?? first, value: value ?? first, expires, isByOrder: false };
+  if (noun === "column" && first && second && rest.length === 2 && key === undefined && value === undefined)
+    return { ...assignPair(first, second), expires };
+  const keys = key === undefined ? keyCandidates(rest) : [key];
+  const values = value === undefined ? valueCandidates(rest, keys) : [value];
+  if (keys[0] === undefined || values[0] === undefined || keys.length > 1 || values.length > 1)
+    throw unclear(all, { key: keys, value: values }, noun);
+  return { key: keys[0], value: values[0], expires, isByOrder: false };
+}
+
+/** A name takes precedence over a position, so that a column can be named 2026. */
+function findChosen(all: readonly Column[], choice: string | undefined, option: string): Column | undefined {
+  if (choice === undefined) return undefined;
+  const exact = all.filter(({ name }) => name === choice);
+  const named = exact.length > 0 ? exact : all.filter(({ name }) => isSameName(name, choice));
+  if (named.length > 1)
+    throw new ImportError(
+      `Several columns are named ${quote(choice)}.`,
+      named.map(({ index }) => `${option} ${index + 1}`).join(" or "),
+    );
+  const found = named[0] ?? all.find(({ index }) => isPosition(choice) && index + 1 === Number(choice));
+  if (found !== undefined) return found;
+  throw new ImportError(
+    `The file has no ${quote(choice)} for ${option}. It has ${listNames(all)}.`,
+    `${option} with one of these names, or with a position such as 1`,
+  );
+}
+
+/** @throws {ImportError} if several names fit, or if a name only resembles an expiry. */
+export function findExpiry(columns: readonly Column[], { noExpiry }: LayoutOptions): Column | undefined {
+  if (noExpiry === true) return undefined;
+  const certain = preferring("expires", named(columns, EXPIRY));
+  if (certain.length === 1) return certain[0];
+  const possible = certain.length > 0 ? certain : named(columns, MAYBE_EXPIRY);
+  if (possible.length === 0) return undefined;
+  throw new ImportError(
+    `The expiry could be in ${possible.map((column) => quote(label(column))).join(" or ")}.`,
+    `${suggest("--expires-column", possible)}, or --no-expiry to import counters that never expire`,
+  );
+}
+
+function named(columns: readonly Column[], pattern: RegExp): readonly Column[] {
+  return columns.filter(({ name }) => pattern.test(words(name)));
+}
+
+/** The names that `raftally export` writes win over all others. */
+function preferring(name: string, columns: readonly Column[]): readonly Column[] {
+  const exact = columns.filter((column) => words(column.name) === name);
+  return exact.length > 0 ? exact : columns;
+}
+
+function keyCandidates(columns: readonly Column[]): readonly Column[] {
+  return preferring("key", named(columns, KEY));
+}
+
+function valueCandidates(columns: readonly Column[], keys: readonly Column[]): readonly Column[] {
+  const usual = columns.filter(({ name }) => isValueName(name));
+  const candidates = keys.some(({ name }) => words(name) === "key") ? preferring("value", usual) : usual;
+  const [only] = candidates;
+  if (only === undefined || candidates.length > 1 || COUNT.test(words(only.name))) return candidates;
+  if (words(only.name) === "value" && keys.some(({ name }) => words(name) === "key")) return candidates;
+  // A vague name such as `number` loses its claim if another column has numbers too.
+  return columns.filter(
+    (column) =>
+      column === only ||
+      (column.isNumeric && !keys.includes(column) && !NEVER_A_VALUE.test(words(column.name))),
+  );
+}
+
+/** In a table with two columns the key comes first, unless the names or the cells show otherwise. */
+function assignPair(first: Column, second: Column): Omit<Roles, "expires"> {
+  const inOrder = { key: first, value: second, isByOrder: false };
+  // `counter` can name either column: `counter,value` and `name,counter` are both common.
+  const isKey = ({ name }: Column): boolean => /(?:^| )(?:key|name|id|sku)$/.test(words(name));
+  const forOrder = isKey(first) || isValueName(second.name);
+  const forSwap = isKey(second) || (isValueName(first.name) && words(first.name) !== "number");
+  if (!first.isNumeric) return inOrder;
+  if (!forSwap) return { ...inOrder, isByOrder: !forOrder && second.isNumeric && first.name !== "" };
+  // A name such as `stock` or `value` is too weak a reason to swap two columns of numbers.
+  if (!forOrder && (isKey(second) || !second.isNumeric))
+    return { key: second, value: first, isByOrder: false };
+  throw unclear([first, second], { key: [first, second], value: [first, second] }, "column");
+}
+
+function unclear(
+  all: readonly Column[],
+  candidates: Readonly<Record<"key" | "value", readonly Column[]>>,
+  noun: string,
+): ImportError {
+  const open = Object.entries(candidates).filter(([, columns]) => columns.length !== 1);
+  const sentences = open.flatMap(([role, columns]) =>
+    columns.length > 1 ? `Several ${noun}s could be the ${role}: ${listNames(columns)}.` : [],
+  );
+  const unknown = open.flatMap(([role, columns]) => (columns.length === 0 ? `the ${role}` : []));
+  if (unknown.length > 0)
+    sentences.push(
+      `The names do not show where to find ${unknown.join(" and ")}. The ${noun}s are ${listNames(all)}.`,
+    );
+  const placeholder = all.every(({ name }) => name === "") ? "POSITION" : "NAME";
+  const advice = open.map(([role, columns]) =>
+    columns.length > 1 ? suggest(`--${role}-column`, columns) : `--${role}-column ${placeholder}`,
+  );
+  return new ImportError(sentences.join(" "), advice.join(", and "));
+}
+
+function listNames(columns: readonly Column[]): string {
+  return formatList(columns.map((column) => quote(label(column))));
+}
+
+const SUGGESTED_MAX = 4;
+
+function suggest(option: string, columns: readonly Column[]): string {
+  const argument = ({ name, index }: Column): string =>
+    name === "" || columns.some((other) => other.index !== index && other.name === name)
+      ? String(index + 1)
+      : shellWord(printable(name));
+  return columns
+    .slice(0, SUGGESTED_MAX)
+    .map((column) => `${option} ${argument(column)}`)
+    .join(" or ");
+}

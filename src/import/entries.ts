@@ -1,0 +1,78 @@
+/** Converts the text of a row to the key, the value and the expiry of a counter. */
+
+import { INT64_MAX, INT64_MIN } from "../base/index.ts";
+import { keyProblem } from "../counter/index.ts";
+import { type ExpiryOptions, parseExpiry } from "./expiries.ts";
+import { quote } from "./findings.ts";
+import type { DataRow } from "./layout.ts";
+import { type DecimalMark, ROUNDED, readNumber, valueIn } from "./numbers.ts";
+
+export interface Entry {
+  readonly line: number;
+  /** The key, including the prefix from `--key-prefix`. */
+  readonly key: string;
+  readonly value: bigint;
+  /** A duration, or a timestamp in Unix ms. */
+  readonly expires: string | number | undefined;
+  /** Whether the expiry is a local time that the zone skips or repeats. */
+  readonly isClockChange?: boolean | undefined;
+}
+
+export interface EntryOptions extends ExpiryOptions {
+  readonly keyPrefix?: string | undefined;
+  /** Undefined if neither the user nor the file has shown which decimal mark the values use. */
+  readonly mark?: DecimalMark | undefined;
+}
+
+/** Why a row cannot be imported. `why` completes a sentence that starts with the line number. */
+export interface Invalid {
+  readonly why: string;
+  readonly advice: string;
+}
+
+const FIX = "fix or remove the line";
+
+export function parseEntry(row: DataRow, options: EntryOptions): Entry | Invalid {
+  const { line } = row;
+  if (row.key === undefined) return { why: "the key is missing", advice: FIX };
+  const key = (options.keyPrefix ?? "") + row.key;
+  const problem = keyProblem(key);
+  if (problem !== undefined) return { why: `the key ${quote(key)} ${problem}`, advice: FIX };
+  if (row.value === undefined) return { why: `${quote(row.key)} has no value`, advice: FIX };
+  const value = parseValue(row.value, options.mark);
+  if (typeof value !== "bigint") return value;
+  if (row.expires === undefined) return { line, key, value, expires: undefined };
+  const expiry = parseExpiry(row.expires.text, row.expires.column, options);
+  if (expiry.kind === "invalid")
+    return { why: `the expiry ${quote(row.expires.text)} ${expiry.why}`, advice: expiry.advice };
+  if (expiry.kind === "timestamp")
+    return { line, key, value, expires: expiry.at, isClockChange: expiry.isClockChange };
+  return { line, key, value, expires: expiry.kind === "never" ? undefined : expiry.text };
+}
+
+export function parseValue(text: string, mark: DecimalMark | undefined): bigint | Invalid {
+  const written = readNumber(text);
+  const value = valueIn(written, { mark });
+  if (typeof value === "bigint") {
+    if (value >= INT64_MIN && value <= INT64_MAX) return value;
+    return { why: `${quote(text)} does not fit into a signed 64-bit integer`, advice: FIX };
+  }
+  if (value !== undefined) {
+    const advice =
+      value === ROUNDED ? "save the file again with all digits, in a number format without an exponent" : FIX;
+    return { why: `${quote(text)} ${value}`, advice };
+  }
+  const { point, comma } = written.kind === "ambiguous" ? written : { point: undefined, comma: undefined };
+  return {
+    why: `${quote(text)} is ${comma ?? "a fraction"} with a decimal comma, but ${point ?? "a fraction"} with a decimal point`,
+    advice: "--decimal-mark comma or --decimal-mark point",
+  };
+}
+
+export function hasExpired({ expires }: Entry, now: number): boolean {
+  return typeof expires === "number" && expires <= now;
+}
+
+export function formatExpiry({ expires }: Entry): string | undefined {
+  return typeof expires === "number" ? new Date(expires).toISOString() : expires;
+}

@@ -1,0 +1,287 @@
+/** Reads the rows of JSON Lines, and of a JSON document: a list of objects, or one object that maps keys to values. */
+
+import { type Json, parseExact, printExact } from "../client/index.ts";
+import {
+  assignRoles,
+  type Column,
+  findExpiry,
+  isKeyName,
+  isSameName,
+  isValueName,
+  words,
+} from "./columns.ts";
+import { formatList, ImportError, quote } from "./findings.ts";
+import type { Layout, LayoutOptions, Row } from "./layout.ts";
+import { type Source, splitLines, TEXT_BYTES_MAX } from "./source.ts";
+
+type Fields = Readonly<Record<string, Json | undefined>>;
+
+/** The bracket alone is not enough, because a CSV file may start with one too, as in `{user1}:visits,5`. */
+export const JSON_START = /^\s*(?:\{\s*["}]|\[\s*["[{\]0-9])/;
+
+const EXAMPLE = 'objects such as {"key":"visits","value":5}';
+
+/** @throws {ImportError} if the structure is ambiguous. */
+export async function jsonLayout(source: Source, options: LayoutOptions): Promise<Layout> {
+  if (options.format === "jsonl" || (await hasSeveralObjects(source))) return linesLayout(source, options);
+  if (source.bytes > TEXT_BYTES_MAX)
+    throw new ImportError(
+      `A JSON document can have at most ${TEXT_BYTES_MAX / 1_048_576} MB.`,
+      "JSON Lines, with one object on each line",
+    );
+  let text = "";
+  for await (const part of source.text()) text += part;
+  const document = tryParse(text);
+  if (Array.isArray(document)) return listLayout(document, options, []);
+  if (!isObject(document))
+    throw new ImportError(
+      "The file is not valid JSON.",
+      "check that the file is complete, or use --format csv",
+    );
+  if (isOneCounter(document, options)) return listLayout([document], options, []);
+  const lists = Object.entries(document).filter(([, value]) => Array.isArray(value) && value.some(isObject));
+  const [name, list] = lists[0] ?? [];
+  if (name !== undefined && Array.isArray(list) && lists.length === 1)
+    return listLayout(list, options, describeWrapper(document, name));
+  if (options.format !== "json") refuseRecord(document, source, options);
+  return mapLayout(text, document);
+}
+
+function isObject(value: Json | undefined): value is Fields & Json {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+function tryParse(text: string): Json | undefined {
+  try {
+    return parseExact(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether the first line is a complete object, and more lines follow. */
+async function hasSeveralObjects(source: Source): Promise<boolean> {
+  let hasFirst = false;
+  for await (const lines of splitLines(source.text())) {
+    for (const line of lines) {
+      if (line.trim() === "") continue;
+      if (hasFirst) return true;
+      if (!line.trimStart().startsWith("{") || tryParse(line) === undefined) return false;
+      hasFirst = true;
+    }
+  }
+  return false;
+}
+
+/** An object with more numeric fields than this is a map of counters, even if one of them is named `id`. */
+const RECORD_FIELDS_MAX = 8;
+
+/** Whether the fields of a single object are the key and the value of one counter. */
+function isOneCounter(fields: Fields, { keyColumn, valueColumn, format }: LayoutOptions): boolean {
+  const names = Object.keys(fields);
+  const find = (choice: string | undefined, isUsual: (name: string) => boolean): string | undefined =>
+    names.find((name) => (choice === undefined ? isUsual(name) : isSameName(name, choice)));
+  const [key, value] = [find(keyColumn, isKeyName), find(valueColumn, isValueName)];
+  if (key === undefined || value === undefined) return false;
+  if (Object.values(fields).some((field) => Array.isArray(field) && field.some(isObject))) return false;
+  if (keyColumn !== undefined || names.some((name) => isKeyName(name) && typeof fields[name] === "string"))
+    return true;
+  return format !== "json" && names.length <= RECORD_FIELDS_MAX;
+}
+
+/** Stops if an object such as `{"page_id":17,"views":5}` may be one row, and not a map from keys to values. */
+function refuseRecord(fields: Fields, source: Source, { keyColumn, valueColumn }: LayoutOptions): void {
+  const names = Object.keys(fields);
+  const hasKeyField = names.some((name) => /^\w+$/.test(name) && /(?:^| )(?:id|key|sku)$/.test(words(name)));
+  const hasText = Object.values(fields).some(
+    (value) => typeof value === "string" && /^\D/.test(value.replace(/^[-+]/, "")),
+  );
+  const isRecord = names.length > 1 && names.length <= RECORD_FIELDS_MAX && (hasKeyField || hasText);
+  const isLines = /\.(?:jsonl|ndjson)(?:\.gz)?$/i.test(source.name);
+  if (!isRecord && !isLines && keyColumn === undefined && valueColumn === undefined) return;
+  throw new ImportError(
+    `The file has one object, which could be one row or a counter for each field. The fields are ${formatList(names.map(quote))}.`,
+    "--key-column NAME and --value-column NAME if it is one row, or --format json if each field is a counter",
+  );
+}
+
+/** Reports what surrounds the list in a document such as the response of `GET /v1/counters`. */
+function describeWrapper(document: Fields, list: string): readonly string[] {
+  const others = Object.keys(document).filter((name) => name !== list);
+  const notes =
+    others.length === 0 ? [] : [`Ignored fields outside ${quote(list)}: ${formatList(others.map(quote))}.`];
+  const isPage = typeof document["next"] === "string";
+  return isPage ? [...notes, 'The file has a "next" field, so it is only one page of a longer list.'] : notes;
+}
+
+function linesLayout(source: Source, options: LayoutOptions): Layout {
+  const reader = new ObjectReader(options);
+  async function* rows(): AsyncGenerator<readonly Row[], void, void> {
+    let line = 0;
+    for await (const lines of splitLines(source.text())) {
+      yield lines.flatMap((text): Row | [] => {
+        line += 1;
+        if (text.trim() === "") return [];
+        const item = tryParse(text);
+        if (item !== undefined) return reader.read(item, line);
+        return {
+          kind: "invalid",
+          line,
+          why: "the line is not valid JSON",
+          advice: "one complete object on each line",
+        };
+      });
+    }
+  }
+  return {
+    name: "JSON Lines",
+    unit: "Line",
+    origin: "json",
+    columns: () => reader.columns(),
+    notes: [],
+    rows,
+  };
+}
+
+function listLayout(items: readonly Json[], options: LayoutOptions, notes: readonly string[]): Layout {
+  const reader = new ObjectReader(options);
+  async function* rows(): AsyncGenerator<readonly Row[], void, void> {
+    yield items.map((item, index) => reader.read(item, index + 1));
+  }
+  return { name: "JSON", unit: "Item", origin: "json", columns: () => reader.columns(), notes, rows };
+}
+
+/** Matches a name and its value in an object that has no nested values. */
+const MEMBER = /("[^"\\]*(?:\\.[^"\\]*)*")\s*:\s*("[^"\\]*(?:\\.[^"\\]*)*"|[^\s,}]+)/g;
+
+function mapLayout(text: string, document: Fields): Layout {
+  const nested = Object.keys(document).filter(
+    (name) => typeof document[name] === "object" && document[name] !== null,
+  );
+  if (nested.length > 0)
+    throw new ImportError(
+      `These fields have a list or an object instead of a number: ${formatList(nested.map(quote))}.`,
+      `one list of ${EXAMPLE}`,
+    );
+  // The members are read from the text, because the parsed object has only the last value of a duplicate key.
+  async function* rows(): AsyncGenerator<readonly Row[], void, void> {
+    yield Array.from(text.matchAll(MEMBER), ([, name = "", value = ""], index): Row => {
+      const key = String(parseExact(name));
+      return { kind: "data", line: index + 1, key, value: valueText(parseExact(value)), expires: undefined };
+    });
+  }
+  const columns = { key: "field names", value: "field values", expires: [], ignored: [] };
+  return { name: "JSON", unit: "Item", origin: "json", columns: () => columns, notes: [], rows };
+}
+
+/** Limits the memory for a file in which every object has different fields. */
+const FIELD_NAMES_MAX = 10_000;
+
+/** Converts objects to rows. The first object decides which fields hold the key and the value. */
+class ObjectReader {
+  readonly #options: LayoutOptions;
+  #names: Readonly<Record<"key" | "value", string>> | undefined;
+  /** The role of each field name that has occurred. */
+  readonly #roles = new Map<string, "key" | "value" | "expires" | "ignored">();
+  /** For each expiry field, whether its objects take their expiry from it or from another field. */
+  readonly #isExpiryUsed = new Map<string, boolean>();
+
+  constructor(options: LayoutOptions) {
+    this.#options = options;
+  }
+
+  /** @throws {ImportError} if the chosen expiry field is in none of the objects. */
+  columns(): ReturnType<Layout["columns"]> {
+    const having = (role: string): string[] =>
+      [...this.#roles].flatMap(([name, own]) =>
+        (this.#isExpiryUsed.get(name) === false ? "ignored" : own) === role ? name : [],
+      );
+    const [expires, ignored, { expiresColumn }] = [having("expires"), having("ignored"), this.#options];
+    if (expiresColumn !== undefined && expires.length === 0)
+      throw new ImportError(
+        `No object has the field ${quote(expiresColumn)}.`,
+        "another name for --expires-column",
+      );
+    return { key: "key", value: "value", ...this.#names, expires, ignored };
+  }
+
+  read(item: Json, line: number): Row {
+    if (!isObject(item)) return { kind: "invalid", line, why: "this is not a JSON object", advice: EXAMPLE };
+    const names = this.#names ?? this.#chooseNames(item);
+    const field = (name: string, role: string): Json | undefined =>
+      Object.hasOwn(item, name)
+        ? item[name]
+        : item[Object.keys(item).find((own) => this.#role(own) === role) ?? name];
+    const key = field(names.key, "key");
+    if (typeof key === "object" && key !== null)
+      return { kind: "invalid", line, why: "the key is a list or an object", advice: EXAMPLE };
+    const expiries = Object.keys(item).filter((name) => this.#role(name) === "expires");
+    const column =
+      expiries.length > 1 ? findExpiry(expiries.map(unnumbered), this.#options)?.name : expiries[0];
+    for (const name of expiries) this.#noteExpiryField(name, name === column);
+    const text = column === undefined ? undefined : cellText(item[column]);
+    const expires = column === undefined || text === undefined ? undefined : { text, column };
+    return { kind: "data", line, key: cellText(key), value: valueText(field(names.value, "value")), expires };
+  }
+
+  /** @throws {ImportError} if the field is the expiry of some objects, and would be ignored in others. */
+  #noteExpiryField(name: string, isUsed: boolean): void {
+    if (this.#isExpiryUsed.get(name) === !isUsed)
+      throw new ImportError(
+        `Some objects have their expiry in ${quote(name)}, and others have an additional expiry field.`,
+        "--expires-column NAME to choose one field, or --no-expiry to import counters that never expire",
+      );
+    if (this.#roles.has(name)) this.#isExpiryUsed.set(name, isUsed);
+  }
+
+  #chooseNames(item: Fields): Readonly<Record<"key" | "value", string>> {
+    const columns = Object.entries(item).map(([name, value], index) => ({
+      ...{ index, name },
+      isNumeric: typeof value === "number" || typeof value === "bigint",
+    }));
+    // The expiry is looked up in each object, because an object without one may leave out the field.
+    const others = columns.filter(({ name }) => !this.#isExpiry(name));
+    const { key, value } = assignRoles(
+      others,
+      { ...this.#options, expiresColumn: undefined, noExpiry: true },
+      "field",
+    );
+    this.#names = { key: key.name, value: value.name };
+    return this.#names;
+  }
+
+  #isExpiry(name: string): boolean {
+    const { keyColumn, valueColumn, expiresColumn } = this.#options;
+    if (expiresColumn !== undefined) return isSameName(name, expiresColumn);
+    if ([keyColumn, valueColumn].some((choice) => choice !== undefined && isSameName(name, choice)))
+      return false;
+    return findExpiry([unnumbered(name)], this.#options) !== undefined;
+  }
+
+  #role(name: string): string {
+    const known = this.#roles.get(name);
+    if (known !== undefined) return known;
+    const main = (["key", "value"] as const).find((role) => isSameName(name, this.#names?.[role] ?? role));
+    const role = main ?? (this.#isExpiry(name) ? "expires" : "ignored");
+    if (this.#roles.size < FIELD_NAMES_MAX) this.#roles.set(name, role);
+    return role;
+  }
+}
+
+function unnumbered(name: string): Column {
+  return { index: 0, name, isNumeric: false };
+}
+
+function cellText(value: Json | undefined): string | undefined {
+  if (value === undefined || value === null || value === "") return undefined;
+  return typeof value === "object" ? printExact(value) : String(value);
+}
+
+function valueText(value: Json | undefined): string | undefined {
+  if (typeof value !== "number" || Number.isSafeInteger(value)) return cellText(value);
+  // Long integers are parsed as bigints, so a `number` this large was written with a fraction or an exponent and has
+  // lost precision. `readNumber` rejects its exponent form as rounded.
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER) return value.toExponential();
+  // The point in a JSON number is never a thousands separator. A fourth decimal keeps 1.234 from being read as 1234.
+  return String(value).replace(/\.[0-9]{3}$/, "$&0");
+}

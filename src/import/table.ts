@@ -1,0 +1,156 @@
+/** Reads the rows of a table: CSV, TSV, or text with another separator. */
+
+import { TABLE_HEAD } from "../base/index.ts";
+import { type Cells, detectSeparator, readCells, SEPARATORS, type Separator, sampleRows } from "./cells.ts";
+import { assignRoles, type Column, isSameName, isValueName, label, type Roles } from "./columns.ts";
+import { ImportError, quote } from "./findings.ts";
+import { findStart, type Start } from "./header.ts";
+import type { Layout, LayoutOptions, Row } from "./layout.ts";
+import { isNumeric } from "./numbers.ts";
+import type { Source } from "./source.ts";
+import { isTotalLabel } from "./totals.ts";
+
+/** Matches the borders that `psql`, `mysql` and `sqlite3` draw around cells on a terminal. */
+const DRAWN = /^(?:[ |+]*-{3,}(?:[ |+]+-{3,})+[ |+]*$|[┌╭╔])/m;
+/** Matches the row count, such as `(3 rows)`, that `psql` prints after a table. */
+const FOOTER = /^\([0-9]+ rows?\)$/;
+/** Matches the header that `raftally export` writes. */
+const EXPORTED = new RegExp(`^${TABLE_HEAD.join("([,\t])")}\n`);
+/** Matches the line with which a file tells Excel its separator. */
+const DECLARED = /^sep=([;\t|,])\n/;
+
+interface Table extends Start, Roles {
+  readonly separator: Separator;
+  readonly width: number;
+  /** Whether the CSV parser has trimmed the cells. If so, any remaining spaces were quoted and belong to the key. */
+  readonly isTrimmed: boolean;
+}
+
+/**
+ * Detects the separator, the header and the columns of a table.
+ * @param beginning - the first characters of the file.
+ * @throws {ImportError} if the layout is ambiguous.
+ */
+export async function tableLayout(
+  source: Source,
+  beginning: string,
+  options: LayoutOptions,
+): Promise<Layout> {
+  const exported = EXPORTED.exec(beginning);
+  if (exported === null && DRAWN.test(beginning))
+    throw new ImportError(
+      "The table has borders, as printed for a terminal.",
+      "write it as CSV or TSV with psql --csv, mysql --batch, or sqlite3 -csv -header",
+    );
+  const known = options.format === "tsv" ? "\t" : (exported ?? DECLARED.exec(beginning))?.[1];
+  const separator = (known as Separator | undefined) ?? (await detectSeparator(beginning));
+  const sample = await sampleRows(beginning, separator);
+  const start = findStart(sample, options);
+  const all = describeColumns(sample, start);
+  const used = all.filter((column) => column.isUsed);
+  const roles = assignRoles(used, options, "column");
+  const table: Table = { ...start, ...roles, separator, width: all.length, isTrimmed: source.hasQuotes };
+  const { key, value, expires } = roles;
+  const others = all.filter((column) => ![key, value, expires].includes(column));
+  const ignored = new Set(others.filter((column) => column.isUsed));
+  async function* rows(): AsyncGenerator<readonly Row[], void, void> {
+    for await (const some of readCells(source, separator)) {
+      // A column without a name may have its first content far down in the file.
+      for (const column of others)
+        if (!ignored.has(column) && some.some((row) => row.line >= start.dataLine && cellAt(row, column)))
+          ignored.add(column);
+      yield some.flatMap((row) => readRow(row, table) ?? []);
+    }
+  }
+  const format = separator === "\t" ? "TSV" : `CSV with ${SEPARATORS[separator]}`;
+  const byOrder = `Both columns have numbers. If the keys are not in ${quote(label(key))}, use --key-column.`;
+  return {
+    name: start.header === undefined ? `${format}, no header` : format,
+    unit: "Line",
+    origin: exported === null ? "table" : "export",
+    assumedDataLine: start.header === undefined && options.noHeader !== true ? start.dataLine : undefined,
+    columns: () => ({
+      key: label(key),
+      value: label(value),
+      expires: expires === undefined ? [] : [label(expires)],
+      ignored: [...ignored].map(label),
+    }),
+    notes: roles.isByOrder ? [byOrder] : [],
+    rows,
+  };
+}
+
+/** A column is unused if it has neither a name nor content. Spreadsheets save such columns around a table. */
+function describeColumns(
+  sample: readonly Cells[],
+  { header, dataLine }: Start,
+): readonly (Column & { readonly isUsed: boolean })[] {
+  const data = sample.filter(({ line }) => line >= dataLine);
+  const width = [header, ...data].find((row) => row !== undefined && row.cells.length > 1)?.cells.length ?? 1;
+  if (width > COLUMNS_MAX)
+    throw new ImportError(
+      `The table has more than ${COLUMNS_MAX} columns.`,
+      "a file with one counter on each line",
+    );
+  return Array.from({ length: width }, (_, index) => {
+    const name = header?.cells[index]?.trim() ?? "";
+    const cells = data.flatMap((row) => cellAt(row, { index }) ?? []);
+    const isUsed = name !== "" || cells.length > 0;
+    return { index, name, isUsed, isNumeric: cells.filter(isNumeric).length * 2 > cells.length };
+  });
+}
+
+/** The number of columns in an Excel sheet. */
+const COLUMNS_MAX = 16_384;
+
+function cellAt({ cells }: Cells, { index }: Pick<Column, "index">): string | undefined {
+  return cells[index]?.trim() || undefined;
+}
+
+/** Converts the cells of one line to a row. Returns undefined for the header and for an empty line. */
+function readRow(row: Cells, table: Table): Row | undefined {
+  const { cells, line } = row;
+  if (line === table.header?.line) return undefined;
+  const key = table.isTrimmed ? cells[table.key.index] || undefined : cellAt(row, table.key);
+  const value = cellAt(row, table.value);
+  const isUsual =
+    line >= table.dataLine && key !== undefined && value !== undefined && /^-?[0-9]/.test(value);
+  if (!isUsual) {
+    // Spreadsheets save a cleared row as a line of separators.
+    if (key === undefined && cells.every((cell) => cell.trim() === "")) return undefined;
+    const what = describeNonData(row, table, { key, value });
+    const text = cells.flatMap((cell) => cell.trim() || []).join(table.separator);
+    if (what !== undefined) return { kind: "skipped", line, why: `${quote(text)} ${what}` };
+    if (value !== undefined && isValueName(value)) {
+      const advice = `remove line ${line} or split the file there, or use --header-line ${line} to skip all lines above it`;
+      return { kind: "invalid", line, why: `${quote(text)} looks like a second header`, advice };
+    }
+  }
+  // Refuse extra cells, or `apples,1,234` would be imported as 1.
+  if (cells.length > table.width && cells.slice(table.width).some((more) => more.trim() !== "")) {
+    const why = `the row has ${cells.length} cells, but the table has ${table.width} columns`;
+    return { kind: "invalid", line, why, advice: "put quotes around cells that contain the separator" };
+  }
+  const text = table.expires && cellAt(row, table.expires);
+  const expires = text === undefined ? undefined : { text, column: table.expires?.name ?? "" };
+  return { kind: "data", line, key: withoutGuard(key), value, expires };
+}
+
+/** Says why a line is certainly not a counter. Returns undefined if it may be one. */
+function describeNonData(
+  { cells, line }: Cells,
+  { header, dataLine }: Table,
+  { key, value }: Readonly<Record<"key" | "value", string | undefined>>,
+): string | undefined {
+  if (line < dataLine) return "is above the table";
+  if (cells.length === 1 && FOOTER.test(cells[0]?.trim() ?? "")) return "is a row count";
+  if (header?.cells.every((name, index) => isSameName(name, cells[index] ?? ""))) return "repeats the header";
+  if (key !== undefined) return undefined;
+  if (value === undefined) return "has no key and no value";
+  return cells.some((cell) => isTotalLabel(cell.trim())) ? "is a total without a key" : undefined;
+}
+
+/** Removes the apostrophe that `raftally export` puts before a key which a spreadsheet would take for a formula. */
+function withoutGuard(key: string | undefined): string | undefined {
+  return key !== undefined && /^'+[=+\-@\uff1d\uff0b\uff0d\uff20]/.test(key) ? key.slice(1) : key;
+}

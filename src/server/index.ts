@@ -1,0 +1,7 @@
+/** The server: configures, starts and stops one node (`raftally serve`), and takes scheduled backups. */
+
+export { buildPageIfOutdated, hasPage } from "./page.ts";
+export { readReport } from "./report.ts";
+export { runScheduledBackups } from "./scheduled-backups.ts";
+export { REDIS_PORT_OFFSET, serve } from "./serve.ts";
+export { reachableOwnAddress } from "./serve-config.ts";

@@ -1,0 +1,4 @@
+/** Finds the nodes of a running cluster and requests their status, for the commands and the local cluster. */
+
+export { fetchStatuses, pollCluster } from "./poll.ts";
+export { type SurveyedNode, survey } from "./survey.ts";

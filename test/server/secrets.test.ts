@@ -1,0 +1,53 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { acceptedSecrets, watchSecrets } from "../../src/server/secrets.ts";
+import { until } from "../support/until.ts";
+
+const OLD = "the-secret-of-today";
+const NEW = "the-secret-of-tomorrow";
+
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "raftally-secrets-"));
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+describe("the secrets that count", () => {
+  it("are all that have counted, while there is a next one", () => {
+    const both = acceptedSecrets([OLD], OLD, NEW);
+    expect(both).toEqual([OLD, NEW]);
+    expect(acceptedSecrets(both, NEW, NEW)).toEqual([NEW, OLD]);
+    expect(acceptedSecrets([NEW, OLD], NEW, undefined)).toEqual([NEW]);
+  });
+
+  it("follow their files, and stay as they are while a file cannot be used", async () => {
+    const file = (name: string): string => join(directory, name);
+    writeFileSync(file("secret"), `${OLD}\n`);
+    const problems: string[] = [];
+    const changes: (readonly string[])[] = [];
+    const secrets = watchSecrets(
+      { secret: undefined, secretFile: file("secret"), nextSecretFile: file("next") },
+      {
+        current: [OLD],
+        everyMs: 2,
+        onChange: (counted) => changes.push(counted),
+        onProblem: (sentence) => problems.push(sentence),
+      },
+    );
+    writeFileSync(file("next"), `${NEW}\n`);
+    await until(() => secrets().length === 2, "the next one is accepted as well");
+    writeFileSync(file("secret"), "short");
+    await until(() => problems.length === 1, "a secret that is too short is noticed");
+    expect(problems[0]).toBeMessage("short secret", 16, 5);
+    expect(secrets()).toEqual([OLD, NEW]);
+    writeFileSync(file("secret"), NEW);
+    await until(() => secrets()[0] === NEW, "the next one is used");
+    expect(secrets()).toEqual([NEW, OLD]);
+    rmSync(file("next"));
+    await until(() => secrets().length === 1, "the old one has gone");
+    expect(changes).toEqual([[OLD, NEW], [NEW, OLD], [NEW]]);
+    expect(problems).toHaveLength(1);
+  });
+});

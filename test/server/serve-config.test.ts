@@ -1,0 +1,214 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { serveCommand } from "../../src/cli/commands/nodes.ts";
+import { UsageError } from "../../src/cli/index.ts";
+import { type ServeConfig, serveConfig } from "../../src/server/serve-config.ts";
+import { parseAs } from "../cli/arguments.ts";
+
+let directory = "";
+beforeAll(() => {
+  directory = mkdtempSync(join(tmpdir(), "raftally-config-"));
+});
+afterAll(() => rmSync(directory, { recursive: true }));
+
+function config(line: string, environment: Record<string, string> = {}, host = "Host_1"): ServeConfig {
+  const parsed = parseAs(
+    serveCommand,
+    ["serve", ...line.split(" ").filter((word) => word !== "")],
+    environment,
+  );
+  return serveConfig(parsed.values, host);
+}
+
+function refusal(line: string, environment: Record<string, string> = {}): string {
+  try {
+    config(line, environment);
+  } catch (error) {
+    if (error instanceof UsageError) return error.message;
+    throw error;
+  }
+  return "it was accepted";
+}
+
+const BASE = "--id n1 --cluster-id c";
+const LOCAL = `${BASE} --members n1=127.0.0.1:4100@http://127.0.0.1:4000,n2=127.0.0.1:4101@http://127.0.0.1:4001`;
+const REMOTE = `${BASE} --members n1=10.0.0.1:4100@http://10.0.0.1:4000,n2=10.0.0.2:4100@http://10.0.0.2:4000`;
+
+describe("the configuration of a node that joins", () => {
+  const JOIN = "--join 127.0.0.1:4100 --listen 127.0.0.1:4003 --listen-peer 127.0.0.1:4103";
+
+  it("names only the node itself, and neither needs a cluster id nor members", async () => {
+    const { id, clusterId, members, join } = config(`--id n4 ${JOIN}`);
+    expect([id, clusterId]).toEqual(["n4", undefined]);
+    expect(members).toEqual([{ id: "n4", peer: "127.0.0.1:4103", api: "http://127.0.0.1:4003" }]);
+    expect([join?.as, join?.told, await join?.seeds()]).toEqual([
+      "learner",
+      "127.0.0.1:4100",
+      ["127.0.0.1:4100"],
+    ]);
+  });
+
+  it("takes its name from the first part of the host name", () => {
+    expect(config(JOIN, {}, "Raftally-3.raftally.default.svc").id).toBe("raftally-3");
+    expect(config("--discover dns:peers:4100", {}, "pod-7").id).toBe("pod-7");
+  });
+
+  it("takes its addresses from --advertise and --advertise-peer", () => {
+    const line = "--listen 0.0.0.0:4000 --listen-peer 0.0.0.0:4100 --join a:4100 --secret 0123456789abcdef";
+    const where = "--advertise http://n4.example:4000 --advertise-peer n4.example:4100";
+    expect(config(`--id n4 ${line} ${where}`).members).toEqual([
+      { id: "n4", peer: "n4.example:4100", api: "http://n4.example:4000" },
+    ]);
+  });
+
+  it("makes the cluster where the list of members names it, and joins where it does not", () => {
+    expect(config(`${LOCAL} --join 127.0.0.1:4100`).join).toBeUndefined();
+    expect(config(`${LOCAL.replace("--id n1", "--id n9")} ${JOIN}`).join).toBeDefined();
+  });
+});
+
+describe("the configuration of a node", () => {
+  it("says in its own row of the members where it is reached now", () => {
+    const moved = config(`${LOCAL} --advertise http://127.0.0.1:9 --advertise-peer 127.0.0.1:8`);
+    expect(moved.members).toEqual([
+      { id: "n1", peer: "127.0.0.1:8", api: "http://127.0.0.1:9" },
+      { id: "n2", peer: "127.0.0.1:4101", api: "http://127.0.0.1:4001" },
+    ]);
+  });
+
+  it("removes nobody by itself unless it is told to", () => {
+    expect(config(BASE).autoremoveMs).toBeUndefined();
+    const told = config(`${BASE} --autoremove-after 24h --wanted-voters 5`);
+    expect([told.autoremoveMs, told.wantedVoters]).toEqual([86_400_000, 5]);
+  });
+
+  it("is a cluster of its own without members", () => {
+    expect(config(`${BASE} --listen 127.0.0.1:7000 --listen-peer 127.0.0.1:7100`).members).toEqual([
+      { id: "n1", peer: "127.0.0.1:7100", api: "http://127.0.0.1:7000" },
+    ]);
+  });
+
+  it("takes what clients are sent to from --advertise", () => {
+    expect(config(`${BASE} --advertise https://count.example/`).members[0]?.api).toBe(
+      "https://count.example",
+    );
+  });
+
+  it("needs no secret on loopback", () => {
+    expect(config(LOCAL).secret).toBe("");
+  });
+
+  it("reads the secret from a file, without the white space around it", () => {
+    const file = join(directory, "secret");
+    writeFileSync(file, "  a-long-enough-secret\n");
+    expect(config(`${REMOTE} --secret-file ${file}`).secret).toBe("a-long-enough-secret");
+    expect(config(REMOTE, { RAFTALLY_SECRET_FILE: file }).secret).toBe("a-long-enough-secret");
+  });
+
+  it("reads the next secret from a file, which may be missing or empty", () => {
+    const file = join(directory, "next");
+    const next = (): string | undefined =>
+      config(`${REMOTE} --secret 0123456789abcdef --next-secret-file ${file}`).nextSecret;
+    expect(next()).toBeUndefined();
+    writeFileSync(file, "\n");
+    expect(next()).toBeUndefined();
+    writeFileSync(file, "another-long-secret\n");
+    expect(next()).toBe("another-long-secret");
+    writeFileSync(file, "short");
+    expect(next).toThrow(expect.toBeMessage("short next secret", 16, 5));
+    expect(() => config(`${LOCAL} --next-secret-file ${file}`)).toThrow(UsageError);
+  });
+
+  it("keeps a secret to its last character, as nodes that run have it, and shows what may be a slip", () => {
+    const secret = "a-long-enough-secret";
+    const told = (text: string): ServeConfig => config(REMOTE, { RAFTALLY_SECRET: text });
+    expect(told(secret).warnings).toEqual([]);
+    expect(told(`${secret}\r`).secret).toBe(`${secret}\r`);
+    expect(told(`${secret}\r`).warnings[0]).toBeMessage("secret with surroundings", "<U+000D>");
+    expect(told(`"${secret}" `).warnings[0]).toBeMessage("secret with surroundings", '" and "<U+0020>');
+    const file = join(directory, "utf16");
+    writeFileSync(file, Buffer.from(`\ufeff${secret}\r\n`, "utf16le"));
+    const read = config(`${REMOTE} --secret-file ${file}`);
+    expect(read.secret).toBe(readFileSync(file, "utf8").trim());
+    expect(read.warnings[0]).toBeMessage("secret in UTF-16", file);
+    writeFileSync(file, `\ufeff${secret}\r\n`);
+    expect(config(`${REMOTE} --secret-file ${file}`)).toMatchObject({ secret, warnings: [] });
+  });
+
+  it.each([
+    "",
+    "--id n1",
+    LOCAL.replace("--id n1", "--id n9"),
+    "--join 127.0.0.1:4100",
+    "--id n4 --join 10.0.0.1:4100 --listen 10.0.0.4:4000 --listen-peer 0.0.0.0:4100",
+    "--id n4 --join 10.0.0.1:4100 --listen 0.0.0.0:4000 --listen-peer 10.0.0.4:4100",
+    "--id n4 --join 127.0.0.1:4101,10.0.0.1:4100",
+    "--id n4 --join 10.0.0.1:4100 --listen-peer 10.0.0.4:4100",
+    `${LOCAL} --new-cluster`,
+    "--id n4 --join 127.0.0.1:4101 --new-cluster",
+    `${BASE} --listen 0.0.0.0:4000`,
+    `${BASE} --listen 127.0.0.1:4100`,
+    REMOTE,
+    `${LOCAL} --listen-peer 0.0.0.0:4100`,
+    `${REMOTE} --secret short`,
+    `${REMOTE} --secret 0123456789abcdef --secret-file /nowhere`,
+    `${REMOTE} --secret-file /nowhere/at/all`,
+    `${LOCAL} --election-timeout 100ms`,
+  ])("refuses `%s`", (line) => {
+    expect(refusal(line)).toBeMessage(`serve ${line}`.trim());
+  });
+});
+
+describe("the ways on which peers are reached", () => {
+  it("are pairs of addresses, by flag or variable", () => {
+    const ways = "10.0.0.2:4100=192.0.2.1:9100,[::1]:4100=localhost:1";
+    const expected = [
+      ["10.0.0.2:4100", "192.0.2.1:9100"],
+      ["[::1]:4100", "localhost:1"],
+    ];
+    expect([...config(`${REMOTE} --secret 0123456789abcdef --dial ${ways}`).detours]).toEqual(expected);
+    const environment = { RAFTALLY_DIAL: ways, RAFTALLY_SECRET: "0123456789abcdef" };
+    expect([...config(REMOTE, environment).detours]).toEqual(expected);
+    expect(config(LOCAL).detours.size).toBe(0);
+  });
+
+  it.each([
+    "10.0.0.2:4100",
+    "10.0.0.2:4100=",
+    "n2=127.0.0.1:1",
+    "127.0.0.1:1=127.0.0.1:2=127.0.0.1:3",
+    "127.0.0.1:1=127.0.0.1:2=",
+  ])("are not %s", (ways) => {
+    expect(refusal(`${LOCAL} --dial ${ways}`)).toBeMessage("invalid --dial", `"${ways}"`);
+  });
+
+  it("are one for each address, and need a secret like any address that others reach", () => {
+    expect(refusal(`${LOCAL} --dial 127.0.0.1:1=127.0.0.1:2,127.0.0.1:1=127.0.0.1:3`)).toBeMessage(
+      "--dial with two targets",
+      "127.0.0.1:1",
+    );
+    expect(refusal(`${LOCAL} --dial 127.0.0.1:4101=10.0.0.1:1`)).toBeMessage(
+      "--dial without a secret",
+      "10.0.0.1:1",
+    );
+  });
+});
+
+describe("the certificate of a node", () => {
+  const FILES = "--tls-cert c.pem --tls-key k.pem";
+
+  it("needs its key, and --tls-only needs both and an https URL", () => {
+    expect(config(`${LOCAL} ${FILES}`).tls).toEqual({ cert: "c.pem", key: "k.pem", only: false });
+    expect(refusal(`${LOCAL} --tls-cert c.pem`)).toBeMessage(
+      "certificate without a key",
+      "--tls-cert",
+      "--tls-key",
+    );
+    expect(refusal(`${LOCAL} --tls-only`)).toBeMessage("--tls-only without a certificate");
+    expect(refusal(`${LOCAL} ${FILES} --tls-only`)).toBeMessage("--tls-only with an http URL", "--advertise");
+    const alone = config(`${BASE} ${FILES}`, { RAFTALLY_TLS_ONLY: "true" });
+    expect(alone.members[0]?.api).toBe("https://127.0.0.1:4000");
+  });
+});
