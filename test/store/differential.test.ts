@@ -1,5 +1,5 @@
 /**
- * Old and new nodes share a cluster during an upgrade, so results, digests and rows must equal those of the release,
+ * Old and new nodes share a cluster during an upgrade, so results, digests and rows must equal those of the releases,
  * whatever is cached, being flushed or replayed.
  */
 

@@ -4,17 +4,28 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { expect } from "vitest";
 import { defined, Prng } from "../../../src/base/index.ts";
-import { encodePayload, type ItemOutcome, type Limits, type Totals } from "../../../src/counter/index.ts";
+import {
+  EMPTY_TOTALS,
+  encodePayload,
+  type Item,
+  type ItemOutcome,
+  type Limits,
+  type Totals,
+} from "../../../src/counter/index.ts";
 import { openToRead, readMeta, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
 import { CLUSTER, makeDirectory, removeDirectory } from "../state-log.ts";
 import type { Coverage } from "./coverage.ts";
 import { COLLIDING_KEYS, Current, type CurrentOptions } from "./current.ts";
 import { EntryMaker, STEMS } from "./entries.ts";
+import { MeteringMaker } from "./metering.ts";
 import { type Dump, dump, type Queries, watch } from "./queries.ts";
-import { Released, type ReleasedProgram } from "./released.ts";
+import type { OpenRelease, Released } from "./released.ts";
+import { expandSeries } from "./series.ts";
 
 export interface Trial {
-  readonly program: ReleasedProgram;
+  readonly openRelease: OpenRelease;
+  /** Whether the release has the commands of payload format 3. */
+  readonly hasMetering: boolean;
   readonly seed: number;
   readonly limits: Limits;
   readonly entries: number;
@@ -24,6 +35,7 @@ export interface Trial {
 /** A log entry, with what the release made of it. */
 interface Logged {
   readonly bytes: Uint8Array;
+  readonly items: readonly Item[];
   readonly outcomes: readonly ItemOutcome[];
   readonly totals: Totals;
 }
@@ -55,6 +67,7 @@ class Comparison {
   readonly #options: CurrentOptions;
   readonly #theirs: Released;
   readonly #maker: EntryMaker;
+  readonly #metering: MeteringMaker | undefined;
   readonly #log: Logged[] = [];
   /** For each phase of a flush, the probability that the next phase begins before the next entry. */
   readonly #pace: Readonly<Record<Current["phase"], number>>;
@@ -74,7 +87,7 @@ class Comparison {
   #watched = 0;
 
   constructor(trial: Trial, path: string) {
-    const { program, seed, limits, coverage } = trial;
+    const { openRelease, hasMetering, seed, limits, coverage } = trial;
     const random = new Prng(seed + 2 ** 32);
     this.#trial = trial;
     this.#random = random;
@@ -85,9 +98,9 @@ class Comparison {
     this.#crashRate = random.pick([0, 0.01, 0.02]);
     // Queries load rows, so some runs have almost none.
     this.#queryRate = random.pick([0.02, 0.3]);
-    this.#theirs = new Released(program, limits);
-    coverage.observe(this.#theirs.table, limits);
+    this.#theirs = openRelease(limits, coverage.observer(limits));
     this.#maker = new EntryMaker(new Prng(seed), limits, this.#theirs);
+    this.#metering = hasMetering ? new MeteringMaker(new Prng(seed + 2 ** 33), this.#theirs) : undefined;
     this.#ours = new Current(this.#options);
   }
 
@@ -125,18 +138,23 @@ class Comparison {
 
   #extendLog(): void {
     const { coverage } = this.#trial;
-    const payload = this.#maker.next();
+    const made = this.#maker.next();
+    const payload = this.#metering?.upgrade(made) ?? made;
+    const { items } = payload;
     const bytes = encodePayload(payload);
     coverage.beforeEntry(payload, this.#theirs.totals().logTime + payload.elapsed);
-    const outcomes = this.#theirs.apply(bytes);
+    const outcomes = expandSeries(items, this.#theirs.apply(bytes));
     coverage.afterEntry(payload, outcomes);
-    this.#log.push({ bytes, outcomes, totals: this.#theirs.totals() });
+    this.#log.push({ bytes, items, outcomes, totals: this.#theirs.totals() });
   }
 
   #apply(): void {
     const ours = this.#ours;
-    const { bytes, outcomes, totals } = defined(this.#log[ours.applied], "test: the log has the next entry");
-    expectEqual(ours.apply(bytes), outcomes, "outcomes");
+    const { bytes, items, outcomes, totals } = defined(
+      this.#log[ours.applied],
+      "test: the log has the next entry",
+    );
+    expectEqual(expandSeries(items, ours.apply(bytes)), outcomes, "outcomes");
     expectEqual(ours.totals(), totals, "totals");
     this.#trial.coverage.note("entry applied before the commit", ours.phase === "begun");
     this.#trial.coverage.note("entry applied after the commit", ours.phase === "written");
@@ -174,14 +192,14 @@ class Comparison {
   }
 
   #crash(): void {
-    const { coverage, program } = this.#trial;
+    const { coverage } = this.#trial;
     coverage.note("crash before the commit", this.#ours.phase === "begun");
     coverage.note("crash after the commit", this.#ours.phase === "written");
     this.#ours.crash();
     this.#ours = new Current(this.#options);
     const { applied } = this.#ours;
     expect(applied, "stored index").toBeGreaterThanOrEqual(this.#stored);
-    const totals = this.#log[applied - 1]?.totals ?? program.EMPTY_TOTALS;
+    const totals = this.#log[applied - 1]?.totals ?? EMPTY_TOTALS;
     expectEqual(this.#ours.totals(), totals, "stored totals");
     this.#historyFrom = totals.revision;
   }

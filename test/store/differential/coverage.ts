@@ -11,7 +11,7 @@ import type {
   Outcome,
   Payload,
 } from "../../../src/counter/index.ts";
-import type { ReleasedExpiry, ReleasedTable } from "./released.ts";
+import { NEVER_DUE, type ObservedExpiry, type RowObserver } from "./released.ts";
 
 /** The cases that runs with any limits must reach. */
 export const CASES = [
@@ -65,9 +65,25 @@ export const CAPACITY_CASES = [
 /** The cases whose entries are so large that few logs have them. */
 export const LARGE_CASES = ["over a thousand IDs removed at once"] as const;
 
-export type Case = (typeof CASES | typeof CAPACITY_CASES | typeof LARGE_CASES)[number];
+/** The cases that only the third release has. */
+export const METERING_CASES = [
+  "payload format 3",
+  "event counted",
+  "anchored period",
+  "hold resized",
+  "hold partly confirmed",
+  "hold of a period changed",
+  "expiry passed",
+  "clock skew",
+  "tenant's command replayed",
+] as const;
 
-const NEVER_DUE = Number.MAX_SAFE_INTEGER;
+export type Case = (
+  | typeof CASES
+  | typeof CAPACITY_CASES
+  | typeof LARGE_CASES
+  | typeof METERING_CASES
+)[number];
 
 export class Coverage {
   readonly counts: Map<Case, number> = new Map();
@@ -82,44 +98,28 @@ export class Coverage {
     if (isReached) this.counts.set(name, (this.counts.get(name) ?? 0) + 1);
   }
 
-  /** Observes the calls that the release makes to its table. */
-  observe(table: ReleasedTable, { windowMs }: Limits): void {
-    const original: ReleasedTable = Object.getPrototypeOf(table);
-    table.putEnd = (row) => {
-      this.#beforePut(table, row);
-      original.putEnd.call(table, row);
-    };
-    table.endsUpTo = (time, limit) => {
-      const rows = original.endsUpTo.call(table, time, limit + 1);
-      // The release also asks for its earliest expiry through this method.
-      if (time !== NEVER_DUE) this.#noteDue(rows, limit);
-      return rows.slice(0, limit);
-    };
-    table.addMember = (set, id) => {
-      const [key = ""] = set.split("\u0001");
-      this.note("ID added during a cleanup", set !== key && table.generation(key)?.at !== NEVER_DUE);
-      original.addMember.call(table, set, id);
-    };
-    table.deleteMembers = (from, to, limit) => {
-      const deleted = original.deleteMembers.call(table, from, to, limit);
-      this.note("hold removed with its counter", deleted.holds > 0);
-      this.note("over a thousand IDs removed at once", deleted.members > 1_000);
-      return deleted;
-    };
-    table.deleteOutcome = (row) => {
-      this.note(this.#now - row.at > windowMs ? "key expired" : "key evicted");
-      original.deleteOutcome.call(table, row);
-    };
-    table.deleteSession = (id) => {
-      const age = this.#now - (table.session(id)?.usedAt ?? 0);
-      this.note(age > windowMs ? "session expired" : "session evicted");
-      original.deleteSession.call(table, id);
+  observer({ windowMs }: Limits): RowObserver {
+    return {
+      putExpiry: (row, before) => this.#beforePut(row, before),
+      foundDue: (rows, budget) => this.#noteDue(rows, budget),
+      addId: (set, generation) => {
+        const [key = ""] = set.split("\u0001");
+        this.note("ID added during a cleanup", set !== key && generation(key)?.at !== NEVER_DUE);
+      },
+      deletedIds: (ids, holds) => {
+        this.note("hold removed with its counter", holds > 0);
+        this.note("over a thousand IDs removed at once", ids > 1_000);
+      },
+      deleteOutcome: (at) => this.note(this.#now - at > windowMs ? "key expired" : "key evicted"),
+      deleteSession: (at) => this.note(this.#now - at > windowMs ? "session expired" : "session evicted"),
     };
   }
 
   /** @param now - the log time of the entry. */
   beforeEntry({ format }: Payload, now: number): void {
-    this.note(format === undefined ? "payload format 1" : "payload format 2");
+    this.note(
+      format === undefined ? "payload format 1" : format === 2 ? "payload format 2" : "payload format 3",
+    );
     this.#now = now;
     this.#cleared.clear();
   }
@@ -131,6 +131,8 @@ export class Coverage {
       if (item.kind === "run" || made?.kind !== "command") continue;
       this.#noteOperation(item.command.operation, made.outcome);
       this.#noteToken(item.command, made.outcome);
+      this.#noteMetering(item.command, made.outcome);
+      this.note("batch of plain adds", made.outcome.kind === "done" && isPlainBatch(item.command));
       const [first, second, third] = operations.slice(at, at + 3);
       if (first?.kind !== "add" || second?.kind !== "delete" || third?.kind !== "add") continue;
       const isSame = first.once !== undefined && first.once === third.once && first.key === third.key;
@@ -139,12 +141,14 @@ export class Coverage {
     }
   }
 
-  #beforePut(table: ReleasedTable, { key, at, hold, generation }: ReleasedExpiry): void {
-    if (hold !== undefined) this.note("hold renewed", table.hold(key, hold.member) !== undefined);
-    else if (generation === undefined) this.note("TTL moved", table.end(key) !== undefined);
+  #beforePut(
+    { key, at, hold, generation }: ObservedExpiry,
+    before: Omit<ObservedExpiry, "key"> | undefined,
+  ): void {
+    if (hold !== undefined) this.note("hold renewed", before !== undefined);
+    else if (generation === undefined) this.note("TTL moved", before !== undefined);
     else if (at === NEVER_DUE) this.note("cleanup of IDs finished");
     else {
-      const before = table.generation(key);
       if (before?.generation?.since === generation.since) return this.note("cleanup of IDs continued");
       this.note("cleanup of IDs begun");
       this.note("counter deleted again during a cleanup", before !== undefined && before.at !== NEVER_DUE);
@@ -152,8 +156,7 @@ export class Coverage {
     }
   }
 
-  /** @param rows - the rows that are due, including the first one beyond the budget. */
-  #noteDue(rows: readonly ReleasedExpiry[], budget: number): void {
+  #noteDue(rows: readonly ObservedExpiry[], budget: number): void {
     const [holds, others] = [rows.filter(({ hold }) => hold), rows.filter(({ hold }) => !hold)];
     this.note("hold expired", holds.length > 0);
     this.note(
@@ -184,6 +187,24 @@ export class Coverage {
     this.note("counter of a period", operation.kind === "add" && operation.per !== undefined);
   }
 
+  #noteMetering({ operation, tenant }: Command, outcome: Outcome): void {
+    this.note("tenant's command replayed", tenant !== undefined && outcome.replayed);
+    if (outcome.kind === "refused") {
+      this.note("expiry passed", outcome.code === "EXPIRY_PASSED");
+      this.note("clock skew", outcome.code === "CLOCK_SKEW");
+    } else if (outcome.results[0]?.changed !== true) return;
+    else if (operation.kind === "add") {
+      if (operation.resolved !== undefined)
+        this.note(operation.at === undefined ? "anchored period" : "event counted");
+    } else if (operation.kind === "resizeHold" || operation.kind === "resolveHold") {
+      this.note(
+        operation.kind === "resizeHold" ? "hold resized" : "hold partly confirmed",
+        operation.by !== undefined,
+      );
+      this.note("hold of a period changed", operation.per !== undefined);
+    }
+  }
+
   #noteToken({ operation, idempotency }: Command, outcome: Outcome): void {
     if (idempotency === undefined) return;
     this.note(idempotency.kind === "key" ? "key replayed" : "session replayed", outcome.replayed);
@@ -198,4 +219,9 @@ export class Coverage {
     this.note("key reused", outcome.code === "IDEMPOTENCY_KEY_REUSED");
     this.note("key refused at capacity", outcome.code === "IDEMPOTENCY_CAPACITY");
   }
+}
+
+function isPlainBatch({ operation, idempotency }: Command): boolean {
+  if (operation.kind !== "batch" || idempotency !== undefined) return false;
+  return operation.changes.every((change) => change.kind === "add" && Object.keys(change).length === 3);
 }

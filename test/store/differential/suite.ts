@@ -3,10 +3,11 @@
 import { afterAll, expect, type TestContext } from "vitest";
 import { LIMITS, type Limits } from "../../../src/counter/index.ts";
 import { requires } from "../../support/capability.ts";
-import { checkOutRelease, SECOND_RELEASE } from "../../support/released.ts";
+import { checkOutRelease, SECOND_RELEASE, THIRD_RELEASE } from "../../support/released.ts";
 import { compareWithRelease } from "./comparison.ts";
-import { CAPACITY_CASES, CASES, type Case, Coverage, LARGE_CASES } from "./coverage.ts";
-import { loadRelease } from "./released.ts";
+import { CAPACITY_CASES, CASES, type Case, Coverage, LARGE_CASES, METERING_CASES } from "./coverage.ts";
+import { loadSecondRelease } from "./second-release.ts";
+import { loadThirdRelease } from "./third-release.ts";
 
 const TINY: Limits = {
   ...LIMITS,
@@ -31,13 +32,20 @@ const ENTRIES = 150;
 /** Each case must be reached this often, so that it meets several states of the cache and of a flush. */
 const REACHED_MIN = 3;
 
-/** @param seeds - how many seeds to try with each set of small limits. Production limits need larger entries, and get half. */
+/**
+ * The seeds alternate between the second and the third release.
+ * @param seeds - how many seeds to try with each set of small limits. Production limits need larger entries, and get half.
+ */
 export function differentialTests(
   firstSeed: number,
   seeds: number,
 ): Record<"tiny" | "small" | "production", (context: TestContext) => Promise<void>> {
-  let checkout: ReturnType<typeof checkOutRelease> | undefined;
-  afterAll(() => checkout?.remove());
+  let second: ReturnType<typeof checkOutRelease> | undefined;
+  let third: typeof second;
+  afterAll(() => {
+    second?.remove();
+    third?.remove();
+  });
 
   async function compare(
     context: TestContext,
@@ -46,14 +54,21 @@ export function differentialTests(
     cases: readonly Case[],
   ): Promise<void> {
     requires(context, "history");
-    checkout ??= checkOutRelease(SECOND_RELEASE.commit);
-    const program = await loadRelease(checkout.folder);
+    second ??= checkOutRelease(SECOND_RELEASE.commit);
+    third ??= checkOutRelease(THIRD_RELEASE.commit);
+    const openSecond = await loadSecondRelease(second.folder);
+    const openThird = await loadThirdRelease(third.folder);
     const coverage = new Coverage();
     // Each set of limits has its own seeds, and so its own mixes of commands.
     const from = firstSeed + 1_000 * limits.idsRemoved;
-    for (let seed = from; seed < from + count; seed++)
-      compareWithRelease({ program, seed, limits, entries: ENTRIES, coverage });
-    expect(cases.filter((name) => (coverage.counts.get(name) ?? 0) < REACHED_MIN)).toEqual([]);
+    for (let seed = from; seed < from + count; seed++) {
+      const hasMetering = seed % 2 === 1;
+      const openRelease = hasMetering ? openThird : openSecond;
+      compareWithRelease({ openRelease, hasMetering, seed, limits, entries: ENTRIES, coverage });
+    }
+    expect(
+      [...cases, ...METERING_CASES].filter((name) => (coverage.counts.get(name) ?? 0) < REACHED_MIN),
+    ).toEqual([]);
     expect(LARGE_CASES.filter((name) => !coverage.counts.has(name))).toEqual([]);
   }
 
