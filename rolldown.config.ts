@@ -10,7 +10,7 @@ const ENTRIES = [
   "front-end/thread",
   "resp/scripting/worker",
   "store/snapshots/snapshot-worker",
-  "store/state/commit-worker",
+  "store/state/flush-worker",
   "store/state/scan-worker",
   "store/state/state-worker",
 ];

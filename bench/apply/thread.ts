@@ -27,7 +27,9 @@ export interface ThreadCost {
 /** The part of `StateDatabase` that all measured commits have in common. */
 interface State {
   apply(entries: readonly Entry[], wantOutcomes: boolean): { readonly outcomes: readonly unknown[] };
-  commit(): void;
+  flush?(): void;
+  /** The name of `flush` in older commits. */
+  commit?(): void;
   close(): void;
 }
 
@@ -75,5 +77,8 @@ parentPort?.on("message", (request: ThreadRequest) => {
   const applyUs = cpuUs(() => {
     for (const entry of request) pack(state.apply([entry], true).outcomes);
   });
-  parentPort?.postMessage({ applyUs, flushUs: cpuUs(() => state.commit()) } satisfies ThreadCost);
+  parentPort?.postMessage({
+    applyUs,
+    flushUs: cpuUs(() => (state.flush ?? state.commit)?.call(state)),
+  } satisfies ThreadCost);
 });

@@ -20,11 +20,11 @@ import {
   EntryFailure,
   isInUse,
   type MemberAddress,
+  previewRecovery,
   type Recovery,
-  type RecoveryOutlook,
+  type RecoveryPreview,
   type Restored,
   recoverDirectory,
-  recoveryOutlook,
   restoreBackup,
 } from "../node/index.ts";
 import { reachableOwnAddress } from "../server/index.ts";
@@ -161,17 +161,17 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
       `a node is running on ${directory}. Stop it first, and recover only if the majority is permanently lost.`,
     );
   }
-  const outlook = await preservingOwner(directory, () => recoveryOutlook(directory));
+  const preview = await preservingOwner(directory, () => previewRecovery(directory));
   // Ignore RAFTALLY_CLUSTER_ID if it names the lost cluster, or if an interrupted recovery is resumed. The variable is
   // usually left over from the settings of the old node.
   const isOwn = parsed.source("clusterId") === "environment";
-  const lost = outlook === undefined || outlook.identity.clusterId === parsed.values.clusterId;
+  const lost = preview === undefined || preview.identity.clusterId === parsed.values.clusterId;
   let clusterId = isOwn && lost ? undefined : parsed.values.clusterId;
-  // Ask for confirmation, unless an interrupted recovery is being resumed (`outlook` is undefined). Such a recovery was
+  // Ask for confirmation, unless an interrupted recovery is being resumed (`preview` is undefined). Such a recovery was
   // already confirmed, cannot be undone, and already has its cluster ID.
-  if (outlook !== undefined) {
+  if (preview !== undefined) {
     clusterId ??= `recovered-${randomBytes(4).toString("hex")}`;
-    for (const line of warning(directory, outlook, clusterId)) terminal.error(line);
+    for (const line of warning(directory, preview, clusterId)) terminal.error(line);
     if (!yesLoseData && !(await confirmed(terminal))) return EXIT.refused;
   }
   const named = clusterId === undefined ? {} : { clusterId };
@@ -199,7 +199,7 @@ function refuseFailingEntry(directory: string, { details }: EntryFailure): Start
 
 function warning(
   directory: string,
-  { identity, last, knownCommitted, voters }: RecoveryOutlook,
+  { identity, last, knownCommitted, voters }: RecoveryPreview,
   clusterId: string,
 ): readonly string[] {
   const { id, clusterId: old } = identity;

@@ -5,13 +5,13 @@
 
 import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
 import type { IdempotencyToken } from "./commands.ts";
-import { outcomeRowHash, sessionResponse } from "./digest.ts";
 import { fingerprintOf, type Operation, perform } from "./operations/all.ts";
 import { decodeOutcome, encodeOutcome, isBeforeReset, OutcomeMismatch } from "./outcome-codec.ts";
-import { sessionBytes } from "./session-responses.ts";
+import { sessionBytes, sessionResponse } from "./session-responses.ts";
 import { liveSession } from "./sessions.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
 import type { Limits, Outcome, RememberedOutcome, Totals } from "./types.ts";
+import { outcomeRowHash } from "./working-set/outcome-rows.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
 /**

@@ -40,17 +40,8 @@ export {
 export { type Combined, Combiner, outcomeOf, type Ticket } from "./combiner.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
-export {
-  counterRowHash,
-  expiryRowHash,
-  idRowHash,
-  outcomeRowHash,
-  sessionResponse,
-  sessionRowHash,
-  settingRowHash,
-} from "./digest.ts";
 export { entryPeriods } from "./entry-periods.ts";
-export { idSetName, NOTHING_LEFT } from "./id-sets.ts";
+export { idSetName } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
 export { changesOf, definitionOf, type Operation } from "./operations/all.ts";
@@ -85,7 +76,6 @@ export {
 export { findResolved } from "./period-choice.ts";
 export { keyInPeriod, PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "./periods.ts";
 export { ScratchView } from "./scratch.ts";
-export { unpackResponses } from "./session-responses.ts";
 export { tenantProblem, withTenant } from "./tenants.ts";
 export {
   type Changed,
@@ -103,7 +93,6 @@ export {
   type RefusalCode,
   type RememberedOutcome,
   type SessionRow,
-  type SettingRow,
   type Totals,
 } from "./types.ts";
 export {
@@ -116,5 +105,17 @@ export {
 } from "./validate.ts";
 export { MalformedBytes } from "./wire.ts";
 export type { CounterChange } from "./working-set/change-history.ts";
-export { expiryMember, type Flush, GENERATION, type StoredRows } from "./working-set/stored-rows.ts";
+export { COUNTERS } from "./working-set/counter-rows.ts";
+export { EXPIRIES, GENERATION } from "./working-set/expiry-rows.ts";
+export { SETTINGS } from "./working-set/setting-rows.ts";
+export type {
+  Columns,
+  ColumnValue,
+  Flush,
+  Range,
+  StoredRows,
+  Table,
+  TableWriter,
+} from "./working-set/table.ts";
+export { TABLES } from "./working-set/tables.ts";
 export { WorkingSet } from "./working-set/working-set.ts";

@@ -4,7 +4,7 @@
  * form of a response with the sequence number `TENANT_SEQ`.
  */
 
-import { sessionResponse } from "./digest.ts";
+import { crc32c, type Hash52 } from "../base/index.ts";
 import type { SessionResponse, SessionRow } from "./types.ts";
 
 /** The size of a header: sequence number (8 bytes), fingerprint (8) and length (4). */
@@ -75,4 +75,8 @@ export function unpackResponses(bytes: Uint8Array): Pick<SessionRow, "tenant" | 
   if (name.fingerprint !== 0) return undefined;
   outcomes.delete(TENANT_SEQ);
   return { tenant: Array.from(name.outcome, (byte) => String.fromCharCode(byte)).join(""), outcomes };
+}
+
+export function sessionResponse(fingerprint: Hash52, outcome: Uint8Array): SessionResponse {
+  return { fingerprint, outcome, crc: crc32c(outcome) };
 }

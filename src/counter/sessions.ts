@@ -1,7 +1,7 @@
 /** Loads, expires and stores the client sessions of a log entry. */
 
 import { digestAdd, digestRemove } from "../base/index.ts";
-import { sessionRowHash } from "./digest.ts";
+import { sessionRowHash } from "./working-set/session-rows.ts";
 import type { OpenSessionRow, Transaction } from "./transaction.ts";
 import type { SessionRow } from "./types.ts";
 

@@ -1,11 +1,12 @@
 /** The counters that one log entry uses, and how its commands have changed them so far. */
 
 import { assert, digestAdd, digestRemove } from "../base/index.ts";
-import { expiryRowHash, idRowHash } from "./digest.ts";
 import { idSetName, NOTHING_LEFT } from "./id-sets.ts";
 import { type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
 import type { ExpiryRow, OpenTotals } from "./types.ts";
 import type { CounterRows } from "./working-set/counter-rows.ts";
+import { expiryRowHash } from "./working-set/expiry-rows.ts";
+import { idRowHash } from "./working-set/id-rows.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
 /** A log entry looks each counter up once per command, and updates the counter's row once, however many commands change it. */

@@ -1,6 +1,4 @@
-/**
- * The file operations that the store needs. Tests supply their own {@link Disk} to inject faults.
- */
+/** The file operations that the store needs. Tests supply their own {@link Disk} to inject faults. */
 
 import fs from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -26,12 +24,8 @@ export interface Disk {
   read(path: string): Promise<Uint8Array | undefined>;
   /** Creates a file, or truncates an existing one. */
   create(path: string): Promise<DiskFile>;
-  /** Opens an existing file for writing. */
   open(path: string): Promise<DiskFile>;
-  /**
-   * Like {@link open}, but each write is durable when it resolves, as if followed by
-   * {@link DiskFile.sync}.
-   */
+  /** Like {@link open}, but each write is durable when it resolves, as if followed by {@link DiskFile.sync}. */
   openDurable(path: string): Promise<DiskFile>;
   /** Like any change to a directory, a rename is durable only after {@link syncDirectory}. */
   rename(from: string, to: string): Promise<void>;
@@ -142,7 +136,6 @@ async function unlessMissing<T>(operation: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** The file system of this machine. */
 export const realDisk: Disk = {
   list: (directory) => unlessMissing(fs.promises.readdir(directory)),
 

@@ -14,11 +14,9 @@ export interface EntryFailureDetails extends EntryName {
    * were processed together.
    */
   readonly first: number;
-  /** The message of the exception. */
   readonly reason: string;
   /**
-   * Whether the payload could not be decoded, for example because it uses a format or an operation from a newer
-   * version.
+   * Whether the payload could not be decoded, for example because it uses a format or an operation from a newer version.
    */
   readonly isUnreadable: boolean;
 }
@@ -78,10 +76,7 @@ const STORAGE_ERRORS: ReadonlySet<string> = new Set([
   "StorageFailure",
 ]);
 
-/**
- * Every SQLite result code counts as a storage error, except the codes that reject a value
- * (sqlite.org/rescode.html).
- */
+/** Every SQLite result code counts as a storage error, except the codes that reject a value (sqlite.org/rescode.html). */
 function isStorageError(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   if (STORAGE_ERRORS.has(error.name) || "syscall" in error) return true;

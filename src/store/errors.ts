@@ -1,7 +1,4 @@
-/**
- * The errors of a data directory. Each message is a full sentence that tells the operator what to
- * do.
- */
+/** The errors of a data directory. Each message is a full sentence that tells the operator what to do. */
 
 import { InvariantViolation } from "../base/index.ts";
 import { EntryFailure } from "./entry-failure.ts";
@@ -28,10 +25,7 @@ export const LOST_ADVICE: string =
 
 const CORRUPTION_ADVICE: string = `this node may have lost data that it acknowledged, so do not restart it on this directory: ${LOST_ADVICE}`;
 
-/**
- * Data that the node has acknowledged is damaged or missing. The node must not serve, vote, or
- * guess at a repair.
- */
+/** Data that the node has acknowledged is damaged or missing. The node must not serve, vote, or guess at a repair. */
 export class CorruptionError extends Error {
   override readonly name: string = "CorruptionError";
   readonly file: string;
@@ -63,9 +57,7 @@ export class NewerFormatError extends Error {
   }
 }
 
-/**
- * The disk has no room for a copy of the state. Nothing was written, and the store remains usable.
- */
+/** The disk has no room for a copy of the state. Nothing was written, and the store remains usable. */
 export class NoRoom extends Error {
   override readonly name: string = "NoRoom";
 
@@ -141,9 +133,7 @@ export class BackupError extends Error {
   }
 }
 
-/**
- * Returns the store's own errors unchanged, and wraps any other error in a {@link StorageFailure}.
- */
+/** Returns the store's own errors unchanged, and wraps any other error in a {@link StorageFailure}. */
 export function toStoreError(action: string, error: unknown): Error {
   const own = [
     BackupError,
@@ -163,7 +153,6 @@ export const STATE_ADVICE: string =
   "stop the node, remove state.db, state.db-wal and state.db-shm, and restart it to rebuild its state " +
   `from its latest snapshot and its log; if that fails, ${LOST_ADVICE}`;
 
-/** Creates the error for a damaged state.db. `found` describes the damage. */
 export function stateDamage(file: string, found: string, cause?: unknown): CorruptionError {
   return new CorruptionError({ file, found, advice: STATE_ADVICE, cause });
 }

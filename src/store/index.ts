@@ -31,16 +31,17 @@ export { holdsNothing, loadIdentity } from "./directory/identity.ts";
 export { type DirectoryReport, inspectDirectory } from "./directory/inspect.ts";
 export { isInUse } from "./directory/lock.ts";
 export {
-  type RecoveryOutlook,
+  previewRecovery,
+  type RecoveryPreview,
   recoverDirectory,
-  recoveryOutlook,
-  restoreBackup,
 } from "./directory/recovery.ts";
 export type { EntryContent } from "./directory/replay.ts";
+export { restoreBackup } from "./directory/restore.ts";
 export { skipEntry } from "./directory/skip.ts";
 export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries } from "./entry-failure.ts";
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";
-export { countersIn, readBackup, writeBackup } from "./snapshots/backup.ts";
+export { countersIn, readBackup } from "./snapshots/backup-read.ts";
+export { writeBackup } from "./snapshots/backup-write.ts";
 export type {
   BackupManifest,
   BackupStream,

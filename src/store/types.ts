@@ -27,17 +27,11 @@ export interface KnownMember {
   readonly id: NodeId;
   readonly peer: string;
   readonly api: string;
-  /**
-   * The random id of the member's data directory. It is undefined until the first contact, and never changes
-   * afterwards.
-   */
+  /** Undefined until the first contact, and never changes afterwards. */
   readonly incarnation: string | undefined;
 }
 
-/**
- * The contents of `identity.json`, which names the node that owns a data directory. Unknown fields
- * survive a rewrite.
- */
+/** The contents of `identity.json`, which names the node that owns a data directory. Unknown fields survive a rewrite. */
 export interface Identity {
   readonly format: IdentityFormat;
   readonly clusterId: string;
@@ -63,13 +57,10 @@ export interface JoiningIdentity {
   readonly format: 1;
   readonly joining: true;
   readonly id: NodeId;
-  /** The random id of this data directory: 32 hex digits, generated when the directory was initialised. */
   readonly incarnation: string;
 }
 
-/**
- * The contents of the log, the snapshots and state.db at startup, after they were cross-checked.
- */
+/** The contents of the log, the snapshots and state.db at startup, after they were cross-checked. */
 export interface Recovered {
   readonly hardState: HardState;
   readonly base: SnapshotMeta;
@@ -101,9 +92,7 @@ export type Query =
       /** Also asks whether one of these counters has changed after this revision of the state. */
       readonly since?: { readonly revision: number; readonly keys: readonly string[] } | undefined;
     }
-  /**
-   * Lists the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order.
-   */
+  /** Lists the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order. */
   | {
       readonly kind: "list";
       readonly prefix: string;
@@ -134,10 +123,7 @@ type Scan =
   | {
       readonly kind: "scan";
       readonly prefix: string;
-      /**
-       * A glob that must match the whole key (see glob.ts): `*`, `?` and `[a-z]`. Undefined matches
-       * every key.
-       */
+      /** A glob that must match the whole key (see glob.ts): `*`, `?` and `[a-z]`. Undefined matches every key. */
       readonly match: string | undefined;
       readonly order: ScanOrder;
       /** The pagination cursor. Only counters that sort after the cursor in `order` are returned. */
@@ -161,10 +147,7 @@ type Scan =
       /** Set if only `total.counters` is needed. SQLite then counts the rows, which is much faster than reading them. */
       readonly countsOnly?: true;
     }
-  /**
-   * Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without
-   * duplicates.
-   */
+  /** Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without duplicates. */
   | {
       readonly kind: "select";
       readonly keys: readonly string[];
@@ -236,17 +219,12 @@ export type QueryAnswer =
       readonly revision: number;
       /** Set if a counter of the query's `since` may have changed. */
       readonly hasChanged?: true;
-      /**
-       * The expiry time of each counter, in ms since 1970. Absent if none of the counters expires.
-       */
+      /** The expiry time of each counter, in ms since 1970. Absent if none of the counters expires. */
       readonly ends?: readonly (number | undefined)[];
     }
   /** `more` is true if there are further counters after the last row. */
   | { readonly kind: "list"; readonly rows: readonly CounterRow[]; readonly more: boolean }
-  /**
-   * `last` is the key after which to continue. It is set if the query has `limitsExamined` and
-   * `more` is true.
-   */
+  /** `last` is the key after which to continue. It is set if the query has `limitsExamined` and `more` is true. */
   | {
       readonly kind: "scan";
       readonly rows: readonly CounterRow[];
@@ -256,10 +234,7 @@ export type QueryAnswer =
   | {
       readonly kind: "sum";
       readonly total: GroupSum;
-      /**
-       * Sorted by prefix; empty at depth 0. A counter whose key has no further segment forms its
-       * own group.
-       */
+      /** Sorted by prefix; empty at depth 0. A counter whose key has no further segment forms its own group. */
       readonly groups: readonly GroupSum[];
       /** Whether there were more groups than `limit`. */
       readonly more: boolean;
@@ -279,9 +254,7 @@ export type QueryAnswer =
   | {
       readonly kind: "changes";
       readonly changes: readonly CounterChange[];
-      /**
-       * `changes` is complete up to this revision. If the query's `limit` was reached, `upTo` is lower than `revision`.
-       */
+      /** `changes` is complete up to this revision. If the query's `limit` was reached, `upTo` is lower than `revision`. */
       readonly upTo: number;
       /** The revision of the state at the time of the query. */
       readonly revision: number;
@@ -339,7 +312,6 @@ export interface PackedApplied extends Omit<Applied, "outcomes"> {
   readonly outcomes: readonly PackedOutcomes[];
 }
 
-/** Describes a snapshot file and its contents. */
 export interface SnapshotManifest {
   readonly format: 1;
   readonly clusterId: string;
@@ -347,7 +319,6 @@ export interface SnapshotManifest {
   readonly bytes: number;
   /** 64 hex digits. */
   readonly sha256: string;
-  /** The digest of the state in the snapshot. */
   readonly digest: number;
 }
 
@@ -376,7 +347,6 @@ export interface IncomingSnapshot {
   abandon(): Promise<void>;
 }
 
-/** Statistics on the writes to the log since it was opened. */
 export interface LogWritten {
   /** The number of synced disk writes. Several calls of `NodeStore.write` may share one disk write. */
   readonly appends: number;
@@ -391,10 +361,7 @@ export interface LogWritten {
  */
 export interface NodeStore {
   readonly recovered: Recovered;
-  /**
-   * Appends one batch to the log, in call order. Resolves when this batch and all earlier ones are
-   * durable.
-   */
+  /** Appends one write to the log, in call order. Resolves when this write and all earlier ones are durable. */
   write(write: LogWrite): Promise<void>;
   /**
    * Sets which compacted entries stay on disk for followers that are behind. Pass undefined to keep none. A restart
@@ -411,16 +378,12 @@ export interface NodeStore {
   /** Runs the queries after all previously requested applies. */
   query(queries: readonly Query[]): Promise<QueryAnswers>;
   totals(): Promise<Totals>;
-  /**
-   * The stored state digests, oldest first. A digest is stored at every 1,024th log index, and the latest 64 are kept.
-   */
+  /** The stored state digests, oldest first. A digest is stored at every 1,024th log index, and the latest 64 are kept. */
   digests(): Promise<readonly StateDigest[]>;
   /**
-   * Copies the state to a durable snapshot at its current index, while applies continue. Must not
-   * be called before the state has a configuration (`Raft.mayTakeSnapshot`), because no node could
-   * resume from such a snapshot.
-   * @throws {NoRoom} (rejects) if the disk is too full. This is the only error that the store
-   *   survives.
+   * Copies the state to a durable snapshot at its current index, while applies continue. Must not be called before the
+   * state has a configuration (`Raft.mayTakeSnapshot`), because no node could resume from such a snapshot.
+   * @throws {NoRoom} (rejects) if the disk is too full. This is the only error that the store survives.
    */
   takeSnapshot(): Promise<SnapshotManifest>;
   /**
@@ -430,10 +393,7 @@ export interface NodeStore {
   restore(meta: SnapshotMeta): Promise<PackedApplied>;
   /** The latest durable snapshot, for sending to followers. */
   latestSnapshot(): SnapshotManifest | undefined;
-  /**
-   * Returns the path of a snapshot's file, and protects the file from deletion until
-   * `releaseSnapshot`.
-   */
+  /** Returns the path of a snapshot's file, and protects the file from deletion until `releaseSnapshot`. */
   holdSnapshot(meta: SnapshotMeta): string | undefined;
   releaseSnapshot(meta: SnapshotMeta): void;
   /**
@@ -511,15 +471,12 @@ export interface Restored {
   readonly time: number;
   /** The outcome of the clock reset, if one was requested. */
   readonly clockReset: Extract<Outcome, { readonly kind: "done" }> | undefined;
-  /**
-   * The number of restored counters that have expired since the backup, by this machine's clock.
-   */
+  /** The number of restored counters that have expired since the backup, by this machine's clock. */
   readonly ended: number;
   /** The names of all settings in the backup, including the omitted ones. */
   readonly settings: readonly string[];
 }
 
-/** The result of recovering a data directory: what was kept, and what may be missing. */
 export interface Recovery {
   readonly identity: Identity;
   readonly previous: { readonly clusterId: string; readonly incarnation: string };

@@ -60,6 +60,8 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
   readonly #subject: string;
   readonly #onFailure: ((failure: Error) => void) | undefined;
   readonly #link: Link<WorkerCalls>;
+  /** The same link. The compiler cannot derive the parameters of `close` from a type parameter. */
+  readonly #closable: Pick<Link<Closable>, "call" | "notify">;
   /**
    * Resolves when the worker has exited, which it does by itself after `close` or its first error. `Worker.terminate`
    * is never used, because stopping a thread in the middle of a SQLite call can crash the process.
@@ -72,7 +74,9 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     this.#subject = subject;
     this.#onFailure = onFailure;
     const worker = startThread(module, { workerData, name });
-    this.#link = new Link(worker, sendAtOnce);
+    const link = new Link<WorkerCalls & Closable>(worker, sendAtOnce);
+    this.#link = link;
+    this.#closable = link;
     this.#link.serve<OwnerCalls>({ failed: (error) => this.fail(deserializeError(error)) });
     const lost = (cause: unknown): void => this.fail(new StorageFailure(`continue using ${subject}`, cause));
     worker.on("messageerror", lost);
@@ -120,13 +124,13 @@ export class WorkerClient<WorkerCalls extends Calls<keyof WorkerCalls> & Closabl
     if (this.#failure !== undefined) return;
     this.#failure = failure;
     // Ask the worker to close its files and exit. This is harmless if it has already exited.
-    this.#link.notify("close", ...([] as never));
+    this.#closable.notify("close");
     this.#onFailure?.(failure);
   }
 
   async #close(): Promise<void> {
     if (this.#failure !== undefined) return await this.#exited;
-    const closed = this.call("close", [] as never);
+    const closed = this.#closable.call("close");
     this.#failure = new StorageFailure(`use ${this.#subject}`, "it has been closed");
     try {
       await closed;

@@ -1,21 +1,20 @@
 import { describe, expect, it } from "vitest";
-import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { digestAdd, INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
+  COUNTERS,
   type CounterRow,
-  counterRowHash,
   EMPTY_TOTALS,
-  expiryRowHash,
-  idRowHash,
   LIMITS,
-  outcomeRowHash,
   type RememberedOutcome,
   type SessionRow,
-  sessionResponse,
-  sessionRowHash,
-  settingRowHash,
 } from "../../src/counter/index.ts";
+import { sessionResponse } from "../../src/counter/session-responses.ts";
+import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
+import { idRowHash } from "../../src/counter/working-set/id-rows.ts";
+import { outcomeRowHash } from "../../src/counter/working-set/outcome-rows.ts";
+import { sessionRowHash } from "../../src/counter/working-set/session-rows.ts";
+import { settingRowHash } from "../../src/counter/working-set/setting-rows.ts";
 import { add, apply, keyed, OPEN, place, remove, setting } from "./commands.ts";
-import { digestOfRows } from "./memory-disk.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const COUNTER: CounterRow = { key: "a", value: 5n, revision: 3 };
@@ -42,8 +41,8 @@ function expectAllDifferent(hashes: readonly number[]): void {
 
 describe("the hash of a row", () => {
   it("never changes: the store saves it, and nodes compare digests", () => {
-    expect(counterRowHash(COUNTER)).toMatchInlineSnapshot(`4473903094870314`);
-    expect(counterRowHash({ ...COUNTER, value: INT64_MIN })).toMatchInlineSnapshot(`44414722173859`);
+    expect(COUNTERS.hash(COUNTER)).toMatchInlineSnapshot(`4473903094870314`);
+    expect(COUNTERS.hash({ ...COUNTER, value: INT64_MIN })).toMatchInlineSnapshot(`44414722173859`);
     expect(idRowHash("a", "m")).toMatchInlineSnapshot(`2903497993848051`);
     expect(outcomeRowHash(OUTCOME)).toMatchInlineSnapshot(`182307660889544`);
     expect(sessionRowHash(SESSION)).toMatchInlineSnapshot(`1994370796950822`);
@@ -63,9 +62,9 @@ describe("the hash of a row", () => {
       -(2n ** 53n),
     ];
     expectAllDifferent([
-      ...values.map((value) => counterRowHash({ ...COUNTER, value })),
-      counterRowHash({ ...COUNTER, key: "b" }),
-      counterRowHash({ ...COUNTER, revision: 4 }),
+      ...values.map((value) => COUNTERS.hash({ ...COUNTER, value })),
+      COUNTERS.hash({ ...COUNTER, key: "b" }),
+      COUNTERS.hash({ ...COUNTER, revision: 4 }),
     ]);
   });
 
@@ -110,27 +109,18 @@ describe("the hash of a row", () => {
 
 describe("the digest", () => {
   it("is the sum over the rows of all tables, and 0 without rows", () => {
-    const rows = {
-      counters: [COUNTER],
-      ids: [["a", "m"]],
-      ends: [{ key: "a", at: 7 }],
-      outcomes: [OUTCOME],
-      sessions: [SESSION],
-      settings: [{ name: "s", value: "v" }],
-    } as const;
     const sum = [
-      counterRowHash(COUNTER),
+      COUNTERS.hash(COUNTER),
       idRowHash("a", "m"),
       expiryRowHash({ key: "a", at: 7 }),
       outcomeRowHash(OUTCOME),
       sessionRowHash(SESSION),
       settingRowHash({ name: "s", value: "v" }),
     ];
-    expect(digestOfRows(rows)).toBe(
+    expect(sum.reduce(digestAdd, 0)).toBe(
       Number(sum.reduce((total, hash) => total + BigInt(hash), 0n) % 2n ** 52n),
     );
-    const none = { counters: [], ids: [], ends: [], outcomes: [], sessions: [], settings: [] };
-    expect(digestOfRows(none)).toBe(0);
+    expect(new MemoryTable().digestOfRows()).toBe(0);
   });
 
   it("follows the rows of every table as they come and go", () => {

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { applyPayload, type Limits, type Operation, outcomeOf } from "../../src/counter/index.ts";
+import type { ColumnValue, Range } from "../../src/counter/working-set/table.ts";
 import { add, item, remove, ticketAt, WIDE } from "./commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -92,11 +93,10 @@ describe("a deleted counter with very many members", () => {
   it("reads only the sets of IDs that an entry cleans up, however often the counter was deleted", () => {
     let setsRead = 0;
     class CountingDisk extends MemoryDisk {
-      override *idSets(from: string, to: string): Generator<string> {
-        for (const set of super.idSets(from, to)) {
-          setsRead++;
-          yield set;
-        }
+      override range<Row>(range: Range<Row>, values: readonly ColumnValue[], limit?: number): readonly Row[] {
+        const rows = super.range(range, values, limit);
+        if (range.table.name === "members" && range.hasEnd) setsRead += rows.length;
+        return rows;
       }
     }
     const counters = new Counters(new CountingDisk());

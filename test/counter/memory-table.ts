@@ -2,8 +2,10 @@
 
 import type { Hash52 } from "../../src/base/index.ts";
 import {
+  COUNTERS,
   type CounterRow,
   EMPTY_TOTALS,
+  EXPIRIES,
   type ExpiryRow,
   GENERATION,
   idSetName,
@@ -12,6 +14,8 @@ import {
   type Totals,
   WorkingSet,
 } from "../../src/counter/index.ts";
+import { IDS } from "../../src/counter/working-set/id-rows.ts";
+import { SESSIONS } from "../../src/counter/working-set/session-rows.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 
 export class MemoryTable extends WorkingSet {
@@ -34,37 +38,38 @@ export class MemoryTable extends WorkingSet {
 
   /** A counter without its expiry, even if it has expired. */
   counter(key: string): CounterRow | undefined {
-    return this.#disk.counterRows.get(key);
+    return this.#disk.get(COUNTERS, key);
   }
 
   counters(): Iterable<CounterRow> {
-    return this.#disk.counterRows.values();
+    return this.#disk.all(COUNTERS);
   }
 
   /** All counters as readers see them. */
   shown(): CounterRow[] {
-    return [...this.#disk.counterRows.keys()].flatMap((key) => this.read(key) ?? []);
+    return [...this.counters()].flatMap(({ key }) => this.read(key) ?? []);
   }
 
   hasId(set: string, id: string): boolean {
-    return this.#disk.hasId(set, id);
+    return this.#disk.get(IDS, set, id) !== undefined;
   }
 
   expiry(key: string): number | undefined {
-    return this.#disk.expiry(key, "")?.at;
+    return this.#disk.get(EXPIRIES, key, "")?.at;
   }
 
   hold(set: string, id: string): ExpiryRow | undefined {
-    return this.#disk.expiry(set, id);
+    return this.#disk.get(EXPIRIES, set, id);
   }
 
   /** The holds of a counter, sorted by ID. */
   holds(key: string): readonly ExpiryRow[] {
-    return this.#disk.holds(idSetName(key, this.generation(key)), Number.POSITIVE_INFINITY);
+    const set = idSetName(key, this.generation(key));
+    return [...this.#disk.all(EXPIRIES)].filter((row) => row.key === set && row.hold !== undefined);
   }
 
   generation(key: string): ExpiryRow | undefined {
-    return this.#disk.expiry(key, GENERATION);
+    return this.#disk.get(EXPIRIES, key, GENERATION);
   }
 
   outcome(key: string): RememberedOutcome | undefined {
@@ -72,7 +77,7 @@ export class MemoryTable extends WorkingSet {
   }
 
   session(id: number): SessionRow | undefined {
-    return this.#disk.session(id);
+    return this.#disk.get(SESSIONS, id);
   }
 
   settings(): ReadonlyMap<string, string> {

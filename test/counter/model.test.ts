@@ -1,6 +1,5 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { expiryRowHash } from "../../src/counter/digest.ts";
 import { idSetName } from "../../src/counter/id-sets.ts";
 import {
   applyPayload,
@@ -11,6 +10,7 @@ import {
   type Payload,
 } from "../../src/counter/index.ts";
 import { storedKey } from "../../src/counter/tenants.ts";
+import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
 import { cases } from "../support/cases.ts";
 import { anyBillingHistory } from "./billing-commands.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";

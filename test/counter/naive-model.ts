@@ -12,7 +12,6 @@ import {
   type Command,
   type Expiry,
   type ExpiryRow,
-  expiryRowHash,
   type Item,
   type ItemOutcome,
   type Limits,
@@ -27,6 +26,7 @@ import {
   type ResolveHold,
   type SetSetting,
 } from "../../src/counter/index.ts";
+import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
 
 interface Counter {
   value: bigint;

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import { sessionRowHash } from "../../src/counter/digest.ts";
 import {
   applyPayload,
   type Command,
@@ -13,6 +12,7 @@ import {
   outcomeOf,
   withTenant,
 } from "../../src/counter/index.ts";
+import { sessionRowHash } from "../../src/counter/working-set/session-rows.ts";
 import { add, command, keyed, OPEN, place, seen, ticketAt, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 

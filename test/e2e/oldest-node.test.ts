@@ -60,7 +60,7 @@ it("serves HTTP, Redis, TLS, scripts, scans, backups and the command line", asyn
       if (count === 2) await expect(redis.eval(SLOW_SCRIPT, 0)).rejects.toThrow(/budget of 250 ms/);
       await redis.quit();
     }
-    // A sum needs the commit thread and the scan thread.
+    // A sum needs the flush thread and the scan thread.
     expect(JSON.parse(await read("/v1/sum"))).toMatchObject({ sum: count });
     expect(await read("/metrics")).toContain("raftally_");
   }

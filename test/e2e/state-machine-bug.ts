@@ -4,9 +4,8 @@
  */
 
 import { countOutcomes } from "../../src/counter/index.ts";
-import { CounterRows } from "../../src/counter/working-set/counter-rows.ts";
+import { COUNTERS, CounterRows } from "../../src/counter/working-set/counter-rows.ts";
 import { Telemetry } from "../../src/node/index.ts";
-import { RowWriter } from "../../src/store/state/row-writer.ts";
 
 function check(value: bigint): void {
   if (value === 666n) throw new TypeError("an injected bug");
@@ -21,10 +20,10 @@ if (part === "apply") {
     return hash;
   };
 } else if (part === "commit") {
-  const { write } = RowWriter.prototype;
-  RowWriter.prototype.write = function withBug(rows) {
-    write.call(this, rows);
-    for (const value of rows.counters.values) check(value);
+  const { write } = COUNTERS;
+  COUNTERS.write = function withBug(changes, writer) {
+    write(changes, writer);
+    for (const value of changes.values) check(value);
   };
 } else if (part === "apply telemetry") {
   const { applied } = Telemetry.prototype;

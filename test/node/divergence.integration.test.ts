@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
 import { digestAdd, digestRemove } from "../../src/base/index.ts";
-import { counterRowHash } from "../../src/counter/index.ts";
+import { COUNTERS } from "../../src/counter/index.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { MetaWriter, openToWrite, readMeta } from "../../src/store/state/sqlite-schema.ts";
 import { requires } from "../support/capability.ts";
@@ -21,9 +21,9 @@ function falsify(id: string, key: string): void {
   const row = new RowReader(path).counter(columns.raw().safeIntegers().get(key) ?? []);
   const wrong = { ...row, value: row.value + 1n };
   const update = database.prepare("UPDATE counters SET value = ?, hash = ? WHERE key = ?");
-  update.run(wrong.value, counterRowHash(wrong), key);
+  update.run(wrong.value, COUNTERS.hash(wrong), key);
   const meta = readMeta(database);
-  const digest = digestAdd(digestRemove(meta.totals.digest, counterRowHash(row)), counterRowHash(wrong));
+  const digest = digestAdd(digestRemove(meta.totals.digest, COUNTERS.hash(row)), COUNTERS.hash(wrong));
   new MetaWriter(database).write({ ...meta, totals: { ...meta.totals, digest } });
   database.close();
 }

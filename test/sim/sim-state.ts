@@ -1,6 +1,6 @@
 /**
  * The state of a running process: the real working set over the state file of a simulated disk. Like `StateDatabase`
- * and `CommitSchedule`, it writes changes back in the background. A write-back begins, reaches the disk and ends at
+ * and `FlushSchedule`, it writes changes back in the background. A write-back begins, reaches the disk and ends at
  * three different times, and entries are applied and queries answered in between.
  */
 

@@ -115,7 +115,7 @@ export class SqliteRows implements FileRows {
   }
 
   committed(totals: Totals): void {
-    this.#open().stored.committed(totals);
+    this.#open().stored.flushed(totals);
   }
 
   visible(totals: Totals): RowSource {

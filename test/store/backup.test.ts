@@ -98,38 +98,32 @@ describe("a backup", { timeout: 180_000 }, () => {
       const { code } = await refusal(flip(Buffer.from(bytes), at));
       expect(["damaged", "truncated"], `flipped at ${at}`).toContain(code);
     }
-    expect((await refusal(flip(Buffer.from(bytes), length + 5_000))).message).toMatch(
-      /is damaged \(its content does not match its checksum\); take another backup, or use an older one\.$/,
+    expect((await refusal(flip(Buffer.from(bytes), length + 5_000))).message).toBeMessage(
+      "backup checksum wrong",
     );
-    expect((await refusal(Buffer.concat([bytes, Buffer.from("x")]))).message).toMatch(
-      /1 bytes more than it should/,
-    );
+    expect((await refusal(Buffer.concat([bytes, Buffer.from("x")]))).message).toBeMessage("backup too long");
   });
 
   it("is refused if its rows do not add up to its digest, though every checksum is right", async () => {
     const { digest, meta } = backup.manifest;
     const wrong = withHeader((json) => json.replace(`"digest":${digest}`, `"digest":${digest + 1}`));
-    expect((await refusal(wrong)).message).toMatch(
-      /state does not match its manifest: .*digest does not match/,
-    );
+    expect((await refusal(wrong)).message).toBeMessage("backup digest wrong");
     const moved = withHeader((json) => json.replace(`"chain":${meta.chain}`, `"chain":${meta.chain + 1}`));
-    expect((await refusal(moved)).message).toMatch(/log position does not match/);
+    expect((await refusal(moved)).message).toBeMessage("backup position wrong");
     const nobody = withHeader((json) =>
       json.replace(/"voters":\[[^\]]*\]/, '"voters":[]').replace(/"members":\[[^\]]*\]/, '"members":[]'),
     );
-    expect((await refusal(nobody)).message).toMatch(/lists no cluster members/);
+    expect((await refusal(nobody)).message).toBeMessage("backup without members");
     expect((await refusal(withHeader(() => "{}"))).code).toBe("damaged");
   });
 
   it("is told from a file that is none, and from one of a newer version", async () => {
     const foreign = await refusal(Buffer.from("\u007fELF something else entirely"));
     expect(foreign.code).toBe("foreign");
-    expect(foreign.message).toMatch(
-      /is not a Raftally backup; specify a file that `raftally backup` wrote\.$/,
-    );
+    expect(foreign.message).toBeMessage("not a backup");
     const newer = await refusal(withHeader((json) => json, 2));
     expect(newer.code).toBe("newerFormat");
-    expect(newer.message).toMatch(/backup format 2 .* reads format 1; use the version that wrote it/);
+    expect(newer.message).toBeMessage("backup format newer");
     // A later state in a backup of this format.
     const length = bytes.readUInt32LE(12);
     const inside = Buffer.from(bytes.subarray(length, bytes.length - 40));
@@ -137,7 +131,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     const sha256 = createHash("sha256").update(inside).digest("hex");
     const header = withHeader((json) => json.replace(backup.manifest.sha256, sha256));
     const content = sealed(Buffer.concat([header.subarray(0, length), inside, header.subarray(-40)]));
-    expect((await refusal(content)).message).toMatch(/holds a state of a newer format/);
+    expect((await refusal(content)).message).toBeMessage("backup state newer");
   });
 
   it("is read from a file that gzip has made, and refused where that is broken", async () => {
@@ -148,20 +142,23 @@ describe("a backup", { timeout: 180_000 }, () => {
     expect((await refusal(packed.subarray(0, packed.length >> 1))).code).toBe("truncated");
     expect((await refusal(flip(Buffer.from(packed), packed.length >> 1))).code).toBe("damaged");
     for (const inside of [bytes.subarray(0, -1), bytes.subarray(0, bytes.length >> 1)]) {
-      expect((await refusal(gzipSync(inside))).message).toMatch(/truncated \(it has \d+ of \d+ bytes\)/);
+      expect((await refusal(gzipSync(inside))).message).toBeMessage("backup truncated", /\d+ of \d+/);
     }
     const longer = gzipSync(Buffer.concat([bytes, Buffer.from("x")]));
-    expect((await refusal(longer)).message).toMatch(/1 bytes more than it should/);
+    expect((await refusal(longer)).message).toBeMessage("backup too long");
     expect((await refusal(gzipSync("something else"))).code).toBe("foreign");
   });
 
   it.each([
-    ["28b52ffd", "compressed; unpack it first: zstd -d"],
-    ["fd377a585a00", "compressed; unpack it first: unxz"],
-    ["425a6839", "compressed; unpack it first: bunzip2"],
-    ["504b0304", "a ZIP archive; unpack it first: unzip"],
-  ])("names the program that unpacks what begins with %s", async (start, sentence) => {
-    expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toContain(sentence);
+    ["28b52ffd", "zstd -d"],
+    ["fd377a585a00", "unxz"],
+    ["425a6839", "bunzip2"],
+    ["504b0304", "unzip"],
+  ])("names the program that unpacks what begins with %s", async (start, command) => {
+    expect((await refusal(Buffer.concat([Buffer.from(start, "hex"), bytes]))).message).toBeMessage(
+      start === "504b0304" ? "backup in archive" : "backup compressed",
+      command,
+    );
   });
 
   it.each([
@@ -171,16 +168,17 @@ describe("a backup", { timeout: 180_000 }, () => {
     // So that there is a line end of each kind inside.
     const own = Buffer.from(bytes);
     own.write("\r\n", bytes.readUInt32LE(12) + 5_000);
-    expect((await refusal(Buffer.from(change(own.toString("latin1")), "latin1"))).message).toMatch(
-      new RegExp(`copied in text mode, which changed ${what}; copy the original again in binary mode`),
+    expect((await refusal(Buffer.from(change(own.toString("latin1")), "latin1"))).message).toBeMessage(
+      "backup line ends converted",
+      what,
     );
   });
 
   it("says that it was irreversibly converted to text", async () => {
     const lossy = bytes.toString("utf8");
-    expect((await refusal(Buffer.from(lossy))).message).toContain("which changed its characters;");
+    expect((await refusal(Buffer.from(lossy))).message).toBeMessage("backup characters converted");
     for (const saved of [Buffer.from(`\ufeff${lossy}`), Buffer.from(`\ufeff${lossy}`, "utf16le")]) {
-      expect((await refusal(saved)).message).toContain("is a backup that was irreversibly converted to text");
+      expect((await refusal(saved)).message).toBeMessage("backup saved as text");
     }
   });
 
@@ -196,7 +194,7 @@ describe("a backup", { timeout: 180_000 }, () => {
   it("says when it cannot be read", async () => {
     const error = await readBackup(join(directory.path, "nothing")).catch((caught: unknown) => caught);
     expect(error).toMatchObject({ code: "unreadable" });
-    expect(String(error)).toMatch(/nothing cannot be read \(ENOENT/);
+    expect(String(error)).toBeMessage("backup unreadable");
   });
 
   it("ends with an error before its trailer if the snapshot was damaged meanwhile", async () => {

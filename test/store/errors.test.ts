@@ -33,7 +33,7 @@ describe("whatever says that a node's memory is lost", () => {
       expect(error.message).toMatch(COMMANDS);
       expect(error.found).toBe(found);
     }
-    expect(new CorruptionError({ file, found }).message).toMatch(/do not restart it on this directory/);
+    expect(new CorruptionError({ file, found }).message).toBeMessage("default corruption advice");
   });
 
   it("is no different where identity.json is damaged or gone", async () => {

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { Operation } from "../../src/counter/index.ts";
 import { type NodeNotice, type RunningNode, startNode } from "../../src/node/index.ts";
 import { realDisk } from "../../src/store/disk.ts";
-import { loadIdentity } from "../../src/store/index.ts";
+import { loadIdentity, NoRoom } from "../../src/store/index.ts";
 import { readLog } from "../../src/store/log/wal-read.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
@@ -79,7 +79,9 @@ describe("a snapshot that does not fit on the disk (T48)", { timeout: 180_000 },
     writeFileSync(ballast, Buffer.alloc(bavail * bsize - 2_000_000));
     for (let acknowledged = 0; acknowledged < 5 * SNAPSHOT_ENTRIES; acknowledged++)
       expect(await write(node, { kind: "add", key: "hits", by: 1n })).toBe(true);
-    await expect.poll(() => notices.join("\n")).toContain("the disk has no room for a copy of the state");
+    await expect
+      .poll(() => notices.join("\n"))
+      .toContain(new NoRoom({ neededBytes: 0, freeBytes: 0 }).message.split(":")[0]);
     expect(await node.service.backup()).toMatchObject({ kind: "failed", code: "OVERLOADED" });
     running.length = 0;
     await node.close();

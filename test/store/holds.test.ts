@@ -100,7 +100,7 @@ describe("the holds in state.db", () => {
       await state.apply([log.commands(items(changes), random.between(0, 50))], false);
       const request = { key: "seats", after: random.pick([undefined, ...IDS]), limit: random.between(0, 4) };
       const unflushed = await read("holds", request);
-      await state.commit();
+      await state.flush();
       expect(await read("scanHolds", request)).toEqual(unflushed);
     }
   });

@@ -77,7 +77,7 @@ describe("the identity of a data directory", () => {
   it("gets a log once all members have met, and never a second one", async () => {
     const drawn = await initIdentity(options());
     const file = new IdentityFile(data, drawn);
-    expect(() => initialBase(drawn)).toThrow(/knows the incarnation of every member/);
+    expect(() => initialBase(drawn)).toThrow(expect.toBeMessage("base without incarnations"));
     await meetAll(file);
     const formed = await file.form();
     expect(formed.formed).toBe(true);
@@ -95,19 +95,17 @@ describe("the identity of a data directory", () => {
     await new IdentityFile(data, { ...formed, formed: false }).form();
     writeFileSync(segment, Buffer.concat([readFileSync(segment), Buffer.from("something was promised")]));
     const again = new IdentityFile(data, { ...formed, formed: false });
-    await expect(again.form()).rejects.toThrow(
-      /a log exists, although identity.json says that it was never created/,
-    );
+    await expect(again.form()).rejects.toThrow(expect.toBeMessage("log without formed identity"));
   });
 
   it("is refused for another cluster or another node, in a sentence that names both", async () => {
     await initIdentity(options());
     const cluster = await refusal(loadIdentity(data, { clusterId: "c2" }));
     expect(cluster.code).toBe("otherCluster");
-    expect(cluster.message).toMatch(/belongs to cluster "c1", not to "c2"/);
+    expect(cluster.message).toBeMessage("identity of another cluster", "c1", "c2");
     const node = await refusal(loadIdentity(data, { id: nodeId("n2") }));
     expect(node.code).toBe("otherNode");
-    expect(node.message).toMatch(/belongs to node "n1", not to "n2"/);
+    expect(node.message).toBeMessage("identity of another node", "n1", "n2");
   });
 
   it("is refused when a newer version wrote it or it cannot be read", async () => {
@@ -144,7 +142,7 @@ describe("the identity of a data directory", () => {
       expect(await loadIdentity(data)).toEqual(made);
     }
     writeFileSync(path, text.replace('"formed": false', '"formed": "no"'));
-    expect((await refusal(loadIdentity(data))).message).toContain("(its field formed is missing or invalid)");
+    expect((await refusal(loadIdentity(data))).message).toBeMessage("identity field invalid", "formed");
   });
 
   it("is never drawn over what another node left", async () => {
@@ -152,14 +150,12 @@ describe("the identity of a data directory", () => {
     expect((await refusal(initIdentity(options()))).code).toBe("alreadyInitialised");
     rmSync(join(data, "identity.json"));
     writeFileSync(join(data, "state.db"), "");
-    expect((await refusal(initIdentity(options()))).message).toMatch(/other files \(state.db\)/);
+    expect((await refusal(initIdentity(options()))).message).toBeMessage("directory has other files");
     rmSync(join(data, "state.db"));
     await meetAll(file);
     await file.form();
     rmSync(join(data, "identity.json"));
-    expect((await refusal(initIdentity(options()))).message).toMatch(
-      /lost its identity.json but still has a log/,
-    );
+    expect((await refusal(initIdentity(options()))).message).toBeMessage("identity lost");
   });
 
   it("may begin at the top of a volume, where the system keeps files of its own", async () => {
@@ -219,7 +215,7 @@ describe("the incarnations of other members", () => {
     ]);
     const error = await refusal(file.pinMember(nodeId("n2"), "e".repeat(32)));
     expect(error.code).toBe("otherIncarnation");
-    expect(error.message).toMatch(/node "n2" is known as incarnation 0123.* now appears as eeee/);
+    expect(error.message).toBeMessage("incarnation changed", /0123[0-9a-f]+/, /e{32}/);
     await refusal(file.pinMember(nodeId("stranger"), OTHER));
     await refusal(file.pinMember(nodeId("n2"), "not hex"));
     expect(await loadIdentity(data)).toEqual(loaded);

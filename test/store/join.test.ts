@@ -160,10 +160,12 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     const store = await opened.openStore({ onFailure: () => undefined });
     const meta = store.recovered.base;
     const nobody = { format: 1, clusterId: "c1", meta, bytes: 9, sha256: "0".repeat(64), digest: 0 } as const;
-    await expect(store.receiveSnapshot(nobody)).rejects.toThrow(/a received snapshot has a configuration/);
+    await expect(store.receiveSnapshot(nobody)).rejects.toThrow(
+      expect.toBeMessage("received snapshot without configuration"),
+    );
     await store.close();
     const again = await (await member()).openStore({ onFailure: () => undefined });
-    await expect(again.takeSnapshot()).rejects.toThrow(/must have a configuration/);
+    await expect(again.takeSnapshot()).rejects.toThrow(expect.toBeMessage("snapshot without configuration"));
     await again.close();
     await (await (await member()).openStore({ onFailure: () => undefined })).close();
     expect(readdirSync(join(data, "snapshots"))).toEqual([]);
@@ -205,18 +207,18 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     };
     const asInitial = await refusal(openDirectory(start as Parameters<typeof openDirectory>[0]));
     expect(asInitial.code).toBe("joining");
-    expect(asInitial.message).toMatch(/is not a member yet; start it with `--join` as before/);
+    expect(asInitial.message).toBeMessage("still joining");
     const renamed = await refusal(joinDirectory({ directory: data, id: nodeId("n5") }));
-    expect(renamed.message).toMatch(/belongs to node "n4", not to "n5"/);
+    expect(renamed.message).toBeMessage("identity of another node", /(?<=")n4/, "n5");
     const initial = join(directory.path, "n1");
     const unformed = { directory: initial, clusterId: "c1", id: nodeId("n1"), members: MEMBERS };
     (await openDirectory(unformed)).close();
     const forming = await refusal(joinDirectory({ directory: initial, id: nodeId("n1") }));
-    expect(forming.message).toMatch(/initial member of the new cluster "c1", which has not formed yet/);
+    expect(forming.message).toBeMessage("cluster not formed");
     const formed = join(directory.path, "n2");
     await form(formed, "n2");
     const other = await refusal(joinDirectory({ directory: formed, id: nodeId("n2"), clusterId: "c9" }));
-    expect(other.message).toMatch(/belongs to cluster "c1", not to "c9"/);
+    expect(other.message).toBeMessage("identity of another cluster", "c1", "c9");
     // A member need not join, and one that is started with --join all the same just starts.
     const found = await joinDirectory({ directory: formed, id: nodeId("n2") });
     expect(found.kind).toBe("member");
@@ -225,9 +227,9 @@ describe("a node that joins", { timeout: 180_000 }, () => {
 
   it("cannot be taken in by a cluster that does not name it", async () => {
     const found = await joining();
-    await expect(found.joined("c1", OTHERS)).rejects.toThrow(/includes the joining node/);
+    await expect(found.joined("c1", OTHERS)).rejects.toThrow(expect.toBeMessage("joined without self"));
     await expect(found.joined("c1", membersWith("e".repeat(32)))).rejects.toThrow(
-      /includes the joining node/,
+      expect.toBeMessage("joined without self"),
     );
     expect(existsSync(join(data, "log"))).toBe(false);
     found.close();
@@ -297,7 +299,7 @@ describe("a formed node's list of members", () => {
     }
     const without = await refusal(openDirectory({ ...start, members: [n2] }));
     expect(without.code).toBe("otherMembers");
-    expect(without.message).toMatch(/belongs to node n1, which is not in the list of members/);
+    expect(without.message).toBeMessage("not in list of members");
   });
 
   it("has to be the same as ever until the cluster has formed", async () => {
@@ -307,6 +309,6 @@ describe("a formed node's list of members", () => {
     const [n1, n2] = MEMBERS;
     if (n1 === undefined || n2 === undefined) throw new Error("there are members");
     const error = await refusal(openDirectory({ ...start, members: [n1, n2] }));
-    expect(error.message).toMatch(/was created with the members n1=.*not n1=/);
+    expect(error.message).toBeMessage("list of members changed");
   });
 });

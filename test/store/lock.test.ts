@@ -33,7 +33,7 @@ describe("the lock of a data directory", { timeout: 180_000 }, () => {
     const child = await holder(path);
     try {
       expect(() => lockDirectory(path)).toThrow(IdentityError);
-      expect(() => lockDirectory(path)).toThrow(/is in use by another process; stop that process first/);
+      expect(() => lockDirectory(path)).toThrow(expect.toBeMessage("directory in use"));
       expect(isInUse(path)).toBe(true);
     } finally {
       child.kill("SIGKILL");

@@ -149,7 +149,7 @@ describe("a store", { timeout: 180_000 }, () => {
     const base = store.recovered.base;
     const last = await grow(store, base, 5);
     await expect(store.write({ seq: 9, append: [], compact: positionOf(last, base) })).rejects.toThrow(
-      /only up to a durable snapshot/,
+      expect.toBeMessage("compaction without snapshot"),
     );
   });
 
@@ -170,9 +170,7 @@ describe("a store", { timeout: 180_000 }, () => {
       rmSync(join(data, name), { force: true });
     const error = await refusal(open());
     expect(error).toBeInstanceOf(CorruptionError);
-    expect(String(error)).toMatch(
-      /holds the entries up to 0, but the log begins after 20, and no snapshot covers the gap/,
-    );
+    expect(String(error)).toBeMessage("gap before log", 0, 20);
   });
 
   it("refuses a log that ends before what state.db has applied, and leaves it as it was", async () => {
@@ -187,7 +185,7 @@ describe("a store", { timeout: 180_000 }, () => {
     truncateSync(path, cut);
     const error = await refusal(open());
     expect(error).toBeInstanceOf(CorruptionError);
-    expect(String(error)).toMatch(/entry 12 was committed \(it is in state\.db\), and the log ends at entry/);
+    expect(String(error)).toBeMessage("log ends before state", 12, /(?<=ends at entry )\d+/);
     expect(readFileSync(path)).toEqual(bytes.subarray(0, cut));
     writeFileSync(path, bytes);
     expect(await hits(await open())).toBe(12n);
@@ -238,7 +236,7 @@ describe("a store", { timeout: 180_000 }, () => {
       store.query([]),
       store.takeSnapshot(),
     ]) {
-      await expect(call).rejects.toThrow(/EIO: i\/o error.*the process must exit/);
+      await expect(call).rejects.toThrow(expect.toBeMessage("log write failed in store"));
     }
     expect(failures).toHaveLength(1);
     await store.close();
@@ -334,7 +332,7 @@ describe("a snapshot from another node", { timeout: 180_000 }, () => {
     const store = await open();
     const install = { ...store.recovered.base, index: index(50) };
     await expect(store.write({ seq: 1, append: [], install })).rejects.toThrow(
-      /only a local snapshot is installed/,
+      expect.toBeMessage("install without snapshot"),
     );
   });
 });

@@ -92,69 +92,61 @@ describe("the parts of a data directory, checked against each other", () => {
   });
 
   it.each([
-    [
-      "a state older than the log without a snapshot between",
-      found(10, 20, 4),
-      /holds the entries up to 4, but the log begins after 10, and no snapshot/,
-    ],
+    ["a state older than the log without a snapshot between", found(10, 20, 4), "gap after old state"],
     [
       "a state older than the log with too old a snapshot",
       found(10, 20, 4, [snapshot(9)]),
-      /no snapshot covers the gap/,
+      "gap after old state",
     ],
-    [
-      "a log that ends before what state.db has applied",
-      found(0, 11, 12),
-      /entry 12 was committed \(it is in state.db\), and the log ends at entry 11/,
-    ],
+    ["a log that ends before what state.db has applied", found(0, 11, 12), "log ends at 11 before state"],
     [
       "a log that ends before a snapshot taken here",
       found(0, 11, 10, [snapshot(12)]),
-      /entry 12 was committed \(it is in snapshots\)/,
+      "log ends at 11 before snapshot",
     ],
     [
       "a state of another history",
       { ...found(0, 20, 0), state: { ...at(12), chain: 1 } },
-      /state.db: up to entry 12 it holds a different history/,
+      "state of another history",
     ],
     [
       "a state of another history at the base",
       { ...found(12, 20, 0), state: { ...at(12), chain: 1 } },
-      /a different history/,
+      "state of another history",
     ],
     [
       "a snapshot of another history",
       found(0, 20, 12, [snapshot(10, "taken", 1)]),
-      /snapshots: up to entry 10/,
+      "snapshot 10 of another history",
     ],
     [
       "a received snapshot of another history within what state.db has applied",
       found(0, 20, 12, [ofLaterHistory(12)]),
-      /snapshots: up to entry 12/,
+      "snapshot 12 of another history",
     ],
     [
       "a received snapshot of another history within what the log says is committed",
       { ...found(0, 20, 3, [ofLaterHistory(15)]), hardState: { ...HARD_STATE, commit: index(15) } },
-      /snapshots: up to entry 15/,
+      "snapshot 15 of another history",
     ],
     [
       "a received snapshot of another history below one of the same history as the log",
       found(0, 20, 3, [ofLaterHistory(15), snapshot(18, "received")]),
-      /snapshots: up to entry 15/,
+      "snapshot 15 of another history",
     ],
     [
       "a snapshot of another history that was taken here",
       found(0, 20, 12, [ofLaterHistory(15, "taken")]),
-      /snapshots: up to entry 15/,
+      "snapshot 15 of another history",
     ],
     [
       "a received snapshot of the same entry with another chain of hashes",
       found(0, 20, 12, [snapshot(15, "received", 1)]),
-      /snapshots: up to entry 15/,
+      "snapshot 15 of another history",
     ],
-  ])("are refused with %s", (_, parts, message) => {
+  ])("are refused with %s", (_, parts, name) => {
     expect(() => planRepair(parts)).toThrow(CorruptionError);
-    expect(() => planRepair(parts)).toThrow(message);
+    expect(() => planRepair(parts)).toThrow(expect.toBeMessage(name));
   });
 
   it("tell more of what is committed than the log's own lower bound", () => {

@@ -15,7 +15,7 @@ import { lockDirectory } from "../../src/store/directory/lock.ts";
 import { openStore } from "../../src/store/directory/open.ts";
 import { recoverDirectory as recoverOn } from "../../src/store/directory/recovery.ts";
 import { CorruptionError, IdentityError } from "../../src/store/errors.ts";
-import { joinDirectory, openDirectory, recoverDirectory, recoveryOutlook } from "../../src/store/index.ts";
+import { joinDirectory, openDirectory, previewRecovery, recoverDirectory } from "../../src/store/index.ts";
 import { requires } from "../support/capability.ts";
 import { contentsOf, copyingDisk, grow, oldNode } from "./backup-source.ts";
 import { form, hits, increments, MEMBERS, positionOf } from "./formed-directory.ts";
@@ -156,7 +156,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
   it("says beforehand where the log ends and who voted, and changes nothing by that", async () => {
     const last = await survivor();
     for (const reading of ["first", "second"]) {
-      expect(await recoveryOutlook(data), reading).toMatchObject({
+      expect(await previewRecovery(data), reading).toMatchObject({
         identity: { clusterId: "c1", id: "n1" },
         last: { index: 30, term: last.term },
         knownCommitted: 20,
@@ -166,22 +166,20 @@ describe("a recovery", { timeout: 120_000 }, () => {
     const old = await opened(data, "c1");
     expect(old.recovered).toMatchObject({ hardState: { term: 4, vote: "n2", commit: 20 }, applied: 20 });
     expect((await recoverDirectory(options())).base.index).toBe(30);
-    expect((await recoveryOutlook(data))?.voters).toEqual(["n1"]);
+    expect((await previewRecovery(data))?.voters).toEqual(["n1"]);
   });
 
   it("refuses what cannot be recovered, and says what to do instead", async () => {
     const nothing = await refusal(recoverDirectory(options({ directory: join(directory.path, "no") })));
-    expect(nothing.message).toMatch(/is not the data directory of a node/);
+    expect(nothing.message).toBeMessage("recovery without identity");
     expect(existsSync(join(directory.path, "no"))).toBe(false);
     await oldNode(data, 5);
     const untouched = contentsOf(data);
     const lock = lockDirectory(data);
-    expect((await refusal(recoverDirectory(options()))).message).toMatch(
-      /in use by another process; stop that process first/,
-    );
+    expect((await refusal(recoverDirectory(options()))).message).toBeMessage("recovery of directory in use");
     lock.release();
-    expect((await refusal(recoverDirectory(options({ clusterId: "c1" })))).message).toMatch(
-      /belongs to cluster "c1" now.*specify a different cluster ID\.$/,
+    expect((await refusal(recoverDirectory(options({ clusterId: "c1" })))).message).toBeMessage(
+      "recovery with old cluster ID",
     );
     expect(contentsOf(data)).toEqual(untouched);
     const joining = join(directory.path, "n9");
@@ -195,8 +193,8 @@ describe("a recovery", { timeout: 120_000 }, () => {
     (await joined.joined("c1", [self])).close();
     const empty = await refusal(recoverDirectory(options({ directory: joining })));
     expect(empty).toBeInstanceOf(IdentityError);
-    expect((await refusal(recoveryOutlook(joining))).message).toBe(empty.message);
-    expect(empty.message).toMatch(/has not received any data yet; recover the directory of another node\.$/);
+    expect((await refusal(previewRecovery(joining))).message).toBe(empty.message);
+    expect(empty.message).toBeMessage("recovery of empty joiner");
   });
 
   it("refuses a damaged directory and changes nothing in it", async () => {
@@ -206,9 +204,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
     const damaged = contentsOf(data);
     const error = await refusal(recoverDirectory(options()));
     expect(error).toBeInstanceOf(CorruptionError);
-    expect(error.message).toMatch(
-      /wal at byte \d+: .*; a damaged directory cannot be recovered.* recover the directory of another surviving node, or restore a backup with `raftally restore`\.$/,
-    );
+    expect(error.message).toBeMessage("recovery of damaged log", /(?<=at byte )\d+: [^;]*/);
     expect(contentsOf(data)).toEqual(damaged);
   });
 
@@ -236,7 +232,7 @@ describe("a recovery", { timeout: 120_000 }, () => {
           openDirectory({ directory: path, clusterId: "c1", id: nodeId("n1"), members: MEMBERS }),
           joinDirectory({ directory: path, id: nodeId("n1") }),
         ]) {
-          expect((await refusal(start)).message).toMatch(/run `raftally recover` on it again to finish/);
+          expect((await refusal(start)).message).toBeMessage("recovery unfinished", path);
         }
         const { resumed, identity } = await recoverDirectory(options({ directory: path }));
         expect(resumed).toBe(true);
@@ -276,9 +272,9 @@ describe("a recovery", { timeout: 120_000 }, () => {
     const path = copies().find((copy) => existsSync(join(copy, "recovered"))) ?? "";
     // Killed in the middle of removing the old log and the old state.
     for (const name of ["log/00000000000000000001.wal", "state.db"]) rmSync(join(path, name));
-    expect(await recoveryOutlook(path)).toBeUndefined();
+    expect(await previewRecovery(path)).toBeUndefined();
     const error = await refusal(recoverDirectory(options({ directory: path, clusterId: "c3" })));
-    expect(error.message).toMatch(/to cluster "c2" was interrupted and has now been completed/);
+    expect(error.message).toBeMessage("recovery finished with other ID", path);
     expect((await opened(path)).hits).toBe(7n);
 
     const other = copies().findLast((copy) => existsSync(join(copy, "recovered"))) ?? "";

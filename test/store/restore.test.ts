@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 import { lockDirectory } from "../../src/store/directory/lock.ts";
-import { restoreBackup as restoreOn } from "../../src/store/directory/recovery.ts";
+import { restoreBackup as restoreOn } from "../../src/store/directory/restore.ts";
 import { BackupError, IdentityError } from "../../src/store/errors.ts";
 import { loadIdentity, openDirectory, restoreBackup } from "../../src/store/index.ts";
 import { requires } from "../support/capability.ts";
@@ -187,21 +187,19 @@ describe("a restore", { timeout: 120_000 }, () => {
     const { file } = await oldBackup(directory.path, 3);
     const same = await refusal(restoreBackup(options(file, { clusterId: "c1" })));
     expect(same).toMatchObject({ code: "otherCluster" });
-    expect(same.message).toMatch(/was taken from cluster "c1".*restore it with a different cluster ID\.$/);
+    expect(same.message).toBeMessage("restore with old cluster ID");
     expect(existsSync(data)).toBe(false);
     await expect(restoreBackup(options(file, { clusterId: "a b" }))).rejects.toThrow(RangeError);
     mkdirSync(data);
     writeFileSync(join(data, "state.db"), "somebody's");
-    expect((await refusal(restoreBackup(options(file)))).message).toMatch(/other files \(state\.db\)/);
+    expect((await refusal(restoreBackup(options(file)))).message).toBeMessage("restore over other files");
     expect(readFileSync(join(data, "state.db"), "utf8")).toBe("somebody's");
     rmSync(join(data, "state.db"));
     const lock = lockDirectory(data);
     expect(await refusal(restoreBackup(options(file)))).toMatchObject({ code: "inUse" });
     lock.release();
     await restoreBackup(options(file));
-    expect((await refusal(restoreBackup(options(file)))).message).toMatch(
-      /is already the data directory of a node/,
-    );
+    expect((await refusal(restoreBackup(options(file)))).message).toBeMessage("restore over node");
     expect((await opened(data)).hits).toBe(2n);
   });
 
@@ -225,7 +223,7 @@ describe("a restore", { timeout: 120_000 }, () => {
         if (wasBegun) {
           const error = await refusal(open);
           expect(error).toBeInstanceOf(IdentityError);
-          expect(error.message).toMatch(/holds an interrupted restore.*`raftally restore` on it again\.$/);
+          expect(error.message).toBeMessage("restore unfinished");
           seen.refused += 1;
         } else {
           // Nothing but the lock and a file that was never named: as good as empty.

@@ -83,10 +83,10 @@ it("stays readable for the first release until there is a setting", async () => 
   const log = new LogMaker(1);
   const state = await open();
   await state.apply([log.adds("a", 0, 3), log.commands([item(setting("a", undefined))])], false);
-  await state.commit();
+  await state.flush();
   expect(formatOfFile()).toBe(1);
   await state.apply([log.commands([item(setting("a", "1"))])], false);
-  await state.commit();
+  await state.flush();
   expect(formatOfFile()).toBe(3);
   // With the tables of the formats before.
   const expiry = { afterMs: 1_000 };

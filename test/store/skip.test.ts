@@ -125,7 +125,7 @@ describe("doctor --data", { timeout: 60_000 }, () => {
     expect(found.map(({ command }) => command)).toEqual(
       [2, 3, 5].map((at) => `raftally ${skipArguments(node, at).join(" ")}`),
     );
-    expect(found[0]?.todo).toContain("If any node has run a newer version of Raftally, upgrade");
+    expect(found[0]?.todo).toBeMessage("doctor advice for unreadable entry");
     for (const at of [2, 3, 5]) expect((await skip(node, at)).exitCode).toBe(0);
     expect(await faults(node.directory)).toEqual([]);
     expect(await replay(node.directory)).toBe(3n);
@@ -155,9 +155,12 @@ describe("doctor --data", { timeout: 60_000 }, () => {
   it("advises an upgrade if the cluster has a newer version, and the skip is refused", async () => {
     const node = await makeNode(["add", "upgrade", "bad"]);
     const [found] = await faults(node.directory);
-    expect(found).toMatchObject({ code: "newer-format", todo: "Upgrade this node. Do not skip the entry." });
+    expect(found).toMatchObject({
+      code: "newer-format",
+      todo: expect.toBeMessage("doctor advice for newer entry"),
+    });
     expect(found?.command).toBeUndefined();
-    expect((await skip(node, 3)).error).toContain("Upgrade this node instead");
+    expect((await skip(node, 3)).error).toBeMessage("skip of newer entry");
   });
 
   it("advises an upgrade for an identity.json of a newer format", async () => {
@@ -174,24 +177,26 @@ describe("skip-entry", { timeout: 60_000 }, () => {
     await withStore(node.directory, (store) => store.apply(node.entries.slice(0, 1), false));
     const wrongHash = [...skipArguments(node, 5).slice(0, -1), "4503599627370495"];
     const refusals = [
-      [skipArguments(node, 1), "has already applied entry 1"],
-      [skipArguments(node, 2), "is a configuration entry"],
-      [[...skipArguments(node, 2), "--force"], "is a configuration entry"],
-      [skipArguments(node, 3), "entry 3 is empty"],
-      [skipArguments(node, 4), "applies entry 4 without an error"],
-      [wrongHash, "does not have the chain hash 4503599627370495"],
-      [[...wrongHash, "--force"], "does not have the chain hash"],
-      [[...skipArguments(node, 6), "--force"], "an earlier entry has to be skipped first: entry 5"],
-      [skipArguments(node, 7), "the log of this node ends at entry 6"],
-      [skipArguments(node, 5).slice(0, -2), "--index and --chain-hash are required"],
-      [skipArguments({ ...node, directory: newDirectory() }, 5), "is not the data directory of a node"],
+      [skipArguments(node, 1), "skip of applied entry"],
+      [skipArguments(node, 2), "skip of configuration"],
+      [[...skipArguments(node, 2), "--force"], "skip of configuration"],
+      [skipArguments(node, 3), "skip of empty entry"],
+      [skipArguments(node, 4), "skip of sound entry"],
+      [wrongHash, "skip with wrong hash"],
+      [[...wrongHash, "--force"], "skip with wrong hash"],
+      [[...skipArguments(node, 6), "--force"], "skip after earlier failure", /\d{6,}/],
+      [skipArguments(node, 7), "skip beyond log"],
+      [skipArguments(node, 5).slice(0, -2), "skip without hash"],
+      [skipArguments({ ...node, directory: newDirectory() }, 5), "skip without identity"],
     ] as const;
-    for (const [argv, sentence] of refusals) {
+    for (const [argv, name, ...values] of refusals) {
       const { exitCode, error } = await raftally(argv);
-      expect(error).toContain(sentence);
+      expect(error).toBeMessage(name, ...values);
       expect(exitCode).toBe(2);
     }
-    await withStore(node.directory, async () => expect((await skip(node, 5)).error).toContain("is in use"));
+    await withStore(node.directory, async () =>
+      expect((await skip(node, 5)).error).toBeMessage("skip of directory in use"),
+    );
     expect(existsSync(join(node.directory, "skipped.json"))).toBe(false);
     expect(await withStore(node.directory, hits)).toBe(1n);
   });
@@ -261,7 +266,7 @@ describe("skip-entry", { timeout: 60_000 }, () => {
   it("reports a damaged skipped.json instead of ignoring it", async () => {
     const node = await makeNode(["bad"]);
     writeFileSync(join(node.directory, "skipped.json"), '{"format":1,"entries":[{"index":1}]}');
-    await expect(replay(node.directory)).rejects.toThrow("skipped.json: chain is not a whole number");
+    await expect(replay(node.directory)).rejects.toThrow(expect.toBeMessage("skip list damaged"));
     expect((await faults(node.directory)).map(({ code }) => code)).toEqual(["corruption"]);
   });
 });

@@ -197,7 +197,7 @@ describe("receiving a snapshot", () => {
     const state = await openState();
     await state.apply(entries.slice(0, 10), false);
     await expect(state.restore(file, manifest)).rejects.toThrow(
-      /does not match the checksum in its manifest; stop/,
+      expect.toBeMessage("snapshot checksum wrong"),
     );
     await state.close();
     expect((await openState()).opened.index).toBe(10);
@@ -223,7 +223,7 @@ describe("receiving a snapshot", () => {
     expect((await older).meta.index).toBe(10);
     expect((await restored).index).toBe(200);
     expect((await after).index).toBe(201);
-    expect(await restoredAgain).toMatch(/never goes back/);
-    expect(await rest).toMatch(/never goes back/);
+    expect(await restoredAgain).toBeMessage("restore of older snapshot");
+    expect(await rest).toBeMessage("restore of older snapshot");
   });
 });

@@ -56,7 +56,7 @@ describe("taking a snapshot", () => {
     await state.apply(new LogMaker(30).many(100), false);
     const full = await openSnapshots("full", realDisk, { spareBytes: 2 ** 60 });
     await expect(full.take(state)).rejects.toThrow(
-      /^the disk has no room for a copy of the state: the copy needs .+ MiB/,
+      expect.toBeMessage("no room for snapshot", /[\d,]+ MiB/, /[\d,]+ MiB/),
     );
     expect([full.failure, filesOf("full"), full.latest()]).toEqual([undefined, [], undefined]);
     const roomy = await openSnapshots();
@@ -198,14 +198,14 @@ describe("taking a snapshot", () => {
     const state = await openState();
     const snapshots = await openSnapshots();
     await state.apply([new LogMaker(34).adds("a", 0, 5)], false);
-    await state.commit();
+    await state.flush();
     const { default: Sqlite } = await import("better-sqlite3");
     const behind = new Sqlite(join(directory, "state.db"));
     behind.exec("DELETE FROM counters WHERE key = 'a0000003'");
     behind.close();
-    await expect(snapshots.take(state)).rejects.toThrow(/state\.db: its rows do not match its digest/);
+    await expect(snapshots.take(state)).rejects.toThrow(expect.toBeMessage("rows missing"));
     expect(snapshots.failure?.name).toBe("CorruptionError");
-    await expect(snapshots.take(state)).rejects.toThrow(/do not match its digest/);
+    await expect(snapshots.take(state)).rejects.toThrow(expect.toBeMessage("rows missing"));
     expect(filesOf().some((name) => name.endsWith(".json"))).toBe(false);
   });
 });
@@ -252,18 +252,26 @@ describe("verifying a snapshot", () => {
 });
 
 describe("a folder of snapshots", () => {
-  it.each<[string, (path: string) => void, RegExp]>([
-    ["a manifest that is not JSON", (path) => writeFileSync(`${path}.json`, "{"), /json: it is not JSON/],
-    ["a changed field", (path) => replaceIn(`${path}.json`, /"chain": \d/, '"chain": '), /checksum/],
-    ["a newer format", (path) => replaceIn(`${path}.json`, /"format": 1/, '"format": 2'), /newer version/],
-    ["a missing file", (path) => rmSync(`${path}.db`), /db: it is missing/],
-    ["a shorter file", (path) => writeFileSync(`${path}.db`, "x"), /it has 1 bytes and not \d+/],
-    ["another name", (path) => renamed(path), /belongs to a different snapshot/],
-  ])("is refused at open for %s", async (_name, spoil, sentence) => {
+  it.each<[string, (path: string) => void, string, ...RegExp[]]>([
+    ["a manifest that is not JSON", (path) => writeFileSync(`${path}.json`, "{"), "manifest not JSON"],
+    [
+      "a changed field",
+      (path) => replaceIn(`${path}.json`, /"chain": \d/, '"chain": '),
+      "manifest checksum wrong",
+    ],
+    [
+      "a newer format",
+      (path) => replaceIn(`${path}.json`, /"format": 1/, '"format": 2'),
+      "manifest format newer",
+    ],
+    ["a missing file", (path) => rmSync(`${path}.db`), "snapshot file missing"],
+    ["a shorter file", (path) => writeFileSync(`${path}.db`, "x"), "snapshot file short", /\d+(?=;)/],
+    ["another name", (path) => renamed(path), "manifest misnamed"],
+  ])("is refused at open for %s", async (_name, spoil, message, ...values) => {
     cpSync(join(source, "snapshots"), join(directory, "snapshots"), { recursive: true });
     expect((await openSnapshots()).latest()).toEqual({ manifest, origin: "taken" });
     spoil(join(directory, "snapshots", nameAt(200)));
-    await expect(openSnapshots()).rejects.toThrow(sentence);
+    await expect(openSnapshots()).rejects.toThrow(expect.toBeMessage(message, ...values));
   });
 
   it("is refused if it belongs to another cluster", async () => {
@@ -282,7 +290,7 @@ describe("a folder of snapshots", () => {
     await state.apply([new LogMaker(37).adds("a", 0, 2)], false);
     const snapshots = await openSnapshots("snapshots", disk);
     broken = true;
-    await expect(snapshots.take(state)).rejects.toThrow(/could not take a snapshot \(EIO/);
+    await expect(snapshots.take(state)).rejects.toThrow(expect.toBeMessage("snapshot sync failed"));
     broken = false;
     await expect(snapshots.take(state)).rejects.toThrow(/EIO/);
     expect(snapshots.latest()).toBeUndefined();

@@ -1,7 +1,7 @@
 /**
  * Applies the log of a seed to a state until it is killed, and prints each applied index. With a folder for snapshots,
- * it takes them continuously and prints indexes only after the first one. Without it, it also commits the state every
- * few applies, and prints `=` and the committed index.
+ * it takes them continuously and prints indexes only after the first one. Without it, it also flushes the state every
+ * few applies, and prints `=` and the flushed index.
  */
 
 import { SnapshotStore } from "../../src/store/snapshots/snapshot-store.ts";
@@ -29,6 +29,6 @@ for (let applies = 1; ; applies++) {
   const applied = await state.apply(log.many(1 + (log.position.index % 5)), true);
   if (!quiet) process.stdout.write(`${applied.index}\n`);
   if (snapshots !== undefined || applies % 16 !== 0) continue;
-  await state.commit();
+  await state.flush();
   process.stdout.write(`=${applied.index}\n`);
 }

@@ -38,8 +38,8 @@ function open(path: string): Promise<StateStore> {
 interface Told {
   /** The last index of which it was said that it is applied. */
   readonly applied: number;
-  /** And that it is committed; 0 for none. */
-  readonly committed: number;
+  /** And that it is flushed; 0 for none. */
+  readonly flushed: number;
 }
 
 /** Runs the program until it has printed `lines` lines, kills it, and gives what it has told. */
@@ -48,10 +48,10 @@ async function killAfter(lines: number, ...args: readonly string[]): Promise<Tol
   children.add(child);
   const exited = once(child, "exit");
   let printed = 0;
-  let told: Told = { applied: 0, committed: 0 };
+  let told: Told = { applied: 0, flushed: 0 };
   for await (const line of createInterface({ input: child.stdout })) {
     told = line.startsWith("=")
-      ? { ...told, committed: Number(line.slice(1)) }
+      ? { ...told, flushed: Number(line.slice(1)) }
       : { ...told, applied: Number(line) };
     printed += 1;
     if (printed === lines) child.kill("SIGKILL");
@@ -73,7 +73,7 @@ function endsOfApplies(from: number, to: number): number[] {
 }
 
 describe("a state whose process is killed", () => {
-  it("holds all that was committed and whole applies after it, exactly what its index says; the log does the rest again", {
+  it("holds all that was flushed and whole applies after it, exactly what its index says; the log does the rest again", {
     timeout: TIMEOUT_MS,
   }, async () => {
     const directory = newDirectory();
@@ -87,7 +87,7 @@ describe("a state whose process is killed", () => {
       const { index } = state.opened;
       const log = new LogMaker(seed);
       const entries = log.many(index);
-      expect(index).toBeGreaterThanOrEqual(Math.max(from, told.committed));
+      expect(index).toBeGreaterThanOrEqual(Math.max(from, told.flushed));
       expect(endsOfApplies(from, index)).toContain(index);
       // Before the first entry there is no term.
       expect(state.opened).toEqual(index === 0 ? { ...log.position, term: 0 } : log.position);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
-import { stateFailure } from "../../src/store/errors.ts";
+import { STATE_ADVICE, stateFailure } from "../../src/store/errors.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
@@ -76,7 +76,8 @@ describe("a damaged state", () => {
     tamper(sql);
     const failure = failureOf(() => openHere());
     expect(failure.name).toBe("CorruptionError");
-    expect(failure.message).toMatch(/state\.db: .*remove state\.db, .* rebuild its state/);
+    expect(failure.message).toContain("state.db: ");
+    expect(failure.message).toContain(STATE_ADVICE);
   });
 
   it.each([
@@ -85,7 +86,7 @@ describe("a damaged state", () => {
   ])("of %i long keys in SQLite's log is %s", (keys, fate) => {
     const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: 1e9 });
     state.apply([new LogMaker(20).adds("k".repeat(480), 0, keys)], false);
-    state.commit();
+    state.flush();
     const row = "SELECT min(key) FROM counters";
     tamper(`PRAGMA wal_autocheckpoint = 0; UPDATE counters SET value = value + 1 WHERE key = (${row})`);
     // As a process leaves them that is killed.
@@ -109,9 +110,7 @@ describe("a damaged state", () => {
     expect(answers[0]).toMatchObject({ row: { key: "hits4" } });
     tamper(`UPDATE counters SET value = value + 1 WHERE key = '${key}'`);
     for (const query of [{ kind: "get", key } as const, list]) {
-      expect(failureOf(() => state.query([query])).message).toMatch(
-        /a row of counters \("hits3"\) does not match/,
-      );
+      expect(failureOf(() => state.query([query])).message).toBeMessage("counter row damaged", "hits3");
     }
     state.close();
   });
@@ -175,16 +174,12 @@ describe("a state that is not this node's", () => {
     tamper("PRAGMA user_version = 4");
     const before = readFileSync(path);
     const options = { path, clusterId: CLUSTER, initial: INITIAL };
-    await expect(StateStore.open(options)).rejects.toThrow(
-      /format 4 is above 3; it was written by a newer version/,
-    );
+    await expect(StateStore.open(options)).rejects.toThrow(expect.toBeMessage("state format newer"));
     expect(readFileSync(path).equals(before)).toBe(true);
   });
 
   it("is refused with a sentence if the directory is not there", async () => {
     const options = { path: join(directory, "none", "state.db"), clusterId: CLUSTER, initial: INITIAL };
-    await expect(StateStore.open(options)).rejects.toThrow(
-      /could not open .*state\.db.*the process must exit/,
-    );
+    await expect(StateStore.open(options)).rejects.toThrow(expect.toBeMessage("state not opened"));
   });
 });

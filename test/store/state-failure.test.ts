@@ -1,4 +1,4 @@
-/** Failures while somebody waits for a commit of the other thread. */
+/** Failures while somebody waits for a flush of the other thread. */
 
 import { spawnSync } from "node:child_process";
 import { rmSync, statfsSync, writeFileSync } from "node:fs";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { crc32c } from "../../src/base/index.ts";
 import { chainHash, type Entry, index } from "../../src/raft/index.ts";
-import { CommitThread } from "../../src/store/state/commit-thread.ts";
+import { FlushThread } from "../../src/store/state/flush-thread.ts";
 import { openToRead, readMeta } from "../../src/store/state/sqlite-schema.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
 import { requires } from "../support/capability.ts";
@@ -27,7 +27,7 @@ afterEach(() => {
   removeDirectory(directory);
 });
 
-function committed(): number {
+function flushed(): number {
   const reader = openToRead(path);
   try {
     return readMeta(reader, CLUSTER).position.index;
@@ -45,39 +45,39 @@ function unreadable(log: LogMaker): Entry {
   return { ...body, ...id, chain: chainHash(chain, id, body) };
 }
 
-it("commits nothing of an apply that has failed, also while somebody waits for a commit", async () => {
+it("flushes nothing of an apply that has failed, also while somebody waits for a flush", async () => {
   const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL });
   const log = new LogMaker(1);
   const entries = Array.from({ length: 30 }, (_, at) => log.adds("k", 1_000 * at, 1_000));
   const calls = [
     state.apply(entries, false),
     // The other thread begins with 30,000 rows.
-    state.commit(),
+    state.flush(),
     state.apply([log.adds("k", 0, 1)], false),
     // This one waits for it, and for one more entry.
-    state.commit(),
+    state.flush(),
     state.apply([unreadable(log)], false),
   ];
   const results = await Promise.allSettled(calls);
   expect(results.at(-1)).toMatchObject({ status: "rejected" });
   await state.close().catch(() => undefined);
-  expect(committed()).toBeLessThanOrEqual(31);
+  expect(flushed()).toBeLessThanOrEqual(31);
 });
 
-it("ends after a commit of the other thread has failed for which somebody waited", async (context) => {
+it("ends after a flush of the other thread has failed for which somebody waited", async (context) => {
   requires(context, "tmpfs");
   spawnSync("mount", ["-t", "tmpfs", "-o", "size=2m", "tmpfs", directory]);
   mounted = true;
   const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL });
   const log = new LogMaker(2);
   await state.apply([log.adds("a", 0, 300)], false);
-  await state.commit();
+  await state.flush();
   const { bavail, bsize } = statfsSync(directory);
   writeFileSync(join(directory, "ballast"), Buffer.alloc(bavail * bsize));
   const applied = state.apply([log.adds("b", 0, 3_000)], false);
-  const commit = state.commit();
+  const flush = state.flush();
   await applied;
-  await expect(commit).rejects.toThrow(/full/);
+  await expect(flush).rejects.toThrow(/full/);
   rmSync(join(directory, "ballast"));
   const ended = state.close().then(
     () => "ended",
@@ -88,9 +88,9 @@ it("ends after a commit of the other thread has failed for which somebody waited
 });
 
 it("gives up on the other thread after a minute: nobody hears of its death while this one waits", () => {
-  const thread = new CommitThread({ path, walBytesMax: 1_000_000, pollMs: 0.01, onFailure: () => undefined });
+  const thread = new FlushThread({ path, walBytesMax: 1_000_000, pollMs: 0.01, onFailure: () => undefined });
   // It takes longer than 60 looks to start.
   thread.send({ kind: "checkpoint" });
-  expect(() => thread.waitUntilIdle()).toThrow("is not responding");
+  expect(() => thread.waitUntilIdle()).toThrow(expect.toBeMessage("flush thread silent"));
   thread.stop();
 });

@@ -1,12 +1,12 @@
-/** A state whose commits are written and heard of at any moment gives what a state in memory gives. */
+/** A state whose flushes are written and heard of at any moment gives what a state in memory gives. */
 
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import { applyPayload, decodePayload, LIMITS, type Totals } from "../../src/counter/index.ts";
 import type { Entry } from "../../src/raft/index.ts";
-import { type CommitRequest, CommitThread } from "../../src/store/state/commit-thread.ts";
-import { Committer } from "../../src/store/state/committer.ts";
+import { type FlushRequest, FlushThread } from "../../src/store/state/flush-thread.ts";
+import { Flusher } from "../../src/store/state/flusher.ts";
 import { openToRead, openToWrite, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
@@ -15,7 +15,7 @@ import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./st
 const WAL_BYTES_MAX = 1_000_000;
 
 /** Writes when it is told to, and tells of it later. */
-class SlowThread extends CommitThread {
+class SlowThread extends FlushThread {
   readonly #path: string;
   readonly #asked: { write: (() => void) | undefined; done: () => void }[] = [];
 
@@ -28,12 +28,12 @@ class SlowThread extends CommitThread {
     return this.#asked.length > 0;
   }
 
-  override send(request: CommitRequest, done: () => void = () => undefined): void {
+  override send(request: FlushRequest, done: () => void = () => undefined): void {
     const write = (): void => {
       const database = openToWrite(this.#path);
-      const committer = new Committer(database, WAL_BYTES_MAX);
-      if (request.kind === "commit") committer.commit(request.commit);
-      if (request.kind !== "release") committer.checkpointIfDue();
+      const flusher = new Flusher(database, WAL_BYTES_MAX);
+      if (request.kind === "flush") flusher.flush(request.flush);
+      if (request.kind !== "release") flusher.checkpointIfDue();
       database.close();
     };
     this.#asked.push({ write, done });
@@ -106,12 +106,12 @@ function live(seed: number): number {
         expect(applied.totals).toEqual(table.totals());
       } else if (dice < 0.6) {
         if (!thread.isBusy) {
-          state.beginCommit();
+          state.beginFlush();
           handedOver++;
         }
       } else if (dice < 0.7) thread.write();
       else if (dice < 0.8) thread.hear();
-      else if (dice < 0.83) state.commit();
+      else if (dice < 0.83) state.flush();
       else if (dice < 0.84) {
         // An orderly end.
         state.close();
@@ -140,7 +140,7 @@ function live(seed: number): number {
   return handedOver;
 }
 
-it("gives the same results whenever commits are written and heard of", () => {
+it("gives the same results whenever flushes are written and heard of", () => {
   let handedOver = 0;
   for (let seed = 1; seed <= 20; seed++) {
     try {

@@ -42,7 +42,7 @@ function applied(entries: readonly Entry[], between: () => void): readonly (read
 }
 
 const nothing = (): void => undefined;
-const commit = (): void => state.commit();
+const flush = (): void => state.flush();
 const restart = (): void => {
   state.close();
   state = open();
@@ -50,8 +50,8 @@ const restart = (): void => {
 
 describe("outcomes of idempotency keys", () => {
   it.each([
-    ["while they wait for a commit", nothing],
-    ["once they are committed", commit],
+    ["while they wait for a flush", nothing],
+    ["once they are flushed", flush],
     ["after a restart", restart],
   ])("are given again, and forgotten at the end of their window, %s", (_name, between) => {
     const log = new LogMaker(1);
@@ -70,7 +70,7 @@ describe("outcomes of idempotency keys", () => {
     expect(table.counter("hits")?.value).toBe(6n);
   });
 
-  it("are as many as they may be, and leave in the order in which they came, over many commits", () => {
+  it("are as many as they may be, and leave in the order in which they came, over many flushes", () => {
     const log = new LogMaker(1);
     const entries = Array.from({ length: 60 }, (_, at) =>
       log.commands(
@@ -82,7 +82,7 @@ describe("outcomes of idempotency keys", () => {
     let count = 0;
     const sometimes = (): void => {
       count += 1;
-      if (count % 4 === 0) state.commit();
+      if (count % 4 === 0) state.flush();
       if (count === 31) restart();
     };
     expect(applied(entries, sometimes)).toStrictEqual(outcomes);

@@ -1,7 +1,7 @@
 /** How much the working set reads from SQLite. */
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { applyPayload, type Change, type Command, LIMITS, type StoredRows } from "../../src/counter/index.ts";
+import { applyPayload, type Change, type Command, LIMITS, WorkingSet } from "../../src/counter/index.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
 import { requires } from "../support/capability.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
@@ -32,44 +32,44 @@ function padded(number: number): string {
 }
 
 describe("the queries of the working set", () => {
-  /** A call of each method. The type makes sure that none is missing. */
-  const calls: Record<keyof StoredRows, (stored: StoredRows) => unknown> = {
-    counter: (stored) => stored.counter("k"),
-    counters: (stored) => [...stored.counters("k", undefined), ...stored.counters("", "a")],
-    expiry: (stored) => stored.expiry("k", ""),
-    expiries: (stored) => stored.expiries(undefined),
-    holds: (stored) => stored.holds("k", 1),
-    hasGenerations: (stored) => stored.hasGenerations(),
-    hasIds: (stored) => stored.hasIds(),
-    hasId: (stored) => stored.hasId("k", "id"),
-    ids: (stored) => stored.ids("k", "", 1),
-    idSets: (stored) => stored.idSets("k", "l"),
-    outcome: (stored) => stored.outcome(1),
-    outcomes: (stored) => stored.outcomes(0),
-    allOutcomes: (stored) => [...stored.allOutcomes()],
-    session: (stored) => stored.session(1),
-    sessions: (stored) => stored.sessions(undefined),
-    settings: (stored) => stored.settings(),
-  };
+  /** Makes each query of each table. */
+  function readEverything(workingSet: WorkingSet): void {
+    const { expiryRows, idRows, outcomeRows, sessionRows, settingRows } = workingSet;
+    workingSet.read("k");
+    workingSet.list("k", undefined, 1);
+    workingSet.list("", "a", 1);
+    expiryRows.hold("k", "id");
+    expiryRows.holds("k", 1);
+    expiryRows.firstTime();
+    idRows.has("k", "id");
+    idRows.deleteLowest("k", 1, () => undefined);
+    Array.from(idRows.setsBefore("k", "l"));
+    outcomeRows.get("key");
+    outcomeRows.oldest();
+    sessionRows.get(1);
+    sessionRows.oldest();
+    settingRows.all();
+  }
 
   it("search an index and sort nothing", () => {
     const { database } = state;
-    const add = { kind: "add", key: "k", by: 1n } as const;
+    const add = { kind: "add", key: "k", by: 1n, once: "id" } as const;
+    apply([{ operation: { kind: "openSession" } }]);
     apply([{ operation: add, idempotency: { kind: "key", key: "key" } }]);
     apply([{ operation: { kind: "setting", name: "a", value: "b" } }]);
     state.flush();
     const plain = state.table.totals();
-    apply([{ operation: { ...add, expiry: { afterMs: 1_000 } } }]);
+    apply([{ operation: { ...add, once: "other", expiry: { afterMs: 1_000 } } }]);
     state.flush();
     const prepare = vi.spyOn(database, "prepare");
     // Counters are read with different queries once there are expiries.
     for (const totals of [plain, state.table.totals()]) {
       const stored = new StoredState(database, totals);
-      for (const call of Object.values(calls)) call(stored);
+      readEverything(new WorkingSet(stored, totals, { bytesMax: 1e6, seed: 1 }));
       stored.endReading();
     }
     const queries = new Set(prepare.mock.calls.map(([sql]) => sql).filter((sql) => sql.startsWith("SELECT")));
-    expect(queries.size).toBeGreaterThanOrEqual(Object.keys(calls).length);
+    expect(queries.size).toBeGreaterThanOrEqual(20);
     const plan = (sql: string): readonly string[] =>
       database
         .prepare<unknown[], { readonly detail: string }>(`EXPLAIN QUERY PLAN ${sql}`)
@@ -102,10 +102,10 @@ describe("deleting a counter whose IDs are partly unflushed", () => {
       next();
     }
     let reads = 0;
-    const ids = stored.ids.bind(stored);
-    stored.ids = (...args): readonly string[] => {
-      const page = ids(...args);
-      reads += 1 + page.length;
+    const read = stored.range.bind(stored);
+    stored.range = (range, ...rest) => {
+      const page = read(range, ...rest);
+      if (range.table.name === "members" && !range.hasEnd) reads += 1 + page.length;
       return page;
     };
     apply([{ operation: { kind: "delete", key: "k" } }], format);

@@ -56,13 +56,13 @@ describe("a scan of state.db", () => {
     }
   });
 
-  it("reads a page of keys or a list of keys from memory, without a commit", async () => {
+  it("reads a page of keys or a list of keys from memory, without a flush", async () => {
     const log = new LogMaker(1);
     const state = await open();
     await state.apply([log.commands(["a1", "a2", "b2", "c2"].map((key) => run(key)))], false);
-    await state.commit();
+    await state.flush();
     await state.apply([log.commands([run("a2", 4n), run("a32")])], false);
-    // While this lock is held, no commit can finish.
+    // While this lock is held, no flush can finish.
     const other = new Sqlite(join(directory, "state.db"));
     other.exec("BEGIN IMMEDIATE");
     const found = await state.query([
@@ -127,12 +127,10 @@ describe("a scan of state.db", () => {
     const state = await open({ scanMs: 0 });
     await state.apply([log.adds("k", 0, 3_000)], false);
     const { answers, index } = await state.query([SUM, { kind: "get", key: "k0000007" }]);
-    expect(answers).toMatchObject(
-      [
-        { kind: "tooMuch", detail: /could not scan all matching counters/ },
-        { kind: "get", row: { value: 1n } },
-      ].map((one) => ("detail" in one ? { ...one, detail: expect.stringMatching(one.detail) } : one)),
-    );
+    expect(answers).toMatchObject([
+      { kind: "tooMuch", detail: expect.toBeMessage("scan too long") },
+      { kind: "get", row: { value: 1n } },
+    ]);
     expect(index).toBe(1);
   });
 
@@ -171,10 +169,8 @@ describe("a scan of state.db", () => {
     const tool = new Sqlite(join(directory, "state.db"));
     tool.exec("UPDATE counters SET value = value + 1 WHERE key = 'k0000003'");
     tool.close();
-    await expect(state.query([SUM])).rejects.toThrow(
-      /row of counters \("k0000003"\) does not match its hash/,
-    );
-    await expect(state.totals()).rejects.toThrow(/does not match/);
+    await expect(state.query([SUM])).rejects.toThrow(expect.toBeMessage("counter row damaged", "k0000003"));
+    await expect(state.totals()).rejects.toThrow(expect.toBeMessage("counter row damaged", "k0000003"));
     expect(failures).toHaveLength(1);
   });
 

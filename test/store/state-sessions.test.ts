@@ -45,18 +45,18 @@ function add(session: number, seq: number, changes: number = 1): Item {
 }
 
 /** Applies the entries one by one, and expects the same results as from a table in memory. */
-function expectAsInMemory(entries: readonly Entry[], commitEvery: number): void {
+function expectAsInMemory(entries: readonly Entry[], flushEvery: number): void {
   const { table, outcomes } = replay(entries);
   const own = entries.flatMap((entry) => {
     const applied = state.apply([entry], true);
-    if (entry.index % commitEvery === 0) state.commit();
+    if (entry.index % flushEvery === 0) state.flush();
     return applied.outcomes;
   });
   expect(own).toStrictEqual(outcomes);
   expect(state.totals()).toEqual(table.totals());
 }
 
-describe.each([1, 2, 100])("client sessions, with a commit every %i entries,", (commitEvery) => {
+describe.each([1, 2, 100])("client sessions, with a flush every %i entries,", (flushEvery) => {
   it("answer as they would from the disk, more of them than are kept in memory, retries too", () => {
     const log = new LogMaker(1);
     const ids = Array.from({ length: SESSIONS }, (_, at) => at + 1);
@@ -70,7 +70,7 @@ describe.each([1, 2, 100])("client sessions, with a commit every %i entries,", (
         log.commands(ids.map((id) => add(id, id % 3 === 0 ? 1 : 2))),
         log.commands([...ids].reverse().map((id) => add(id, 2))),
       ],
-      commitEvery,
+      flushEvery,
     );
   });
 
@@ -87,7 +87,7 @@ describe.each([1, 2, 100])("client sessions, with a commit every %i entries,", (
         log.commands([add(1, 3), add(2, 3)]),
         log.commands([add(1, 3), add(2, 3)]),
       ],
-      commitEvery,
+      flushEvery,
     );
   });
 
@@ -101,7 +101,7 @@ describe.each([1, 2, 100])("client sessions, with a commit every %i entries,", (
         log.commands([add(1, 2), add(2, 1, 900), OPEN]),
         log.commands([add(3, 1)]),
       ],
-      commitEvery,
+      flushEvery,
     );
     expect(state.totals().sessions).toBe(1);
   });
@@ -123,7 +123,7 @@ it("keeps the tenant of a session and of an idempotency key across a restart", (
     of("acme", keyed),
   ]);
   state.apply([first], true);
-  state.commit();
+  state.flush();
   state.close();
   state = openState();
   const retries = [

@@ -197,19 +197,19 @@ describe("the state of a node", () => {
     const state = await open({ walBytesMax });
     const log = new LogMaker(7);
     let written = 0;
-    let committing = Promise.resolve();
+    let flushing = Promise.resolve();
     for (let at = 0; at < 120; at++) {
-      // Start the commits here, because a fast machine finishes all applies before the first commit is due.
+      // Start the flushes here, because a fast machine finishes all applies before the first flush is due.
       if (at % 8 === 0) {
-        await committing;
-        committing = state.commit();
+        await flushing;
+        flushing = state.flush();
       }
       await state.apply([log.adds("w", (at * 7_919) % 100_000, 4_000)], false);
       const bytes = statSync(join(directory, "state.db-wal")).size;
       written = Math.max(written, bytes);
       expect(bytes).toBeLessThan(3 * walBytesMax);
     }
-    await committing;
+    await flushing;
     expect(written).toBeGreaterThan(walBytesMax / 2);
     expect(statSync(join(directory, "state.db")).size).toBeGreaterThan(walBytesMax / 2);
     expect(await state.bytes()).toBeGreaterThan(walBytesMax);
@@ -223,18 +223,18 @@ describe("SQLite's own log", () => {
     const state = new StateDatabase({ path, clusterId: CLUSTER, initial: INITIAL, walBytesMax });
     const log = new LogMaker(13);
     const walBytes = (): number => statSync(`${path}-wal`).size;
-    const commit = (at: number): void => {
+    const flush = (at: number): void => {
       state.apply([log.adds("r", at * 100, 100)], false);
-      state.commit();
+      state.flush();
     };
-    commit(0);
+    flush(0);
     const reader = new Sqlite(path, { readonly: true });
     reader.exec("BEGIN");
     expect(reader.prepare("SELECT count(*) FROM counters").pluck().get()).toBe(100);
 
     const pragma = vi.spyOn(Sqlite.prototype, "pragma");
     onTestFinished(() => pragma.mockRestore());
-    for (let at = 0; at < 40; at++) commit(at);
+    for (let at = 0; at < 40; at++) flush(at);
     // With its usual timeout, SQLite would wait five seconds for the reader at each checkpoint.
     const pragmas = pragma.mock.calls.map(([text]) => text);
     const beforeCheckpoints = pragmas.filter((_, at) => pragmas[at + 1] === "wal_checkpoint(RESTART)");
@@ -244,29 +244,33 @@ describe("SQLite's own log", () => {
 
     reader.exec("COMMIT");
     reader.close();
-    for (let at = 0; at < 40; at++) commit(at);
+    for (let at = 0; at < 40; at++) flush(at);
     expect(walBytes()).toBeLessThan(2 * walBytesMax);
     state.close();
   });
 });
 
 describe("a state that has failed", () => {
-  it.each<[string, (log: LogMaker) => Entry, RegExp]>([
-    ["an entry that skips one", (log) => log.many(2)[1] as Entry, /follows the last applied/],
-    ["a broken chain", (log) => ({ ...log.next(), chain: 7 }), /chain of hashes/],
-    ["an earlier term", (log) => ({ ...log.next(), term: term(0) }), /never go back/],
-    ["a payload that is not the one of the chain", (log) => flipped(log.adds("x", 0, 2)), /checksum/],
-  ])("stops at %s, and keeps nothing of the call", async (_name, spoil, sentence) => {
+  it.each<[string, (log: LogMaker) => Entry, string]>([
+    ["an entry that skips one", (log) => log.many(2)[1] as Entry, "entry out of sequence"],
+    ["a broken chain", (log) => ({ ...log.next(), chain: 7 }), "entry breaks chain"],
+    ["an earlier term", (log) => ({ ...log.next(), term: term(0) }), "entry of earlier term"],
+    [
+      "a payload that is not the one of the chain",
+      (log) => flipped(log.adds("x", 0, 2)),
+      "entry payload damaged",
+    ],
+  ])("stops at %s, and keeps nothing of the call", async (_name, spoil, message) => {
     const log = new LogMaker(8);
     const failures: Error[] = [];
     const state = await open({ onFailure: (failure) => failures.push(failure) });
     await state.apply([log.adds("x", 0, 1)], false);
-    await state.commit();
+    await state.flush();
     const before = log.position;
     const good = log.adds("x", 0, 1);
-    await expect(state.apply([good, spoil(log)], false)).rejects.toThrow(sentence);
-    await expect(state.totals()).rejects.toThrow(sentence);
-    await expect(state.apply([good], false)).rejects.toThrow(sentence);
+    await expect(state.apply([good, spoil(log)], false)).rejects.toThrow(expect.toBeMessage(message));
+    await expect(state.totals()).rejects.toThrow(expect.toBeMessage(message));
+    await expect(state.apply([good], false)).rejects.toThrow(expect.toBeMessage(message));
     expect(failures).toEqual([state.failure]);
     await state.close();
     expect((await open()).opened).toEqual(before);
@@ -281,7 +285,7 @@ describe("a state that has failed", () => {
     const state = await open({ onFailure: (failure) => failures.push(failure) });
     const log = new LogMaker(9);
     const first = state.apply([log.adds("p", 0, 1)], true);
-    await state.commit();
+    await state.flush();
     const second = state.apply([log.adds("p", 0, 3)], true);
     await second;
     // No request: the worker throws where nothing catches it, as an error of its own code would.
@@ -299,7 +303,7 @@ describe("a state that has failed", () => {
     expect(failures).toHaveLength(1);
     await state.close();
 
-    // The second was answered; it is there if its time to be committed had come before, and then whole.
+    // The second was answered; it is there if its time to be flushed had come before, and then whole.
     const again = await open();
     expect([1, 2]).toContain(again.opened.index);
     const whole = new LogMaker(9);
@@ -318,8 +322,8 @@ describe("a state that has failed", () => {
     });
     const state = await open({ onFailure: (reason) => notice(reason) });
     await worker?.terminate();
-    expect((await failure).message).toMatch(/its worker ended with exit code 1/);
-    await expect(state.apply([], false)).rejects.toThrow(/worker ended/);
+    expect((await failure).message).toBeMessage("worker exited");
+    await expect(state.apply([], false)).rejects.toThrow(expect.toBeMessage("worker exited"));
   });
 
   it("rejects what is asked after it was closed, and closes again without harm", async () => {

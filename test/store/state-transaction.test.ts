@@ -32,7 +32,7 @@ function openState(): StateDatabase {
 const WAL_HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
 
-/** How many transactions were committed since SQLite's log was last begun (sqlite.org/fileformat.html, section 4). */
+/** How many transactions were flushed since SQLite's log was last begun (sqlite.org/fileformat.html, section 4). */
 function transactions(): number {
   const wal = readFileSync(`${path}-wal`);
   const pageBytes = wal.readUInt32BE(8);
@@ -62,28 +62,28 @@ function read(): {
   }
 }
 
-describe("a commit", () => {
+describe("a flush", () => {
   it("is one transaction: rows, totals, digests and the applied index come together or not at all (T52)", () => {
     const state = openState();
     const log = new LogMaker(7);
     const before = transactions();
     state.apply(log.many(1), false);
-    state.commit();
+    state.flush();
     expect(transactions() - before).toBe(1);
     const first = read();
     expect(first.index).toBe(1);
-    // One commit covers several applies, even with a list between them.
+    // One flush covers several applies, even with a list between them.
     const { digests } = state.apply(log.many(1_100), true);
     expect(state.query([{ kind: "list", prefix: "", after: undefined, limit: 5 }]).index).toBe(1_101);
     state.apply(log.many(20), false);
     expect(transactions() - before).toBe(1);
     expect(read()).toEqual(first);
-    state.commit();
+    state.flush();
     expect(transactions() - before).toBe(2);
     expect(read()).toEqual({ index: 1_121, digests, totals: state.totals() });
     expect(digests.map(({ index }) => index)).toEqual([1_024]);
     expect(state.totals()).toEqual(replay(new LogMaker(7).many(1_121)).table.totals());
-    state.commit();
+    state.flush();
     expect(transactions() - before).toBe(2);
     state.close();
   });
@@ -92,11 +92,13 @@ describe("a commit", () => {
     const state = openState();
     const log = new LogMaker(8);
     state.apply(log.many(50), false);
-    state.commit();
+    state.flush();
     const before = read();
     state.apply(log.many(200), false);
     state.query([{ kind: "list", prefix: "", after: undefined, limit: 5 }]);
-    expect(() => state.apply([log.next(), { ...log.next(), chain: 7 }], false)).toThrow(/chain of hashes/);
+    expect(() => state.apply([log.next(), { ...log.next(), chain: 7 }], false)).toThrow(
+      expect.toBeMessage("entry breaks chain"),
+    );
     expect(read()).toEqual(before);
     // The files as the end of the process would leave them.
     const copy = join(directory, "copy.db");
@@ -114,7 +116,7 @@ describe("a commit", () => {
 });
 
 describe("state.db", () => {
-  it("is synced at each checkpoint, and not at each commit: what a power cut takes back the log replays", () => {
+  it("is synced at each checkpoint, and not at each flush: what a power cut takes back the log replays", () => {
     const database = openToWrite(path);
     database.exec("CREATE TABLE t (x)");
     // SQLite says another number before the first transaction than after it.
@@ -126,7 +128,7 @@ describe("state.db", () => {
   it("has none of the old state's log beside it when another takes its place", () => {
     const old = openState();
     old.apply(new LogMaker(7).many(3), false);
-    old.commit();
+    old.flush();
     expect(existsSync(`${path}-wal`)).toBe(true);
     openToWrite(`${path}.new`).close();
     swapIn(path);

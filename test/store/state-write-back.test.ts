@@ -1,11 +1,11 @@
-/** The apply thread keeps changes in bounded memory, and only the commit thread writes them to state.db. */
+/** The apply thread keeps changes in bounded memory, and only the flush thread writes them to state.db. */
 
 import { join } from "node:path";
 import Sqlite, { type Database } from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { Command } from "../../src/counter/index.ts";
 import type { Entry } from "../../src/raft/index.ts";
-import { CommitThread } from "../../src/store/state/commit-thread.ts";
+import { FlushThread } from "../../src/store/state/flush-thread.ts";
 import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import type { StateWorkerOptions } from "../../src/store/state/state-protocol.ts";
@@ -49,7 +49,7 @@ function readFile(): { readonly index: number; readonly optionalTables: readonly
 const ADD = { kind: "add", key: "k", by: 1n } as const;
 const EXPIRY = { afterMs: 1_000_000 };
 
-describe("applies wait for a commit when memory is full", () => {
+describe("applies wait for a flush when memory is full", () => {
   /** Each command adds one row. An entry has 50 commands, so that the memory holds at most 4 entries of any kind. */
   const kinds: Record<string, (at: number) => Command> = {
     counters: (at) => ({ operation: { ...ADD, key: `k${at}` } }),
@@ -66,8 +66,10 @@ describe("applies wait for a commit when memory is full", () => {
       entryOf(log, ...Array.from({ length: 50 }, (__, at) => command(50 * entry + at))),
     );
     const state = await StateStore.open(options);
-    // The last entry fails, so that state.db has only the commits that the apply itself has waited for.
-    await expect(state.apply([...entries, { ...log.next(), chain: 7 }], false)).rejects.toThrow(/chain/);
+    // The last entry fails, so that state.db has only the flushes that the apply itself has waited for.
+    await expect(state.apply([...entries, { ...log.next(), chain: 7 }], false)).rejects.toThrow(
+      expect.toBeMessage("entry breaks chain"),
+    );
     await state.close();
     const { index } = readFile();
     expect(index).toBeGreaterThan(16);
@@ -80,11 +82,11 @@ describe("applies wait for a commit when memory is full", () => {
 });
 
 describe("the apply thread", () => {
-  let thread: CommitThread;
+  let thread: FlushThread;
   let state: StateDatabase;
 
   beforeEach(() => {
-    thread = new CommitThread({ ...options, onFailure: (error) => expect.unreachable(String(error)) });
+    thread = new FlushThread({ ...options, onFailure: (error) => expect.unreachable(String(error)) });
     const pragma = vi.spyOn(Sqlite.prototype, "pragma");
     state = new StateDatabase(options, thread);
     // From here on, any write through the apply thread's connection throws.
@@ -104,32 +106,32 @@ describe("the apply thread", () => {
     for (let at = 0; at < entries.length; at += 100) {
       state.apply(entries.slice(at, at + 100), false);
       state.query([{ kind: "list", prefix: "", after: undefined, limit: 5 }, { kind: "settings" }]);
-      if (!thread.isBusy) state.beginCommit();
+      if (!thread.isBusy) state.beginFlush();
     }
     expect(state.digests()).toHaveLength(1);
     expect(readFile()).toEqual({ index: 1_100, optionalTables: ["ends", "settings"] });
     expect(state.totals()).toEqual(replay(entries).table.totals());
   });
 
-  it("reads the tables that the commit thread creates on first use", () => {
+  it("reads the tables that the flush thread creates on first use", () => {
     const log = new LogMaker(3);
-    const commit = (entry: Entry): readonly unknown[] => {
+    const flush = (entry: Entry): readonly unknown[] => {
       state.apply([entry], false);
-      state.commit();
+      state.flush();
       return readFile().optionalTables;
     };
-    expect(commit(entryOf(log, { operation: { ...ADD, once: "id" } }))).toEqual([]);
+    expect(flush(entryOf(log, { operation: { ...ADD, once: "id" } }))).toEqual([]);
     const list = { kind: "list", prefix: "k", after: undefined, limit: 1 } as const;
     state.query([list]);
-    expect(commit(entryOf(log, { operation: { ...ADD, expiry: EXPIRY } }))).toEqual(["ends"]);
+    expect(flush(entryOf(log, { operation: { ...ADD, expiry: EXPIRY } }))).toEqual(["ends"]);
     // These counters evict the first one.
-    expect(commit(log.adds("other", 0, 1_000))).toEqual(["ends"]);
+    expect(flush(log.adds("other", 0, 1_000))).toEqual(["ends"]);
     const row = { key: "k", value: 2n, expiresAt: expect.any(Number) };
     expect(state.query([list, { kind: "get", key: "k" }]).answers).toMatchObject([{ rows: [row] }, { row }]);
     const setting = { kind: "setting", name: "a", value: "b" } as const;
-    expect(commit(entryOf(log, { operation: setting }))).toEqual(["ends", "settings"]);
+    expect(flush(entryOf(log, { operation: setting }))).toEqual(["ends", "settings"]);
     expect(state.query([{ kind: "settings" }]).answers).toMatchObject([{ settings: new Map([["a", "b"]]) }]);
-    commit(log.commands([], 2 * EXPIRY.afterMs));
+    flush(log.commands([], 2 * EXPIRY.afterMs));
     expect(state.totals()).toMatchObject({ counters: 1_000, ends: 0 });
   });
 });
@@ -154,10 +156,10 @@ describe("a store", () => {
     await state.close();
   });
 
-  it("resolves the commits that are still waiting when it is closed", async () => {
+  it("resolves the flushes that are still waiting when it is closed", async () => {
     const state = await StateStore.open(options);
     const log = new LogMaker(5);
-    const calls = [1, 2].flatMap(() => [state.apply([log.adds("k", 0, 1)], false), state.commit()]);
+    const calls = [1, 2].flatMap(() => [state.apply([log.adds("k", 0, 1)], false), state.flush()]);
     await Promise.all([...calls, state.close()]);
     expect(readFile().index).toBe(2);
   });

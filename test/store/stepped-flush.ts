@@ -45,7 +45,7 @@ export class SteppedFlush {
   end(): void {
     if (this.#totals === undefined) return;
     this.write();
-    this.stored.committed(this.#totals);
+    this.stored.flushed(this.#totals);
     this.#totals = undefined;
     this.table.endFlush();
   }

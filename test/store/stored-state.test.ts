@@ -67,6 +67,21 @@ describe("the working set over SQLite", () => {
     remove("k1");
     expect(outcomes.oldest()?.key).toBe("k3");
   });
+
+  it("skips an outcome whose deletion is part of the running flush", () => {
+    const late = new SteppedFlush(10_000);
+    const items = ["k1", "k2", "k3"].map((key) => item(add("a"), keyed(key)));
+    applyPayload(late.table, { elapsed: 0, items }, { ...SMALL, capacity: 10 });
+    late.flush();
+    const outcomes = late.table.outcomeRows;
+    const remove = (key: string): void =>
+      outcomes.delete(defined(outcomes.get(key), "test: the key is remembered"));
+    expect(outcomes.oldest()?.key).toBe("k1");
+    remove("k2");
+    late.begin();
+    remove("k1");
+    expect(outcomes.oldest()?.key).toBe("k3");
+  });
 });
 
 describe("the order of keys", () => {

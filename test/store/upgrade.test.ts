@@ -122,9 +122,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     const path = join(data, "identity.json");
     for (const text of ['{ "format": 5, "anything": [] }', '{ "format": 5, "joining": true }']) {
       writeFileSync(path, text);
-      expect((await refusal(open("c1"))).message).toMatch(
-        /identity\.json has format 5 and this version of Raftally reads formats 1 to 4, so start the newer version\.$/,
-      );
+      expect((await refusal(open("c1"))).message).toBeMessage("identity format newer");
     }
   });
 
@@ -135,7 +133,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     database.close();
     const error = await refusal(openStore({ directory: data, identity }));
     expect(error).toBeInstanceOf(NewerFormatError);
-    expect(error.message).toMatch(/state\.db: format 4 is above 3; it was written by a newer version/);
+    expect(error.message).toBeMessage("upgraded state format newer");
   });
 
   it("is refused with a sentence that says so: the manifest of a snapshot", async () => {
@@ -145,7 +143,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     writeFileSync(join(folder, manifest), '{ "format": 2 }');
     const error = await refusal(openStore({ directory: data, identity }));
     expect(error).toBeInstanceOf(NewerFormatError);
-    expect(error.message).toMatch(/\.json: format 2 is above 1; it was written by a newer version/);
+    expect(error.message).toBeMessage("upgraded manifest format newer");
   });
 
   it("is refused with a sentence that says so: a segment of the log", async () => {
@@ -157,7 +155,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     writeFileSync(path, segment);
     const error = await refusal(openStore({ directory: data, identity }));
     expect(error).toBeInstanceOf(NewerFormatError);
-    expect(error.message).toMatch(/\.wal: the log has format 2 and this version reads format 1/);
+    expect(error.message).toBeMessage("upgraded log format newer");
   });
 
   it("is refused with a sentence that says so: the payload of an entry that came from another node", async () => {
@@ -173,10 +171,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     await store.write({ seq: 1, hardState: { ...id, vote: undefined, commit: index(0) }, append: [entry] });
     const error = await refusal(store.apply([entry], false));
     expect(error).toBeInstanceOf(EntryFailure);
-    expect(error.message).toContain(`entry 1 (chain hash ${entry.chain}) cannot be read`);
-    expect(error.message).toMatch(
-      /payload format 5 is not known; .*written by a newer version of Raftally, start that version/,
-    );
+    expect(error.message).toBeMessage("payload format newer", entry.chain);
   });
 
   it("keeps its further fields in an identity that is written again", async () => {
@@ -212,6 +207,8 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     expect(encodeManifest(found)).toEqual(bytes);
     await (await openStore({ directory: data, identity })).close();
     const damaged = Buffer.from(bytes).toString().replace("west", "east");
-    expect(() => decodeManifest(name, Buffer.from(damaged))).toThrow(/do not match their checksum/);
+    expect(() => decodeManifest(name, Buffer.from(damaged))).toThrow(
+      expect.toBeMessage("upgraded manifest checksum wrong"),
+    );
   });
 });

@@ -183,24 +183,26 @@ describe("a log with damage", () => {
   });
 
   it("is refused without any one of its segments but the last", async () => {
-    await expect(read(damaged(FIRST, () => undefined))).rejects.toThrow(/entries 1 to \d+/);
+    await expect(read(damaged(FIRST, () => undefined))).rejects.toThrow(
+      expect.toBeMessage("first segment missing"),
+    );
     await expect(read(damaged(MIDDLE, () => undefined))).rejects.toThrow(
-      /this segment of the log is missing/,
+      expect.toBeMessage("middle segment missing"),
     );
     const none = sound.copy();
     for (const path of SEGMENTS) none.poke(path, undefined);
-    await expect(read(none)).rejects.toThrow(/the log is missing, although identity.json/);
+    await expect(read(none)).rejects.toThrow(expect.toBeMessage("log missing"));
   });
 
   it("is refused with a segment in another's place", async () => {
     const swapped = damaged(MIDDLE, () => sound.peek(FIRST));
-    await expect(read(swapped)).rejects.toThrow(/this is segment 1 with the wrong file name/);
+    await expect(read(swapped)).rejects.toThrow(expect.toBeMessage("segment misnamed"));
   });
 
   it("is refused with an older copy of its last segment but one", async () => {
     const bytes = sound.peek(MIDDLE) ?? Buffer.alloc(0);
     const older = damaged(MIDDLE, (copy) => copy.subarray(0, appendStarts(bytes).at(-1)));
-    await expect(read(older)).rejects.toThrow(/appends \d+ to \d+ are missing before this segment/);
+    await expect(read(older)).rejects.toThrow(expect.toBeMessage("appends missing"));
   });
 
   it("is refused when a segment before the last was replaced by one of another length", async () => {
@@ -212,9 +214,7 @@ describe("a log with damage", () => {
     // It says the same, with one record more that changes nothing.
     const longer = encodeAppend([...decodeRecords(append.payload), { kind: "close" }], append.number, seed);
     const replaced = damaged(MIDDLE, (copy) => Buffer.concat([copy.subarray(0, start), longer]));
-    await expect(read(replaced)).rejects.toThrow(
-      /the segment before this one should have \d+ bytes and has \d+/,
-    );
+    await expect(read(replaced)).rejects.toThrow(expect.toBeMessage("previous segment length wrong"));
   });
 
   it("is refused when a segment restates the log before it differently", async () => {
@@ -225,20 +225,17 @@ describe("a log with damage", () => {
     const [restated] = decodeRecords(opening.payload);
     if (restated?.kind !== "restate") throw new Error("the fixture does not restate");
     const { hardState, last, base } = restated;
-    const others: [LogRecord, RegExp][] = [
-      [
-        { ...restated, hardState: { ...hardState, vote: nodeId("n2") } },
-        /term, vote or commit index differs/,
-      ],
-      [{ ...restated, last: { ...last, index: index(last.index + 1) } }, /the log before it ends at entry/],
-      [{ ...restated, base: { ...base, chain: 1 } }, /the log before it begins after entry/],
+    const others: [LogRecord, string][] = [
+      [{ ...restated, hardState: { ...hardState, vote: nodeId("n2") } }, "restated hard state differs"],
+      [{ ...restated, last: { ...last, index: index(last.index + 1) } }, "restated end differs"],
+      [{ ...restated, base: { ...base, chain: 1 } }, "restated base differs"],
     ];
-    for (const [record, message] of others) {
+    for (const [record, name] of others) {
       const other = encodeAppend([record], opening.number, seed);
       const disk = damaged(LAST, (copy) =>
         Buffer.concat([copy.subarray(0, SEGMENT_HEADER_BYTES), other, copy.subarray(opening.end)]),
       );
-      await expect(read(disk)).rejects.toThrow(message);
+      await expect(read(disk)).rejects.toThrow(expect.toBeMessage(name));
     }
   });
 
@@ -251,9 +248,7 @@ describe("a log with damage", () => {
     expect(error).toBeInstanceOf(CorruptionError);
     expect((error as CorruptionError).file).toBe("log/00000000000000000002.wal");
     expect((error as CorruptionError).offset).toBe(80);
-    expect((error as Error).message).toMatch(
-      /^log\/0+2\.wal at byte 80: append \d+ is damaged or missing \(.+\), and .+; this node .+ do not restart it .+ `raftally member replace OLD NEW`\.$/,
-    );
+    expect((error as Error).message).toBeMessage("append damaged");
   });
 
   it("does not take an append inside a client's data for proof that the append around it was whole", async () => {
@@ -319,32 +314,29 @@ describe("a log that is intact but wrong", () => {
     if (first.kind !== "entry" || first.entry.kind !== "command")
       throw new Error("the fixture is no command");
     const altered: LogRecord = { kind: "entry", entry: { ...first.entry, data: new Uint8Array(40).fill(9) } };
-    const broken: [readonly (readonly LogRecord[])[], RegExp, number[]?][] = [
-      [[[state, first], [second]], /found append 4 instead of append 3/, [2, 4]],
-      [[[state, first], [second]], /found append 2 instead of append 3/, [2, 2]],
-      [[[state, first, third]], /entry 3 follows entry 1/],
-      [[[state, altered]], /data of entry 1 does not match its own checksum/],
-      [[[first, second]], /entry 2 has term 1, which is after the node's own term 0/],
+    const broken: [readonly (readonly LogRecord[])[], string, number[]?][] = [
+      [[[state, first], [second]], "append skipped", [2, 4]],
+      [[[state, first], [second]], "append repeated", [2, 2]],
+      [[[state, first, third]], "read entry out of sequence"],
+      [[[state, altered]], "read entry data damaged"],
+      [[[first, second]], "read entry of later term"],
       [
         [[state, first], [{ kind: "hardState", hardState: { ...hardState, commit: index(2) } }]],
-        /committed but the log ends at 1/,
+        "read commit beyond log",
       ],
-      [
-        [[{ kind: "hardState", hardState: { ...hardState, term: term(5) } }, state]],
-        /term goes back from 5 to 1/,
-      ],
+      [[[{ kind: "hardState", hardState: { ...hardState, term: term(5) } }, state]], "read term goes back"],
       [
         [[state, { kind: "compact", base: { ...INITIAL_BASE, index: index(7), term: term(1) } }]],
-        /compacted to 7/,
+        "read compaction beyond log",
       ],
       [
         [[state, first, { kind: "compact", base: { ...INITIAL_BASE, index: index(1), term: term(1) } }]],
-        /chain hash that does not match/,
+        "read compaction hash wrong",
       ],
     ];
-    for (const [appends, message, numbers] of broken) {
+    for (const [appends, name, numbers] of broken) {
       const disk = await withRecords(appends, numbers);
-      await expect(read(disk)).rejects.toThrow(message);
+      await expect(read(disk)).rejects.toThrow(expect.toBeMessage(name));
       expect(await verdict(disk)).toBe(CorruptionError);
     }
   });
@@ -357,7 +349,7 @@ describe("a log that is intact but wrong", () => {
     )[0];
     if (other === undefined) throw new Error("the fixture is empty");
     await expect(read(await withRecords([[state, first, { kind: "entry", entry: other }]]))).rejects.toThrow(
-      /the chain of hashes breaks at entry 2/,
+      expect.toBeMessage("read chain broken"),
     );
   });
 
@@ -369,15 +361,13 @@ describe("a log that is intact but wrong", () => {
     unknown.writeUInt32LE(crc32c(unknown.subarray(8), appendSeed(bytes)), 4);
     disk.poke(FIRST, Buffer.concat([bytes, unknown]));
     await expect(read(disk)).rejects.toThrow(NewerFormatError);
-    await expect(read(disk)).rejects.toThrow(
-      /record kind 200 is not known; it was written by a newer version/,
-    );
+    await expect(read(disk)).rejects.toThrow(expect.toBeMessage("record kind newer"));
 
     bytes.writeUInt32LE(2, 8);
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 76)), 76);
     disk.poke(FIRST, bytes);
     await expect(read(disk)).rejects.toThrow(NewerFormatError);
-    await expect(read(disk)).rejects.toThrow(/has format 2 and this version reads format 1/);
+    await expect(read(disk)).rejects.toThrow(expect.toBeMessage("log format newer"));
   });
 
   it("is refused under another cluster or another incarnation", async () => {

@@ -142,7 +142,7 @@ describe("an append whose sync has failed, and which is still in the cache", () 
       let disk = await afterFailedSync();
       for (const operation of ["write ", "sync "]) {
         const heal = fail(disk, operation);
-        await expect(open(disk)).rejects.toThrow(/could not make log\/0+1\.wal ready for writing/);
+        await expect(open(disk)).rejects.toThrow(expect.toBeMessage("log not writable"));
         heal();
         disk = disk.crash({ kind: "kill" });
       }
@@ -179,7 +179,9 @@ describe("a segment whose sync has failed", () => {
       const wal = await open(disk, SMALL_SEGMENT_BYTES);
       await wal.append({ seq: 1, ...FIRST });
       const heal = fail(disk, "sync /data/log/00000000000000000002.wal.tmp");
-      await expect(wal.append({ seq: 2, ...SECOND })).rejects.toThrow(/begin segment 2 of the log/);
+      await expect(wal.append({ seq: 2, ...SECOND })).rejects.toThrow(
+        expect.toBeMessage("segment not created"),
+      );
       heal();
       const found = await read(disk);
       expect(found.segments.length).toBe(1);

@@ -133,7 +133,7 @@ describe("the write-ahead log", () => {
       expect(refused.length, failing).toBeGreaterThan(0);
       for (const { reason } of refused) {
         expect(reason).toBeInstanceOf(StorageFailure);
-        expect(reason.message).toMatch(/EIO: i\/o error.*the process must exit/);
+        expect(reason).toMatchObject({ name: "StorageFailure", message: expect.stringContaining("EIO") });
       }
       disk.before = () => {};
       const operations = disk.trace.length;
@@ -155,7 +155,7 @@ describe("the write-ahead log", () => {
     };
     const { index, term, chain } = end.entries[37] ?? INITIAL_BASE;
     await wal.append({ seq: 41, append: [], compact: { ...INITIAL_BASE, index, term, chain } });
-    await expect(wal.close()).rejects.toThrow(/could not delete log\/0+1\.wal \(EROFS\)/);
+    await expect(wal.close()).rejects.toThrow(expect.toBeMessage("segment not deleted"));
     expect((await contents(disk)).base.index).toBe(38);
   });
 
@@ -213,7 +213,9 @@ describe("the write-ahead log", () => {
     const bytes = Buffer.from(disk.peek(path) ?? Buffer.alloc(0));
     bytes[end - 1] = (bytes[end - 1] ?? 0) ^ 1;
     disk.poke(path, bytes);
-    await expect(readLog(disk, DIRECTORY, OWNER)).rejects.toThrow(/the intact append 3 follows/);
+    await expect(readLog(disk, DIRECTORY, OWNER)).rejects.toThrow(
+      expect.toBeMessage("intact append after damage"),
+    );
   });
 
   it("goes on after a torn tail as if it had never been", async () => {
@@ -234,28 +236,25 @@ describe("the write-ahead log", () => {
   it("refuses what no correct core asks for, and writes nothing of it", async () => {
     const hardState = { term: term(3), vote: nodeId("n1"), commit: index(2) };
     const entries = entriesAfter({ ...EMPTY, hardState }, 3);
-    const wrong: [Write, RegExp][] = [
-      [{ truncateFrom: index(2), append: [] }, /dropped, though those up to 2 are committed/],
-      [{ append: entries }, /entry 1 follows entry 3/],
-      [
-        { append: [], hardState: { ...hardState, vote: nodeId("n2") } },
-        /vote of term 3 changes from n1 to n2/,
-      ],
-      [{ append: [], hardState: { ...hardState, term: term(2) } }, /term goes back/],
-      [{ append: [], hardState: { ...hardState, commit: index(1) } }, /commit index goes back/],
-      [{ append: [], hardState: { ...hardState, commit: index(4) } }, /committed but the log ends at 3/],
-      [{ append: [], install: { ...INITIAL_BASE, index: index(1) } }, /though entries up to 2 are committed/],
+    const wrong: [Write, string][] = [
+      [{ truncateFrom: index(2), append: [] }, "write drops committed entries"],
+      [{ append: entries }, "write out of sequence"],
+      [{ append: [], hardState: { ...hardState, vote: nodeId("n2") } }, "write changes vote"],
+      [{ append: [], hardState: { ...hardState, term: term(2) } }, "write lowers term"],
+      [{ append: [], hardState: { ...hardState, commit: index(1) } }, "write lowers commit"],
+      [{ append: [], hardState: { ...hardState, commit: index(4) } }, "write commits beyond log"],
+      [{ append: [], install: { ...INITIAL_BASE, index: index(1) } }, "write installs old snapshot"],
       [
         { append: [], compact: { ...INITIAL_BASE, index: index(2), term: term(1) } },
-        /holds one of term 3 there/,
+        "write compacts at other term",
       ],
     ];
-    for (const [write, message] of wrong) {
+    for (const [write, name] of wrong) {
       const disk = await fresh();
       const wal = await open(disk);
       await wal.append({ seq: 1, hardState, append: entries });
       const operations = disk.trace.length;
-      await expect(wal.append({ seq: 2, ...write })).rejects.toThrow(message);
+      await expect(wal.append({ seq: 2, ...write })).rejects.toThrow(expect.toBeMessage(name));
       await expect(wal.append({ seq: 3, append: [] })).rejects.toThrow(InvariantViolation);
       expect(disk.trace.length).toBe(operations);
     }

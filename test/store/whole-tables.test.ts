@@ -2,8 +2,9 @@
 
 import Sqlite, { type Database } from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type Item, type Totals, WorkingSet } from "../../src/counter/index.ts";
-import { counterRows, outcomeRows } from "../../src/store/state/sqlite-rows.ts";
+import { COUNTERS, type Item, type Totals, WorkingSet } from "../../src/counter/index.ts";
+import { OUTCOMES } from "../../src/counter/working-set/outcome-rows.ts";
+import { readTable } from "../../src/store/state/sqlite-rows.ts";
 import { readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
@@ -11,11 +12,13 @@ import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./st
 
 /** More than three pages of each. */
 const ROWS = 650;
-const COUNTERS = "SELECT key, value, revision, hash FROM counters ORDER BY key";
-const OUTCOMES = "SELECT serial, key, fingerprint, at, outcome, hash FROM outcomes ORDER BY serial";
 
 let directory = "";
 let database: Database;
+
+function copyOutcomeTo(serial: number): string {
+  return `INSERT INTO outcomes SELECT ${serial}, ${OUTCOMES.columns.slice(1)}, hash FROM outcomes WHERE serial = 1`;
+}
 
 function reopen(): Database {
   database?.close();
@@ -54,31 +57,27 @@ afterEach(() => {
 
 describe("a whole table", () => {
   it("is given row for row, whatever is on which page", () => {
-    const counters = database.prepare(COUNTERS).raw().safeIntegers().all();
-    const outcomes = database.prepare(OUTCOMES).raw().all();
+    const counters = database.prepare("SELECT * FROM counters ORDER BY key").raw().safeIntegers().all();
+    const outcomes = database
+      .prepare<[], unknown[]>("SELECT *, hex(outcome) FROM outcomes ORDER BY serial")
+      .raw()
+      .all()
+      .map((row) => row.slice(0, -1).with(4, row.at(-1)));
     expect(counters).toHaveLength(ROWS);
     expect(outcomes).toHaveLength(ROWS);
-    expect([...counterRows(database, ROWS)]).toEqual(counters);
-    expect([...outcomeRows(database, ROWS)]).toEqual(outcomes);
+    expect([...readTable(database, COUNTERS, ROWS)]).toEqual(counters);
+    expect([...readTable(database, OUTCOMES, ROWS)]).toEqual(outcomes);
   });
 
   it.each([0, 1, 200, 401, ROWS - 1])("ends one row after the %i that there should be", (expected) => {
-    expect([...counterRows(database, expected)]).toHaveLength(expected + 1);
-    expect([...outcomeRows(database, expected)]).toHaveLength(expected + 1);
+    expect([...readTable(database, COUNTERS, expected)]).toHaveLength(expected + 1);
+    expect([...readTable(database, OUTCOMES, expected)]).toHaveLength(expected + 1);
   });
 
   it.each([
     ["a counter without a name", "INSERT INTO counters VALUES ('', 1, 1, 1)", /a row of counters \(""\)/],
-    [
-      "a sound row before the first outcome",
-      "INSERT INTO outcomes SELECT 0, key, fingerprint, at, outcome, hash FROM outcomes WHERE serial = 1",
-      /a row of outcomes/,
-    ],
-    [
-      "one with a number below all",
-      "INSERT INTO outcomes SELECT -3, key, fingerprint, at, outcome, hash FROM outcomes WHERE serial = 1",
-      /a row of outcomes/,
-    ],
+    ["a sound row before the first outcome", copyOutcomeTo(0), /a row of outcomes/],
+    ["one with a number below all", copyOutcomeTo(-3), /a row of outcomes/],
   ])("is refused with %s", (_name, sql, found) => {
     const { totals } = readMeta(database);
     expect(() => verifyRows(database, totals)).not.toThrow();
@@ -94,7 +93,9 @@ describe("a whole table", () => {
       "UPDATE outcomes SET outcome = CAST(outcome AS TEXT) WHERE serial = (SELECT max(serial) FROM outcomes)",
     );
     const { totals } = readMeta(database);
-    expect(() => verifyRows(database, totals)).toThrow(/a row of outcomes \(.*\) does not match its hash/);
+    expect(() => verifyRows(database, totals)).toThrow(
+      expect.toBeMessage("outcome row damaged", /(?<=\(").*(?="\))/),
+    );
   });
 
   it.each([
@@ -108,7 +109,7 @@ describe("a whole table", () => {
       database.prepare<[], string>("SELECT totals FROM meta").pluck().get() ?? "",
     ) as typeof totals;
     expect(() => openWorkingSet({ ...totals, rememberedKeys })).toThrow(
-      /number of remembered responses is wrong/,
+      expect.toBeMessage("outcome rows missing"),
     );
   });
 });

@@ -1,4 +1,4 @@
-/** Readers of state.db must see the rows that changed while a commit was running, although that commit lacks them. */
+/** Readers of state.db must see the rows that changed while a flush was running, although that flush lacks them. */
 
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -17,9 +17,9 @@ beforeEach(async () => {
   directory = makeDirectory();
   state = await StateStore.open({ path: join(directory, "state.db"), clusterId: CLUSTER, initial: INITIAL });
   log = new LogMaker(1);
-  // Start the commit and scan threads. While they start, a scheduled commit could hide that a reader did not wait.
+  // Start the flush and scan threads. While they start, a scheduled flush could hide that a reader did not wait.
   await state.apply([log.commands([])], false);
-  await state.commit();
+  await state.flush();
   await state.query([SUM]);
 });
 
@@ -29,12 +29,12 @@ afterEach(async () => {
 });
 
 /**
- * Begins a commit of 3,000 counters, and then changes 500 of them and creates 500 more. The calls are not awaited, so
- * the apply thread gets them, and the caller's next call, while the commit is running.
+ * Begins a flush of 3,000 counters, and then changes 500 of them and creates 500 more. The calls are not awaited, so
+ * the apply thread gets them, and the caller's next call, while the flush is running.
  */
-function changeDuringCommit(): Promise<unknown> {
+function changeDuringFlush(): Promise<unknown> {
   const [first, second] = [log.adds("k", 0, 3_000), log.adds("k", 2_500, 1_000)];
-  return Promise.all([state.apply([first], false), state.commit(), state.apply([second], false)]);
+  return Promise.all([state.apply([first], false), state.flush(), state.apply([second], false)]);
 }
 
 function contents(file: string): unknown {
@@ -51,9 +51,9 @@ function contents(file: string): unknown {
 
 const ALL = { counters: 3_500, sum: 4_000 };
 
-describe("rows that change while a commit is running", () => {
+describe("rows that change while a flush is running", () => {
   it("are included in a sum", async () => {
-    const changed = changeDuringCommit();
+    const changed = changeDuringFlush();
     const { answers, index } = await state.query([SUM]);
     expect(answers).toMatchObject([{ total: { counters: ALL.counters, sum: BigInt(ALL.sum) } }]);
     expect(index).toBe(3);
@@ -61,7 +61,7 @@ describe("rows that change while a commit is running", () => {
   });
 
   it("are included in the shared file", async () => {
-    const changed = changeDuringCommit();
+    const changed = changeDuringFlush();
     expect(await state.shareFile(async (path) => contents(path))).toEqual({ index: 3, rows: ALL });
     await changed;
   });
@@ -72,7 +72,7 @@ describe("rows that change while a commit is running", () => {
       clusterId: CLUSTER,
     });
     try {
-      const changed = changeDuringCommit();
+      const changed = changeDuringFlush();
       const { meta } = await snapshots.take(state);
       expect(contents(snapshots.hold(meta) ?? "")).toEqual({ index: 3, rows: ALL });
       snapshots.release(meta);

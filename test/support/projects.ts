@@ -15,7 +15,7 @@ export const QUICK: readonly string[] = [
   "test/cli/{help,member,operations}.test.ts",
   "test/command/{discovery,membership}.test.ts",
   "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",
-  "test/store/{commit-schedule,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
+  "test/store/{flush-schedule,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
 ];
 
 /** Files that match {@link QUICK} but use processes, threads or disks. */
@@ -61,7 +61,7 @@ export const LONG: readonly string[] = [
   "test/resp/{every-node,follower,like-redis,script-cluster}.test.ts",
   // Tests that start a worker thread or a process for each case.
   "test/store/*crash.test.ts",
-  "test/store/{open,recovery,restore,snapshot-receive,snapshot-store,state-commit,state-scans,state-store}.test.ts",
+  "test/store/{open,recovery,restore,snapshot-receive,snapshot-store,state-flush,state-scans,state-store}.test.ts",
   // Further runs of the simulator.
   "test/sim/{determinism,failover}.test.ts",
 ];

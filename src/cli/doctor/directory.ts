@@ -75,7 +75,7 @@ function damage({ directory, damage }: DirectoryReport): readonly Finding[] {
 
 function failingEntries({ directory, failing }: DirectoryReport): readonly Finding[] {
   return failing.map((entry): Finding => {
-    const { index, chain, reason, isUnreadable, needsUpgrade, isCommitted, failsAtCommit } = entry;
+    const { index, chain, reason, isUnreadable, needsUpgrade, isCommitted, failsAtFlush } = entry;
     const fault = { severity: "fault", about: directory } as const;
     const fails = `cannot be ${isUnreadable ? "read" : "applied"}: ${reason}.`;
     if (needsUpgrade) {
@@ -91,7 +91,7 @@ function failingEntries({ directory, failing }: DirectoryReport): readonly Findi
       ? "If any node has run a newer version of Raftally, upgrade this node instead. "
       : "";
     const found = { ...fault, code: "failing-entry", section: "Skip a log entry" } as const;
-    // If the entry may be uncommitted, leave its chain hash (a hash of the log up to this entry) out of the message.
+    // If the entry may be uncommitted, leave its chain hash out of the message.
     // `raftally skip-entry` would accept that hash as proof that the entry is committed.
     if (!isCommitted) {
       return {
@@ -102,7 +102,7 @@ function failingEntries({ directory, failing }: DirectoryReport): readonly Findi
           "Otherwise start the nodes, and run the doctor again if they stop.",
       };
     }
-    const late = failsAtCommit
+    const late = failsAtFlush
       ? " The entry fails only when it is saved, so its commands may have been acknowledged."
       : "";
     return {
@@ -187,9 +187,7 @@ function replayBacklog({ directory, log, state, disk }: DirectoryReport): readon
   ];
 }
 
-/**
- * Capitalizes `text` and adds a full stop if needed. If the text starts with a file path, the path is not capitalized.
- */
+/** Capitalizes `text` and adds a full stop if needed. If the text starts with a file path, the path is not capitalized. */
 function sentence(text: string): string {
   const isPath = /^\S*[./]\S/.test(text);
   const first = isPath ? text.charAt(0) : text.charAt(0).toUpperCase();

@@ -1,7 +1,7 @@
 /** Changes a cluster setting: `[13, name, value?, ifAbsent?]`. */
 
 import { digestAdd, digestRemove, TIMED_VERSION } from "../../base/index.ts";
-import { settingRowHash } from "../digest.ts";
+import { settingRowHash } from "../working-set/setting-rows.ts";
 import { done, refused, type Transaction } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../validate.ts";

@@ -3,12 +3,57 @@
  * changed in place, so that an increment leaves nothing behind for the garbage collector.
  */
 
-import type { Hash52 } from "../../base/index.ts";
-import { counterHash } from "../digest.ts";
+import { type Hash52, hash52 } from "../../base/index.ts";
 import type { CounterRow } from "../types.ts";
 import { utf8Bytes } from "../validate.ts";
 import { KeyIndex } from "./key-index.ts";
-import type { CounterChanges, StoredRows } from "./stored-rows.ts";
+import { type StoredRows, sortedPositions, type Table } from "./table.ts";
+
+export const COUNTERS: Table<CounterRow, CounterChanges, CounterRows> = {
+  name: "counters",
+  format: 1,
+  schema: `CREATE TABLE counters (
+    key TEXT PRIMARY KEY, value INTEGER NOT NULL, revision INTEGER NOT NULL, hash INTEGER NOT NULL
+  ) STRICT, WITHOUT ROWID;`,
+  columns: ["key", "value", "revision"],
+  keyColumns: 1,
+  hasBigints: true,
+  isPaged: true,
+  count: ({ counters }) => counters,
+  decode([key, value, revision]) {
+    if (typeof key !== "string" || typeof value !== "bigint" || typeof revision !== "bigint")
+      return undefined;
+    return { key, value, revision: Number(revision) };
+  },
+  hash: ({ key, value, revision }) => counterHash(key, value, revision),
+  open: (stored, { counters }, { seed }) => new CounterRows(stored, counters, seed),
+  write({ keys, values, revisions, hashes }, writer) {
+    const kept: number[] = [];
+    for (const at of sortedPositions(keys)) {
+      if (revisions[at] === 0) writer.delete(keys[at]);
+      else kept.push(at);
+    }
+    writer.put(kept, (at, to) => to.push(keys[at], values[at], revisions[at], hashes[at]));
+  },
+};
+
+const HASH_TAG = 1;
+
+function counterHash(key: string, value: bigint, revision: number): Hash52 {
+  const small = Number(value);
+  // Hashing the value as a number is faster than hashing its digits, and is exact for safe integers.
+  if (Number.isSafeInteger(small))
+    return hash52([HASH_TAG, key, small < 0 ? 1 : 0, Math.abs(small), revision]);
+  return hash52([HASH_TAG, key, value.toString(), revision]);
+}
+
+interface CounterChanges {
+  readonly keys: readonly string[];
+  readonly values: BigInt64Array;
+  /** 0 for a deleted counter. */
+  readonly revisions: Float64Array;
+  readonly hashes: Float64Array;
+}
 
 /* A row is five 64-bit words. The last word is two 32-bit integers, whose offsets count in 32-bit words. */
 const WORDS = 5;

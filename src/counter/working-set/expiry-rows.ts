@@ -1,10 +1,78 @@
-/** The table of expiries: the stored rows together with their unflushed changes. */
+/** The table of expiries: of counters, of holds, and of the IDs of deleted counters. */
 
-import { expiryRowHash } from "../digest.ts";
+import { type Hash52, hash52 } from "../../base/index.ts";
+import { NOTHING_LEFT } from "../id-sets.ts";
 import { compareKeys } from "../key-order.ts";
-import type { ExpiryRow } from "../types.ts";
-import { type ExpiryChanges, expiryMember, GENERATION, type StoredRows } from "./stored-rows.ts";
+import type { ExpiryRow, Totals } from "../types.ts";
+import { decodeInteger, type Range, type StoredRows, sortedPositions, type Table } from "./table.ts";
 import { TimedRows } from "./timed-rows.ts";
+
+export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
+  name: "ends",
+  format: 2,
+  schema: `CREATE TABLE ends (
+    key TEXT NOT NULL, member TEXT NOT NULL, amount INTEGER NOT NULL, at INTEGER NOT NULL, hash INTEGER NOT NULL,
+    PRIMARY KEY (key, member)
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX ends_by_time ON ends (at, hash);`,
+  columns: ["key", "member", "amount", "at"],
+  keyColumns: 2,
+  hasBigints: true,
+  count: ({ ends }) => ends,
+  decode([key, id, by, time]) {
+    const at = decodeInteger(time);
+    if (typeof key !== "string" || typeof id !== "string" || typeof by !== "bigint" || at === undefined)
+      return undefined;
+    if (id !== GENERATION) return id === "" ? { key, at } : { key, at, hold: { id, by } };
+    const since = decodeInteger(by);
+    return since === undefined ? undefined : { key, at, generation: { since } };
+  },
+  hash: expiryRowHash,
+  open: (stored, totals) => new ExpiryRows(stored, totals),
+  write({ keys, members, amounts, times, hashes }, writer) {
+    const kept: number[] = [];
+    for (const at of sortedPositions(keys)) {
+      if (times[at] === -1) writer.delete(keys[at], members[at]);
+      else kept.push(at);
+    }
+    writer.put(kept, (at, to) => to.push(keys[at], members[at], amounts[at], times[at], hashes[at]));
+  },
+};
+
+const BY_TIME: Range<ExpiryRow> = { table: EXPIRIES, equal: [], order: ["at", "hash", "key", "member"] };
+const BY_MEMBER: Range<ExpiryRow> = { table: EXPIRIES, equal: ["key"], order: ["member"] };
+const DUE_BETWEEN: Range<ExpiryRow> = { table: EXPIRIES, equal: ["member"], order: ["at"], hasEnd: true };
+
+const EXPIRY_TAG = 5;
+const HOLD_TAG = 6;
+const GENERATION_TAG = 7;
+
+export function expiryRowHash({ key, at, hold, generation }: ExpiryRow): Hash52 {
+  if (generation !== undefined) return hash52([GENERATION_TAG, key, at, generation.since]);
+  if (hold === undefined) return hash52([EXPIRY_TAG, key, at]);
+  return hash52([HOLD_TAG, key, at, hold.id, hold.by.toString()]);
+}
+
+/**
+ * The member of an expiry row that tracks a counter's generation of `once` IDs. It cannot be mistaken for the ID of a
+ * hold, because IDs have no control characters.
+ */
+export const GENERATION = "\u0001";
+
+/** Distinguishes the expiry rows of one key: "" for the counter's own expiry, the ID for a hold, or {@link GENERATION}. */
+function expiryMember({ hold, generation }: ExpiryRow): string {
+  return generation === undefined ? (hold?.id ?? "") : GENERATION;
+}
+
+interface ExpiryChanges {
+  readonly keys: readonly string[];
+  readonly members: readonly string[];
+  /** The amount of a hold, the first revision of a generation, and otherwise 0. */
+  readonly amounts: BigInt64Array;
+  /** -1 for a deleted row. */
+  readonly times: Float64Array;
+  readonly hashes: Float64Array;
+}
 
 /** The memory for an unflushed row, apart from the text of its key and member. */
 const ROW_BYTES = 240;
@@ -19,16 +87,22 @@ export class ExpiryRows {
   #dirtyHolds = new Map<string, Set<string>>();
   #flushingHolds = new Map<string, Set<string>>();
 
-  constructor(stored: StoredRows) {
+  constructor(stored: StoredRows, totals: Totals) {
     this.#stored = stored;
-    this.#mayHaveGenerations = stored.hasGenerations();
+    this.#mayHaveGenerations = hasGenerations(stored, totals);
     this.#rows = new TimedRows({
       key: (row) => rowKey(row.key, expiryMember(row)),
       time: ({ at }) => at,
       rank: expiryRowHash,
       compare: (a, b) => compareKeys(a.key, b.key) || compareKeys(expiryMember(a), expiryMember(b)),
       bytes: (row) => ROW_BYTES + row.key.length + 2 * expiryMember(row).length,
-      stored: (after) => stored.expiries(after),
+      stored: (after) =>
+        stored.range(
+          BY_TIME,
+          after === undefined
+            ? [-1, 0, "", ""]
+            : [after.at, expiryRowHash(after), after.key, expiryMember(after)],
+        ),
     });
   }
 
@@ -40,7 +114,10 @@ export class ExpiryRows {
     return this.#rows.unflushedBytes;
   }
 
-  /** The row of the hold (a temporary add) with this ID; undefined if there is no such hold. */
+  get bytes(): number {
+    return this.unflushedBytes;
+  }
+
   hold(set: string, id: string): ExpiryRow | undefined {
     return this.#get(set, id);
   }
@@ -49,7 +126,8 @@ export class ExpiryRows {
   holds(set: string, limit: number): readonly ExpiryRow[] | undefined {
     const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
     if (dirty.size + flushing.size > limit) return undefined;
-    const stored = this.#stored.holds(set, limit + 1);
+    // IDs have no control characters, so they sort after the members of a key's other expiry rows.
+    const stored = this.#stored.range(BY_MEMBER, [set, GENERATION], limit + 1);
     if (stored.length > limit) return undefined;
     const changed = new Set([...dirty, ...flushing]);
     return stored
@@ -116,9 +194,16 @@ export class ExpiryRows {
 
   #get(key: string, member: string): ExpiryRow | undefined {
     const change = this.#rows.unflushed(rowKey(key, member));
-    if (change === undefined) return this.#stored.expiry(key, member);
+    if (change === undefined) return this.#stored.get(EXPIRIES, key, member);
     return change.isDeleted ? undefined : change.row;
   }
+}
+
+function hasGenerations(stored: StoredRows, { ends, time }: Totals): boolean {
+  const hasOne = (from: number, to: number): boolean =>
+    stored.range(DUE_BETWEEN, [GENERATION, from - 1, to + 1], 1).length > 0;
+  // A generation's row is either due or never due, so the index on the time finds it without a scan of the table.
+  return ends > 0 && (hasOne(NOTHING_LEFT, NOTHING_LEFT) || hasOne(0, Math.max(1, time)));
 }
 
 function rowKey(key: string, member: string): string {

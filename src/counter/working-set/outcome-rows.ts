@@ -1,9 +1,73 @@
-/** The outcomes that are remembered for idempotency keys: the stored rows together with their unflushed changes. */
+/** The outcomes that are remembered for idempotency keys. */
 
-import { assert } from "../../base/index.ts";
+import { assert, crc32c, type Hash52, hash52 } from "../../base/index.ts";
 import type { RememberedOutcome } from "../types.ts";
 import { KeyIndex } from "./key-index.ts";
-import type { OutcomeChanges, StoredRows } from "./stored-rows.ts";
+import { decodeInteger, type Range, type StoredRows, type Table } from "./table.ts";
+
+export const OUTCOMES: Table<RememberedOutcome, OutcomeChanges, OutcomeRows> = {
+  name: "outcomes",
+  format: 1,
+  schema: `CREATE TABLE outcomes (
+    serial INTEGER PRIMARY KEY, key TEXT NOT NULL, fingerprint INTEGER NOT NULL, at INTEGER NOT NULL,
+    outcome BLOB NOT NULL, hash INTEGER NOT NULL
+  ) STRICT;`,
+  columns: ["serial", "key", "fingerprint", "at", "outcome"],
+  keyColumns: 1,
+  hexColumn: "outcome",
+  isPaged: true,
+  count: ({ rememberedKeys }) => rememberedKeys,
+  decode(columns) {
+    const [, key, , , outcome] = columns;
+    const serial = decodeInteger(columns[0]);
+    const fingerprint = decodeInteger(columns[2]);
+    const at = decodeInteger(columns[3]);
+    if (serial === undefined || fingerprint === undefined || at === undefined) return undefined;
+    if (typeof key !== "string" || !(outcome instanceof Uint8Array)) return undefined;
+    return { key, fingerprint, at, serial, outcome };
+  },
+  hash: outcomeRowHash,
+  open: (stored, { outcomeSerial }, { seed }) => new OutcomeRows(stored, outcomeSerial, seed),
+  write({ firstSerial, keys, fingerprints, times, ends, bytes, deletedBelow, deleted }, writer) {
+    // The new outcomes come first, because the deletions may include them.
+    writer.put([...keys.keys()], (position, to) => {
+      const row = {
+        serial: firstSerial + position,
+        key: keys[position] as string,
+        fingerprint: fingerprints[position] as number,
+        at: times[position] as number,
+        outcome: bytes.subarray(ends[position - 1] ?? 0, ends[position]),
+      };
+      to.push(row.serial, row.key, row.fingerprint, row.at, row.outcome, outcomeRowHash(row));
+    });
+    writer.deleteUpTo(deletedBelow - 1);
+    for (const serial of deleted) writer.delete(serial);
+  },
+};
+
+const BY_SERIAL: Range<RememberedOutcome> = { table: OUTCOMES, equal: [], order: ["serial"] };
+
+const HASH_TAG = 3;
+
+export function outcomeRowHash(row: RememberedOutcome): Hash52 {
+  const { key, fingerprint, at, serial, outcome } = row;
+  return hash52([HASH_TAG, key, fingerprint, at, serial, outcome.length, crc32c(outcome)]);
+}
+
+interface OutcomeChanges {
+  /** The serial of the first new outcome. The others follow without gaps. */
+  readonly firstSerial: number;
+  readonly keys: readonly string[];
+  readonly fingerprints: readonly number[];
+  readonly times: readonly number[];
+  /** The offset in `bytes` at which each encoded outcome ends. */
+  readonly ends: readonly number[];
+  readonly bytes: Uint8Array;
+  /** All outcomes with a lower serial are deleted. */
+  readonly deletedBelow: number;
+  /** The serials of other deleted outcomes. */
+  readonly deleted: readonly number[];
+}
 
 /** The memory for an unflushed outcome, apart from its key and its bytes. */
 const ROW_BYTES = 80;
@@ -86,7 +150,8 @@ export class OutcomeRows {
     this.#index = new KeyIndex(seed);
     this.#dirty = new Changes(latestSerial + 1);
     this.#flushing = new Changes(latestSerial + 1);
-    for (const { key, serial } of stored.allOutcomes())
+    // This verifies every outcome. One with a damaged idempotency key would not be found, and a retry would count again.
+    for (const { key, serial } of stored.all(OUTCOMES))
       this.#index.add(this.#index.hash(key), indexed(serial));
   }
 
@@ -98,6 +163,10 @@ export class OutcomeRows {
     return this.#dirty.bytes + this.#flushing.bytes;
   }
 
+  get bytes(): number {
+    return this.unflushedBytes;
+  }
+
   get(key: string): RememberedOutcome | undefined {
     const index = this.#index;
     const hash = index.hash(key);
@@ -105,7 +174,9 @@ export class OutcomeRows {
       const latest = this.#dirty.nextSerial - 1;
       const serial = latest - ((indexed(latest) - index.value(bucket) + SERIAL_MODULUS) % SERIAL_MODULUS);
       const row =
-        serial < this.#flushing.firstSerial ? this.#stored.outcome(serial) : this.#unflushed(serial);
+        serial < this.#flushing.firstSerial
+          ? this.#stored.existing(OUTCOMES, serial)
+          : this.#unflushed(serial);
       if (row.key === key) return row;
     }
     return undefined;
@@ -161,7 +232,7 @@ export class OutcomeRows {
     if (this.#deletedBelow >= firstSerial) return this.#unflushed(this.#deletedBelow);
     if (this.#page.length === 0)
       this.#page = this.#stored
-        .outcomes(this.#deletedBelow - 1)
+        .range(BY_SERIAL, [this.#deletedBelow - 1])
         .filter(({ serial }) => serial < firstSerial)
         .reverse();
     return this.#page.pop() ?? this.#unflushed(firstSerial);

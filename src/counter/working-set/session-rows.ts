@@ -1,11 +1,66 @@
-/** Client sessions: the stored rows together with their unflushed changes, and a cache of recently flushed sessions. */
+/** Client sessions, with a cache of the recently flushed ones. */
 
-import { sessionRowHash } from "../digest.ts";
-import { packResponses, sessionBytes } from "../session-responses.ts";
+import { HASH_MODULUS, type Hash52, hash52 } from "../../base/index.ts";
+import { packResponses, sessionBytes, unpackResponses } from "../session-responses.ts";
 import type { SessionRow } from "../types.ts";
-import type { SessionChanges, StoredRows } from "./stored-rows.ts";
+import { decodeInteger, type Range, type StoredRows, type Table } from "./table.ts";
 import { TimedRows } from "./timed-rows.ts";
 
+export const SESSIONS: Table<SessionRow, SessionChanges, SessionRows> = {
+  name: "sessions",
+  format: 1,
+  schema: `CREATE TABLE sessions (
+    id INTEGER PRIMARY KEY, used_at INTEGER NOT NULL, first_unanswered INTEGER NOT NULL,
+    outcomes BLOB NOT NULL, hash INTEGER NOT NULL
+  ) STRICT;
+  CREATE INDEX sessions_by_use ON sessions (used_at, id);`,
+  columns: ["id", "used_at", "first_unanswered", "outcomes"],
+  keyColumns: 1,
+  count: ({ sessions }) => sessions,
+  decode(columns) {
+    const [id, usedAt, firstUnanswered] = columns.slice(0, 3).map(decodeInteger);
+    if (id === undefined || usedAt === undefined || firstUnanswered === undefined) return undefined;
+    const unpacked = columns[3] instanceof Uint8Array ? unpackResponses(columns[3]) : undefined;
+    return unpacked && { id, usedAt, firstUnanswered, ...unpacked };
+  },
+  hash: sessionRowHash,
+  open: (stored, _, { bytesMax }) => new SessionRows(stored, bytesMax * CACHE_SHARE),
+  write({ numbers, ends, bytes, deleted }, writer) {
+    for (const id of deleted) writer.delete(id);
+    writer.put([...ends.keys()], (at, to) => {
+      const [id, usedAt, firstUnanswered, hash] = numbers.slice(4 * at, 4 * at + 4);
+      to.push(id, usedAt, firstUnanswered, bytes.subarray(ends[at - 1] ?? 0, ends[at]), hash);
+    });
+  },
+};
+
+/** The pages are short, because a session can take 4 MiB. */
+const BY_USE: Range<SessionRow> = { table: SESSIONS, equal: [], order: ["used_at", "id"], pageRows: 4 };
+
+const HASH_TAG = 4;
+
+/** The hash does not depend on the order of the session's remembered outcomes. */
+export function sessionRowHash(row: SessionRow): Hash52 {
+  let sum = 0;
+  for (const [seq, { fingerprint, outcome, crc }] of row.outcomes) {
+    sum = (sum + hash52([seq, fingerprint, outcome.length, crc])) % HASH_MODULUS;
+  }
+  const parts = [HASH_TAG, row.id, row.usedAt, row.firstUnanswered, row.outcomes.size, sum];
+  return hash52(row.tenant === undefined ? parts : [...parts, row.tenant]);
+}
+
+interface SessionChanges {
+  /** Four numbers for each session: id, `usedAt`, `firstUnanswered` and the row's hash. */
+  readonly numbers: readonly number[];
+  /** The offset in `bytes` at which each session's responses end. */
+  readonly ends: readonly number[];
+  /** The responses, in the format of session-responses.ts. */
+  readonly bytes: Uint8Array;
+  readonly deleted: readonly number[];
+}
+
+/** The share of the working set's memory that clean sessions may take. */
+const CACHE_SHARE = 1 / 4;
 /** The memory for a session and for each of its responses, apart from the encoded responses. */
 const SESSION_BYTES = 400;
 const RESPONSE_BYTES = 240;
@@ -28,7 +83,7 @@ export class SessionRows {
       rank: ({ id }) => id,
       compare: () => 0,
       bytes: estimateMemory,
-      stored: (after) => stored.sessions(after),
+      stored: (after) => stored.range(BY_USE, [after?.usedAt ?? -1, after?.id ?? 0]),
     });
   }
 
@@ -40,8 +95,8 @@ export class SessionRows {
     return this.#rows.unflushedBytes;
   }
 
-  get cacheBytes(): number {
-    return this.#cacheBytes;
+  get bytes(): number {
+    return this.unflushedBytes + this.#cacheBytes;
   }
 
   /** A lower bound for `usedAt` of all sessions, which is cheaper to get than {@link oldest}. */
@@ -51,7 +106,7 @@ export class SessionRows {
 
   get(id: number): SessionRow | undefined {
     const change = this.#rows.unflushed(id);
-    if (change === undefined) return this.#cache.get(id) ?? this.#stored.session(id);
+    if (change === undefined) return this.#cache.get(id) ?? this.#stored.get(SESSIONS, id);
     return change.isDeleted ? undefined : change.row;
   }
 

@@ -12,7 +12,6 @@ export interface TimedTable<Key, Row> {
   rank(row: Row): number;
   /** Orders rows with equal times and ranks. */
   compare(a: Row, b: Row): number;
-  /** An estimate of the row's memory. */
   bytes(row: Row): number;
   /** The next page of stored rows; empty at the end of the table. */
   stored(after: Row | undefined): readonly Row[];
@@ -26,7 +25,6 @@ export interface TimedRow<Row> extends HeapNode {
   readonly rank: number;
 }
 
-/** The changes that belong to one flush. */
 interface Changes<Key, Row> {
   readonly byKey: Map<Key, TimedRow<Row>>;
   /** The rows of `byKey`, without deletions and without rows that have changed again since. */

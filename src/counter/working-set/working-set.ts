@@ -6,57 +6,59 @@
  * Nothing that the state machine can observe depends on which rows are in memory or on when they are flushed.
  */
 
-import { assert } from "../../base/index.ts";
+import { assert, defined } from "../../base/index.ts";
 import { compareKeys } from "../key-order.ts";
 import type { CounterRow, Totals } from "../types.ts";
 import { ChangeHistory } from "./change-history.ts";
-import { CounterRows } from "./counter-rows.ts";
-import { ExpiryRows } from "./expiry-rows.ts";
-import { IdRows } from "./id-rows.ts";
-import { OutcomeRows } from "./outcome-rows.ts";
-import { SessionRows } from "./session-rows.ts";
-import { SettingRows } from "./setting-rows.ts";
-import type { Flush, StoredRows } from "./stored-rows.ts";
-
-export interface WorkingSetOptions {
-  /** The memory for cached and unflushed rows. One log entry or query may exceed it. */
-  readonly bytesMax: number;
-  /** The seed of the hash tables. It does not affect any result. */
-  readonly seed: number;
-}
+import { COUNTERS, type CounterRows } from "./counter-rows.ts";
+import { EXPIRIES, type ExpiryRows } from "./expiry-rows.ts";
+import { IDS } from "./id-rows.ts";
+import type { KeyedRows } from "./keyed-rows.ts";
+import { OUTCOMES, type OutcomeRows } from "./outcome-rows.ts";
+import { SESSIONS, type SessionRows } from "./session-rows.ts";
+import { SETTINGS, type SettingRows } from "./setting-rows.ts";
+import type { Flush, StoredRows, Table, TableRows, WorkingSetOptions } from "./table.ts";
+import { TABLES } from "./tables.ts";
 
 /** The shares of `bytesMax` at which unflushed rows call for a flush, and at which applies must wait for one. */
 const FLUSH_SHARE = 1 / 4;
 const FULL_SHARE = 3 / 4;
-/** The share of `bytesMax` that clean sessions may take. */
-const SESSIONS_SHARE = 1 / 4;
 
 export class WorkingSet {
+  /* Shortcuts for `rows(TABLE)`, which save a lookup in each command. Other tables need none. */
   readonly counterRows: CounterRows;
   readonly expiryRows: ExpiryRows;
-  readonly idRows: IdRows;
+  readonly idRows: KeyedRows<[]>;
   readonly outcomeRows: OutcomeRows;
   readonly sessionRows: SessionRows;
   readonly settingRows: SettingRows;
   /** The changes of counters since this working set was created. */
   readonly history: ChangeHistory;
+  /** In the order of `TABLES`. */
+  readonly #rows: readonly TableRows[];
   readonly #stored: StoredRows;
   readonly #bytesMax: number;
   #totals: Totals;
   #isFlushing = false;
 
   /** @param totals - the totals of the stored rows. */
-  constructor(stored: StoredRows, totals: Totals, { bytesMax, seed }: WorkingSetOptions) {
+  constructor(stored: StoredRows, totals: Totals, options: WorkingSetOptions) {
     this.#stored = stored;
     this.#totals = totals;
-    this.#bytesMax = bytesMax;
-    this.counterRows = new CounterRows(stored, totals.counters, seed);
-    this.expiryRows = new ExpiryRows(stored);
-    this.idRows = new IdRows(stored);
-    this.outcomeRows = new OutcomeRows(stored, totals.outcomeSerial, seed);
-    this.sessionRows = new SessionRows(stored, bytesMax * SESSIONS_SHARE);
-    this.settingRows = new SettingRows(stored);
+    this.#bytesMax = options.bytesMax;
+    this.#rows = TABLES.map((table) => table.open(stored, totals, options));
+    this.counterRows = this.rows(COUNTERS);
+    this.expiryRows = this.rows(EXPIRIES);
+    this.idRows = this.rows(IDS);
+    this.outcomeRows = this.rows(OUTCOMES);
+    this.sessionRows = this.rows(SESSIONS);
+    this.settingRows = this.rows(SETTINGS);
     this.history = new ChangeHistory(this.counterRows, totals.revision);
+  }
+
+  rows<Changes, Rows extends TableRows<Changes>>(table: Table<unknown, Changes, Rows>): Rows {
+    // The list cannot express that each position holds what the table at that position has opened.
+    return defined(this.#rows[TABLES.indexOf(table)], "working set: the table is in TABLES") as Rows;
   }
 
   totals(): Totals {
@@ -69,64 +71,45 @@ export class WorkingSet {
 
   /** The number of rows that the next flush would write. */
   get dirtyRows(): number {
-    const { counterRows, expiryRows, idRows, outcomeRows, sessionRows, settingRows } = this;
-    const large = counterRows.dirtyRows + expiryRows.dirtyRows + idRows.dirtyRows + outcomeRows.dirtyRows;
-    return large + sessionRows.dirtyRows + settingRows.dirtyRows;
+    return this.#rows.reduce((sum, rows) => sum + rows.dirtyRows, 0);
   }
 
   /** The estimated memory of all rows. */
   get bytes(): number {
-    return this.counterRows.bytes + this.#otherUnflushedBytes + this.sessionRows.cacheBytes;
+    return this.#rows.reduce((sum, rows) => sum + rows.bytes, 0);
   }
 
   /** Whether unflushed rows take so much memory that a flush should begin as soon as possible. */
   get needsFlush(): boolean {
-    return this.counterRows.unflushedBytes + this.#otherUnflushedBytes > this.#bytesMax * FLUSH_SHARE;
+    return this.#unflushedBytes > this.#bytesMax * FLUSH_SHARE;
   }
 
   /** Whether unflushed rows take so much memory that a flush must end before the next entry is applied. */
   get isFull(): boolean {
-    return this.counterRows.unflushedBytes + this.#otherUnflushedBytes > this.#bytesMax * FULL_SHARE;
+    return this.#unflushedBytes > this.#bytesMax * FULL_SHARE;
   }
 
-  get #otherUnflushedBytes(): number {
-    const { expiryRows, idRows, outcomeRows, sessionRows } = this;
-    return (
-      expiryRows.unflushedBytes +
-      idRows.unflushedBytes +
-      outcomeRows.unflushedBytes +
-      sessionRows.unflushedBytes
-    );
+  get #unflushedBytes(): number {
+    return this.#rows.reduce((sum, rows) => sum + rows.unflushedBytes, 0);
   }
 
   /** Evicts clean counters until the rows fit in memory. Must not be called while an entry is being applied. */
   evict(): void {
-    this.counterRows.evict(this.#bytesMax - this.#otherUnflushedBytes - this.sessionRows.cacheBytes);
+    this.counterRows.evict(this.#bytesMax - (this.bytes - this.counterRows.bytes));
   }
 
   /** Returns the changes since the previous flush. Must not be called while an entry is being applied. */
   beginFlush(): Flush {
     assert(!this.#isFlushing, "working set: one flush at a time");
     this.#isFlushing = true;
-    return {
-      counters: this.counterRows.beginFlush(),
-      expiries: this.expiryRows.beginFlush(),
-      ids: this.idRows.beginFlush(),
-      outcomes: this.outcomeRows.beginFlush(),
-      sessions: this.sessionRows.beginFlush(),
-      settings: this.settingRows.beginFlush(),
-    };
+    return new Map(TABLES.map((table) => [table.name, this.rows(table).beginFlush()]));
   }
 
   /** Call this once reads from the disk see the changes that {@link beginFlush} returned. */
   endFlush(): void {
     assert(this.#isFlushing, "working set: only a running flush ends");
     this.#isFlushing = false;
-    this.counterRows.endFlush();
-    this.expiryRows.endFlush();
-    this.idRows.endFlush();
-    this.outcomeRows.endFlush();
-    this.sessionRows.endFlush();
+    for (const rows of this.#rows) rows.endFlush();
   }
 
   /** Returns a counter as clients see it, or undefined if it does not exist or has expired. */

@@ -1,7 +1,4 @@
-/**
- * Opens and locks a data directory, and gives access to its identity, its known members and its
- * store.
- */
+/** Opens and locks a data directory, and gives access to its identity, its known members and its store. */
 
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -46,10 +43,7 @@ interface OpenDirectoryOptions {
 
 export interface DataDirectory {
   readonly identity: Identity;
-  /**
-   * Permanently records a member's incarnation (the random id of its data directory) at the first contact. The record
-   * is durable when the promise resolves.
-   */
+  /** Permanently records a member's incarnation at the first contact. The record is durable when the promise resolves. */
   pinMember(id: NodeId, incarnation: string): Promise<void>;
   /**
    * Records an upgrade of the cluster version. Releases that do not support the new version then refuse to open the
@@ -87,6 +81,8 @@ export async function openDirectory(options: OpenDirectoryOptions): Promise<Data
   }
 }
 
+export const STATE_FILE = "state.db";
+export const SNAPSHOT_FOLDER = "snapshots";
 /** The folder in which a recovery builds the new data directory. */
 export const STAGING_FOLDER = "recovery.tmp";
 /**
@@ -149,7 +145,6 @@ function refuseOtherMembers(identity: Identity, { directory, members }: OpenDire
   );
 }
 
-/** The locked data directory of a cluster member. */
 class LockedDirectory implements DataDirectory {
   readonly #directory: string;
   readonly #file: IdentityFile;
@@ -214,10 +209,10 @@ interface MemberDirectory {
 }
 
 /**
- * Locks the data directory of a node that wants to join a cluster. An empty directory gets a new incarnation (a random
- * id), which stays the same across restarts.
- * @throws {IdentityError} (rejects) if the directory is in use, is not writable, belongs to another node or cluster,
- * has a newer format, or was created for a new cluster that has not formed.
+ * Locks the data directory of a node that wants to join a cluster. An empty directory gets a new incarnation, which
+ * stays the same across restarts.
+ * @throws {IdentityError} (rejects) if the directory is in use, is not writable, belongs to another node or cluster, has
+ * a newer format, or was created for a new cluster that has not formed.
  */
 export async function joinDirectory(
   options: JoinDirectoryOptions,

@@ -1,6 +1,4 @@
-/**
- * `identity.json` names the node that a data directory belongs to. DESIGN.md describes how a directory is initialised.
- */
+/** `identity.json` names the node that a data directory belongs to. DESIGN.md describes how a directory is initialised. */
 
 import { randomBytes } from "node:crypto";
 import { dirname, join, resolve } from "node:path";
@@ -48,8 +46,8 @@ interface InitOptions {
 
 /**
  * Returns the position and configuration at which a new log starts. All members of a new cluster get the same result,
- * because they exchange their incarnations (the random ids of their data directories) before the cluster forms. A
- * joining node has no configuration until it receives one through the log.
+ * because they exchange their incarnations before the cluster forms. A joining node has no configuration until it
+ * receives one through the log.
  */
 export function initialBase({ members, joined }: Pick<Identity, "members" | "joined">): SnapshotMeta {
   const start = { index: index(0), term: term(0), chain: 0, configurationIndex: index(0) };
@@ -100,8 +98,8 @@ export async function initIdentity(options: InitOptions, disk: Disk = realDisk):
 }
 
 /**
- * Initialises an empty or missing directory for a node that wants to join a cluster. The directory's random id (its
- * incarnation) is kept across restarts, because a cluster may already have added the node with that id.
+ * Initialises an empty or missing directory for a node that wants to join a cluster. The incarnation is kept across
+ * restarts, because a cluster may already have added the node with it.
  * @throws {IdentityError} if the directory already belongs to a node, or cannot be written.
  */
 export async function initJoining(
@@ -136,8 +134,7 @@ export class IdentityFile {
   }
 
   /**
-   * Permanently records a member's incarnation (the random id of its data directory) at the first contact. The record
-   * is durable when the promise resolves.
+   * Permanently records a member's incarnation at the first contact. The record is durable when the promise resolves.
    * @throws {IdentityError} (rejects) if `id` is not a member, or is known under another incarnation.
    * @throws {StorageFailure} (rejects) if the disk failed.
    */
@@ -219,7 +216,6 @@ export function randomIncarnation(): string {
   return randomBytes(16).toString("hex");
 }
 
-/** @throws {RangeError} if `clusterId` is not a valid cluster id. */
 export function requireClusterId(clusterId: string): void {
   if (!CLUSTER_ID.test(clusterId))
     throw new RangeError("clusterId must be 1 to 64 letters, digits or inner . _ -");
@@ -402,8 +398,7 @@ export async function replaceIdentity(
 }
 
 /**
- * Decodes identity.json. Unknown fields stay in the result, so that rewriting the file preserves
- * them.
+ * Decodes identity.json. Unknown fields stay in the result, so that rewriting the file preserves them.
  * @param path - used in error messages.
  * @throws {IdentityError} if the file is damaged or has a newer format.
  */

@@ -24,11 +24,10 @@ import { readSnapshots } from "../snapshots/snapshot-store.ts";
 import { isBlank, openToRead, readDigests, readMeta, verifyRows } from "../state/sqlite-schema.ts";
 import type { Identity, JoiningIdentity, LocalSnapshot } from "../types.ts";
 import { readCommitNote } from "./commit-note.ts";
-import { isHalfRecovered } from "./directory.ts";
+import { isHalfRecovered, STATE_FILE } from "./directory.ts";
 import { IDENTITY_FILE, loadAnyIdentity, RESTORING_FILE } from "./identity.ts";
 import { isInUse, LOCK_FILE } from "./lock.ts";
 import { planRepair, repairedLog } from "./open.ts";
-import { STATE_FILE } from "./recovery.ts";
 import { type EntryContent, type FailingEntry, findFailingEntries, readContent } from "./replay.ts";
 import { findPendingSkip, readSkips, type Skip } from "./skip-list.ts";
 
@@ -39,15 +38,10 @@ type StoppingEntry = FailingEntry &
     readonly isCommitted: boolean;
   };
 
-/** The result of inspecting a data directory. */
 export interface DirectoryReport {
   readonly directory: string;
-  /**
-   * Undefined if the directory was never initialised, or if its identity is unreadable (`damage`
-   * then reports that).
-   */
+  /** Undefined if the directory was never initialised, or if its identity is unreadable (`damage` then reports that). */
   readonly identity: Identity | JoiningIdentity | undefined;
-  /** Whether a process currently holds the directory's lock. */
   readonly inUse: boolean;
   /** An interrupted operation that prevents the node from starting. */
   readonly unfinished: "restore" | "recovery" | undefined;
@@ -69,7 +63,6 @@ export interface DirectoryReport {
       }
     | undefined;
   readonly snapshots: number;
-  /** A summary of state.db, if it was inspected. */
   readonly state:
     | { readonly applied: number; readonly counters: number; readonly digest: number }
     | undefined;
@@ -84,10 +77,7 @@ export interface DirectoryReport {
   readonly failing: readonly StoppingEntry[];
   /** The indexes of the log entries that an operator has skipped on this node with `raftally skip-entry`. */
   readonly skipped: readonly number[];
-  /**
-   * Errors for damaged, inconsistent or unreadable files. Each message tells the operator what to
-   * do.
-   */
+  /** Errors for damaged, inconsistent or unreadable files. Each message tells the operator what to do. */
   readonly damage: readonly Error[];
   /** The size of the file system and the space available to this user. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number };
@@ -216,19 +206,14 @@ async function readWithRetries<T>(inUse: boolean, read: () => Promise<T>): Promi
 }
 
 type FoundState =
-  /**
-   * `isRebuilt` is true if the next start rebuilds state.db from the latest snapshot and the log.
-   */
+  /** `isRebuilt` is true if the next start rebuilds state.db from the latest snapshot and the log. */
   | { readonly skipped: string; readonly isRebuilt: boolean }
   | {
       readonly position: SnapshotMeta;
       readonly summary: { readonly applied: number; readonly counters: number; readonly digest: number };
     };
 
-/**
- * Inspects a copy of state.db, because SQLite creates files next to a database even when it only
- * reads.
- */
+/** Inspects a copy of state.db, because SQLite creates files next to a database even when it only reads. */
 async function inspectState(
   directory: string,
   { clusterId }: Identity,
@@ -360,7 +345,7 @@ async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inU
 /**
  * Compares the members in identity.json with those in the log. This detects damage to identity.json, which has no
  * checksum but decides which peers may connect.
- * @throws {CorruptionError} if the two disagree on a member's incarnation (the random id of its data directory).
+ * @throws {CorruptionError} if the two disagree on a member's incarnation.
  */
 function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): void {
   const changed = entries.findLast((entry) => entry.kind === "configuration");

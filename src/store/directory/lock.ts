@@ -33,7 +33,7 @@ export function lockDirectory(directory: string): DirectoryLock {
     database.exec("BEGIN EXCLUSIVE");
   } catch (cause) {
     database?.close();
-    if ((cause as { code?: unknown }).code === "SQLITE_BUSY") {
+    if (cause instanceof Error && "code" in cause && cause.code === "SQLITE_BUSY") {
       throw new IdentityError(
         "inUse",
         `${directory} is in use by another process; stop that process first, or use a different data directory.`,

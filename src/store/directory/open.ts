@@ -1,6 +1,4 @@
-/**
- * Opens the log, state.db and snapshots of a data directory, and checks them against each other.
- */
+/** Opens the log, state.db and snapshots of a data directory, and checks them against each other. */
 
 import { statfs } from "node:fs/promises";
 import { join } from "node:path";
@@ -50,9 +48,7 @@ interface OpenStoreOptions {
   readonly directory: string;
   /** The identity that `loadIdentity` or `initIdentity` returned for this directory. */
   readonly identity: Identity;
-  /**
-   * The directory's lock, if the caller already holds it. The lock is released when the store closes or fails to open.
-   */
+  /** The directory's lock, if the caller already holds it. The lock is released when the store closes or fails to open. */
   readonly lock?: DirectoryLock;
   /** Called once when the store fails, even if no call is waiting. The process must exit. */
   readonly onFailure?: (failure: Error) => void;
@@ -74,12 +70,10 @@ interface StoreParts {
 }
 
 /**
- * Opens a node's data directory, finishes any work that a crash interrupted, and recovers the
- * stored state.
+ * Opens a node's data directory, finishes any work that a crash interrupted, and recovers the stored state.
  * @throws {CorruptionError} if acknowledged data is damaged or missing. The node must not start.
  * @throws {NewerFormatError} if a later version of Raftally wrote the data.
- * @throws {IdentityError} if the directory is in use, or has files of another cluster or
- *   incarnation.
+ * @throws {IdentityError} if the directory is in use, or has files of another cluster or incarnation.
  * @throws {StorageFailure} if the directory cannot be read or written.
  */
 export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
@@ -313,10 +307,7 @@ class OpenStore implements NodeStore {
     }
   }
 
-  /**
-   * Runs `work` unless the store has failed. The first failure of any component fails the whole
-   * store.
-   */
+  /** Runs `work` unless the store has failed. The first failure of any component fails the whole store. */
   async #run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#failure !== undefined) throw this.#failure;
     try {
@@ -404,7 +395,6 @@ export interface StoreContent {
   readonly snapshots: readonly LocalSnapshot[];
 }
 
-/** What must be done before the node can start. */
 interface Repair {
   /** A fully received snapshot whose installation still has to be recorded in the log. */
   readonly install: SnapshotMeta | undefined;
@@ -492,10 +482,7 @@ function checkAgreement(
   });
 }
 
-/**
- * Returns the log as it will be after `repair`, and the log write that records the repair, if one
- * is needed.
- */
+/** Returns the log as it will be after `repair`, and the log write that records the repair, if one is needed. */
 export function repairedLog(
   { install }: Repair,
   { hardState, base, entries }: Pick<StoreContent, "hardState" | "base" | "entries">,
@@ -507,8 +494,8 @@ export function repairedLog(
 }
 
 /**
- * Returns the hard state (term, vote and commit index) to record with a snapshot's installation. The term is raised to
- * the snapshot's term if necessary, because the log must not contain a later term than the hard state.
+ * Returns the hard state to record with a snapshot's installation. The term is raised to the snapshot's term if
+ * necessary, because the log must not contain a later term than the hard state.
  */
 export function hardStateAfterInstall(hardState: HardState, snapshot: SnapshotMeta): HardState {
   if (snapshot.term <= hardState.term) return { ...hardState, commit: snapshot.index };

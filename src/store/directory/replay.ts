@@ -20,19 +20,17 @@ export interface FailingEntry extends EntryFailureDetails {
    * Whether the entry fails only when its rows are written to SQLite. By then the leader has already responded to the
    * client.
    */
-  readonly failsAtCommit: boolean;
+  readonly failsAtFlush: boolean;
 }
 
 export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax"> {
   /** The log entries to replay. Entries that the copy of state.db already includes are ignored. */
   readonly entries: readonly Entry[];
-  /** The index of an entry to skip instead of applying it. */
   readonly skip: number | undefined;
 }
 
 /**
- * Returns the failing entries in log order. The replay skips each of them and continues, as `raftally skip-entry`
- * would.
+ * Returns the failing entries in log order. The replay skips each of them and continues, as `raftally skip-entry` would.
  * @throws {Error} if the copy of state.db is damaged or cannot be written.
  */
 export function findFailingEntries({ entries, skip, ...file }: ReplayOptions): FailingEntry[] {
@@ -49,15 +47,15 @@ export function findFailingEntries({ entries, skip, ...file }: ReplayOptions): F
         state.discard();
         state = open();
         if (chunk.length > 1) {
-          // Retry with only the entries before the failing one. A failed SQLite commit does not tell which entry caused
+          // Retry with only the entries before the failing one. A failed flush does not tell which entry caused
           // it, so in that case halve the chunk.
-          const before = failure.failsAtCommit ? chunk.length >> 1 : failure.index - state.position.index - 1;
+          const before = failure.failsAtFlush ? chunk.length >> 1 : failure.index - state.position.index - 1;
           size = Math.max(1, before);
           continue;
         }
         failures.push(failure);
         state.apply(chunk, false, failure.index);
-        state.commit();
+        state.flush();
         size = CHUNK_ENTRIES;
       }
       rest = rest.slice(chunk.length);
@@ -73,17 +71,17 @@ function tryChunk(
   chunk: readonly Entry[],
   skip: number | undefined,
 ): FailingEntry | undefined {
-  let failsAtCommit = false;
+  let failsAtFlush = false;
   try {
     state.apply(chunk, false, skip);
-    failsAtCommit = true;
-    state.commit();
+    failsAtFlush = true;
+    state.flush();
     return undefined;
   } catch (error) {
-    const blamed = failsAtCommit ? blameEntry(error, state.position) : error;
+    const blamed = failsAtFlush ? blameEntry(error, state.position) : error;
     if (!(blamed instanceof EntryFailure)) throw blamed;
     const needsUpgrade = versionOf(state.position.configuration) > NEWEST_VERSION;
-    return { ...blamed.details, needsUpgrade, failsAtCommit };
+    return { ...blamed.details, needsUpgrade, failsAtFlush };
   }
 }
 
@@ -92,9 +90,9 @@ export interface EntryContent {
   /** The number of commands in the entry. Undefined if the entry cannot be decoded. */
   readonly commands: number | undefined;
   /**
-   * The entry's increments, if it contains only plain (unconditional) increments. Empty for any other entry. Clients
-   * may have been told that these increments succeeded, because leaders on earlier releases acknowledge them once their
-   * entry is committed, without waiting for the state machine.
+   * The entry's increments, if it contains only plain increments. Empty for any other entry. Clients may have been told
+   * that these increments succeeded, because leaders on earlier releases acknowledge them once their entry is committed,
+   * without waiting for the state machine.
    */
   readonly increments: readonly { readonly key: string; readonly by: bigint }[];
 }

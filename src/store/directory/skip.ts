@@ -12,11 +12,10 @@ import { describeFailure, type EntryName } from "../entry-failure.ts";
 import { NoRoom, toStoreError } from "../errors.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
 import type { Identity, Recovered } from "../types.ts";
-import { refuseHalfRecovered, STAGING_FOLDER } from "./directory.ts";
+import { refuseHalfRecovered, STAGING_FOLDER, STATE_FILE } from "./directory.ts";
 import { IDENTITY_FILE, loadIdentity } from "./identity.ts";
 import { lockDirectory } from "./lock.ts";
 import { openStore } from "./open.ts";
-import { STATE_FILE } from "./recovery.ts";
 import { type EntryContent, findFailingEntries, readContent } from "./replay.ts";
 import { readSkips, writeSkips } from "./skip-list.ts";
 

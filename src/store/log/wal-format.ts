@@ -21,21 +21,17 @@ import {
 import { CorruptionError, IdentityError, NewerFormatError } from "../errors.ts";
 import { parseConfiguration, parseJsonText } from "../json.ts";
 
-/** The folder of the log within a data directory. */
 export const LOG_FOLDER = "log";
 const WAL_FORMAT = 1;
 const TWO_TO_32 = 4_294_967_296;
 export const SEGMENT_HEADER_BYTES = 80;
-/**
- * The size in bytes of the header of an append (one checksummed write to the log): magic number (4), CRC32C (4),
- * payload length (4) and append number (8).
- */
+/** The size in bytes of the header of an append: magic number (4), CRC32C (4), payload length (4) and append number (8). */
 export const APPEND_HEADER_BYTES = 20;
 
 const SEGMENT_MAGIC: Buffer = Buffer.from("RFTLYWAL", "latin1");
 /**
- * The magic number that starts each append (one checksummed write to the log). It has no zero byte, so that unwritten
- * parts of the file cannot look like an append.
+ * The magic number that starts each append. It has no zero byte, so that unwritten parts of the file cannot look like an
+ * append.
  */
 const APPEND_MAGIC: Buffer = Buffer.from([0xb7, 0x52, 0x61, 0x66]);
 /** An append's checksum covers everything from this byte offset on: the rest of the header, and the payload. */
@@ -46,14 +42,14 @@ const TEMPORARY_SUFFIX = ".tmp";
 /** The node that owns a log. A node with another identity refuses to read the log. */
 export interface WalOwner {
   readonly clusterId: string;
-  /** The random id of the node's data directory, as 32 hex digits. */
+  /** 32 hex digits. */
   readonly incarnation: string;
 }
 
 export interface SegmentHeader {
   /** Segments are numbered from 1, and a number is never reused within a directory. */
   readonly segment: number;
-  /** The sequence number of the first append (checksummed write) in this segment. */
+  /** The sequence number of the first append in this segment. */
   readonly firstAppend: number;
   /** The length of the previous segment in bytes; 0 for the first segment. */
   readonly previousBytes: number;
@@ -146,9 +142,9 @@ export function decodeSegmentHeader(bytes: Buffer, file: string, owner: WalOwner
 }
 
 /**
- * Returns the initial CRC value for the checksums of a segment's appends (writes). This seed is computed from the
- * segment's header, so it differs for each segment and data directory. An append from another file, embedded in a
- * client's key or left in an old disk block, therefore fails the checksum.
+ * Returns the initial CRC value for the checksums of a segment's appends. This seed is computed from the segment's
+ * header, so it differs for each segment and data directory. An append from another file, embedded in a client's key or
+ * left in an old disk block, therefore fails the checksum.
  */
 export function appendSeed(header: Uint8Array): number {
   // Exclude the header's own checksum (its last 4 bytes). The CRC of any data followed by its CRC is a constant, so
@@ -211,8 +207,6 @@ export function isZero(bytes: Buffer, from: number): boolean {
   }
   return true;
 }
-
-/* Records. */
 
 export type LogRecord =
   | { readonly kind: "hardState"; readonly hardState: HardState }
@@ -342,10 +336,7 @@ function metaBytes(meta: SnapshotMeta): number {
   return META_FIXED_BYTES + configurationText(meta.configuration).length;
 }
 
-/**
- * Encodes a record at offset `at`, and returns the offset after it. The buffer must be large
- * enough.
- */
+/** Encodes a record at offset `at`, and returns the offset after it. The buffer must be large enough. */
 export function encodeRecord(record: LogRecord, into: Buffer, at: number): number {
   into.writeUInt32LE(payloadBytes(record), at + 1);
   const payload = at + RECORD_HEADER_BYTES;

@@ -34,7 +34,7 @@ export interface SegmentOnDisk {
   readonly bytes: number;
 }
 
-/** One append (a checksummed write to a segment file), including its header. */
+/** One append, including its header. */
 interface AppendOnDisk {
   /** The byte offset of the append in its segment file. */
   readonly at: number;
@@ -42,7 +42,6 @@ interface AppendOnDisk {
   readonly bytes: Uint8Array;
 }
 
-/** The result of reading the log at startup. */
 export interface LogOnDisk {
   readonly shape: LogShape;
   /** The entries after `shape.base`, in order. */
@@ -51,26 +50,20 @@ export interface LogOnDisk {
   readonly segments: readonly SegmentOnDisk[];
   /** The initial CRC value for checksumming writes to the last segment (see `appendSeed`). */
   readonly seed: number;
-  /**
-   * The last intact write to the last segment. `Wal.open` writes it again, because it may exist only in the page cache.
-   */
+  /** The last intact write to the last segment. `Wal.open` writes it again, because it may exist only in the page cache. */
   readonly lastAppend: AppendOnDisk;
-  /** The sequence number of the next append (checksummed write) to the log. */
+  /** The sequence number of the next append to the log. */
   readonly nextAppend: number;
   /** Bytes of the last segment's file after its last intact append, zeros included. */
   readonly tailBytes: number;
-  /**
-   * The number of bytes left by an incomplete write: `tailBytes` if any of those bytes is non-zero, and otherwise 0.
-   */
+  /** The number of bytes left by an incomplete write: `tailBytes` if any of those bytes is non-zero, and otherwise 0. */
   readonly tornBytes: number;
   /**
-   * The names of temporary segment files to delete: segments that were never completed, or were kept only for
-   * followers.
+   * The names of temporary segment files to delete: segments that were never completed, or were kept only for followers.
    */
   readonly leftovers: readonly string[];
 }
 
-/** The part of the log that has been read so far. */
 interface ReadState {
   readonly shape: LogShape;
   entries: Entry[];
@@ -342,10 +335,7 @@ function cutFrom(entries: Entry[], from: Index): void {
   while ((entries.at(-1)?.index ?? 0) >= from) entries.pop();
 }
 
-/**
- * Checks the chain hash that links each entry to the previous one. Returns a description of the
- * mismatch, if any.
- */
+/** Checks the chain hash that links each entry to the previous one. Returns a description of the mismatch, if any. */
 function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
   if (record.kind === "entry") {
     const { entry } = record;

@@ -27,7 +27,6 @@ export class RetainedSegments {
     return this.#segments.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Whether a follower needs this segment. */
   isWanted(segment: number): boolean {
     if (this.retention === undefined) return false;
     // `locate` finds nothing if the slowest follower's next entry is already deleted. Fall back to 0, which keeps every

@@ -59,10 +59,7 @@ export class LogShape {
     }
   }
 
-  /**
-   * Checks the invariants that must hold after each complete write. Returns a description of the
-   * violation, if any.
-   */
+  /** Checks the invariants that must hold after each complete write. Returns a description of the violation, if any. */
   violation(): string | undefined {
     if (this.hardState.commit > this.last.index) {
       return `entries up to ${this.hardState.commit} were committed but the log ends at ${this.last.index}`;
@@ -219,10 +216,7 @@ export class LogShape {
   }
 }
 
-/**
- * Consecutive entries with the same term in the same segment. A range ends where the next one
- * starts.
- */
+/** Consecutive entries with the same term in the same segment. A range ends where the next one starts. */
 interface EntryRange {
   readonly first: Index;
   /** Undefined for entries in deleted segments, where only the number of entries is known. */

@@ -37,10 +37,7 @@ import { type LogOnDisk, readLog, type SegmentOnDisk } from "./wal-read.ts";
 import { RetainedSegments, readEntries } from "./wal-retained.ts";
 import { LogShape } from "./wal-shape.ts";
 
-/**
- * The log starts a new segment when the current one would exceed this size. Only whole segments are
- * deleted.
- */
+/** The log starts a new segment when the current one would exceed this size. Only whole segments are deleted. */
 const SEGMENT_BYTES_DEFAULT = 8 * 1024 * 1024;
 /** The number of zero bytes added after a log write, to preallocate file space for the following writes. */
 const PREALLOCATE_BYTES = 256 * 1024;
@@ -60,11 +57,9 @@ interface WalOptions {
   /** The data directory; the log is in its folder `log`. */
   readonly directory: string;
   readonly owner: WalOwner;
-  /** The maximum segment size in bytes. Defaults to {@link SEGMENT_BYTES_DEFAULT}. */
   readonly segmentBytes?: number;
 }
 
-/** A write that is queued for the next append. */
 interface PendingWrite {
   readonly records: readonly LogRecord[];
   readonly bytes: number;
@@ -103,17 +98,15 @@ export class Wal {
   }
 
   /**
-   * Opens a log for writing after it has been read and validated. Truncates the torn tail, removes
-   * unfinished and retained segments, and makes the rest durable. Otherwise the node could
-   * acknowledge entries that the previous process wrote but never synced, and lose them in a power
-   * failure.
+   * Opens a log for writing after it has been read and validated. Truncates the torn tail, removes unfinished and
+   * retained segments, and makes the rest durable. Otherwise the node could acknowledge entries that the previous
+   * process wrote but never synced, and lose them in a power failure.
    *
-   * A sync alone is not enough. If the previous process exited because its own sync failed,
-   * Linux may keep the unwritten pages in its cache and mark them *clean*. Reads then return them
-   * as if they were on disk, and the next sync succeeds without writing anything. So the last
-   * intact append is rewritten with the same bytes at the same offset, which makes its pages dirty
-   * again. No other append is in doubt: each was written only after the previous one was durable or
-   * had been rewritten here, and a segment gets its final name only once its start is durable.
+   * A sync alone is not enough. If the previous process exited because its own sync failed, Linux may keep the unwritten
+   * pages in its cache and mark them *clean*. Reads then return them as if they were on disk, and the next sync succeeds
+   * without writing anything. So the last intact append is rewritten with the same bytes at the same offset, which makes
+   * its pages dirty again. No other append is in doubt: each was written only after the previous one was durable or had
+   * been rewritten here, and a segment gets its final name only once its start is durable.
    *
    * @throws {StorageFailure}
    */
@@ -152,7 +145,6 @@ export class Wal {
     return this.#sealed.reduce((sum, { bytes }) => sum + bytes, this.#current.bytes + this.#retained.bytes);
   }
 
-  /** Statistics on the appends since the log was opened. */
   get written(): LogWritten {
     return { ...this.#written };
   }
@@ -160,8 +152,7 @@ export class Wal {
   /**
    * Appends one write, in call order. Resolves when this write and all earlier ones are durable.
    * @throws {StorageFailure} (rejects) if the disk has failed, now or earlier.
-   * @throws {InvariantViolation} (rejects) if the write contradicts the log. This also stops all
-   *   later writes.
+   * @throws {InvariantViolation} (rejects) if the write contradicts the log. This also stops all later writes.
    */
   append(write: LogWrite): Promise<void> {
     return this.#enqueue(toRecords(write));
@@ -416,7 +407,6 @@ export function toRecords(write: LogWrite): LogRecord[] {
   return records;
 }
 
-/** A segment that is open for writing. */
 interface OpenSegment {
   readonly segment: number;
   readonly file: DiskFile;
@@ -430,7 +420,6 @@ interface OpenSegment {
   allocated: number;
 }
 
-/** Encodes records as one append, ready to be written. */
 export function encodeAppend(records: readonly LogRecord[], number: number, seed: number): Buffer {
   let length = APPEND_HEADER_BYTES;
   for (const record of records) length += recordBytes(record);
@@ -448,9 +437,7 @@ interface SegmentStart {
   readonly restatement: LogRecord;
 }
 
-/**
- * Encodes the header and opening append of a segment, and returns them with the segment's CRC seed.
- */
+/** Encodes the header and opening append of a segment, and returns them with the segment's CRC seed. */
 export function encodeSegment({ owner, header, restatement }: SegmentStart): {
   readonly content: Buffer;
   readonly seed: number;
@@ -484,7 +471,6 @@ async function createSegment(disk: Disk, directory: string, start: SegmentStart)
   };
 }
 
-/** The initial state of a new log. */
 interface LogStart {
   readonly owner: WalOwner;
   readonly base: SnapshotMeta;

@@ -1,6 +1,5 @@
 /**
- * Copies and verifies snapshot files. Each job runs in its own thread, because it reads every row
- * and hashes every byte.
+ * Copies and verifies snapshot files. Each job runs in its own thread, because it reads every row and hashes every byte.
  */
 
 import { NoRoom } from "../errors.ts";

@@ -18,7 +18,6 @@ const FORMAT = 1;
 const encoder = new TextEncoder();
 const SHA256 = /^[0-9a-f]{64}$/;
 
-/** What to do about a damaged snapshot. */
 export const SNAPSHOT_ADVICE: string =
   "stop the node and remove this snapshot's two files (.db and .json); if the node then says that its state is " +
   `older than its log, ${LOST_ADVICE}`;
@@ -31,27 +30,20 @@ export function snapshotName({ index, term }: EntryId): string {
   return `${String(index).padStart(20, "0")}-${term}`;
 }
 
-/**
- * The file name of a snapshot that is being received: `<20 digits of index>-<term>-<sha256>.part`.
- */
+/** The file name of a snapshot that is being received: `<20 digits of index>-<term>-<sha256>.part`. */
 export function partName({ meta, sha256 }: SnapshotManifest): string {
   // Validate the checksum, because it comes from another node and becomes part of a file name.
   assert(SHA256.test(sha256), "snapshot: a checksum is 64 hex digits");
   return `${snapshotName(meta)}-${sha256}.part`;
 }
 
-/**
- * Parses the snapshot index from the name of a `.part` file. Returns undefined for any other name.
- */
+/** Parses the snapshot index from the name of a `.part` file. Returns undefined for any other name. */
 export function indexOfPart(name: string): number | undefined {
   const digits = /^(\d{20})-\d+-[0-9a-f]{64}\.part$/.exec(name)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }
 
-/**
- * Encodes the manifest as JSON, with a `crc` field that holds the CRC32C of the other fields.
- * Preserves unknown fields.
- */
+/** Encodes the manifest as JSON, with a `crc` field that holds the CRC32C of the other fields. Preserves unknown fields. */
 export function encodeManifest({ manifest, origin }: LocalSnapshot): Uint8Array {
   const { format, clusterId, meta: position, bytes, sha256, digest, ...unknown } = manifest;
   const { index, term, chain, configuration, configurationIndex } = position;

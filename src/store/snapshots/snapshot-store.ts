@@ -46,9 +46,7 @@ export class SnapshotStore {
   #snapshots: LocalSnapshot[];
   /** The number of unreleased {@link hold} calls, by snapshot name. A held snapshot is protected from deletion. */
   readonly #holds = new Map<string, number>();
-  /**
-   * The names of snapshots that a newer snapshot has replaced. Each is deleted as soon as no {@link hold} protects it.
-   */
+  /** The names of snapshots that a newer snapshot has replaced. Each is deleted as soon as no {@link hold} protects it. */
   readonly #superseded = new Set<string>();
   readonly #parts = new Map<string, PartFile>();
   #taking: Promise<SnapshotManifest> | undefined;
@@ -99,7 +97,6 @@ export class SnapshotStore {
     return this.#snapshots.filter(({ manifest }) => !this.#superseded.has(snapshotName(manifest.meta)));
   }
 
-  /** The complete snapshot with the highest index. */
   latest(): LocalSnapshot | undefined {
     return this.#snapshots.at(-1);
   }
@@ -112,12 +109,10 @@ export class SnapshotStore {
   }
 
   /**
-   * Takes a snapshot of the state at its current index, while applies continue. Concurrent calls
-   * share one snapshot.
+   * Takes a snapshot of the state at its current index, while applies continue. Concurrent calls share one snapshot.
    * @throws {NoRoom} if the disk is too full. The store remains usable.
    * @throws {CorruptionError} if a row of the state is damaged or missing.
-   * @throws {InvariantViolation} if the state has no configuration yet, as on a node that has just
-   *   joined.
+   * @throws {InvariantViolation} if the state has no configuration yet, as on a node that has just joined.
    */
   take(state: StateStore): Promise<SnapshotManifest> {
     this.#taking ??= this.#take(state).finally(() => {
@@ -292,10 +287,7 @@ export class SnapshotStore {
     }
   }
 
-  /**
-   * Renames a complete, fsynced file to its final name, writes its manifest, and removes older
-   * snapshots.
-   */
+  /** Renames a complete, fsynced file to its final name, writes its manifest, and removes older snapshots. */
   async #publish(file: string, snapshot: LocalSnapshot): Promise<void> {
     const path = join(this.#directory, snapshotName(snapshot.manifest.meta));
     await this.#disk.rename(file, `${path}.db`);
@@ -333,10 +325,7 @@ export class SnapshotStore {
     return total;
   }
 
-  /**
-   * Waits for running copies and verifications, and closes all files. Partially received snapshots
-   * are kept.
-   */
+  /** Waits for running copies and verifications, and closes all files. Partially received snapshots are kept. */
   async close(): Promise<void> {
     await Promise.allSettled([this.#taking, ...this.#verifying.values()]);
     await this.#serial.drain();
@@ -349,9 +338,7 @@ export class SnapshotStore {
     return this.#snapshots.find(({ manifest }) => manifest.meta.index === index);
   }
 
-  /**
-   * Runs `work` unless the store has failed. Any error except `NoRoom` fails the store permanently.
-   */
+  /** Runs `work` unless the store has failed. Any error except `NoRoom` fails the store permanently. */
   async #orFail<T>(action: string, work: () => Promise<T>): Promise<T> {
     if (this.#failure !== undefined) throw this.#failure;
     try {
@@ -468,20 +455,15 @@ class PartFile {
     this.#offset = offset;
   }
 
-  /** The number of bytes received so far. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** Whether exactly the expected number of bytes was received. */
   get isComplete(): boolean {
     return this.#offset === this.#length && !this.#overflowed;
   }
 
-  /**
-   * Appends a chunk. Bytes beyond the expected length are dropped, and so is any chunk after
-   * `close`.
-   */
+  /** Appends a chunk. Bytes beyond the expected length are dropped, and so is any chunk after `close`. */
   append(chunk: Uint8Array): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#closed) return;
@@ -492,7 +474,6 @@ class PartFile {
     });
   }
 
-  /** Syncs and closes the file. */
   finish(): Promise<void> {
     return this.#serial.run(async () => {
       if (this.#closed) return;

@@ -29,10 +29,7 @@ export interface SnapshotCalls {
  */
 const SPARE_BYTES = { min: 2 * 2 ** 20, max: 16 * 2 ** 20 } as const;
 
-/**
- * Copies the state in one read transaction, without its free pages, and returns the copy's
- * manifest.
- */
+/** Copies the state in one read transaction, without its free pages, and returns the copy's manifest. */
 function copy(source: string, target: string, givenSpareBytes: number | undefined): SnapshotManifest | Room {
   rmSync(target, { force: true });
   const state = openToRead(source);

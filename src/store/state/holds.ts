@@ -1,5 +1,5 @@
 /**
- * Reads the holds of one counter. The apply thread reads them if there are few, without waiting for a commit. Otherwise
+ * Reads the holds of one counter. The apply thread reads them if there are few, without waiting for a flush. Otherwise
  * the scan thread reads them from state.db.
  */
 
@@ -15,7 +15,6 @@ import type { HoldsPage, HoldsRequest, ListedHold } from "../types.ts";
 /** The apply thread reads at most this many stored holds for one query, and as many unflushed changes. */
 const FEW_HOLDS = 1_000;
 
-/** One counter with its holds. */
 export interface HoldSource {
   /** Undefined if the counter does not exist or has expired. */
   readonly row: CounterRow | undefined;
@@ -26,11 +25,11 @@ export interface HoldSource {
 }
 
 /** Returns undefined if the counter has too many holds for the apply thread. */
-export function readFewHolds(table: WorkingSet, request: HoldsRequest): HoldsPage | undefined {
+export function readFewHolds(workingSet: WorkingSet, request: HoldsRequest): HoldsPage | undefined {
   const { key } = request;
-  const row = table.read(key);
-  const holds = table.expiryRows.holds(idSetName(key, table.expiryRows.generation(key)), FEW_HOLDS);
-  return holds && pageOfHolds(request, { row, holds, time: table.totals().time });
+  const row = workingSet.read(key);
+  const holds = workingSet.expiryRows.holds(idSetName(key, workingSet.expiryRows.generation(key)), FEW_HOLDS);
+  return holds && pageOfHolds(request, { row, holds, time: workingSet.totals().time });
 }
 
 /**

@@ -1,9 +1,9 @@
 /** Finds out whether a stored counter has holds or `once` IDs. */
 
 import type { Database } from "better-sqlite3";
-import { GENERATION, idSetName } from "../../counter/index.ts";
-import type { Columns, RowReader } from "./sqlite-rows.ts";
-import { hasExpiryTable } from "./sqlite-schema.ts";
+import { EXPIRIES, GENERATION, idSetName } from "../../counter/index.ts";
+import { type RowReader, selectRows } from "./sqlite-rows.ts";
+import { hasTable } from "./sqlite-schema.ts";
 
 export interface IdUsage {
   /** An expired hold counts until it is undone, because until then the counter's value includes its amount. */
@@ -19,22 +19,17 @@ const NOT_HELD = "NOT EXISTS (SELECT 1 FROM ends e WHERE e.key = m.key AND e.mem
 /** Returns a function that looks up a counter by its key. The database must not change while the function is in use. */
 export function idUsageReader(database: Database, reader: RowReader): (key: string) => IdUsage {
   if (database.prepare("SELECT 1 FROM members LIMIT 1").get() === undefined) return () => UNUSED;
-  if (!hasExpiryTable(database)) {
+  if (!hasTable(database, EXPIRIES)) {
     const anyId = database.prepare(`${ANY_ID} LIMIT 1`);
     return (key) => ({ hasHolds: false, hasOnceIds: anyId.get(key) !== undefined });
   }
-  const generation = database
-    .prepare<unknown[], Columns>(
-      "SELECT key, member, amount, at, hash FROM ends WHERE key = ? AND member = ?",
-    )
-    .raw()
-    .safeIntegers();
+  const generation = selectRows(database, EXPIRIES, "WHERE key = ? AND member = ?");
   const anyHold = database.prepare("SELECT 1 FROM ends WHERE key = ? AND member > ? LIMIT 1");
   const anyOnceId = database.prepare(`${ANY_ID} AND ${NOT_HELD} LIMIT 1`);
   return (key) => {
     // The IDs of a deleted counter with the same key may still be stored. They are in the set of an older generation.
     const columns = generation.get(key, GENERATION);
-    const set = idSetName(key, columns && reader.expiry(columns));
+    const set = idSetName(key, columns && reader.row(EXPIRIES, columns));
     return {
       hasHolds: anyHold.get(set, GENERATION) !== undefined,
       hasOnceIds: anyOnceId.get(set) !== undefined,

@@ -2,15 +2,15 @@ import type { WorkingSet } from "../../counter/index.ts";
 import type { Query, QueryAnswer } from "../types.ts";
 
 /** Reads several counters from one state. */
-export function readMany(table: WorkingSet, { keys, since }: Query & { kind: "getMany" }): QueryAnswer {
-  const rows = keys.map((key) => table.read(key));
+export function readMany(workingSet: WorkingSet, { keys, since }: Query & { kind: "getMany" }): QueryAnswer {
+  const rows = keys.map((key) => workingSet.read(key));
   const ends = rows.map((row) => row?.expiresAt);
-  const hasChanged = since !== undefined && table.mayHaveChanged(since.keys, since.revision);
+  const hasChanged = since !== undefined && workingSet.mayHaveChanged(since.keys, since.revision);
   return {
     kind: "getMany",
     values: rows.map((row) => row?.value),
     revisions: rows.map((row) => row?.revision ?? 0),
-    revision: table.totals().revision,
+    revision: workingSet.totals().revision,
     ...(ends.some((end) => end !== undefined) ? { ends } : {}),
     ...(hasChanged ? { hasChanged } : {}),
   };

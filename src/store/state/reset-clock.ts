@@ -3,7 +3,7 @@
 import { randomInt } from "node:crypto";
 import type { Database } from "better-sqlite3";
 import { applyPayload, LIMITS, type Outcome, WorkingSet } from "../../counter/index.ts";
-import { Committer } from "./committer.ts";
+import { Flusher } from "./flusher.ts";
 import { readMeta } from "./sqlite-schema.ts";
 import { WAL_BYTES_MAX } from "./state-store.ts";
 import { StoredState } from "./stored-state.ts";
@@ -17,18 +17,22 @@ const CACHE_BYTES = 67_108_864;
 export function resetStoredClock(database: Database, resetTo: number): Extract<Outcome, { kind: "done" }> {
   const meta = readMeta(database);
   const stored = new StoredState(database, meta.totals);
-  const table = new WorkingSet(stored, meta.totals, { bytesMax: CACHE_BYTES, seed: randomInt(2 ** 32) });
-  const committer = new Committer(database, WAL_BYTES_MAX);
+  const workingSet = new WorkingSet(stored, meta.totals, { bytesMax: CACHE_BYTES, seed: randomInt(2 ** 32) });
+  const flusher = new Flusher(database, WAL_BYTES_MAX);
   const items = [{ kind: "command", command: { operation: { kind: "resetClock" } } }] as const;
   for (;;) {
-    const [item] = applyPayload(table, { format: 4, elapsed: 0, resetTo, items }, LIMITS);
+    const [item] = applyPayload(workingSet, { format: 4, elapsed: 0, resetTo, items }, LIMITS);
     const done = item?.kind === "command" && item.outcome.kind === "done" ? item.outcome : undefined;
-    if (done === undefined && !table.needsFlush) continue;
+    if (done === undefined && !workingSet.needsFlush) continue;
     stored.endReading();
-    committer.commit({ rows: table.beginFlush(), meta: { ...meta, totals: table.totals() }, digests: [] });
-    stored.committed(table.totals());
-    table.endFlush();
-    committer.checkpointIfDue();
+    flusher.flush({
+      rows: workingSet.beginFlush(),
+      meta: { ...meta, totals: workingSet.totals() },
+      digests: [],
+    });
+    stored.flushed(workingSet.totals());
+    workingSet.endFlush();
+    flusher.checkpointIfDue();
     if (done !== undefined) return done;
   }
 }

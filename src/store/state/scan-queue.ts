@@ -1,6 +1,6 @@
 /**
- * Queues scans (queries that may read every counter) and runs them in the scan thread, with the callers taking turns. That
- * thread is started by the first scan. The queue has a maximum length, and no scan runs while state.db is being replaced.
+ * Queues scans and runs them in the scan thread, with the callers taking turns. That thread is started by the first
+ * scan. The queue has a maximum length, and no scan runs while state.db is being replaced.
  */
 
 import { FairQueue } from "../../base/index.ts";
@@ -9,7 +9,6 @@ import { WorkerClient } from "../worker.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
 import type { ScanRows } from "./state-protocol.ts";
 
-/** The default time limit for one scan. */
 const SCAN_MS = 2_000;
 /** The maximum number of queued scans. In a full queue, a scan evicts the newest scan of the caller with the most scans. */
 const WAITING_MAX = 32;
@@ -19,7 +18,6 @@ const WAIT_MS_MAX = 3_000;
 const GAP_EVERY_MS = 1_000;
 
 interface ScanQueueOptions {
-  /** The path of state.db. */
   readonly path: string;
   readonly clusterId: string;
   /** The time limit for one scan; 2 s by default. */
@@ -35,7 +33,7 @@ type ScanResult = QueryAnswers | { readonly refused: Extract<QueryAnswer, { kind
 
 interface WaitingScan {
   readonly query: ScanQuery;
-  /** Resolves to the scan's rows, or to undefined once all earlier applies are committed to state.db. Never rejects. */
+  /** Resolves to the scan's rows, or to undefined once all earlier applies are flushed to state.db. Never rejects. */
   readonly ready: Promise<ScanRows | undefined>;
   readonly sinceMs: number;
   readonly resolve: (result: ScanResult) => void;
@@ -83,7 +81,6 @@ export class ScanQueue {
     if (this.#failure === undefined) await this.#worker?.call("release", []);
   }
 
-  /** Resumes scans after state.db has been replaced. */
   resume(): void {
     this.#isPaused = false;
     this.#work();
@@ -125,7 +122,7 @@ export class ScanQueue {
     const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
     if (isLate) return refused("The query timed out while it waited for other scans.");
-    // A checkpoint waits for the running commit, so do not delay a scan that does not read state.db.
+    // A checkpoint waits for the running flush, so do not delay a scan that does not read state.db.
     if (rows === undefined && performance.now() - this.#gapMs > GAP_EVERY_MS) {
       await this.#options.onGap();
       this.#gapMs = performance.now();

@@ -1,7 +1,4 @@
-/**
- * The scan thread. It reads state.db concurrently with the apply thread, and each scan sees one
- * consistent state.
- */
+/** The scan thread. It reads state.db concurrently with the apply thread, and each scan sees one consistent state. */
 
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
@@ -15,7 +12,6 @@ import type { ScanRows } from "./state-protocol.ts";
 import { VisibleCounters } from "./visible-counters.ts";
 
 export interface ScanWorkerOptions {
-  /** The path of state.db. */
   readonly path: string;
   readonly clusterId: string;
   /** A 32-bit flag. A non-zero value aborts the running scan. */

@@ -11,13 +11,9 @@ import { type HoldSource, pageOfHolds } from "./holds.ts";
 import { topKeys } from "./top-keys.ts";
 import { TopRows } from "./top-rows.ts";
 
-/** Where a scan finds its rows. */
 export interface RowSource {
   row(key: string): CounterRow | undefined;
-  /**
-   * Lazily yields the counters whose key starts with `prefix` and sorts after `after`, in UTF-8
-   * byte order.
-   */
+  /** Lazily yields the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order. */
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
   /** Missing if the source has only counters. */
   holds?(key: string): Omit<HoldSource, "row">;
@@ -39,7 +35,7 @@ export function isScanQuery(query: Query): query is ScanQuery {
 
 /**
  * Returns the counters that a scan reads, if they are few and known in advance. Such a scan runs on these rows, and
- * need not wait for a commit to state.db.
+ * need not wait for a flush to state.db.
  */
 export function boundedRows(query: ScanQuery, source: BoundedSource): readonly CounterRow[] | undefined {
   if (query.kind === "select" && query.globs.length === 0)
@@ -219,10 +215,7 @@ function sum(
   return { kind: "sum", total, groups, more };
 }
 
-/**
- * Returns the key up to and including the `depth`-th colon after `prefix`, or the whole key if it
- * has fewer colons.
- */
+/** Returns the key up to and including the `depth`-th colon after `prefix`, or the whole key if it has fewer colons. */
 function groupPrefix(key: string, prefix: string, depth: number): string {
   let at = prefix.length;
   for (let segment = 0; segment < depth; segment++) {
@@ -261,9 +254,8 @@ export function lowerBound(prefix: string, after: string | undefined): string {
 }
 
 /**
- * Returns the smallest byte string that sorts after every key starting with `prefix`, or undefined
- * if there is none, as for "". The result need not be valid UTF-8, because SQLite only compares
- * bytes.
+ * Returns the smallest byte string that sorts after every key starting with `prefix`, or undefined if there is none, as
+ * for "". The result need not be valid UTF-8, because SQLite only compares bytes.
  */
 export function upperBound(prefix: string): Buffer | undefined {
   const bytes = Buffer.from(prefix);

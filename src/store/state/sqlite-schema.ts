@@ -2,21 +2,27 @@
 
 import Sqlite, { type Database, type Statement } from "better-sqlite3";
 import { digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.ts";
-import { EMPTY_TOTALS, settingRowHash, type Totals } from "../../counter/index.ts";
+import {
+  type Columns,
+  EMPTY_TOTALS,
+  EXPIRIES,
+  SETTINGS,
+  TABLES,
+  type Table,
+  type Totals,
+} from "../../counter/index.ts";
 import { type Configuration, index, type SnapshotMeta, term } from "../../raft/index.ts";
 import { IdentityError, NewerFormatError, stateDamage } from "../errors.ts";
 import { configurationText, countField, parseConfiguration, parseJsonText, parseObject } from "../json.ts";
 import type { StateDigest } from "../types.ts";
-import { type Columns, counterRows, outcomeRows, RowReader } from "./sqlite-rows.ts";
+import { RowReader, readTable } from "./sqlite-rows.ts";
 
 /**
- * The format versions of state.db, stored in SQLite's `user_version`. A file starts at format 1. Storing the first
- * expiry raises the format to 2, and storing the first setting raises it to 3. Each format includes the tables of the
- * earlier ones.
+ * The format of state.db is stored in SQLite's `user_version`. A file has the tables of its format and of all earlier
+ * formats. It starts at the first format, and the first write to a later table raises the format.
  */
-const STATE_FORMAT = 1;
-const FORMAT_WITH_EXPIRY = 2;
-const FORMAT_WITH_SETTINGS = 3;
+const FIRST_FORMAT = 1;
+const NEWEST_FORMAT = Math.max(...TABLES.map(({ format }) => format));
 /** "RAFT" in ASCII. This id is stored in SQLite's file header, so that no other database is mistaken for state.db. */
 const APPLICATION_ID = 0x52414654;
 /**
@@ -31,22 +37,8 @@ const DIGESTS_KEPT = 64;
  */
 export const BUSY_MS = 5_000;
 
-const TABLES = `
-  CREATE TABLE counters (
-    key TEXT PRIMARY KEY, value INTEGER NOT NULL, revision INTEGER NOT NULL, hash INTEGER NOT NULL
-  ) STRICT, WITHOUT ROWID;
-  CREATE TABLE members (
-    key TEXT NOT NULL, member TEXT NOT NULL, hash INTEGER NOT NULL, PRIMARY KEY (key, member)
-  ) STRICT, WITHOUT ROWID;
-  CREATE TABLE outcomes (
-    serial INTEGER PRIMARY KEY, key TEXT NOT NULL, fingerprint INTEGER NOT NULL, at INTEGER NOT NULL,
-    outcome BLOB NOT NULL, hash INTEGER NOT NULL
-  ) STRICT;
-  CREATE TABLE sessions (
-    id INTEGER PRIMARY KEY, used_at INTEGER NOT NULL, first_unanswered INTEGER NOT NULL,
-    outcomes BLOB NOT NULL, hash INTEGER NOT NULL
-  ) STRICT;
-  CREATE INDEX sessions_by_use ON sessions (used_at, id);
+/** The tables that belong to the store, and not to the state machine. */
+const META_SCHEMA = `
   CREATE TABLE digests (
     at INTEGER PRIMARY KEY, digest INTEGER NOT NULL, hash INTEGER NOT NULL
   ) STRICT;
@@ -56,83 +48,30 @@ const TABLES = `
     configuration_index INTEGER NOT NULL, totals TEXT NOT NULL, hash INTEGER NOT NULL
   ) STRICT;
   PRAGMA application_id = ${APPLICATION_ID};
-  PRAGMA user_version = ${STATE_FORMAT};
 `;
 
-/**
- * The table of expiry times. If a row is the expiry of a counter, its `member` column is "". If a row is the expiry of
- * a hold (a temporary increment), `member` is the hold's ID. See `GENERATION` for the third kind of row.
- */
-const EXPIRY_TABLE = `
-  CREATE TABLE ends (
-    key TEXT NOT NULL, member TEXT NOT NULL, amount INTEGER NOT NULL, at INTEGER NOT NULL, hash INTEGER NOT NULL,
-    PRIMARY KEY (key, member)
-  ) STRICT, WITHOUT ROWID;
-  CREATE INDEX ends_by_time ON ends (at, hash);
-  PRAGMA user_version = ${FORMAT_WITH_EXPIRY};
-`;
-
-const SETTINGS_TABLE = `
-  CREATE TABLE settings (
-    name TEXT PRIMARY KEY, value TEXT NOT NULL, hash INTEGER NOT NULL
-  ) STRICT, WITHOUT ROWID;
-  PRAGMA user_version = ${FORMAT_WITH_SETTINGS};
-`;
-
-function readFormat(database: Database): number {
+export function readFormat(database: Database): number {
   return Number(database.pragma("user_version", { simple: true }));
 }
 
-export function hasExpiryTable(database: Database): boolean {
-  return readFormat(database) >= FORMAT_WITH_EXPIRY;
+export function hasTable(database: Database, table: Table): boolean {
+  return readFormat(database) >= table.format;
 }
 
-export function hasSettingsTable(database: Database): boolean {
-  return readFormat(database) >= FORMAT_WITH_SETTINGS;
+/** Creates the tables that the file lacks for this format. The caller manages the transaction. */
+export function raiseFormat(database: Database, format: number): void {
+  const before = readFormat(database);
+  if (before >= format) return;
+  for (const table of TABLES)
+    if (table.format > before && table.format <= format) database.exec(table.schema);
+  database.pragma(`user_version = ${format}`);
 }
 
-/**
- * Creates the expiry table and raises the file's format. Call this only in the transaction that writes the first
- * expiry, so that older releases can open the file until then.
- */
-export function createExpiryTable(database: Database): void {
-  database.exec(EXPIRY_TABLE);
-}
-
-/**
- * Creates the settings table, and the expiry table if it is missing. Call this only in the transaction that writes the
- * first setting, so that older releases can open the file until then.
- */
-export function createSettingsTable(database: Database): void {
-  if (!hasExpiryTable(database)) createExpiryTable(database);
-  database.exec(SETTINGS_TABLE);
-}
-
-/**
- * Counts the counters that have expired by `time` (ms since 1970) but have not been removed yet.
- */
+/** Counts the counters that have expired by `time` (ms since 1970) but have not been removed yet. */
 export function countExpired(database: Database, time: number): number {
-  if (!hasExpiryTable(database)) return 0;
+  if (!hasTable(database, EXPIRIES)) return 0;
   const count = database.prepare("SELECT count(*) FROM ends WHERE member = '' AND at <= ?").pluck();
   return Number(count.get(time));
-}
-
-function expiryRows(database: Database): Iterable<Columns> {
-  const select = "SELECT key, member, amount, at, hash FROM ends";
-  return database.prepare<unknown[], Columns>(select).raw().safeIntegers().iterate();
-}
-
-/**
- * Returns the columns for `RowReader.setting`, sorted by name.
- * @param expected - the expected number of rows. At most one more is returned, because a damaged file
- *   could yield rows forever.
- */
-export function settingRows(database: Database, expected: number): readonly Columns[] {
-  if (!hasSettingsTable(database)) return [];
-  return database
-    .prepare<unknown[], Columns>("SELECT name, value, hash FROM settings ORDER BY name LIMIT ?")
-    .raw()
-    .all(expected + 1);
 }
 
 /**
@@ -143,10 +82,11 @@ export function settingRows(database: Database, expected: number): readonly Colu
 export function removeSettings(database: Database, prefix: string | undefined): readonly string[] {
   const reader = new RowReader(database.name);
   const { totals, ...meta } = readMeta(database);
-  const rows = settingRows(database, totals.settings).map((columns) => reader.setting(columns));
+  const stored = hasTable(database, SETTINGS) ? [...readTable(database, SETTINGS, totals.settings)] : [];
+  const rows = stored.map((columns) => reader.row(SETTINGS, columns));
   const gone = prefix === undefined ? [] : rows.filter(({ name }) => name.startsWith(prefix));
   if (gone.length > 0) {
-    const digest = gone.reduce((sum, row) => digestRemove(sum, settingRowHash(row)), totals.digest);
+    const digest = gone.reduce((sum, row) => digestRemove(sum, SETTINGS.hash(row)), totals.digest);
     const settings = totals.settings - gone.length;
     const settingsChanged = totals.settingsChanged + gone.length;
     const remove = database.prepare("DELETE FROM settings WHERE name = ?");
@@ -158,7 +98,6 @@ export function removeSettings(database: Database, prefix: string | undefined): 
   return rows.map(({ name }) => name);
 }
 
-/** The metadata of a state: its cluster, applied position and totals. */
 export interface StateMeta {
   readonly clusterId: string;
   readonly position: SnapshotMeta;
@@ -181,10 +120,10 @@ export function openToWrite(file: string): Database {
   database.pragma("trusted_schema = OFF");
   database.pragma("cell_size_check = ON");
   database.pragma("journal_mode = WAL");
-  // With `synchronous = NORMAL` a power failure may lose commits, but they are replayed from the Raft log. Set the
+  // With `synchronous = NORMAL` a power failure may lose flushes, but they are replayed from the Raft log. Set the
   // pragma at every open, because its default depends on how SQLite was built.
   database.pragma("synchronous = NORMAL");
-  // Turn off automatic checkpoints, which would run inside a commit. `Committer` runs checkpoints between commits
+  // Turn off automatic checkpoints, which would run inside a flush. `Flusher` runs checkpoints between flushes
   // instead.
   database.pragma("wal_autocheckpoint = 0");
   database.pragma("cache_size = -65536");
@@ -206,7 +145,8 @@ export function createState(database: Database, clusterId: string, initial: Conf
     configurationIndex: index(0),
   };
   database.transaction(() => {
-    database.exec(TABLES);
+    raiseFormat(database, FIRST_FORMAT);
+    database.exec(META_SCHEMA);
     new MetaWriter(database).write({ clusterId, position, totals: EMPTY_TOTALS });
   })();
 }
@@ -223,9 +163,8 @@ export function readMeta(database: Database, clusterId?: string): StateMeta {
   if (database.pragma("application_id", { simple: true }) !== APPLICATION_ID) {
     throw stateDamage(file, "it is not a Raftally state file");
   }
-  if (format > FORMAT_WITH_SETTINGS)
-    throw new NewerFormatError(file, `format ${format} is above ${FORMAT_WITH_SETTINGS}`);
-  if (format < STATE_FORMAT) throw stateDamage(file, `format ${format} never existed`);
+  if (format > NEWEST_FORMAT) throw new NewerFormatError(file, `format ${format} is above ${NEWEST_FORMAT}`);
+  if (format < FIRST_FORMAT) throw stateDamage(file, `format ${format} never existed`);
   const columns = database
     .prepare<unknown[], Columns>(
       "SELECT cluster_id, applied, term, chain, configuration, configuration_index, totals, hash FROM meta",
@@ -292,7 +231,7 @@ export class MetaWriter {
   readonly #put: Statement<unknown[]>;
   readonly #putDigest: Statement<unknown[]>;
   readonly #pruneDigests: Statement<unknown[]>;
-  /** Caches the configuration's JSON, which is written with every commit but rarely changes. */
+  /** Caches the configuration's JSON, which is written with every flush but rarely changes. */
   #configuration: Configuration | undefined;
   #text = "";
 
@@ -345,34 +284,19 @@ export function readDigests(database: Database, file: string = database.name): S
  */
 export function verifyRows(database: Database, totals: Totals, file: string = database.name): void {
   const rows = new RowReader(file);
-  const scan = (sql: string): Iterable<Columns> => database.prepare<unknown[], Columns>(sql).raw().iterate();
   let digest: Hash52 = 0;
-  // Verifies each row with `read`, adds the row's hash (its last column) to `digest`, and returns the number of rows.
-  const sum = (found: Iterable<Columns>, read: (columns: Columns) => unknown): number => {
+  let areCountsRight = true;
+  for (const table of TABLES) {
+    const expected = table.count?.(totals);
     let count = 0;
-    for (const columns of found) {
-      read(columns);
+    for (const columns of hasTable(database, table) ? readTable(database, table, expected) : []) {
+      rows.row(table, columns);
       digest = digestAdd(digest, Number(columns.at(-1)));
-      count += 1;
+      count++;
     }
-    return count;
-  };
-  const counters = sum(counterRows(database, totals.counters), (columns) => rows.counter(columns));
-  sum(scan("SELECT key, member, hash FROM members"), (columns) => rows.id(columns));
-  const ends = hasExpiryTable(database) ? sum(expiryRows(database), (columns) => rows.expiry(columns)) : 0;
-  const outcomes = sum(outcomeRows(database, totals.rememberedKeys), (columns) => rows.outcome(columns));
-  const sessions = sum(
-    scan("SELECT id, used_at, first_unanswered, outcomes, hash FROM sessions"),
-    (columns) => rows.session(columns),
-  );
-  const settings = sum(settingRows(database, totals.settings), (columns) => rows.setting(columns));
-  const counted =
-    counters === totals.counters &&
-    ends === totals.ends &&
-    outcomes === totals.rememberedKeys &&
-    sessions === totals.sessions &&
-    settings === totals.settings;
-  if (!counted || digest !== totals.digest) {
+    areCountsRight &&= count === (expected ?? count);
+  }
+  if (!areCountsRight || digest !== totals.digest) {
     throw stateDamage(file, "its rows do not match its digest, so it has missing or extra rows");
   }
   // The state's digest and row counts do not cover the `digests` table, so verify that table separately.

@@ -32,8 +32,8 @@ import type {
   StateDigest,
   StateSpace,
 } from "../types.ts";
-import type { CommitThread } from "./commit-thread.ts";
-import { type Commit, Committer } from "./committer.ts";
+import type { FlushThread } from "./flush-thread.ts";
+import { Flusher, type StateFlush } from "./flusher.ts";
 import { readFewHolds } from "./holds.ts";
 import { readMany } from "./read-many.ts";
 import { boundedRows } from "./scan.ts";
@@ -58,30 +58,27 @@ const VERIFY_BYTES_MAX = 8_388_608;
 /** The default memory for the working set: about 1.2 million counters with short keys. */
 const CACHE_BYTES = 134_217_728;
 
-/**
- * An open state.db. If any method throws, the object must not be used again, and uncommitted
- * changes are lost.
- */
+/** An open state.db. If any method throws, the object must not be used again, and unflushed changes are lost. */
 export class StateDatabase {
   readonly #options: StateWorkerOptions;
   /** The thread that writes to state.db. Undefined in offline tools, which write in this thread. */
-  readonly #thread: CommitThread | undefined;
+  readonly #thread: FlushThread | undefined;
   #opened: Opened;
   #position: SnapshotMeta;
-  /** The state digests (checksums of the whole state, which nodes compare) that have not been written to SQLite yet. */
+  /** The digests that have not been written to SQLite yet. */
   #digests: StateDigest[] = [];
-  #committed: Index;
-  /** The changes of all entries up to this index are committed to state.db, or their commit is in progress. */
+  #flushed: Index;
+  /** The changes of all entries up to this index are flushed to state.db, or their flush is in progress. */
   #flushStarted: Index;
 
-  constructor(options: StateWorkerOptions, thread?: CommitThread) {
+  constructor(options: StateWorkerOptions, thread?: FlushThread) {
     this.#options = options;
     this.#thread = thread;
     removeReplacement(options.path);
     this.#opened = this.#open();
     const { position } = this.#opened;
     this.#position = position;
-    this.#committed = position.index;
+    this.#flushed = position.index;
     this.#flushStarted = position.index;
   }
 
@@ -91,7 +88,7 @@ export class StateDatabase {
   }
 
   totals(): Totals {
-    return this.#opened.table.totals();
+    return this.#opened.workingSet.totals();
   }
 
   space(): StateSpace {
@@ -104,18 +101,18 @@ export class StateDatabase {
       databaseBytes: allBytes - reusableBytes,
       reusableBytes,
       pendingCheckpointBytes,
-      storedIndex: this.#committed,
+      storedIndex: this.#flushed,
     };
   }
 
   /** The stored digests, oldest first. */
   digests(): readonly StateDigest[] {
-    this.commit();
+    this.flush();
     return readDigests(this.#opened.database);
   }
 
   /**
-   * Applies entries that follow the last applied one. Changes that were not yet committed to state.db at a crash are
+   * Applies entries that follow the last applied one. Changes that were not yet flushed to state.db at a crash are
    * replayed from the log.
    * @param skip - the index of an entry to treat as empty: neither its commands nor its timestamp take effect.
    * @throws {EntryFailure} if decoding or applying a payload throws.
@@ -124,7 +121,7 @@ export class StateDatabase {
     const outcomes: (readonly ItemOutcome[])[] = [];
     const digests: StateDigest[] = [];
     for (const entry of entries) {
-      if (this.#opened.table.isFull) this.#makeRoom();
+      if (this.#opened.workingSet.isFull) this.#makeRoom();
       const made = this.#applyEntry(entry, entry.index === skip);
       if (wantOutcomes && made !== undefined) outcomes.push(made);
       if (entry.index % DIGEST_INTERVAL === 0) {
@@ -137,71 +134,70 @@ export class StateDatabase {
     return { index: this.#position.index, outcomes, digests, totals: this.totals() };
   }
 
-  /** The number of rows that the next commit would write. */
   get dirtyRows(): number {
-    return this.#opened.table.dirtyRows;
+    return this.#opened.workingSet.dirtyRows;
   }
 
-  /** Whether uncommitted rows take so much memory that a commit should begin as soon as possible. */
-  get needsCommit(): boolean {
-    return this.#opened.table.needsFlush;
+  /** Whether unflushed rows take so much memory that a flush should begin as soon as possible. */
+  get needsFlush(): boolean {
+    return this.#opened.workingSet.needsFlush;
   }
 
-  /** The index of the last entry committed to state.db. */
-  get committed(): Index {
-    return this.#committed;
+  /** The index of the last entry flushed to state.db. */
+  get flushed(): Index {
+    return this.#flushed;
   }
 
-  /** Atomically commits all applied changes to state.db, together with the applied index. Blocks until that is done. */
-  commit(): void {
+  /** Atomically flushes all applied changes to state.db, together with the applied index. Blocks until that is done. */
+  flush(): void {
     this.#waitForThread();
     if (this.#flushStarted === this.#position.index) return;
     if (this.#thread !== undefined) {
-      this.beginCommit();
+      this.beginFlush();
       this.#waitForThread();
       return;
     }
-    const commit = this.#takeCommit();
-    this.#opened.committer.commit(commit);
-    this.#onCommitted(commit);
-    this.#opened.committer.checkpointIfDue();
+    const flush = this.#takeFlush();
+    this.#opened.flusher.flush(flush);
+    this.#onFlushed(flush);
+    this.#opened.flusher.checkpointIfDue();
   }
 
-  /** Like {@link commit}, but returns at once, so that applies can continue. No other commit may be running. */
-  beginCommit(): void {
-    const commit = this.#takeCommit();
-    const thread = defined(this.#thread, "state: a background commit needs a commit thread");
-    thread.send({ kind: "commit", commit }, () => this.#onCommitted(commit));
+  /** Like {@link flush}, but returns at once, so that applies can continue. No other flush may be running. */
+  beginFlush(): void {
+    const flush = this.#takeFlush();
+    const thread = defined(this.#thread, "state: a background flush needs a flush thread");
+    thread.send({ kind: "flush", flush }, () => this.#onFlushed(flush));
   }
 
   /** Blocks until the working set has room for another entry. */
   #makeRoom(): void {
     this.#waitForThread();
-    if (this.#opened.table.isFull) this.commit();
+    if (this.#opened.workingSet.isFull) this.flush();
   }
 
   #waitForThread(): void {
-    // An open read transaction would not see the commit, and would block the checkpoint after it.
+    // An open read transaction would not see the flush, and would block the checkpoint after it.
     this.#opened.stored.endReading();
     this.#thread?.waitUntilIdle();
   }
 
-  #takeCommit(): Commit {
+  #takeFlush(): StateFlush {
     const { clusterId } = this.#options;
-    const commit = {
-      rows: this.#opened.table.beginFlush(),
+    const flush = {
+      rows: this.#opened.workingSet.beginFlush(),
       meta: { clusterId, position: this.#position, totals: this.totals() },
       digests: this.#digests,
     };
     this.#digests = [];
     this.#flushStarted = this.#position.index;
-    return commit;
+    return flush;
   }
 
-  #onCommitted({ meta }: Commit): void {
-    this.#opened.stored.committed(meta.totals);
-    this.#opened.table.endFlush();
-    this.#committed = meta.position.index;
+  #onFlushed({ meta }: StateFlush): void {
+    this.#opened.stored.flushed(meta.totals);
+    this.#opened.workingSet.endFlush();
+    this.#flushed = meta.position.index;
   }
 
   #applyEntry(entry: Entry, isSkipped: boolean): ItemOutcome[] | undefined {
@@ -224,7 +220,7 @@ export class StateDatabase {
     // payload itself.
     assert(crc32c(entry.data) === entry.crc, "state: a payload matches its checksum");
     try {
-      return applyPayload(this.#opened.table, decodeEntry(entry, entry.data), LIMITS);
+      return applyPayload(this.#opened.workingSet, decodeEntry(entry, entry.data), LIMITS);
     } catch (error) {
       throw blameEntry(error, entry);
     }
@@ -238,52 +234,55 @@ export class StateDatabase {
 
   /** Returns all rows that a scan reads, or undefined if it may read too many and must run on state.db. */
   scanRows(query: ScanQuery): ScanRows | undefined {
-    const rows = boundedRows(query, this.#opened.table);
+    const rows = boundedRows(query, this.#opened.workingSet);
     this.#opened.stored.endReading();
     return rows && { rows, index: this.#position.index, term: this.#position.term };
   }
 
   #runQuery(query: Query): QueryAnswer {
-    if (query.kind === "get") return { kind: "get", row: this.#opened.table.read(query.key) };
-    if (query.kind === "getMany") return readMany(this.#opened.table, query);
-    if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#opened.table, query) };
+    if (query.kind === "get") return { kind: "get", row: this.#opened.workingSet.read(query.key) };
+    if (query.kind === "getMany") return readMany(this.#opened.workingSet, query);
+    if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#opened.workingSet, query) };
     if (query.kind === "changes") {
       const { after, limit } = query;
-      return { kind: "changes", ...this.#opened.table.history.after(after, limit, this.totals().revision) };
+      return {
+        kind: "changes",
+        ...this.#opened.workingSet.history.after(after, limit, this.totals().revision),
+      };
     }
     if (query.kind === "settings")
-      return { kind: "settings", settings: this.#opened.table.settingRows.all() };
+      return { kind: "settings", settings: this.#opened.workingSet.settingRows.all() };
     assert(query.kind === "list", "state: scans are answered in a thread of their own");
     const { prefix, after, limit } = query;
     assert(Number.isSafeInteger(limit) && limit > 0, "state: a list asks for at least one row");
-    const rows = this.#opened.table.list(prefix, after, limit + 1);
+    const rows = this.#opened.workingSet.list(prefix, after, limit + 1);
     return { kind: "list", rows: rows.slice(0, limit), more: rows.length > limit };
   }
 
   /** Replaces the state by a copy of the snapshot in `file`; see the crash table in DESIGN.md. */
   restore(file: string, manifest: SnapshotManifest): Applied {
     assert(manifest.meta.index >= this.#position.index, "state: a restore never goes back");
-    this.commit();
+    this.flush();
     prepareReplacement(this.#options.path, file, manifest);
     this.#thread?.release();
-    if (!this.#opened.committer.checkpoint("TRUNCATE")) throw new Error("another process has state.db open");
+    if (!this.#opened.flusher.checkpoint("TRUNCATE")) throw new Error("another process has state.db open");
     this.#opened.database.close();
     swapIn(this.#options.path);
     this.#opened = this.#open();
     const { position } = this.#opened;
     this.#position = position;
-    this.#committed = position.index;
+    this.#flushed = position.index;
     this.#flushStarted = position.index;
     return { index: this.#position.index, outcomes: [], digests: [], totals: this.totals() };
   }
 
   close(): void {
-    this.commit();
+    this.flush();
     this.#thread?.release();
     this.#opened.database.close();
   }
 
-  /** Closes the file and drops all uncommitted changes. Unlike the other methods, this may be called after an error. */
+  /** Closes the file and drops all unflushed changes. Unlike the other methods, this may be called after an error. */
   discard(): void {
     this.#opened.database.close();
   }
@@ -296,9 +295,9 @@ export class StateDatabase {
       const { position, totals } = readMeta(database, clusterId);
       if (databaseBytes(database) <= VERIFY_BYTES_MAX) verifyWhole(database, totals);
       const stored = new StoredState(database, totals);
-      const table = new WorkingSet(stored, totals, { bytesMax: cacheBytes, seed: randomInt(2 ** 32) });
+      const workingSet = new WorkingSet(stored, totals, { bytesMax: cacheBytes, seed: randomInt(2 ** 32) });
       stored.endReading();
-      return { database, stored, table, committer: new Committer(database, walBytesMax), position };
+      return { database, stored, workingSet, flusher: new Flusher(database, walBytesMax), position };
     } catch (error) {
       database.close();
       throw error;
@@ -309,14 +308,13 @@ export class StateDatabase {
 interface Opened {
   readonly database: Database;
   readonly stored: StoredState;
-  readonly table: WorkingSet;
-  readonly committer: Committer;
+  readonly workingSet: WorkingSet;
+  readonly flusher: Flusher;
   readonly position: SnapshotMeta;
 }
 
 /**
- * Decodes an entry's payload. Its checksum has already been verified, so a decoding error means a newer format or a
- * bug.
+ * Decodes an entry's payload. Its checksum has already been verified, so a decoding error means a newer format or a bug.
  */
 function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayload {
   try {
@@ -327,18 +325,13 @@ function decodeEntry({ index, chain }: EntryName, data: Uint8Array): DecodedPayl
   }
 }
 
-/**
- * Returns the size of the database, including the pages in SQLite's WAL. After a crash, most pages may be in the WAL.
- */
+/** Returns the size of the database, including the pages in SQLite's WAL. After a crash, most pages may be in the WAL. */
 function databaseBytes(database: Database): number {
   const [pages, bytes] = ["page_count", "page_size"].map((name) => database.pragma(name, { simple: true }));
   return Number(pages) * Number(bytes);
 }
 
-/**
- * Verifies all rows and runs SQLite's integrity check, because a damaged index would hide rows from
- * lookups by key.
- */
+/** Verifies all rows and runs SQLite's integrity check, because a damaged index would hide rows from lookups by key. */
 function verifyWhole(database: Database, totals: Totals): void {
   const found = database.pragma("integrity_check(1)", { simple: true });
   if (found !== "ok") throw stateDamage(database.name, `SQLite reports it as damaged (${String(found)})`);

@@ -13,28 +13,22 @@ import type {
 } from "../types.ts";
 
 export interface StateWorkerOptions {
-  /** The path of state.db. */
   readonly path: string;
   readonly clusterId: string;
   /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
-  /** The size of SQLite's WAL that triggers a checkpoint after a commit. */
+  /** The size of SQLite's WAL that triggers a checkpoint after a flush. */
   readonly walBytesMax: number;
-  /** The memory for cached and uncommitted rows; 128 MiB by default. */
+  /** The memory for cached and unflushed rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
 }
 
 type CommandEntry = Extract<Entry, { kind: "command" }>;
 
-/**
- * An entry without its payload. The payloads are concatenated in `PackedEntries.bytes`, in entry
- * order.
- */
+/** An entry without its payload. The payloads are concatenated in `PackedEntries.bytes`, in entry order. */
 type PackedEntry = Exclude<Entry, CommandEntry> | (Omit<CommandEntry, "data"> & { readonly length: number });
 
-/**
- * Entries with all payloads in one buffer, which is transferred to the worker instead of copied.
- */
+/** Entries with all payloads in one buffer, which is transferred to the worker instead of copied. */
 interface PackedEntries {
   readonly entries: readonly PackedEntry[];
   readonly bytes: Uint8Array<ArrayBuffer>;
@@ -52,11 +46,11 @@ export interface StateCalls {
   readonly query: (queries: readonly Query[]) => QueryAnswers;
   readonly totals: () => Totals;
   readonly digests: () => readonly StateDigest[];
-  /** Resolves when all earlier applies are committed to state.db. */
-  readonly commit: () => Promise<void>;
+  /** Resolves when all earlier applies are flushed to state.db. */
+  readonly flush: () => Promise<void>;
   /**
-   * Returns the rows of a scan that reads only a few. For any other scan, resolves when all earlier applies are committed.
-   * That may take longer than `commit`, because scans cause at most two commits a second.
+   * Returns the rows of a scan that reads only a few. For any other scan, resolves when all earlier applies are flushed.
+   * That may take longer than `flush`, because scans cause at most two flushes a second.
    */
   readonly prepareScan: (query: ScanQuery) => ScanRows | Promise<undefined>;
   /** Checkpoints SQLite's WAL if it has grown too large. */

@@ -1,6 +1,6 @@
 /**
  * This node's counters on disk, accessed through a worker thread. DESIGN.md explains when applies
- * are committed, which other threads read state.db, and what a crash leaves behind.
+ * are flushed, which other threads read state.db, and what a crash leaves behind.
  */
 
 import { defined } from "../../base/index.ts";
@@ -31,9 +31,9 @@ export interface StateStoreOptions {
   readonly clusterId: string;
   /** The configuration at index 0, used if state.db has to be created. */
   readonly initial: Configuration;
-  /** The size of SQLite's WAL that triggers a checkpoint after a commit; 16 MiB by default. */
+  /** The size of SQLite's WAL that triggers a checkpoint after a flush; 16 MiB by default. */
   readonly walBytesMax?: number;
-  /** The memory for cached and uncommitted rows; 128 MiB by default. */
+  /** The memory for cached and unflushed rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
   /** The time limit for one scan; 2 s by default. */
   readonly scanMs?: number;
@@ -51,7 +51,6 @@ export class StateStore {
   readonly #path: string;
   readonly #worker: WorkerClient<StateCalls>;
   #closing: Promise<void> | undefined;
-  /** Runs scans in a separate thread. */
   readonly #scans: ScanQueue;
   /** Serializes taking and restoring snapshots, which must not use state.db at the same time. */
   readonly #serial = new SerialQueue();
@@ -156,9 +155,7 @@ export class StateStore {
     return this.#call("totals", []);
   }
 
-  /**
-   * The stored state digests, oldest first. A digest is stored at every 1,024th log index, and the latest 64 are kept.
-   */
+  /** The stored state digests, oldest first. A digest is stored at every 1,024th log index, and the latest 64 are kept. */
   digests(): Promise<readonly StateDigest[]> {
     return this.#call("digests", []);
   }
@@ -183,19 +180,19 @@ export class StateStore {
   }
 
   /**
-   * Runs `work`, which may read state.db. All earlier applies are committed first, and no restore
+   * Runs `work`, which may read state.db. All earlier applies are flushed first, and no restore
    * replaces the file in the meantime.
    */
   shareFile<T>(work: (path: string) => Promise<T>): Promise<T> {
     return this.#serial.run(async () => {
-      await this.#worker.call("commit", []);
+      await this.#worker.call("flush", []);
       return work(this.#path);
     });
   }
 
-  /** Resolves when all earlier applies are committed to state.db. */
-  commit(): Promise<void> {
-    return this.#call("commit", []);
+  /** Resolves when all earlier applies are flushed to state.db. */
+  flush(): Promise<void> {
+    return this.#call("flush", []);
   }
 
   space(): Promise<StateSpace> {
@@ -216,9 +213,8 @@ export class StateStore {
   }
 
   /**
-   * Finishes and commits all earlier calls, then stops the worker. Later calls reject. Idempotent.
-   * @throws {StorageFailure} (rejects) if the final commit fails. An earlier failure is not thrown
-   *   again.
+   * Finishes and flushes all earlier calls, then stops the worker. Later calls reject. Idempotent.
+   * @throws {StorageFailure} (rejects) if the final flush fails. An earlier failure is not thrown again.
    */
   close(): Promise<void> {
     this.#closing ??= this.#shutDown();

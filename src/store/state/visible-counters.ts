@@ -3,12 +3,18 @@
  * include their expiry time.
  */
 
-import type { Database, Statement } from "better-sqlite3";
-import { type CounterRow, type ExpiryRow, GENERATION, idSetName, type Totals } from "../../counter/index.ts";
+import type { Database } from "better-sqlite3";
+import {
+  type Columns,
+  type CounterRow,
+  EXPIRIES,
+  type ExpiryRow,
+  GENERATION,
+  idSetName,
+  type Totals,
+} from "../../counter/index.ts";
 import { lowerBound, upperBound } from "./scan.ts";
-import type { Columns, RowReader } from "./sqlite-rows.ts";
-
-type RowQuery = Statement<unknown[], Columns>;
+import { type RowQuery, type RowReader, selectRows } from "./sqlite-rows.ts";
 
 interface Statements {
   readonly one: RowQuery;
@@ -21,7 +27,6 @@ const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c WHERE";
 const WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
   "WHERE (e.at IS NULL OR e.at > ?) AND";
-const EXPIRIES = "SELECT key, member, amount, at, hash FROM ends WHERE key = ? AND";
 
 export class VisibleCounters {
   readonly #database: Database;
@@ -59,11 +64,11 @@ export class VisibleCounters {
   *holds(key: string, { ends }: Totals): Generator<ExpiryRow> {
     if (ends === 0) return;
     const read = (where: string): RowQuery =>
-      this.#database.prepare<unknown[], Columns>(`${EXPIRIES} ${where}`).raw().safeIntegers();
+      selectRows(this.#database, EXPIRIES, `WHERE key = ? AND ${where}`);
     const generation = read("member = ?").get(key, GENERATION);
-    const set = idSetName(key, generation && this.#reader.expiry(generation));
+    const set = idSetName(key, generation && this.#reader.row(EXPIRIES, generation));
     for (const columns of read("member > ? ORDER BY member").iterate(set, GENERATION))
-      yield this.#reader.expiry(columns);
+      yield this.#reader.row(EXPIRIES, columns);
   }
 
   /** The number of rows that `rows` yields for a prefix, which must not be empty. */

@@ -10,7 +10,7 @@ import {
   encodeHeader,
   headerLength,
   PREFIX_BYTES,
-} from "../../../src/store/snapshots/backup.ts";
+} from "../../../src/store/snapshots/backup-format.ts";
 import { decodeManifest, encodeManifest } from "../../../src/store/snapshots/snapshot-manifest.ts";
 import type { BackupManifest, LocalSnapshot } from "../../../src/store/types.ts";
 import { mutateBytes } from "../bytes.ts";

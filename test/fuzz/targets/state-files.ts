@@ -9,7 +9,7 @@ import { SqliteError } from "better-sqlite3";
 import { nodeId } from "../../../src/raft/index.ts";
 import { BackupError, CorruptionError, IdentityError, NewerFormatError } from "../../../src/store/errors.ts";
 import { readBackup } from "../../../src/store/index.ts";
-import { encodeHeader, encodeTrailer } from "../../../src/store/snapshots/backup.ts";
+import { encodeHeader, encodeTrailer } from "../../../src/store/snapshots/backup-format.ts";
 import { decodeManifest } from "../../../src/store/snapshots/snapshot-manifest.ts";
 import { SnapshotStore } from "../../../src/store/snapshots/snapshot-store.ts";
 import { openToRead, readDigests, readMeta, verifyRows } from "../../../src/store/state/sqlite-schema.ts";

@@ -14,7 +14,7 @@ import {
 import { ChangeHistory } from "../../../src/counter/working-set/change-history.ts";
 import { KeyIndex } from "../../../src/counter/working-set/key-index.ts";
 import { index } from "../../../src/raft/index.ts";
-import { type Commit, Committer } from "../../../src/store/state/committer.ts";
+import { Flusher, type StateFlush } from "../../../src/store/state/flusher.ts";
 import {
   createState,
   isBlank,
@@ -55,19 +55,19 @@ export interface CurrentOptions {
 export class Current implements Queries {
   /** The number of entries applied. */
   applied: number;
-  /** `begun`: the rows are on their way to SQLite. `written`: they are committed, but the table does not know yet. */
+  /** `begun`: the rows are on their way to SQLite. `written`: they are flushed, but the table does not know yet. */
   phase: "idle" | "begun" | "written" = "idle";
   readonly #limits: Limits;
   readonly #bytesMax: number;
   /** The connection of the apply thread. */
   readonly #database: Database;
-  /** The connection of the commit thread. */
+  /** The connection of the flush thread. */
   readonly #writer: Database;
-  readonly #committer: Committer;
+  readonly #flusher: Flusher;
   readonly #opened: StateMeta;
   readonly #stored: StoredState;
-  readonly #table: WorkingSet;
-  #commit: Commit | undefined;
+  readonly #workingSet: WorkingSet;
+  #flush: StateFlush | undefined;
 
   /** Opens the file, or creates it. */
   constructor({ path, limits, cachedRows, historyRows }: CurrentOptions) {
@@ -75,20 +75,20 @@ export class Current implements Queries {
     this.#database = openWithoutSync(path);
     if (isBlank(this.#database)) createState(this.#database, CLUSTER, INITIAL);
     this.#writer = openWithoutSync(path);
-    this.#committer = new Committer(this.#writer, WAL_BYTES_MAX);
+    this.#flusher = new Flusher(this.#writer, WAL_BYTES_MAX);
     this.#opened = readMeta(this.#database, CLUSTER);
     this.applied = this.#opened.position.index;
     const { totals } = this.#opened;
     this.#stored = new StoredState(this.#database, totals);
     this.#bytesMax = 100 * cachedRows;
-    this.#table = new (class extends WorkingSet {
+    this.#workingSet = new (class extends WorkingSet {
       override readonly history = new ChangeHistory(this.counterRows, totals.revision, historyRows);
     })(this.#stored, totals, { bytesMax: this.#bytesMax, seed: HASH_SEED });
     this.#stored.endReading();
   }
 
   apply(entry: Uint8Array): ItemOutcome[] {
-    const outcomes = this.#read(applyPayload(this.#table, decodePayload(entry), this.#limits));
+    const outcomes = this.#read(applyPayload(this.#workingSet, decodePayload(entry), this.#limits));
     this.applied++;
     return outcomes;
   }
@@ -96,56 +96,56 @@ export class Current implements Queries {
   beginFlush(): void {
     const position = { ...this.#opened.position, index: index(this.applied) };
     const meta = { clusterId: CLUSTER, position, totals: this.totals() };
-    this.#commit = { rows: this.#table.beginFlush(), meta, digests: [] };
+    this.#flush = { rows: this.#workingSet.beginFlush(), meta, digests: [] };
     this.phase = "begun";
   }
 
   write(): void {
-    // The commit thread gets a copy.
-    this.#committer.commit(structuredClone(defined(this.#commit, "test: a flush has begun")));
+    // The flush thread gets a copy.
+    this.#flusher.flush(structuredClone(defined(this.#flush, "test: a flush has begun")));
     this.phase = "written";
   }
 
   endFlush(): void {
-    this.#stored.committed(defined(this.#commit, "test: a flush has begun").meta.totals);
-    this.#table.endFlush();
+    this.#stored.flushed(defined(this.#flush, "test: a flush has begun").meta.totals);
+    this.#workingSet.endFlush();
     this.phase = "idle";
   }
 
-  /** Drops everything that is not committed. The object must not be used again. */
+  /** Drops everything that is not flushed. The object must not be used again. */
   crash(): void {
     this.#database.close();
     this.#writer.close();
   }
 
   totals(): Totals {
-    return this.#table.totals();
+    return this.#workingSet.totals();
   }
 
   get(key: string): CounterRow | undefined {
-    return this.#read(this.#table.read(key));
+    return this.#read(this.#workingSet.read(key));
   }
 
   list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
-    return this.#read(this.#table.list(prefix, after, limit));
+    return this.#read(this.#workingSet.list(prefix, after, limit));
   }
 
   settings(): ReadonlyMap<string, string> {
-    return this.#read(this.#table.settingRows.all());
+    return this.#read(this.#workingSet.settingRows.all());
   }
 
   changes(after: number, limit: number): ChangesPage {
-    return this.#table.history.after(after, limit, this.totals().revision);
+    return this.#workingSet.history.after(after, limit, this.totals().revision);
   }
 
   /** Whether no row counts as unflushed, and the others can be evicted until they fit in memory. */
   isDrained(): boolean {
-    const table = this.#table;
-    table.evict();
-    return table.dirtyRows === 0 && !table.needsFlush && table.bytes <= this.#bytesMax;
+    const workingSet = this.#workingSet;
+    workingSet.evict();
+    return workingSet.dirtyRows === 0 && !workingSet.needsFlush && workingSet.bytes <= this.#bytesMax;
   }
 
-  /** Ends the read transaction of an apply or query, so that the next one sees what has been committed since. */
+  /** Ends the read transaction of an apply or query, so that the next one sees what has been flushed since. */
   #read<T>(result: T): T {
     this.#stored.endReading();
     return result;

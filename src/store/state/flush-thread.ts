@@ -1,11 +1,11 @@
-/** The apply thread's handle on the commit thread, which is started by the first request. */
+/** The apply thread's handle on the flush thread, which is started by the first request. */
 
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import { startThread } from "../worker.ts";
-import type { Commit } from "./committer.ts";
+import type { StateFlush } from "./flusher.ts";
 
-export type CommitRequest =
-  | { readonly kind: "commit"; readonly commit: Commit }
+export type FlushRequest =
+  | { readonly kind: "flush"; readonly flush: StateFlush }
   /** Checkpoints SQLite's WAL if it is too large, even if a reader blocked the previous attempt. */
   | { readonly kind: "checkpoint" }
   | { readonly kind: "emptyWal" }
@@ -13,22 +13,21 @@ export type CommitRequest =
   | { readonly kind: "release" }
   | { readonly kind: "stop" };
 
-/** The commit thread's reply to a request. Replies arrive in request order. */
-export interface CommitReply {
+/** The flush thread's reply to a request. Replies arrive in request order. */
+export interface FlushReply {
   /** The fields that distinguish a storage error from an error that a log entry caused (see `blameEntry`). */
   readonly error?: Pick<NodeJS.ErrnoException, "name" | "message" | "code" | "syscall">;
 }
 
-export interface CommitWorkerOptions {
-  /** The path of state.db. */
+export interface FlushWorkerOptions {
   readonly path: string;
   readonly walBytesMax: number;
   readonly port: MessagePort;
-  /** A 32-bit counter of the requests that the commit thread has completed. */
+  /** A 32-bit counter of the requests that the flush thread has completed. */
   readonly answered: SharedArrayBuffer;
 }
 
-interface CommitThreadOptions extends Pick<CommitWorkerOptions, "path" | "walBytesMax"> {
+interface FlushThreadOptions extends Pick<FlushWorkerOptions, "path" | "walBytesMax"> {
   /** Called for an error that no caller is waiting for. */
   readonly onFailure: (error: unknown) => void;
   /** Overrides {@link POLL_MS} in tests. */
@@ -36,27 +35,26 @@ interface CommitThreadOptions extends Pick<CommitWorkerOptions, "path" | "walByt
 }
 
 /**
- * The timeout of each poll in {@link CommitThread.waitUntilIdle}. That method gives up after a number of polls rather
+ * The timeout of each poll in {@link FlushThread.waitUntilIdle}. That method gives up after a number of polls rather
  * than at a deadline, so that a long pause of the process does not make it fail.
  */
 const POLL_MS = 1_000;
 /**
- * {@link CommitThread.waitUntilIdle} fails after this many polls, which together take longer than any commit. Without
- * the limit, the apply thread would block forever if the commit thread died.
+ * {@link FlushThread.waitUntilIdle} fails after this many polls, which together take longer than any flush. Without
+ * the limit, the apply thread would block forever if the flush thread died.
  */
 const POLLS_MAX = 60;
 
-export class CommitThread {
-  readonly #options: CommitThreadOptions;
+export class FlushThread {
+  readonly #options: FlushThreadOptions;
   readonly #answered = new Int32Array(new SharedArrayBuffer(4));
   #received = 0;
   #port: MessagePort | undefined;
   /** The completion callbacks of the pending requests, in order. */
   readonly #waiting: (() => void)[] = [];
-  /** Callbacks to run when no request is pending. */
   readonly #idle: (() => void)[] = [];
 
-  constructor(options: CommitThreadOptions) {
+  constructor(options: FlushThreadOptions) {
     this.#options = options;
   }
 
@@ -64,11 +62,8 @@ export class CommitThread {
     return this.#waiting.length > 0;
   }
 
-  /**
-   * @param done - called in this thread when the reply arrives, possibly from within
-   *   {@link waitUntilIdle}.
-   */
-  send(request: CommitRequest, done: () => void = () => undefined): void {
+  /** @param done - called in this thread when the reply arrives, possibly from within {@link waitUntilIdle}. */
+  send(request: FlushRequest, done: () => void = () => undefined): void {
     this.#port ??= this.#start();
     this.#waiting.push(done);
     this.#port.postMessage(request);
@@ -82,7 +77,7 @@ export class CommitThread {
     while (this.isBusy) {
       this.#wait();
       const received = this.#port === undefined ? undefined : receiveMessageOnPort(this.#port);
-      if (received !== undefined) this.#onReply(received.message as CommitReply);
+      if (received !== undefined) this.#onReply(received.message as FlushReply);
     }
   }
 
@@ -90,7 +85,7 @@ export class CommitThread {
     for (let polls = 0; polls < POLLS_MAX; polls++)
       if (Atomics.wait(this.#answered, 0, this.#received, this.#options.pollMs ?? POLL_MS) !== "timed-out")
         return;
-    throw new Error("the thread that commits to state.db is not responding");
+    throw new Error("the thread that flushes to state.db is not responding");
   }
 
   /** Resolves when no request is pending. Never resolves if a request failed. */
@@ -101,7 +96,7 @@ export class CommitThread {
     });
   }
 
-  /** Makes the commit thread close state.db, and blocks until the file is closed. */
+  /** Makes the flush thread close state.db, and blocks until the file is closed. */
   release(): void {
     if (this.#port === undefined) return;
     this.send({ kind: "release" });
@@ -110,7 +105,7 @@ export class CommitThread {
 
   /** Stops the thread after its pending requests. Does not wait. */
   stop(): void {
-    this.#port?.postMessage({ kind: "stop" } satisfies CommitRequest);
+    this.#port?.postMessage({ kind: "stop" } satisfies FlushRequest);
     this.#port?.unref();
   }
 
@@ -118,14 +113,14 @@ export class CommitThread {
     const { path, walBytesMax, onFailure } = this.#options;
     const { port1, port2 } = new MessageChannel();
     const answered = this.#answered.buffer as SharedArrayBuffer;
-    const workerData = { path, walBytesMax, port: port2, answered } satisfies CommitWorkerOptions;
-    const worker = startThread("state/commit-worker", {
-      name: "raftally-commit",
+    const workerData = { path, walBytesMax, port: port2, answered } satisfies FlushWorkerOptions;
+    const worker = startThread("state/flush-worker", {
+      name: "raftally-flush",
       workerData,
       transferList: [port2],
     });
     worker.on("error", onFailure);
-    port1.on("message", (reply: CommitReply) => {
+    port1.on("message", (reply: FlushReply) => {
       try {
         this.#onReply(reply);
       } catch (error) {
@@ -135,7 +130,7 @@ export class CommitThread {
     return port1;
   }
 
-  #onReply({ error }: CommitReply): void {
+  #onReply({ error }: FlushReply): void {
     this.#received++;
     const done = this.#waiting.shift();
     if (error !== undefined) throw Object.assign(new Error(error.message), error);

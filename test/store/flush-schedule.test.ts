@@ -1,23 +1,23 @@
-/** When commits begin, in virtual time. */
+/** When flushes begin, in virtual time. */
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import { type Index, index, type SnapshotMeta } from "../../src/raft/index.ts";
-import { CommitSchedule } from "../../src/store/state/commit-schedule.ts";
+import { FlushSchedule } from "../../src/store/state/flush-schedule.ts";
 import { LogMaker } from "./state-log.ts";
 
-/** Fakes both the state and the commit thread. */
+/** Fakes both the state and the flush thread. */
 class Fake {
-  readonly schedule: CommitSchedule = new CommitSchedule(this, this, (error) => this.failures.push(error));
+  readonly schedule: FlushSchedule = new FlushSchedule(this, this, (error) => this.failures.push(error));
   readonly failures: unknown[] = [];
-  /** When each commit began, in ms since the start of the test. */
+  /** When each flush began, in ms since the start of the test. */
   readonly beganMs: number[] = [];
   position: SnapshotMeta = new LogMaker(1).position;
-  committed: Index = index(0);
+  flushed: Index = index(0);
   dirtyRows = 0;
-  needsCommit = false;
-  /** How long a commit takes. */
-  commitMs = 50;
+  needsFlush = false;
+  /** How long a flush takes. */
+  flushMs = 50;
   /** How often the apply thread was blocked. */
   blocks = 0;
   readonly #startMs = performance.now();
@@ -31,12 +31,12 @@ class Fake {
     this.schedule.applied(ms);
   }
 
-  beginCommit(): void {
+  beginFlush(): void {
     expect(this.isBusy).toBe(false);
     this.beganMs.push(performance.now() - this.#startMs);
     this.dirtyRows = 0;
-    this.needsCommit = false;
-    this.#running = { index: this.position.index, timer: setTimeout(() => this.#finish(), this.commitMs) };
+    this.needsFlush = false;
+    this.#running = { index: this.position.index, timer: setTimeout(() => this.#finish(), this.flushMs) };
   }
 
   get isBusy(): boolean {
@@ -52,16 +52,16 @@ class Fake {
     this.#finish();
   }
 
-  /** Commits without the schedule, as the state does when its memory is full. */
-  commitNow(): void {
+  /** Flushes without the schedule, as the state does when its memory is full. */
+  flushNow(): void {
     this.#finish();
     this.dirtyRows = 0;
-    this.committed = this.position.index;
+    this.flushed = this.position.index;
   }
 
   #finish(): void {
     clearTimeout(this.#running?.timer);
-    this.committed = this.#running?.index ?? this.committed;
+    this.flushed = this.#running?.index ?? this.flushed;
     this.#running = undefined;
     for (const resolve of this.#idle.splice(0)) resolve();
   }
@@ -82,14 +82,14 @@ async function advance(ms: number): Promise<void> {
   await vi.advanceTimersByTimeAsync(ms);
 }
 
-describe("a commit that nobody waits for", () => {
+describe("a flush that nobody waits for", () => {
   it("begins 500 ms after the first apply if few rows have changed, and not again while nothing is applied", async () => {
     await advance(100);
     fake.apply(2_000);
     await advance(400);
     fake.apply(47);
     await advance(60_000);
-    expect([fake.beganMs, fake.committed, vi.getTimerCount()]).toEqual([[600], 2, 0]);
+    expect([fake.beganMs, fake.flushed, vi.getTimerCount()]).toEqual([[600], 2, 0]);
   });
 
   it("begins 3 s after the first apply if many rows have changed", async () => {
@@ -98,16 +98,16 @@ describe("a commit that nobody waits for", () => {
       await advance(100);
     }
     await advance(60_000);
-    expect([fake.beganMs, fake.committed]).toEqual([[3_000, 6_000], 60]);
+    expect([fake.beganMs, fake.flushed]).toEqual([[3_000, 6_000], 60]);
   });
 
-  it("follows a running commit if entries were applied in the meantime", async () => {
-    fake.commitMs = 2_000;
+  it("follows a running flush if entries were applied in the meantime", async () => {
+    fake.flushMs = 2_000;
     fake.apply();
     await advance(600);
     fake.apply();
     await advance(60_000);
-    expect([fake.beganMs, fake.committed]).toEqual([[500, 2_500], 2]);
+    expect([fake.beganMs, fake.flushed]).toEqual([[500, 2_500], 2]);
   });
 
   it.each([
@@ -120,35 +120,35 @@ describe("a commit that nobody waits for", () => {
     expect(fake.beganMs).toEqual([]);
     await advance(0);
     expect(fake.beganMs).toEqual([10]);
-    // The estimate starts again with each commit.
+    // The estimate starts again with each flush.
     fake.apply(rows, ms);
     await advance(400);
     expect(fake.beganMs).toEqual([10]);
   });
 
   it("begins right after the response if the changed rows take much memory", async () => {
-    fake.needsCommit = true;
+    fake.needsFlush = true;
     fake.apply();
     await advance(0);
     expect(fake.beganMs).toEqual([0]);
   });
 
   it("blocks applies only if it is so slow that a replay would take 3 s", async () => {
-    fake.commitMs = 60_000;
+    fake.flushMs = 60_000;
     fake.apply(1, 1_000);
     await advance(0);
     fake.apply(1, 2_900);
     await advance(0);
-    expect([fake.blocks, fake.committed]).toEqual([0, 0]);
+    expect([fake.blocks, fake.flushed]).toEqual([0, 0]);
     fake.apply(1, 100);
-    expect([fake.blocks, fake.committed]).toEqual([1, 1]);
+    expect([fake.blocks, fake.flushed]).toEqual([1, 1]);
     await advance(0);
     expect(fake.beganMs).toEqual([0, 0]);
   });
 
   it("is reported if it cannot begin", async () => {
-    const error = new Error("no commit");
-    fake.beginCommit = (): void => {
+    const error = new Error("no flush");
+    fake.beginFlush = (): void => {
       throw error;
     };
     fake.apply();
@@ -157,15 +157,15 @@ describe("a commit that nobody waits for", () => {
   });
 });
 
-describe("a commit that somebody waits for", () => {
-  it("is not needed if everything is committed", async () => {
-    await Promise.all([fake.schedule.commit(), fake.schedule.commitForScan()]);
+describe("a flush that somebody waits for", () => {
+  it("is not needed if everything is flushed", async () => {
+    await Promise.all([fake.schedule.flush(), fake.schedule.flushForScan()]);
     expect(fake.beganMs).toEqual([]);
   });
 
   it("is shared by all scans that wait for the same entries", async () => {
     fake.apply(5_000);
-    const scans = Array.from({ length: 10 }, () => fake.schedule.commitForScan());
+    const scans = Array.from({ length: 10 }, () => fake.schedule.flushForScan());
     await advance(50);
     await Promise.all(scans);
     await advance(60_000);
@@ -177,7 +177,7 @@ describe("a commit that somebody waits for", () => {
     for (let step = 0; step < 500; step++) {
       fake.apply(2_048);
       const startMs = performance.now();
-      void fake.schedule.commitForScan().then(() => {
+      void fake.schedule.flushForScan().then(() => {
         longestMs = Math.max(longestMs, performance.now() - startMs);
       });
       await advance(10);
@@ -189,26 +189,26 @@ describe("a commit that somebody waits for", () => {
   });
 
   it("begins at once for a snapshot, even while scans have to wait", async () => {
-    for (const wait of ["commitForScan", "commitForScan", "commitForScan", "commit"] as const) {
+    for (const wait of ["flushForScan", "flushForScan", "flushForScan", "flush"] as const) {
       fake.apply();
       void fake.schedule[wait]();
       await advance(100);
     }
-    expect([fake.beganMs, fake.committed]).toEqual([[0, 100, 300], 4]);
+    expect([fake.beganMs, fake.flushed]).toEqual([[0, 100, 300], 4]);
   });
 
-  it("resolves every waiter, and none before its entries are committed", async () => {
+  it("resolves every waiter, and none before its entries are flushed", async () => {
     const random = new Prng(1);
     const results: boolean[] = [];
     let waiters = 0;
     for (let step = 0; step < 2_000; step++) {
-      fake.commitMs = random.pick([1, 50, 3_000]);
+      fake.flushMs = random.pick([1, 50, 3_000]);
       if (random.chance(0.6)) fake.apply(random.pick([0, 1, 3_000, 300_000]), random.pick([0, 1, 1, 800]));
-      if (random.chance(0.05)) fake.commitNow();
+      if (random.chance(0.05)) fake.flushNow();
       if (random.chance(0.3)) {
         const wanted = fake.position.index;
-        const waited = random.chance(0.7) ? fake.schedule.commitForScan() : fake.schedule.commit();
-        void waited.then(() => results.push(fake.committed >= wanted));
+        const waited = random.chance(0.7) ? fake.schedule.flushForScan() : fake.schedule.flush();
+        void waited.then(() => results.push(fake.flushed >= wanted));
         waiters++;
       }
       await advance(random.pick([0, 0, 5, 300]));
@@ -223,7 +223,7 @@ describe("a commit that somebody waits for", () => {
 });
 
 describe("a stopped schedule", () => {
-  it("begins no commit that was due later", async () => {
+  it("begins no flush that was due later", async () => {
     fake.apply();
     fake.schedule.stop();
     expect(vi.getTimerCount()).toBe(0);
@@ -231,13 +231,13 @@ describe("a stopped schedule", () => {
     expect(fake.beganMs).toEqual([]);
   });
 
-  it("begins no commit after the running one, even for a waiter", async () => {
+  it("begins no flush after the running one, even for a waiter", async () => {
     for (let count = 0; count < 2; count++) {
       fake.apply();
-      void fake.schedule.commit();
+      void fake.schedule.flush();
     }
     fake.schedule.stop();
     await advance(60_000);
-    expect([fake.beganMs, fake.committed]).toEqual([[0], 1]);
+    expect([fake.beganMs, fake.flushed]).toEqual([[0], 1]);
   });
 });

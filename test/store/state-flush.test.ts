@@ -5,8 +5,8 @@ import { rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { StorageFailure } from "../../src/store/errors.ts";
-import { type CommitRequest, CommitThread } from "../../src/store/state/commit-thread.ts";
-import { Committer } from "../../src/store/state/committer.ts";
+import { type FlushRequest, FlushThread } from "../../src/store/state/flush-thread.ts";
+import { Flusher } from "../../src/store/state/flusher.ts";
 import { openToRead, openToWrite, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore, type StateStoreOptions } from "../../src/store/state/state-store.ts";
@@ -39,7 +39,7 @@ async function open(more: Partial<StateStoreOptions> = {}): Promise<StateStore> 
 }
 
 /** The applied index as somebody else reads it, who also adds up the rows that belong to it. */
-function committed(): number {
+function flushed(): number {
   const reader = openToRead(path);
   try {
     reader.exec("BEGIN");
@@ -61,19 +61,19 @@ async function openToFail(): Promise<{ readonly state: StateStore; readonly fail
 }
 
 describe("what was applied", () => {
-  it("is committed soon after the answer, though nothing more is asked", async () => {
+  it("is flushed soon after the answer, though nothing more is asked", async () => {
     const state = await open();
     const log = new LogMaker(21);
     for (const count of [1, 30]) {
       const { index } = await state.apply(log.many(count), false);
-      await expect.poll(committed, { interval: 2, timeout: 10_000 }).toBe(index);
+      await expect.poll(flushed, { interval: 2, timeout: 10_000 }).toBe(index);
     }
   });
 
-  it("is committed soon too where no row changes, as after a change of leader", async () => {
+  it("is flushed soon too where no row changes, as after a change of leader", async () => {
     const state = await open();
     await state.apply([new LogMaker(22).commands([], 0)], false);
-    await expect.poll(committed, { interval: 2, timeout: 10_000 }).toBe(1);
+    await expect.poll(flushed, { interval: 2, timeout: 10_000 }).toBe(1);
   });
 
   it("counts the rows that wait, whoever changed them", () => {
@@ -83,28 +83,28 @@ describe("what was applied", () => {
     database.apply([log.adds("k", 0, 1_000), log.adds("k", 0, 1_000)], false);
     database.apply([log.adds("k", 1_000, 47)], false);
     expect(database.dirtyRows).toBe(1_047);
-    expect(committed()).toBe(0);
-    database.commit();
+    expect(flushed()).toBe(0);
+    database.flush();
     expect(database.dirtyRows).toBe(0);
-    expect(committed()).toBe(3);
+    expect(flushed()).toBe(3);
     // And the counter of all of them.
     database.apply([log.members("m", 0, 46)], false);
     expect(database.dirtyRows).toBe(47);
-    database.commit();
+    database.flush();
     expect(database.dirtyRows).toBe(0);
     database.close();
   });
 
-  it("is committed before the next entry when its `once` IDs fill the memory", () => {
+  it("is flushed before the next entry when its `once` IDs fill the memory", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const database = new StateDatabase({ ...options, cacheBytes: 100_000 });
     const log = new LogMaker(23);
     database.apply([log.members("m", 0, 10), log.members("m", 10, 2_048), log.members("m", 2_058, 1)], false);
-    expect(committed()).toBe(2);
+    expect(flushed()).toBe(2);
     database.close();
   });
 
-  it("is committed beside the applies when it is much, and whole with what follows", async () => {
+  it("is flushed beside the applies when it is much, and whole with what follows", async () => {
     const state = await open();
     const log = new LogMaker(29);
     for (let round = 0; round < 12; round++) {
@@ -120,21 +120,21 @@ describe("what was applied", () => {
         expect(answers).toMatchObject([{ kind: "sum", total: { sum: BigInt(33_000 * (round + 1)) } }]);
       }
     }
-    await expect.poll(committed, { interval: 2, timeout: 20_000 }).toBe(log.position.index);
+    await expect.poll(flushed, { interval: 2, timeout: 20_000 }).toBe(log.position.index);
     await state.close();
     const again = await open();
     expect(again.opened).toEqual(log.position);
   });
 
-  it("is in the file for whoever shares it, asks for a commit or closes, without any wait", async () => {
+  it("is in the file for whoever shares it, asks for a flush or closes, without any wait", async () => {
     const state = await open();
     const log = new LogMaker(24);
     for (let round = 0; round < 5; round++) {
       void state.apply(log.many(2), false);
-      expect(await state.shareFile(async () => committed())).toBe(log.position.index);
+      expect(await state.shareFile(async () => flushed())).toBe(log.position.index);
       void state.apply(log.many(2), false);
-      await state.commit();
-      expect(committed()).toBe(log.position.index);
+      await state.flush();
+      expect(flushed()).toBe(log.position.index);
     }
     const last = state.apply(log.many(3), false);
     await state.close();
@@ -156,18 +156,18 @@ describe("what was applied", () => {
   });
 });
 
-/** Commits what it is given only when somebody waits for it. */
-class LateThread extends CommitThread {
+/** Flushes what it is given only when somebody waits for it. */
+class LateThread extends FlushThread {
   readonly #asked: (() => void)[] = [];
 
   override get isBusy(): boolean {
     return this.#asked.length > 0;
   }
 
-  override send(request: CommitRequest, done: () => void = () => undefined): void {
+  override send(request: FlushRequest, done: () => void = () => undefined): void {
     this.#asked.push(() => {
       const database = openToWrite(path);
-      if (request.kind === "commit") new Committer(database, WAL_BYTES_MAX).commit(request.commit);
+      if (request.kind === "flush") new Flusher(database, WAL_BYTES_MAX).flush(request.flush);
       database.close();
       done();
     });
@@ -178,29 +178,29 @@ class LateThread extends CommitThread {
   }
 }
 
-describe("a running commit", () => {
-  it("delays neither applies nor lists, and ends before the next commit begins", () => {
+describe("a running flush", () => {
+  it("delays neither applies nor lists, and ends before the next flush begins", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const thread = new LateThread({ ...options, onFailure: () => undefined });
     const state = new StateDatabase(options, thread);
     const log = new LogMaker(30);
     state.apply([log.adds("k", 0, 10)], false);
-    state.beginCommit();
+    state.beginFlush();
     state.apply([log.adds("k", 5, 10)], false);
     const { answers } = state.query([{ kind: "list", prefix: "k", after: undefined, limit: 20 }]);
     const values = [1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 1, 1, 1, 1, 1].map(BigInt);
     expect(answers[0]).toMatchObject({ rows: values.map((value) => ({ value })), more: false });
-    expect([committed(), thread.isBusy]).toEqual([0, true]);
+    expect([flushed(), thread.isBusy]).toEqual([0, true]);
     state.apply([log.members("m", 0, 1)], false);
-    expect([committed(), thread.isBusy]).toEqual([0, true]);
-    state.commit();
-    expect([committed(), thread.isBusy]).toEqual([3, false]);
+    expect([flushed(), thread.isBusy]).toEqual([0, true]);
+    state.flush();
+    expect([flushed(), thread.isBusy]).toEqual([3, false]);
     state.close();
   });
 });
 
 describe("a list", () => {
-  it("looks up the ends of what has changed since the last commit, among rows of SQLite", () => {
+  it("looks up the ends of what has changed since the last flush, among rows of SQLite", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const state = new StateDatabase(options);
     const log = new LogMaker(32);
@@ -209,7 +209,7 @@ describe("a list", () => {
       [log.adds("k", 0, 5), log.commands([{ kind: "command", command: { operation: ending } }])],
       false,
     );
-    state.commit();
+    state.flush();
     state.apply([log.adds("k", 2, 1)], false);
     const { answers } = state.query([{ kind: "list", prefix: "k", after: undefined, limit: 9 }]);
     const rows = [1n, 1n, 2n, 1n, 1n, 1n].map((value) => ({ value }));
@@ -218,21 +218,21 @@ describe("a list", () => {
   });
 });
 
-describe("a commit that fails when nobody waits for it", () => {
+describe("a flush that fails when nobody waits for it", () => {
   it("stops the state for good, and says so", { timeout: 20_000 }, async () => {
     const { state, failed } = await openToFail();
     const log = new LogMaker(26);
     await state.apply(log.many(3), false);
-    await state.commit();
+    await state.flush();
     // A file that the state needs is taken away from under it.
     rmSync(`${path}-wal`);
     await expect(state.apply(log.many(1), false)).resolves.toMatchObject({ index: 4 });
     const failure = await failed;
     expect(failure).toBeInstanceOf(StorageFailure);
-    expect(failure.message).toMatch(/commit in .*state\.db.*ENOENT/);
+    expect(failure.message).toMatch(/flush in .*state\.db.*ENOENT/);
     expect(state.failure).toBe(failure);
     await expect(state.apply(log.many(1), false)).rejects.toBe(failure);
-    await expect(state.commit()).rejects.toBe(failure);
+    await expect(state.flush()).rejects.toBe(failure);
     await expect(state.shareFile(() => Promise.resolve())).rejects.toBe(failure);
   });
 });
@@ -253,25 +253,25 @@ function smallDisk(): { fill(): void; empty(): void } {
   };
 }
 
-describe("a disk that is full when the commit comes", () => {
+describe("a disk that is full when the flush comes", () => {
   it("stops the state though the apply was answered; what it did is gone whole, and the log does it again", async (context) => {
     requires(context, "tmpfs");
     const disk = smallDisk();
     const { state, failed } = await openToFail();
     const log = new LogMaker(27);
     await state.apply([log.adds("a", 0, 300)], false);
-    await state.commit();
+    await state.flush();
     disk.fill();
     const lost = [log.adds("b", 0, 900), log.adds("b", 0, 900)];
     await expect(state.apply(lost, false)).resolves.toMatchObject({ index: 3 });
     const failure = await failed;
     expect(failure).toBeInstanceOf(StorageFailure);
-    expect(failure.message).toMatch(/commit in .*full/);
+    expect(failure.message).toMatch(/flush in .*full/);
     await expect(state.totals()).rejects.toBe(failure);
     await state.close();
 
     disk.empty();
-    expect(committed()).toBe(1);
+    expect(flushed()).toBe(1);
     const again = await open();
     expect(again.opened.index).toBe(1);
     await again.apply(lost, false);
@@ -279,7 +279,7 @@ describe("a disk that is full when the commit comes", () => {
     const entries = [whole.adds("a", 0, 300), whole.adds("b", 0, 900), whole.adds("b", 0, 900)];
     expect(await again.totals()).toEqual(replay(entries).table.totals());
     await again.close();
-    expect(committed()).toBe(3);
+    expect(flushed()).toBe(3);
   });
 
   it("stops the state when the other thread fails, and the log does all of it again", async (context) => {
@@ -288,16 +288,16 @@ describe("a disk that is full when the commit comes", () => {
     const { state, failed } = await openToFail();
     const log = new LogMaker(31);
     await state.apply([log.adds("a", 0, 300)], false);
-    await state.commit();
+    await state.flush();
     disk.fill();
     const lost = Array.from({ length: 33 }, (_, at) => log.adds("b", 1_000 * at, 1_000));
     await expect(state.apply(lost, false)).resolves.toMatchObject({ index: 34 });
     const failure = await failed;
-    expect(failure.message).toMatch(/commit in .*full/);
+    expect(failure.message).toMatch(/flush in .*full/);
     await expect(state.apply([log.next()], false)).rejects.toBe(failure);
     await state.close();
     disk.empty();
-    expect(committed()).toBe(1);
+    expect(flushed()).toBe(1);
   }, 20_000);
 
   it("is told to whoever closes the state, so that nobody builds on what is not there", async (context) => {
@@ -306,14 +306,14 @@ describe("a disk that is full when the commit comes", () => {
     const state = await open();
     const log = new LogMaker(28);
     await state.apply([log.adds("a", 0, 300)], false);
-    await state.commit();
+    await state.flush();
     disk.fill();
     const applied = state.apply([log.adds("b", 0, 2_000)], false);
     const closed = state.close();
     await expect(applied).resolves.toMatchObject({ index: 2 });
-    await expect(closed).rejects.toThrow(/(?:close|commit) in .*full/);
+    await expect(closed).rejects.toThrow(/(?:close|flush) in .*full/);
     await expect(state.close()).rejects.toBeInstanceOf(StorageFailure);
     disk.empty();
-    expect(committed()).toBe(1);
+    expect(flushed()).toBe(1);
   });
 });

@@ -1,4 +1,4 @@
-/** Commits applied changes to state.db and limits the size of SQLite's WAL. */
+/** Flushes applied changes to state.db and limits the size of SQLite's WAL. */
 
 import { statSync } from "node:fs";
 import type { Database } from "better-sqlite3";
@@ -7,8 +7,8 @@ import type { StateDigest } from "../types.ts";
 import { RowWriter } from "./row-writer.ts";
 import { BUSY_MS, MetaWriter, type StateMeta } from "./sqlite-schema.ts";
 
-/** The changes since the last commit. */
-export interface Commit {
+/** The changes since the last flush. */
+export interface StateFlush {
   readonly rows: Flush;
   readonly meta: StateMeta;
   readonly digests: readonly StateDigest[];
@@ -23,7 +23,7 @@ interface Checkpoint {
   readonly checkpointed: number;
 }
 
-export class Committer {
+export class Flusher {
   readonly #database: Database;
   readonly #rows: RowWriter;
   readonly #meta: MetaWriter;
@@ -47,8 +47,8 @@ export class Committer {
     this.#checkpointAt = walBytesMax;
   }
 
-  /** Commits the changes atomically. */
-  commit({ rows, meta, digests }: Commit): void {
+  /** Flushes the changes atomically. */
+  flush({ rows, meta, digests }: StateFlush): void {
     this.#database.exec("BEGIN IMMEDIATE");
     this.#rows.write(rows);
     for (const digest of digests) this.#meta.writeDigest(digest);
@@ -71,7 +71,7 @@ export class Committer {
   }
 
   /**
-   * Checkpoints SQLite's WAL if it is too large. The next commit then writes from the start of the WAL file, unless a
+   * Checkpoints SQLite's WAL if it is too large. The next flush then writes from the start of the WAL file, unless a
    * snapshot or scan is still reading the WAL. The file is not truncated, because its blocks would have to be allocated
    * again.
    */

@@ -1,16 +1,16 @@
-/** The thread that commits to state.db. */
+/** The thread that flushes to state.db. */
 
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
-import type { CommitReply, CommitRequest, CommitWorkerOptions } from "./commit-thread.ts";
-import { Committer } from "./committer.ts";
+import type { FlushReply, FlushRequest, FlushWorkerOptions } from "./flush-thread.ts";
+import { Flusher } from "./flusher.ts";
 import { openToWrite } from "./sqlite-schema.ts";
 
-const { path, walBytesMax, port, answered } = workerData as CommitWorkerOptions;
+const { path, walBytesMax, port, answered } = workerData as FlushWorkerOptions;
 
 interface Opened {
   readonly database: Database;
-  readonly committer: Committer;
+  readonly flusher: Flusher;
 }
 
 let opened: Opened | undefined;
@@ -25,23 +25,23 @@ function open(): Opened {
   const database = openToWrite(path);
   // A 16 MiB page cache is enough: rows are written in key order, so few pages are revisited.
   database.pragma("cache_size = -16384");
-  return { database, committer: new Committer(database, walBytesMax, CHECKPOINT_WAIT_MS) };
+  return { database, flusher: new Flusher(database, walBytesMax, CHECKPOINT_WAIT_MS) };
 }
 
-function handle(request: CommitRequest): void {
+function handle(request: FlushRequest): void {
   if (request.kind === "release" || request.kind === "stop") {
     opened?.database.close();
     opened = undefined;
     return;
   }
   opened ??= open();
-  const { committer } = opened;
-  if (request.kind === "emptyWal") return void committer.checkpoint("TRUNCATE");
-  if (request.kind === "commit") committer.commit(request.commit);
-  committer.checkpointIfDue(request.kind === "checkpoint");
+  const { flusher } = opened;
+  if (request.kind === "emptyWal") return void flusher.checkpoint("TRUNCATE");
+  if (request.kind === "flush") flusher.flush(request.flush);
+  flusher.checkpointIfDue(request.kind === "checkpoint");
 }
 
-function replyTo(request: CommitRequest): CommitReply {
+function replyTo(request: FlushRequest): FlushReply {
   try {
     handle(request);
     return {};
@@ -51,7 +51,7 @@ function replyTo(request: CommitRequest): CommitReply {
   }
 }
 
-port.on("message", (request: CommitRequest) => {
+port.on("message", (request: FlushRequest) => {
   const reply = replyTo(request);
   port.postMessage(reply);
   // Wake the apply thread, which may be blocked on the `answered` counter. The reply was posted first, so that thread

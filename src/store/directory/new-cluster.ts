@@ -1,0 +1,159 @@
+/**
+ * Creates the first node of a new cluster from the state of an old one, for a recovery or a restore. The rows of state.db
+ * and the log position stay, and the cluster id changes. A new log starts at that position, with this node as the only
+ * voter.
+ */
+
+import { join } from "node:path";
+import type { Database } from "better-sqlite3";
+import { assert } from "../../base/index.ts";
+import type { Totals } from "../../counter/index.ts";
+import {
+  type Configuration,
+  configurationProblem,
+  type EntryId,
+  type HardState,
+  index,
+  type Member,
+  type RemovedMember,
+  type SnapshotMeta,
+  type Term,
+  term,
+} from "../../raft/index.ts";
+import { type Disk, syncNow } from "../disk.ts";
+import { createLog } from "../log/wal.ts";
+import { MetaWriter, openToWrite, readMeta } from "../state/sqlite-schema.ts";
+import type { Identity } from "../types.ts";
+import { STATE_FILE } from "./directory.ts";
+import { openStore } from "./open.ts";
+
+/**
+ * A recovered or restored cluster advances its next session id by this amount. The old cluster may have opened more
+ * sessions after its state was copied. Their ids must not be reused, so that clients that still send them are refused.
+ */
+const SESSION_IDS_SKIPPED: number = 2 ** 32;
+
+/** A recovered or restored cluster advances its revision by at least this amount. */
+const REVISIONS_SKIPPED: number = 2 ** 32;
+/** A clock beyond the year 2112 counts as this many microseconds, which leaves 2^52 safe integers for revisions. */
+const REVISION_CLOCK_MAX: number = 2 ** 52;
+
+/**
+ * Returns the revision at which a new cluster continues. Clients may hold ETags and watch positions that the old cluster
+ * issued after its state was copied. The clock, in microseconds, also passes the revisions of an earlier restore of the
+ * same backup, because no cluster makes a million changes a second for long.
+ */
+function continuedRevision(stored: number): number {
+  return Math.max(stored + REVISIONS_SKIPPED, Math.min(Date.now() * 1_000, REVISION_CLOCK_MAX));
+}
+
+/** The identity of the only node of a new, already formed cluster. */
+export function soleIdentity(clusterId: string, self: Member): Identity {
+  const { id, incarnation } = self;
+  return { format: 1, clusterId, id, incarnation, formed: true, members: [self] };
+}
+
+/**
+ * Returns a configuration in which `self` is the only voter. Every other node of the old configuration is marked as
+ * removed, so that it can never rejoin (rule R9 in raft/DESIGN.md).
+ */
+export function soleConfiguration(old: Configuration, self: Member): Configuration {
+  const gone = [...old.members, ...old.removed]
+    .filter(({ id }) => id !== self.id)
+    .map(({ id, incarnation }): RemovedMember => ({ id, incarnation }))
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
+  const configuration: Configuration = {
+    ...old,
+    voters: [self.id],
+    outgoing: [],
+    learners: [],
+    members: [self],
+    removed: gone,
+  };
+  assert(
+    configurationProblem(configuration) === undefined,
+    "recovery: a sole voter is a valid configuration",
+  );
+  return configuration;
+}
+
+/**
+ * Returns the position at which the new cluster's log starts: position `at` of the old log, with the new configuration.
+ * The position is at least 1, so that joining nodes get a snapshot. The log alone would not give them the revision.
+ */
+export function soleBase(
+  at: EntryId & { readonly chain: number },
+  configuration: Configuration,
+): SnapshotMeta {
+  const start = at.index === 0 ? { index: index(1), term: term(1) } : { index: at.index, term: at.term };
+  return { ...start, chain: at.chain, configuration, configurationIndex: start.index };
+}
+
+/**
+ * Durably creates the log and the snapshots for a state.db that was copied into `directory`. Does not write
+ * identity.json. The directory must contain no other data.
+ * @param termAtLeast - the highest term that this node has seen.
+ * @returns the totals of the state, read while verifying the new store.
+ * @throws {CorruptionError | StorageFailure} (rejects) like `openStore`.
+ */
+export async function createStoreFromState(
+  disk: Disk,
+  directory: string,
+  made: { readonly identity: Identity; readonly base: SnapshotMeta; readonly termAtLeast: Term },
+): Promise<Totals> {
+  const { identity, base, termAtLeast } = made;
+  const path = join(directory, STATE_FILE);
+  relabel(path, identity.clusterId, base);
+  const latest = termAtLeast > base.term ? termAtLeast : base.term;
+  const hardState: HardState = { term: latest, vote: undefined, commit: base.index };
+  await createLog(disk, directory, { owner: identity, base, hardState });
+  const totals = await verify(disk, directory, identity, base);
+  syncNow(path);
+  await disk.syncDirectory(directory);
+  return totals;
+}
+
+/**
+ * Verifies the new store by opening it, as a starting node would. Opening the store
+ * also takes the snapshot that covers the earlier entries.
+ */
+async function verify(
+  disk: Disk,
+  directory: string,
+  identity: Identity,
+  base: SnapshotMeta,
+): Promise<Totals> {
+  // Pass a dummy lock, because the caller already holds the real lock of the data directory.
+  const lock = { directory, release: () => undefined };
+  const store = await openStore({ directory, identity, disk, lock });
+  try {
+    const { recovered } = store;
+    assert(recovered.applied === base.index, "recovery: the state and the log are at the same entry");
+    assert(recovered.entries.length === 0, "recovery: the new log is empty");
+    assert(recovered.snapshot?.index === base.index, "recovery: the log starts after a snapshot");
+    return await store.totals();
+  } finally {
+    await store.close();
+  }
+}
+
+/** Rewrites the cluster id and log position stored in a state.db, and skips session ids and revisions. */
+function relabel(path: string, clusterId: string, position: SnapshotMeta): void {
+  withStateDatabase(path, (database) => {
+    const { totals } = readMeta(database);
+    const sessionsOpened = totals.sessionsOpened + SESSION_IDS_SKIPPED;
+    const revision = continuedRevision(totals.revision);
+    new MetaWriter(database).write({ clusterId, position, totals: { ...totals, sessionsOpened, revision } });
+  });
+}
+
+export function withStateDatabase<T>(path: string, work: (database: Database) => T): T {
+  // Open for writing, because a read-only connection in WAL mode would leave -wal and -shm files
+  // behind.
+  const database = openToWrite(path);
+  try {
+    return work(database);
+  } finally {
+    database.close();
+  }
+}

@@ -1,0 +1,164 @@
+/** Restores a backup into an empty data directory. DESIGN.md explains what a crash at each step leaves behind. */
+
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../base/index.ts";
+import type { Member, NodeId } from "../../raft/index.ts";
+import { type Disk, realDisk, replaceFile } from "../disk.ts";
+import { IdentityError, toStoreError } from "../errors.ts";
+import { LOG_FOLDER } from "../log/wal-format.ts";
+import { extractBackup, inspectBackup } from "../snapshots/backup-read.ts";
+import { resetStoredClock } from "../state/reset-clock.ts";
+import { countExpired, removeSettings } from "../state/sqlite-schema.ts";
+import type { BackupManifest, Restored } from "../types.ts";
+import { refuseHalfRecovered, SNAPSHOT_FOLDER, STATE_FILE } from "./directory.ts";
+import {
+  IDENTITY_FILE,
+  RESTORING_FILE,
+  randomIncarnation,
+  refuseData,
+  replaceIdentity,
+  requireClusterId,
+  syncParent,
+} from "./identity.ts";
+import { lockDirectory } from "./lock.ts";
+import {
+  createStoreFromState,
+  soleBase,
+  soleConfiguration,
+  soleIdentity,
+  withStateDatabase,
+} from "./new-cluster.ts";
+
+interface RestoreOptions {
+  readonly file: string;
+  /** The data directory to create. It must be empty, missing, or left over from an interrupted restore. */
+  readonly directory: string;
+  /** The id of the new cluster, which must differ from the old one. */
+  readonly clusterId: string;
+  readonly id: NodeId;
+  /** The host:port at which peers reach the node. */
+  readonly peer: string;
+  /** The URL that clients are sent to, without a trailing slash. */
+  readonly api: string;
+  /** Omits the cluster settings whose names start with this prefix. */
+  readonly withoutSettings?: string | undefined;
+  /** Sets the cluster time back to this machine's clock, if it is ahead. */
+  readonly resetClock?: boolean;
+}
+
+/** The files that a restore creates in a data directory, including those that a crash may leave behind. */
+const RESTORED_PARTS: readonly string[] = [
+  LOG_FOLDER,
+  SNAPSHOT_FOLDER,
+  ...["", "-wal", "-shm", "-journal", ".new", ".new-journal"].map((suffix) => STATE_FILE + suffix),
+];
+
+/**
+ * Restores a backup as a one-node cluster. The nodes of the old cluster are marked as removed, so that they can never
+ * join or vote. New nodes join in the usual way. If the restore fails, its files are removed, either immediately or by
+ * the next restore.
+ *
+ * @throws {BackupError} (rejects) if the backup is invalid; see `readBackup`.
+ * @throws {IdentityError} (rejects) if the directory is in use, not writable or not empty, or `clusterId` is the old id.
+ * @throws {StorageFailure} (rejects) if the disk failed.
+ */
+export async function restoreBackup(options: RestoreOptions, disk: Disk = realDisk): Promise<Restored> {
+  const { directory, clusterId, file } = options;
+  requireClusterId(clusterId);
+  const backup = await inspectBackup(file);
+  refuseOldCluster(clusterId, backup);
+  const lock = lockDirectory(directory);
+  try {
+    refuseHalfRecovered(directory);
+    await clear(disk, directory);
+    return await restoreInto(disk, options);
+  } catch (error) {
+    cleanUp(directory);
+    throw toStoreError(`restore ${file} to ${directory}`, error);
+  } finally {
+    lock.release();
+  }
+}
+
+/** Tries to remove the files of a failed restore. If that fails, the next restore removes them. */
+function cleanUp(directory: string): void {
+  if (!existsSync(join(directory, RESTORING_FILE)) || existsSync(join(directory, IDENTITY_FILE))) return;
+  try {
+    removeParts(directory);
+    rmSync(join(directory, RESTORING_FILE));
+  } catch {
+    // Ignore this error, so that the original failure is the one reported.
+  }
+}
+
+/** Refuses to reuse the backup's cluster id, because nodes could confuse two clusters with the same id. */
+function refuseOldCluster(clusterId: string, backup: BackupManifest): void {
+  if (clusterId !== backup.clusterId) return;
+  throw new IdentityError(
+    "otherCluster",
+    `the backup was taken from cluster "${clusterId}", whose nodes may still be running; restore it with a different cluster ID.`,
+  );
+}
+
+/** Removes what an interrupted restore has left, and refuses a directory that holds anything else. */
+async function clear(disk: Disk, directory: string): Promise<void> {
+  const wasInterrupted = existsSync(join(directory, RESTORING_FILE));
+  await refuseData(disk, directory, wasInterrupted ? [RESTORING_FILE, ...RESTORED_PARTS] : []);
+  removeParts(directory);
+  await disk.syncDirectory(directory);
+  await syncParent(disk, directory);
+}
+
+function removeParts(directory: string): void {
+  for (const name of RESTORED_PARTS) rmSync(join(directory, name), { recursive: true, force: true });
+}
+
+async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restored> {
+  const { file, directory, clusterId, id, peer, api, withoutSettings, resetClock } = options;
+  const path = join(directory, STATE_FILE);
+  await writeRestoreMarker(disk, options);
+  const backup = await extractBackup(file, path, disk);
+  // Check the cluster id again, because the backup file may have been replaced since it was first inspected.
+  refuseOldCluster(clusterId, backup);
+  const settings = withStateDatabase(path, (database) => removeSettings(database, withoutSettings));
+  const clockReset = resetClock
+    ? withStateDatabase(path, (database) => resetStoredClock(database, Date.now()))
+    : undefined;
+  const self: Member = { id, incarnation: randomIncarnation(), peer, api };
+  const identity = soleIdentity(clusterId, self);
+  const base = soleBase(backup.meta, soleConfiguration(backup.meta.configuration, self));
+  const { digest, counters, revision, time } = await createStoreFromState(disk, directory, {
+    identity,
+    base,
+    termAtLeast: base.term,
+  });
+  const isWhole = withoutSettings === undefined && clockReset === undefined;
+  assert(!isWhole || digest === backup.digest, "restore: the state has the digest of the backup");
+  await replaceIdentity(disk, directory, identity);
+  await disk.remove(join(directory, RESTORING_FILE));
+  await disk.syncDirectory(directory);
+  // Count the counters that have already expired. The new cluster removes them as soon as it starts serving.
+  const ended = withStateDatabase(path, (database) => countExpired(database, Math.max(time, Date.now())));
+  return {
+    identity,
+    backup,
+    base,
+    digest,
+    counters,
+    newRevision: revision,
+    time,
+    clockReset,
+    ended,
+    settings,
+  };
+}
+
+async function writeRestoreMarker(
+  disk: Disk,
+  { directory, file, clusterId, id }: RestoreOptions,
+): Promise<void> {
+  const path = join(directory, RESTORING_FILE);
+  const text = `${JSON.stringify({ format: 1, file, clusterId, id }, null, 2)}\n`;
+  await replaceFile(disk, path, Buffer.from(text));
+}
