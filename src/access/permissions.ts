@@ -1,6 +1,6 @@
 /** Defines the permissions, and which of them each command and query needs. */
 
-import { INCREMENT_MAX, compileGlob } from "../base/index.ts";
+import { compileGlob, INCREMENT_MAX } from "../base/index.ts";
 import { type Change, definitionOf, type ListedOperation, type Operation } from "../counter/index.ts";
 import type { NodeService } from "../service/index.ts";
 

@@ -45,7 +45,7 @@ export { idSetName } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
 export { changesOf, definitionOf, type Operation } from "./operations/all.ts";
-export { type Batch } from "./operations/batch.ts";
+export type { Batch } from "./operations/batch.ts";
 export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";
 export type { SetExpiry } from "./operations/expire.ts";

@@ -1,9 +1,9 @@
 /** Loads, expires and stores the client sessions of a log entry. */
 
 import { digestAdd, digestRemove } from "../base/index.ts";
-import { sessionRowHash } from "./working-set/session-rows.ts";
 import type { OpenSessionRow, Transaction } from "./transaction.ts";
 import type { SessionRow } from "./types.ts";
+import { sessionRowHash } from "./working-set/session-rows.ts";
 
 export function liveSession(transaction: Transaction, id: number): OpenSessionRow | undefined {
   const open = transaction.sessions.get(id);

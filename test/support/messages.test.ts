@@ -7,7 +7,9 @@ import { SNAPSHOT, toBeMessage } from "./messages.ts";
 describe("toBeMessage", () => {
   it("matches strings, errors and fields, with the values that the test supplies", () => {
     expect("limit: 1001 is above 1000").toBeMessage("above", "limit", 1001);
-    expect({ detail: "top: 5000 is above 1000" }).toMatchObject({ detail: expect.toBeMessage("above", "top", 5000) });
+    expect({ detail: "top: 5000 is above 1000" }).toMatchObject({
+      detail: expect.toBeMessage("above", "top", 5000),
+    });
     expect(() => {
       throw new Error("top: 2000 is above 1000");
     }).toThrow(expect.toBeMessage("above", "top", /\d+/));

@@ -66,7 +66,10 @@ function record(file: string, name: string, template: string): void {
     }
   }
   try {
-    const snapshot = { ...readSnapshot(file), [name]: template.includes("\n") ? template.split("\n") : template };
+    const snapshot = {
+      ...readSnapshot(file),
+      [name]: template.includes("\n") ? template.split("\n") : template,
+    };
     const sorted = Object.entries(snapshot).sort(([a], [b]) => (a < b ? -1 : 1));
     writeFileSync(`${file}.new`, `${JSON.stringify(Object.fromEntries(sorted), undefined, 2)}\n`);
     renameSync(`${file}.new`, file);
@@ -87,7 +90,10 @@ export function toBeMessage(
   const text = received instanceof Error ? received.message : received;
   const actual = typeof text === "string" ? toTemplate(text, values) : undefined;
   if (actual === undefined) {
-    return { pass: false, message: () => `expected a message with ${values.join(", ")}, got ${String(text)}` };
+    return {
+      pass: false,
+      message: () => `expected a message with ${values.join(", ")}, got ${String(text)}`,
+    };
   }
   const file = join(dirname(this.testPath ?? ""), SNAPSHOT);
   // Only the first use of a name is recorded, so that two different messages cannot share a name.
@@ -96,7 +102,8 @@ export function toBeMessage(
     record(file, name, actual);
   }
   const stored = readSnapshot(file)[name];
-  if (stored === undefined) throw new Error(`${file} has no message "${name}"; run vitest with -u to record it`);
+  if (stored === undefined)
+    throw new Error(`${file} has no message "${name}"; run vitest with -u to record it`);
   const expected = [stored].flat().join("\n");
   return { pass: actual === expected, message: () => `expected the message "${name}"`, actual, expected };
 }

@@ -13,6 +13,8 @@ const FROZEN = [
   /^src\/counter\//,
   // Redis clients match these texts.
   /^src\/resp\/(?:redis-errors|scripting\/driver)\.ts$/,
+  // `doctor` parses this text of released nodes.
+  /^src\/doctor\/lag\.ts$/,
 ];
 
 const TITLED = /^(?:it|test|describe)\b/;

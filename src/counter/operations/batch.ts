@@ -5,7 +5,7 @@
  *     [6, [change ...], order]   `order` has one byte for each index, or two (little-endian) for over 256 changes
  */
 
-import { BATCH_MAX, assert, defined, FIRST_VERSION } from "../../base/index.ts";
+import { assert, BATCH_MAX, defined, FIRST_VERSION } from "../../base/index.ts";
 import { NEVER } from "../expiry.ts";
 import { candidateKeys } from "../period-choice.ts";
 import { type CommandRefusal, type CounterTransaction, done, refused } from "../transaction.ts";
