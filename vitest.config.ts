@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { TestProjectInlineConfiguration, ViteUserConfig } from "vitest/config";
 import { IS_QUICK } from "./test/support/cases.ts";
 import { LongFirst } from "./test/support/long-first.ts";
-import { INSTALLED, LONG, NOT_QUICK, QUICK, TEST_FILES } from "./test/support/projects.ts";
+import { INSTALLED, LONG, NOT_QUICK, QUICK, SLOW, TEST_FILES } from "./test/support/projects.ts";
 import { SkipReporter } from "./test/support/skip-reporter.ts";
 
 const all = process.env["RAFTALLY_TEST_ALL"] === "1";
@@ -20,7 +20,7 @@ process.env["RAFTALLY_LISTEN_REDIS"] ??= "off";
 // A new cluster normally waits for an older one that has lost its disks. Tests that need this wait set it.
 process.env["RAFTALLY_FOUNDING_WAIT"] ??= "0s";
 
-const quick = globSync([...QUICK], { cwd: import.meta.dirname, exclude: [...NOT_QUICK, ...LONG] });
+const quick = globSync([...QUICK], { cwd: import.meta.dirname, exclude: [...NOT_QUICK, ...SLOW, ...LONG] });
 
 function project(
   name: string,
@@ -53,7 +53,8 @@ const config: ViteUserConfig = {
   test: {
     projects: [
       project("quick", quick),
-      project("standard", [TEST_FILES], [...quick, ...LONG, INSTALLED]),
+      project("standard", [TEST_FILES], [...quick, ...SLOW, ...LONG, INSTALLED]),
+      project("slow", SLOW, LONG),
       project("long", LONG),
     ],
     sequence: { sequencer: LongFirst },

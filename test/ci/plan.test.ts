@@ -1,6 +1,6 @@
 import { globSync } from "node:fs";
 import { expect, it } from "vitest";
-import { INSTALLED, LONG, NOT_QUICK, QUICK, TEST_FILES } from "../support/projects.ts";
+import { INSTALLED, LONG, NOT_QUICK, QUICK, SLOW, TEST_FILES } from "../support/projects.ts";
 import { ALWAYS_FILES, allCommands, balance, jobsOfPart, PARTS } from "./plan.ts";
 
 it("runs every job in the course of one rotation, except the commands reserved for a full run", () => {
@@ -24,7 +24,7 @@ it("balances the parts by duration, whatever the order of the jobs", () => {
 });
 
 it("has no file pattern that a rename has left without a match", () => {
-  const patterns = [...ALWAYS_FILES, ...QUICK, ...NOT_QUICK, ...LONG].flatMap((pattern) => {
+  const patterns = [...ALWAYS_FILES, ...QUICK, ...NOT_QUICK, ...SLOW, ...LONG].flatMap((pattern) => {
     const [before = "", alternatives = "", after = ""] = pattern.split(/[{}]/);
     return alternatives.split(",").map((alternative) => before + alternative + after);
   });

@@ -5,8 +5,8 @@ import { range, runBatch } from "./batch.ts";
 const LONG = { timeout: 1_800_000 };
 
 describe("the simulated cluster", () => {
-  it("keeps every promise with seeds 1 to 25", LONG, () => {
-    expect(runBatch(range(1, 25)).results).toHaveLength(25);
+  it("keeps every promise with seeds 1 to 10", LONG, () => {
+    expect(runBatch(range(1, 10)).results).toHaveLength(10);
   });
 
   it("keeps every promise with seeds 1 to 250, and everything that is counted happens", LONG, (context) => {

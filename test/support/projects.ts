@@ -1,5 +1,5 @@
 /**
- * Assigns the test files to the vitest projects `quick`, `long` and `standard`. A file that matches neither list below
+ * Assigns the test files to the vitest projects `quick`, `slow`, `long` and `standard`. A file that matches no list below
  * belongs to `standard`, so every file is in exactly one project.
  */
 
@@ -29,7 +29,22 @@ export const NOT_QUICK: readonly string[] = [
   "test/transport/{detours,encryption,open,snapshots}.test.ts",
 ];
 
-/** Files that `npm test` leaves out. To leave out a single test, call `requires(context, "patience")` in it. */
+/** Files that every run of CI has, and that `npm test` leaves out. A file that also matches {@link LONG} is long. */
+export const SLOW: readonly string[] = [
+  // Clusters and processes that run in real time.
+  "test/{e2e/*,docs/code-blocks}.test.ts",
+  "test/api/*cluster.test.ts",
+  "test/node/*.integration.test.ts",
+  "test/cli/{far-expiries,launcher,program}.test.ts",
+  "test/{client/browser,import/import-redis}.test.ts",
+  // Comparisons with the releases.
+  "test/{counter/releases,store/differential,store/upgrade}.test.ts",
+  // Whole runs of the simulator and the fuzzer.
+  "test/sim/{corpus,faults,filling-disks}.test.ts",
+  "test/fuzz/{extreme-values,fuzz}.test.ts",
+];
+
+/** Files that CI runs in rotation. To mark a single test as long, call `requires(context, "patience")` in it. */
 export const LONG: readonly string[] = [
   // Tests of the test tools and of the benchmark.
   "test/bench/{command,load,real,rows,rows-slow,rows-writers,scale-*}.test.ts",
