@@ -301,7 +301,9 @@ describe("a watch", () => {
     expect(one.status).toBe(200);
     await expectRefusal(await get(bench, "/v1/watch"), "OVERLOADED", /1 watchers/);
     await one.body?.cancel();
-    expect((await get(bench, "/v1/watch")).status).toBe(200);
+    const next = await get(bench, "/v1/watch");
+    expect(next.status).toBe(200);
+    await next.body?.cancel();
     bench.service.refuseReads = { kind: "failed", code: "READ_TIMEOUT", detail: "no", retryAfterMs: 1 };
     const refused = makeBench();
     refused.service.refuseReads = { kind: "failed", code: "READ_TIMEOUT", detail: "no", retryAfterMs: 1 };

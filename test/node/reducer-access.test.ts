@@ -89,10 +89,7 @@ describe("a read with an access version", () => {
 });
 
 describe("a restarted node that is cut off", () => {
-  it.each([
-    ["refuses stale reads if its log has an unapplied revocation", REVOKE, "failed"],
-    ["serves stale reads if its log has only increments", add("a"), "answer"],
-  ])("%s", (_, logged, kind) => {
+  function readStale(logged: Command): string | undefined {
     const cluster = new Cluster(3);
     const log = [entry({ ...cluster.at(2).position, kind: "noop" }, 1, payload([command(logged)]))];
     const restarted = cluster.another(2, 9, log);
@@ -100,7 +97,15 @@ describe("a restarted node that is cut off", () => {
     cluster.cut.add(restarted.id);
     const id = cluster.read(restarted, GET, "stale");
     cluster.settle();
-    expect(restarted.answer(id)).toMatchObject({ kind });
+    return restarted.answer(id)?.kind;
+  }
+
+  it("refuses stale reads if its log has an unapplied revocation", () => {
+    expect(readStale(REVOKE)).toBe("failed");
+  });
+
+  it("serves stale reads if its log has only increments", () => {
+    expect(readStale(add("a"))).toBe("answer");
   });
 });
 

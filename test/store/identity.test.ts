@@ -102,10 +102,10 @@ describe("the identity of a data directory", () => {
     await initIdentity(options());
     const cluster = await refusal(loadIdentity(data, { clusterId: "c2" }));
     expect(cluster.code).toBe("otherCluster");
-    expect(cluster.message).toBeMessage("identity of another cluster", "c1", "c2");
+    expect(cluster.message).toBeMessage("identity of another cluster", /^\S+/, "c1", "c2");
     const node = await refusal(loadIdentity(data, { id: nodeId("n2") }));
     expect(node.code).toBe("otherNode");
-    expect(node.message).toBeMessage("identity of another node", "n1", "n2");
+    expect(node.message).toBeMessage("identity of another node", /^\S+/, "n1", "n2");
   });
 
   it("is refused when a newer version wrote it or it cannot be read", async () => {

@@ -209,7 +209,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     expect(asInitial.code).toBe("joining");
     expect(asInitial.message).toBeMessage("still joining");
     const renamed = await refusal(joinDirectory({ directory: data, id: nodeId("n5") }));
-    expect(renamed.message).toBeMessage("identity of another node", /(?<=")n4/, "n5");
+    expect(renamed.message).toBeMessage("identity of another node", /^\S+/, "n4", "n5");
     const initial = join(directory.path, "n1");
     const unformed = { directory: initial, clusterId: "c1", id: nodeId("n1"), members: MEMBERS };
     (await openDirectory(unformed)).close();
@@ -218,7 +218,7 @@ describe("a node that joins", { timeout: 180_000 }, () => {
     const formed = join(directory.path, "n2");
     await form(formed, "n2");
     const other = await refusal(joinDirectory({ directory: formed, id: nodeId("n2"), clusterId: "c9" }));
-    expect(other.message).toBeMessage("identity of another cluster", "c1", "c9");
+    expect(other.message).toBeMessage("identity of another cluster", /^\S+/, "c1", "c9");
     // A member need not join, and one that is started with --join all the same just starts.
     const found = await joinDirectory({ directory: formed, id: nodeId("n2") });
     expect(found.kind).toBe("member");
