@@ -4,6 +4,7 @@ import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { isAlive, LocalCluster, PEER_PORT_OFFSET, type Running } from "../../chaos/index.ts";
+import { NEWEST_FORMATS } from "../../src/base/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import type { ChildState, Restarted } from "../../src/local/child-node.ts";
 import { type Restartable, restartAll } from "../../src/local/rolling-restart.ts";
@@ -110,7 +111,7 @@ describe("a rolling restart", () => {
     const [, follower = ""] = await launcher.until(/(n\d) +follower/);
     const path = join(cluster.data, follower, "identity.json");
     // A new cluster writes the file once more, when it leaves its first version.
-    const last = /"format": *3\b/;
+    const last = new RegExp(`"format": *${NEWEST_FORMATS.identity}\\b`);
     const identity = await until(() => {
       const text = readFileSync(path, "utf8");
       return last.test(text) && text;
