@@ -300,6 +300,11 @@ function patient(shell: (command: string) => Promise<Printed>): (command: string
   let isStarted = false;
   return async (command) => {
     let ran = await shell(command);
+    // On a busy machine, the launcher has restarted the killed node by itself.
+    if (command.startsWith("raftally local start") && ran.all.includes("runs already")) {
+      await shell(command.replace("start", "kill"));
+      ran = await shell(command);
+    }
     const deadline = performance.now() + 30_000;
     const mayPass = (): boolean => (isStarted ? ran.exitCode !== 0 : ran.all.includes("without a leader"));
     while (mayPass() && performance.now() < deadline) ran = await shell(command);
