@@ -16,6 +16,7 @@ export const OUTCOMES: Table<RememberedOutcome, OutcomeChanges, OutcomeRows> = {
   keyColumns: 1,
   hexColumn: "outcome",
   isPaged: true,
+  isInsertOnly: true,
   count: ({ rememberedKeys }) => rememberedKeys,
   decode(columns) {
     const [, key, , , outcome] = columns;

@@ -29,6 +29,8 @@ export interface Table<
   readonly hexColumn?: string;
   /** Whether the whole table is read in pages, which is twice as fast. This needs `count`, and rows of at most 20 KiB. */
   readonly isPaged?: true;
+  /** Whether rows are never replaced. A flush that writes an existing key then fails. */
+  readonly isInsertOnly?: true;
   /** The number of rows, if the totals count them. */
   count?(totals: Totals): number;
   /** Returns undefined if a column has the wrong type. */

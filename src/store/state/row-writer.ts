@@ -33,7 +33,7 @@ function tableWriter(database: Database, table: Table): TableWriter {
   const columns = [...table.columns, "hash"];
   const row = `(${columns.map(() => "?").join(", ")})`;
   // An upsert (ON CONFLICT DO UPDATE) would look each row up twice.
-  const into = `INSERT OR REPLACE INTO ${table.name} (${columns.join(", ")})`;
+  const into = `INSERT ${table.isInsertOnly ? "" : "OR REPLACE "}INTO ${table.name} (${columns.join(", ")})`;
   const inserts = [ROWS_PER_INSERT, 1].map((rows) => ({
     rows,
     statement: lazily(`${into} VALUES ${Array(rows).fill(row).join(", ")}`),

@@ -1,0 +1,21 @@
+import { expect, it, onTestFinished } from "vitest";
+import { applyPayload, LIMITS } from "../../src/counter/index.ts";
+import { RowWriter } from "../../src/store/state/row-writer.ts";
+import { add, command, keyed } from "../counter/commands.ts";
+import { SteppedFlush } from "./stepped-flush.ts";
+
+it("refuses to replace a remembered outcome", () => {
+  const { database, table } = new SteppedFlush(Number.POSITIVE_INFINITY);
+  onTestFinished(() => void database.close());
+  applyPayload(
+    table,
+    { elapsed: 1, items: [{ kind: "command", command: command(add("k"), keyed("a")) }] },
+    LIMITS,
+  );
+  const flush = table.beginFlush();
+  const writer = new RowWriter(database);
+  writer.write(flush);
+  expect(() => writer.write(flush)).toThrow(
+    expect.objectContaining({ code: "SQLITE_CONSTRAINT_PRIMARYKEY" }),
+  );
+});
