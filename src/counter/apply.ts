@@ -5,6 +5,7 @@ import type { Command, DecodedPayload, InvalidItem, Item } from "./commands.ts";
 import { removeExpired } from "./expiry.ts";
 import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from "./idempotency.ts";
 import { perform } from "./operations/all.ts";
+import { loadPlainBatch } from "./operations/batch.ts";
 import { resetClock } from "./operations/reset-clock.ts";
 import { expiryField, overflow, unchanged } from "./results.ts";
 import { expireSessions, storeSessions } from "./sessions.ts";
@@ -44,7 +45,10 @@ function applyItem(transaction: Transaction, item: Item | InvalidItem): ItemOutc
 }
 
 function applyCommand(transaction: Transaction, { operation, idempotency, tenant }: Command): Outcome {
-  if (idempotency === undefined) return perform(transaction, operation, tenant);
+  if (idempotency === undefined) {
+    if (operation.kind === "batch") loadPlainBatch(transaction, operation);
+    return perform(transaction, operation, tenant);
+  }
   if (idempotency.kind === "key")
     return performKeyed(transaction, { key: storedKey(idempotency.key, tenant), tenant, operation });
   return performInSession(transaction, { token: idempotency, tenant, operation });

@@ -8,7 +8,7 @@ import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { checkOutRelease, RELEASES, THIRD_RELEASE } from "../support/released.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "./billing-commands.ts";
-import { anyItem, periodsAt, SMALL } from "./commands.ts";
+import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
@@ -73,6 +73,30 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
       ),
       { seed: SEED, numRuns: cases(5_000) },
     );
+  });
+
+  it("gives the same revisions when a batch finds counters that expired and are not removed yet", async (context) => {
+    const released = await load(context);
+    const keys = ["a", "b", "c"];
+    const expiring = keys.map((key) => item(add(key, 1n, { expiry: { afterMs: 5 } })));
+    const plain = batch(...keys.map((key) => add(key)));
+    const limits = { ...LIMITS, expiredRemoved: 1 };
+    for (const last of [
+      item(plain),
+      item(plain, keyed("k")),
+      item(batch(add("b", 1n, { max: 9n }), add("c"))),
+    ]) {
+      const entries = [
+        entryWith(expiring.filter(passesGate), 1, 1),
+        entryWith([last].filter(passesGate), 9, 10),
+      ];
+      const [ours, theirs] = [new MemoryTable(), new released.MemoryTable()];
+      for (const entry of entries.map((payload) => current.encodePayload(payload))) {
+        current.applyPayload(ours, current.decodePayload(entry), limits);
+        released.applyPayload(theirs, released.decodePayload(entry), limits);
+      }
+      expect(ours.totals()).toMatchObject(theirs.totals());
+    }
   });
 
   it("gives the same results and digests as this program for the same entries", async (context) => {

@@ -12,6 +12,7 @@ import { type CommandRefusal, type CounterTransaction, done, refused } from "../
 import type { Changed, Outcome } from "../types.ts";
 import * as wire from "../wire.ts";
 import { MalformedBytes } from "../wire.ts";
+import { isPlain } from "./add.ts";
 import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
@@ -128,6 +129,16 @@ function isCanonicalOrder(order: Uint16Array<ArrayBuffer>, changes: number): boo
     if (index === used) used++;
   }
   return used === changes && order.length > changes;
+}
+
+/**
+ * Runs before a batch without an idempotency token. If all its changes are plain adds, an expired counter is removed
+ * before the batch begins, and so gets one revision for the removal and another for the add. In any other batch the two
+ * share a revision. Released logs replay to the same state only with this difference.
+ */
+export function loadPlainBatch({ totals, writeSet }: CounterTransaction, { changes }: Batch): void {
+  if (totals.ends === 0 || !changes.every((change) => change.kind === "add" && isPlain(change))) return;
+  for (const { key } of changes) writeSet.at(key);
 }
 
 function tryChange(transaction: CounterTransaction, change: Change, base: number): Changed | CommandRefusal {
