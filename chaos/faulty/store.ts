@@ -49,7 +49,7 @@ export function faultyStore(store: NodeStore, fuse: Fuse): NodeStore {
     verifySnapshot: (meta) => store.verifySnapshot(meta),
     receiveSnapshot: async (manifest) => faultyIncoming(await store.receiveSnapshot(manifest), fuse),
     diskBytes: () => store.diskBytes(),
-    measureSpace: () => store.measureSpace(),
+    measureSpace: (needsSpace) => store.measureSpace(needsSpace),
     logWritten: () => store.logWritten(),
     close: () => store.close(),
   };

@@ -13,7 +13,7 @@ const SCARCE_POLL_MS = 200;
 interface WatchedParts {
   readonly store: Pick<NodeStore, "measureSpace">;
   readonly driver: Pick<NodeDriver, "feed" | "isClosed" | "reachable">;
-  readonly reducer: Pick<NodeReducer, "diskSpace" | "clusterVersion">;
+  readonly reducer: Pick<NodeReducer, "diskSpace" | "needsSpace" | "clusterVersion">;
   readonly transport: Pick<Transport, "send">;
 }
 
@@ -26,7 +26,7 @@ export function watchDiskSpace(parts: WatchedParts): void {
       if (version >= DISK_FULL_VERSION) transport.send(peer, { kind: "diskLevel", level });
   const poll = async (): Promise<void> => {
     if (driver.isClosed) return;
-    driver.feed({ kind: "diskSpace", space: await store.measureSpace() });
+    driver.feed({ kind: "diskSpace", space: await store.measureSpace(reducer.needsSpace) });
     if (!driver.isClosed) watchDiskSpace(parts);
   };
   setTimeout(() => void poll(), level === "ok" ? POLL_MS : SCARCE_POLL_MS).unref();

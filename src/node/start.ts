@@ -204,7 +204,7 @@ class Start {
       throw new RemovedFromCluster(removedMessage(this.#self));
     }
     const [totals, digests] = await Promise.all([store.totals(), store.digests()]);
-    reducer.step({ kind: "diskSpace", space: await store.measureSpace() }, performance.now());
+    reducer.step({ kind: "diskSpace", space: await store.measureSpace(false) }, performance.now());
     this.#transport ??= await this.#listen(this.#peersAtStart(reducer));
     return this.#drive(reducer, { store, transport: this.#transport, totals, digests });
   }

@@ -406,10 +406,10 @@ export interface NodeStore {
   /** Bytes of log segments, state and snapshots on disk. */
   diskBytes(): Promise<number>;
   /**
-   * Measures the disk. If it is nearly full, the store also gives back the space that it holds only for speed. Never
-   * rejects: the result is undefined if the measurement fails, and the next write detects a failing disk.
+   * Measures the disk. If it is nearly full, or with `needsSpace`, the store also gives back the space that it holds only
+   * for speed. Never rejects: the result is undefined if the measurement fails, and the next write detects a failing disk.
    */
-  measureSpace(): Promise<StoreSpace | undefined>;
+  measureSpace(needsSpace: boolean): Promise<StoreSpace | undefined>;
   logWritten(): LogWritten;
   close(): Promise<void>;
 }

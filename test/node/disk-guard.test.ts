@@ -139,6 +139,20 @@ describe("a leader below the reserve", () => {
     expect(cluster.at(1).table.totals().counters).toBe(left);
   });
 
+  it("frees space when it refuses a write just above the reserve", () => {
+    const cluster = start(["ok"]);
+    const leader = cluster.at(1);
+    const space = { freeBytes: 84 * MIB + 1, snapshotBytes: 20 * MIB };
+    measure(cluster, leader, space);
+    cluster.tick(2);
+    const state = () => [leader.reducer.diskSpace?.level, leader.reducer.needsSpace, leader.snapshotsAsked];
+    expect(state()).toEqual(["ok", false, 0]);
+    expect(write(cluster, add("a"))).toBe("DISK_FULL");
+    expect(state()).toEqual(["ok", true, 1]);
+    measure(cluster, leader, space);
+    expect(leader.reducer.needsSpace).toBe(false);
+  });
+
   it("takes a snapshot as soon as deletes have made the last one too large", () => {
     const cluster = start(["ok"]);
     const asked = (space: Partial<StoreSpace>): number => {

@@ -65,6 +65,8 @@ export class DiskGuard {
   #acceptedBytes = 0;
   /** The size of the entries that this follower had no room for; 0 once it stores entries again. */
   #droppedBytes = 0;
+  /** Whether a write has been refused since the last measurement because it would not fit on this disk. */
+  #hasRefused = false;
   /** The latest report of each connected peer. */
   readonly #peers: Map<NodeId, DiskLevel> = new Map();
   #tracedLevel: DiskLevel = "ok";
@@ -80,6 +82,7 @@ export class DiskGuard {
 
   measured(space: StoreSpace | undefined): void {
     this.#measured = space;
+    this.#hasRefused = false;
     this.#forget((index) => index <= (space?.storedIndex ?? this.#raft.applied));
   }
 
@@ -197,6 +200,7 @@ export class DiskGuard {
       const level = isWorse(own, majority) ? own : majority;
       const isFromOlder = origin !== undefined && hasOlderMembers;
       if (level === "full" || (level === "low" && this.#isRefusedWhenLow(bundle, isFromOlder))) {
+        this.#hasRefused ||= own === level;
         return diskFull(level, own === level ? "the leader" : "a majority of the voters");
       }
       admittedBytes += bundle.data.length;
@@ -270,9 +274,14 @@ export class DiskGuard {
     return allowed;
   }
 
+  /** Whether the node should free what space it can. A large write is refused while the level is still "ok". */
+  get needsSpace(): boolean {
+    return this.#hasRefused || this.#level() !== "ok";
+  }
+
   /** The growth of the log, in bytes, after which a snapshot is due in order to free space. */
   get snapshotAfterBytes(): number {
-    if (this.#measured === undefined || this.#level() === "ok") return Number.POSITIVE_INFINITY;
+    if (this.#measured === undefined || !this.needsSpace) return Number.POSITIVE_INFINITY;
     const { freeBytes, databaseBytes, snapshotBytes } = this.#measured;
     // Deleted counters take up space until the snapshot that contains them is replaced.
     return snapshotBytes > SNAPSHOT_EXCESS * databaseBytes ? 0 : freeBytes * LOG_SHARE_MAX;

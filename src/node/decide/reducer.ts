@@ -328,6 +328,10 @@ export class NodeReducer {
     return this.#disk.space;
   }
 
+  get needsSpace(): boolean {
+    return this.#disk.needsSpace;
+  }
+
   /** Whether this node, as leader, refuses writes that add data. */
   get lacksSpace(): boolean {
     return this.#disk.leaderLevel !== "ok";

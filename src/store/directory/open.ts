@@ -267,7 +267,7 @@ class OpenStore implements NodeStore {
     return wal.bytes + stateBytes + snapshotBytes;
   }
 
-  async measureSpace(): Promise<StoreSpace | undefined> {
+  async measureSpace(needsSpace: boolean): Promise<StoreSpace | undefined> {
     const { wal, state, snapshots } = this.#parts;
     try {
       // Measure the state first, so that the free space shows at least the entries up to `storedIndex`.
@@ -278,8 +278,9 @@ class OpenStore implements NodeStore {
       if (totalBytes === 0) return undefined;
       const snapshotBytes = snapshots.latest()?.manifest.bytes ?? 0;
       const temporaryBytes = Math.max(0, (await snapshots.bytes()) - snapshotBytes);
-      wal.preallocates = freeBytes >= TIGHT_BYTES;
-      if (freeBytes < TIGHT_BYTES && freeBytes > sizes.pendingCheckpointBytes) await state.emptyWal();
+      const isTight = freeBytes < TIGHT_BYTES;
+      wal.preallocates = !isTight;
+      if ((isTight || needsSpace) && freeBytes > sizes.pendingCheckpointBytes) await state.emptyWal();
       const reusableBytes = sizes.reusableBytes + temporaryBytes;
       return { ...sizes, reusableBytes, freeBytes, totalBytes, snapshotBytes };
     } catch {
