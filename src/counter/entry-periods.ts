@@ -19,3 +19,9 @@ export function entryPeriods(
   };
   return new Map([...new Set(names)].map((name) => [name, find(name)]));
 }
+
+/** @param name - as `periodsNeeded` returns it. */
+export function parsePeriodZone(name: string): string {
+  const per = name.startsWith(PREVIOUS_PREFIX) ? name.slice(PREVIOUS_PREFIX.length) : name;
+  return per.split(" ")[1] ?? "";
+}

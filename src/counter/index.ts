@@ -40,7 +40,7 @@ export {
 export { type Combined, Combiner, outcomeOf, type Ticket } from "./combiner.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
-export { entryPeriods } from "./entry-periods.ts";
+export { entryPeriods, parsePeriodZone } from "./entry-periods.ts";
 export { idSetName } from "./id-sets.ts";
 export { compareKeys } from "./key-order.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";

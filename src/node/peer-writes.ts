@@ -4,7 +4,7 @@
  */
 
 import { ACCESS_GUARD_VERSION, DISK_FULL_VERSION, ERRORS } from "../base/index.ts";
-import type { Bundle } from "../counter/index.ts";
+import { type Bundle, parsePeriodZone } from "../counter/index.ts";
 import { term } from "../raft/index.ts";
 import { type BundleResult, isTimeZone, type NodeRefusal } from "../service/index.ts";
 import type { Responder, Transport } from "../transport/index.ts";
@@ -70,7 +70,7 @@ export function decodeWrite(
  * newer time zone data. The leader could not name the period when it proposes the entry.
  */
 export function refuseUnknownZone({ periods = [] }: Bundle): NodeRefusal | undefined {
-  const zone = periods.map((per) => per.split(" ")[1] ?? "").find((name) => !isTimeZone(name));
+  const zone = periods.map(parsePeriodZone).find((name) => !isTimeZone(name));
   if (zone === undefined) return undefined;
   const detail = `the leader does not know the time zone ${JSON.stringify(zone)}; upgrade its Node.js. Nothing was applied.`;
   return { kind: "failed", code: "UPGRADE_PENDING", detail, retryAfterMs: 1_000 };

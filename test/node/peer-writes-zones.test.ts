@@ -1,0 +1,18 @@
+import { expect, it } from "vitest";
+import { Combiner, encodeBundle, type Operation } from "../../src/counter/index.ts";
+import { refuseUnknownZone } from "../../src/node/peer-writes.ts";
+
+function refusalOf(operation: Operation): string | undefined {
+  const combiner = new Combiner();
+  combiner.add({ operation });
+  return refuseUnknownZone(encodeBundle(combiner.take()))?.code;
+}
+
+it.each<[string, (per: string) => Operation]>([
+  ["an add", (per) => ({ kind: "add", key: "a", by: 1n, per })],
+  ["a release", (per) => ({ kind: "resolveHold", key: "a", id: "cart", confirms: false, per })],
+  ["a resize", (per) => ({ kind: "resizeHold", key: "a", id: "cart", by: 2n, per })],
+])("refuses %s from a follower only if its time zone is unknown", (_, inPeriod) => {
+  const periods = ["day utc", "hour europe/berlin", "day mars/olympus"];
+  expect(periods.map((per) => refusalOf(inPeriod(per)))).toEqual([undefined, undefined, "UPGRADE_PENDING"]);
+});
