@@ -59,6 +59,8 @@ export class ScriptRig {
   term: Term = term(1);
   clusterVersion: number = NEWEST_VERSION;
   locked: ReadonlySet<string> | undefined;
+  /** How much longer the first round takes. */
+  engineStartMs = 0;
   /** Is called after a round has read its counters, and before it has results. */
   duringRound: () => void = () => undefined;
   losesOutcomes = false;
@@ -143,7 +145,9 @@ export class ScriptRig {
       this.#scripts[id]?.sent.seeds.push(seed);
       return `${this.#scripts[id]?.script(call, seed)}`;
     });
-    this.queue.after(slow < 0 ? 1 : SLOW_MS, () => callback(results));
+    this.queue.after((this.rounds.length === 1 ? this.engineStartMs : 0) + (slow < 0 ? 1 : SLOW_MS), () =>
+      callback(results),
+    );
   }
 
   #write(write: ScriptWrite, callback: (result: BundleResult) => void): void {

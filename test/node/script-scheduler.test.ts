@@ -363,7 +363,15 @@ describe("callers", () => {
     expect(run(incr("0"), { keys: ["0"], caller: "other" }).result).toBe("2");
   });
 
+  it("are not refused while the engine starts", () => {
+    rig.engineStartMs = 4_000;
+    const first = rig.send(incr("a"), { keys: ["a"] });
+    rig.pass(10);
+    expect([run(incr("a"), { keys: ["a"] }).result, first.result]).toEqual(["2", "1"]);
+  });
+
   it("are refused after waiting for 3 s", () => {
+    run(() => 0);
     const sent = times(20, () => rig.send(() => 0, { isSlow: true }));
     rig.pass();
     expect(sent.map(({ result }) => result)).toEqual(times(20, (at) => (at < 12 ? "0" : "OVERLOADED")));

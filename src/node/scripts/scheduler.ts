@@ -96,6 +96,8 @@ export class ScriptScheduler {
   #lockedRounds = 0;
   readonly #delay = new BatchingDelay();
   #isRecheckDue = false;
+  /** When the first round ended. That round starts the engine, which is not a sign of overload however long it takes. */
+  #startedMs: number | undefined;
 
   constructor(host: ScriptHost) {
     this.#host = host;
@@ -163,7 +165,7 @@ export class ScriptScheduler {
     const [term, nowMs] = [this.#host.leadingTerm(), this.#host.nowMs()];
     for (const job of this.#waiting.list()) {
       if (isWrite(job) && job.term !== term) this.#refuse(job, noLeader(0));
-      else if (nowMs - job.arrivedMs >= WAIT_MS)
+      else if (nowMs - Math.max(job.arrivedMs, this.#startedMs ?? nowMs) >= WAIT_MS)
         this.#refuse(job, overloaded(isWrite(job) ? "writes" : "reads"));
     }
     return this.#waiting.list();
@@ -216,6 +218,7 @@ export class ScriptScheduler {
     });
     const beganMs = this.#host.nowMs();
     this.#host.run({ time, groups: inputs }, (results) => {
+      this.#startedMs ??= this.#host.nowMs();
       if (results === undefined) return this.#refuseRound(groups, noLeader(0));
       this.#passTurns(groups, results, this.#host.nowMs() - beganMs >= SLOW_ROUND_MS);
       for (const [at, group] of groups.entries()) {
