@@ -166,6 +166,8 @@ it("says that a file cannot hold backups", async () => {
   const program = join(import.meta.dirname, "../../bin/raftally.js");
   const { status, stderr } = spawnSync(process.execPath, [program, "backup", file, "--every", "6h"], {
     encoding: "utf8",
+    // The program would warn about the variables of the test run.
+    env: {},
   });
   expect([status, stderr]).toEqual([1, expect.toBeMessage("backup: folder is a file", file)]);
   expect(stderr).not.toContain("    at ");
