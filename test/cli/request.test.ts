@@ -284,7 +284,8 @@ describe("raftally status", () => {
     expect(lines.slice(1)).toEqual([
       ["n1", "follower", n1.url],
       ["n3", "follower", busy.url],
-      ["?", "down: no answer in 5.0 s", stopped.url],
+      // The time until n1 has named this node counts toward the timeout.
+      ["?", expect.stringMatching(/^down: no answer in (?:4\.\d|5\.0) s$/), stopped.url],
     ]);
   });
 

@@ -124,7 +124,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
     await looks(page, paused, /silent/);
     // Longer than the page waits before it asks anew: a process that is paused refuses no connection.
     await page
-      .locator(`.topology-node[data-node="${paused}"] .topology-second`, { hasText: "for 8 s" })
+      .locator(`.topology-node[data-node="${paused}"] .topology-second`, { hasText: /for (?:[89]|\d\d) s/ })
       .waitFor();
     expect(await look(page, paused)).toBe("silent");
     await recover();

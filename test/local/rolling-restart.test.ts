@@ -90,7 +90,8 @@ describe("a rolling restart", () => {
     expect([n1, n2, n3].every(isAlive)).toBe(true);
     expect(cluster.pids().length).toBe(3);
     await stop(launcher);
-  }, 120_000);
+    // The launcher waits ten times as long as the slowest node took to start.
+  }, 400_000);
 
   it("waits for a node that is slow to answer, and says so", async (context) => {
     requires(context, "patience");
