@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ClientOptions, RaftallyClient } from "../src/client/index.ts";
-import { freePortRange, PEER_PORT_OFFSET } from "./ports.ts";
+import { freePortRange, PEER_PORT_OFFSET, REDIS_PORT_OFFSET } from "./ports.ts";
 import { isAlive, type Running, type StartOptions, startProgram } from "./program.ts";
 import type { Node, Target } from "./target.ts";
 
@@ -50,6 +50,7 @@ export class LocalCluster implements Target {
       id: `n${at + 1}`,
       url: `http://127.0.0.1:${port + at}`,
       peer: `127.0.0.1:${port + PEER_PORT_OFFSET + at}`,
+      redisPort: port + REDIS_PORT_OFFSET + at,
     }));
   }
 
