@@ -59,7 +59,7 @@ export const REDIS_ERRORS = {
   callIdempotent: "ERR IDMP is not allowed from script",
 } as const;
 
-/** These follow "ERR Protocol error: ". */
+/** The texts that follow "ERR Protocol error: ". */
 export const PROTOCOL_ERRORS = {
   longInline: "too big inline request",
   longArrayHeader: "too big mbulk count string",

@@ -350,7 +350,7 @@ export class OutboundLink {
     if (this.#reportedErrors.has(text)) return;
     this.#reportedErrors.add(text);
     if (outcome.kind === "failed") {
-      this.#notice("dialFailed", `No link to ${this.peer}: ${outcome.detail}.`, address);
+      this.#notice("dialFailed", `No link to ${this.peer}: ${outcome.detail.replace(/\.$/, "")}.`, address);
     } else if (outcome.proved) {
       this.#context.handlers.onRefused(this.peer, outcome.refusal, outcome.detail);
     } else {

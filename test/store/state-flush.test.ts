@@ -126,7 +126,7 @@ describe("what was applied", () => {
     expect(again.opened).toEqual(log.position);
   });
 
-  it("is in the file for whoever shares it, asks for a flush or closes, without any wait", async () => {
+  it("is in the file for a caller that shares it, asks for a flush or closes, without any wait", async () => {
     const state = await open();
     const log = new LogMaker(24);
     for (let round = 0; round < 5; round++) {
@@ -219,7 +219,7 @@ describe("a list", () => {
 });
 
 describe("a flush that fails when nobody waits for it", () => {
-  it("stops the state for good, and says so", { timeout: 20_000 }, async () => {
+  it("stops the state permanently, and reports it", { timeout: 20_000 }, async () => {
     const { state, failed } = await openToFail();
     const log = new LogMaker(26);
     await state.apply(log.many(3), false);

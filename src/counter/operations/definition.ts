@@ -1,4 +1,4 @@
-/** What each kind of operation declares about itself. changes.ts, list.ts and all.ts collect the definitions. */
+/** The definition of a kind of operation. changes.ts, list.ts and all.ts collect the definitions. */
 
 import {
   type CommandRefusal,

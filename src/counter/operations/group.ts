@@ -1,4 +1,4 @@
-/** What batches and lists, the two groups of operations, have in common. */
+/** Code shared by batches and lists, the two groups of operations. */
 
 import type { Wire } from "../wire.ts";
 import type { WireWriter } from "../wire-writer.ts";

@@ -1,4 +1,4 @@
-/** What the changes to a hold have in common. add.ts creates a hold, and ../expiry.ts undoes it. */
+/** Code shared by the changes to a hold. add.ts creates a hold, and ../expiry.ts undoes it. */
 
 import { defined } from "../../base/index.ts";
 import type { OpenCounter } from "../open-counters.ts";
