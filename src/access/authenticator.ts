@@ -370,6 +370,9 @@ interface Holder {
  */
 export const INCREMENT_TENANT = "increment-only";
 
+/** The same for clients that may only check limits. These can open sessions, and must not reach those of applications. */
+const LIMIT_TENANT = "limit-only";
+
 /** Builds a caller who has the permissions of the token plus the permissions of anonymous clients. */
 function makeCaller(
   { name, may = {}, expiresMs = Number.POSITIVE_INFINITY, tenant, rateLimit }: Holder,
@@ -377,14 +380,14 @@ function makeCaller(
   accessVersion: number,
 ): Caller {
   const permissions = anyone === undefined ? EVERYTHING : mergePermissions(may, anyone);
-  const { increment = [] } = name === undefined ? permissions : may;
-  const onlyIncrements = increment.length > 0 && unmet(permissions, [COUNT_ANY_KEY]) !== undefined;
+  const { increment = [], limit = [] } = name === undefined ? permissions : may;
+  const restricted = increment.length > 0 ? INCREMENT_TENANT : limit.length > 0 ? LIMIT_TENANT : undefined;
   return {
     permissions,
     token: name,
     isOperator: (may.operate ?? []).length > 0,
     expiresMs,
-    tenant: tenant ?? (onlyIncrements ? INCREMENT_TENANT : undefined),
+    tenant: tenant ?? (unmet(permissions, [COUNT_ANY_KEY]) === undefined ? undefined : restricted),
     rateLimit,
     accessVersion,
   };

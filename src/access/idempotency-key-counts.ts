@@ -1,7 +1,7 @@
 /** Counts the new idempotency keys of each token, so that an operator can find the client that fills their table. */
 
 import { sumCounts } from "../base/index.ts";
-import { type Command, LIMITS, type Outcome } from "../counter/index.ts";
+import { type Command, isRemembered, LIMITS, type Outcome } from "../counter/index.ts";
 import { MEMBER_NAME } from "./tokens.ts";
 
 const MINUTE_MS = 60_000;
@@ -20,8 +20,8 @@ export class IdempotencyKeyCounts {
   readonly #minutes: Map<number, Map<string, number>> = new Map();
 
   /** Counts the command if the state machine has remembered a new idempotency key for it. */
-  count(token: string | undefined, { idempotency }: Command, outcome: Outcome): void {
-    if (idempotency?.kind !== "key" || outcome.replayed) return;
+  count(token: string | undefined, { idempotency, operation }: Command, outcome: Outcome): void {
+    if (idempotency?.kind !== "key" || outcome.replayed || !isRemembered(outcome, operation)) return;
     if (outcome.kind === "refused" && outcome.code.startsWith("IDEMPOTENCY_")) return;
     // The member that forwards a Redis command over HTTP counts that command for its client's token.
     if (token === MEMBER_NAME) return;

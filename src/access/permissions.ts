@@ -7,11 +7,20 @@ import type { NodeService } from "../service/index.ts";
 /**
  * `read` allows reading values, sums, lists and changes. `increment` allows only small positive increments, and is meant
  * for untrusted clients. `count` allows all increments, decrements, holds and client sessions.
+ * `limit` allows only checks against policies, and `policies` allows changing policies and overrides, and resets.
  * `write` allows every change to counters. `operate` allows membership changes, leadership transfers and backups.
  */
-export type Permission = "read" | "increment" | "count" | "write" | "operate";
+export type Permission = "read" | "increment" | "limit" | "count" | "write" | "policies" | "operate";
 
-export const PERMISSIONS: readonly Permission[] = ["read", "increment", "count", "write", "operate"];
+export const PERMISSIONS: readonly Permission[] = [
+  "read",
+  "increment",
+  "limit",
+  "count",
+  "write",
+  "policies",
+  "operate",
+];
 
 /** The key prefixes that each permission is granted for; "" matches all keys. `operate` applies to the whole cluster. */
 export type Permissions = Readonly<Partial<Record<Permission, readonly string[]>>>;
@@ -22,7 +31,13 @@ export type Permissions = Readonly<Partial<Record<Permission, readonly string[]>
  */
 const INCREMENT_FIELDS: ReadonlySet<string> = new Set(["kind", "key", "by", "per", "strict"]);
 
-export const EVERYTHING: Permissions = { read: [""], count: [""], write: [""], operate: [""] };
+export const EVERYTHING: Permissions = {
+  read: [""],
+  count: [""],
+  write: [""],
+  policies: [""],
+  operate: [""],
+};
 
 export interface Need {
   readonly permission: Permission;
@@ -52,7 +67,7 @@ function has(permissions: Permissions, permission: Permission, start: string | u
   const prefixes = permissions[permission];
   if (prefixes !== undefined && (start === undefined ? prefixes.length > 0 : covers(prefixes, start)))
     return true;
-  if (permission === "increment") return has(permissions, "count", start);
+  if (permission === "increment" || permission === "limit") return has(permissions, "count", start);
   return permission === "count" && has(permissions, "write", start);
 }
 
@@ -73,8 +88,10 @@ export function mayReadStatus(caller: {
 const VERBS: Readonly<Record<Exclude<Permission, "operate">, string>> = {
   read: "read",
   increment: `add 1 to ${INCREMENT_MAX} per request, with no option except per and zone, to`,
+  limit: "check policies, without a negative cost or a timestamp, for",
   count: "count in",
   write: "change",
+  policies: "change the policies of",
 };
 
 /** The message for a refused request. It names the missing permission, or the keys that the caller may access. */
@@ -84,7 +101,8 @@ export function refusalText(
 ): string {
   // A caller who may not even increment is told about `count`, the usual permission for applications.
   const permission = need.permission === "increment" ? "count" : need.permission;
-  const related: readonly Permission[] = permission === "count" ? ["count", "increment"] : [permission];
+  const related: readonly Permission[] =
+    permission === "count" || permission === "limit" ? ["count", "increment", "limit"] : [permission];
   const allowed = related.flatMap((one) => {
     const prefixes = permissions[one] ?? [];
     return one === "operate" || prefixes.length === 0 ? [] : [`${VERBS[one]} ${keysText(prefixes)}`];
@@ -104,6 +122,8 @@ function keysText(prefixes: readonly string[]): string {
 }
 
 export const COUNT_ANY_KEY: Need = { permission: "count", start: undefined };
+/** The `count` permission includes `limit`, so this is the least that a client needs for a session. */
+const LIMIT_ANY_KEY: Need = { permission: "limit", start: undefined };
 const READ_ANY_KEY: Need = { permission: "read", start: undefined };
 
 /**
@@ -112,6 +132,7 @@ const READ_ANY_KEY: Need = { permission: "read", start: undefined };
  * counter.
  */
 export function needsOfOperation(operation: Operation): readonly Need[] {
+  if (operation.kind === "openSession") return [LIMIT_ANY_KEY];
   const needs = definitionOf(operation).needs(operation);
   return needs.some(isChange) ? needs : [...needs, COUNT_ANY_KEY];
 }

@@ -20,6 +20,7 @@ import type { WatchLimits } from "./streams/watch.ts";
 /** The OpenAPI tags, which are the chapters of the API reference. */
 export type Tag =
   | "Counting"
+  | "Limiting"
   | "Reading"
   | "Watching"
   | "Cluster"

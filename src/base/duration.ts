@@ -42,3 +42,21 @@ export function formatTimeSpan(ms: number): string {
   if (hours < 48) return minutes % 60 === 0 ? `${hours} h` : `${hours} h ${minutes % 60} min`;
   return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
+
+const EXACT_UNITS = [
+  ["d", 86_400_000],
+  ["h", 3_600_000],
+  ["m", 60_000],
+  ["s", 1_000],
+  ["ms", 1],
+] as const;
+
+/** Formats a positive duration so that {@link durationMs} reads it back: "1m", "400d", "1h30m". */
+export function formatExactDuration(ms: number): string {
+  let [text, left] = ["", ms];
+  for (const [unit, unitMs] of EXACT_UNITS) {
+    if (left >= unitMs) text += `${Math.floor(left / unitMs)}${unit}`;
+    left %= unitMs;
+  }
+  return text;
+}

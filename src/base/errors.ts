@@ -49,6 +49,9 @@ export type ErrorCode =
   | "EXPIRY_PASSED"
   | "EVENT_TOO_LATE"
   | "CLOCK_SKEW"
+  | "POLICY_NOT_FOUND"
+  | "POLICY_CONFLICT"
+  | "POLICY_CHANGED"
   | "SETTINGS_LIMIT"
   | "COUNTER_OVERFLOW"
   | "LIMIT_REACHED"
@@ -113,6 +116,9 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   EXPIRY_PASSED: decided(422, "The expiry is in the past."),
   EVENT_TOO_LATE: decided(422, "The counter of the event's period has expired."),
   CLOCK_SKEW: later(503, "This node's clock is too far from the cluster's time."),
+  POLICY_NOT_FOUND: refused(404, "There is no such policy."),
+  POLICY_CONFLICT: decided(409, "The policy cannot be changed in this way."),
+  POLICY_CHANGED: later(503, "The policy kept changing during the request."),
   SETTINGS_LIMIT: decided(409, "The setting is too long, or there are too many settings."),
   COUNTER_OVERFLOW: decided(409, "The counter would leave the signed 64-bit range."),
   LIMIT_REACHED: decided(409, "The counter would exceed its limit."),

@@ -5,7 +5,7 @@ export { addHistograms, Buckets, type Histogram } from "./buckets.ts";
 export { type CertificateProblem, certificateProblem, certificateReason } from "./certificates.ts";
 export { CLUSTER_TIME_OFF_MS, clusterTimeAheadMs } from "./cluster-time.ts";
 export { sumCounts } from "./counts.ts";
-export { durationMs, formatTimeSpan, isAmbiguousDuration } from "./duration.ts";
+export { durationMs, formatExactDuration, formatTimeSpan, isAmbiguousDuration } from "./duration.ts";
 export { ERRORS, type ErrorCode, type ErrorInfo, type ErrorOutcome } from "./errors.ts";
 export { FairQueue } from "./fair-queue.ts";
 export { compileGlob, GLOB_BYTES_MAX, type Glob } from "./glob.ts";
@@ -28,6 +28,7 @@ export {
   INT64_MAX,
   INT64_MIN,
   KEY_BYTES_MAX,
+  LIMITS_MAX,
   NODE_ID,
   PAGE_MAX,
   TIMER_MS_MAX,
@@ -61,6 +62,7 @@ export {
   FORWARDING_VERSION,
   type IdentityFormat,
   isKnownFormat,
+  LIMITER_VERSION,
   METERING_VERSION,
   NEWEST_FORMATS,
   NEWEST_VERSION,

@@ -15,6 +15,8 @@ export const NODE_ID: RegExp = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 export const TIMESTAMP_MS_MAX = 253_402_300_799_999;
 /** The maximum number of changes in a batch. */
 export const BATCH_MAX = 1_000;
+/** The maximum number of limits in one check. */
+export const LIMITS_MAX = 16;
 /** The most that one request may add with the `increment` permission, summed over all of its counters. */
 export const INCREMENT_MAX = 100;
 /** The maximum size of an HTTP request body. */

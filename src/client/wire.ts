@@ -743,15 +743,19 @@ export const NodeStatus: Readers<NodeStatus> = {
 export interface Permissions {
   readonly read?: readonly string[];
   readonly increment?: readonly string[];
+  readonly limit?: readonly string[];
   readonly count?: readonly string[];
   readonly write?: readonly string[];
+  readonly policies?: readonly string[];
   readonly operate?: readonly string[];
 }
 export const Permissions: Readers<Permissions> = {
   read: optional(list(string)),
   increment: optional(list(string)),
+  limit: optional(list(string)),
   count: optional(list(string)),
   write: optional(list(string)),
+  policies: optional(list(string)),
   operate: optional(list(string)),
 };
 

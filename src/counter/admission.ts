@@ -27,10 +27,11 @@ export function commandProblem(command: Command): string | undefined {
 }
 
 /**
- * Whether an operation is refused while disk space is low. Settings and sessions are not, because they are limited in
+ * Whether an operation is refused while disk space is low. Settings, policies and sessions are not, because they are limited in
  * number, and a client may need them in order to delete counters.
  */
 export function addsData(operation: Operation): boolean {
+  if (definitionOf(operation).addsRows?.(operation) === true) return true;
   return distinctChanges(operation).some((change) => changeDefinition(change).addsData);
 }
 

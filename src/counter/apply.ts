@@ -4,6 +4,7 @@ import { assert, INT64_MAX, INT64_MIN } from "../base/index.ts";
 import type { Command, DecodedPayload, InvalidItem, Item } from "./commands.ts";
 import { removeExpired } from "./expiry.ts";
 import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from "./idempotency.ts";
+import { removeExpiredStates } from "./limiter/states.ts";
 import { perform } from "./operations/all.ts";
 import { loadPlainBatch } from "./operations/batch.ts";
 import { resetClock } from "./operations/reset-clock.ts";
@@ -28,6 +29,7 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
   removeExpired(transaction, budget);
+  removeExpiredStates(transaction, budget);
   let outcomes = payload.items.map((item) => applyItem(transaction, item));
   transaction.writeSet.finish();
   if (payload.resetTo !== undefined) outcomes = resetClock(transaction, payload.resetTo, outcomes);

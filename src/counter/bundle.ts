@@ -8,7 +8,7 @@ import { addsData } from "./admission.ts";
 import type { BundleTag } from "./bundle-tags.ts";
 import { decodePayload, encodePayloadWith, payloadFormat, writeItem } from "./codec.ts";
 import type { Combined } from "./combiner.ts";
-import { distinctChanges } from "./operations/all.ts";
+import { definitionOf, distinctChanges } from "./operations/all.ts";
 import { hasPer } from "./period-choice.ts";
 import type { PayloadHead } from "./types.ts";
 import { WireWriter } from "./wire-writer.ts";
@@ -65,6 +65,9 @@ export function mayChange(bundle: Bundle, keys: ReadonlySet<string>): boolean {
   return decodePayload(joinBundles({ elapsed: 0 }, [bundle])).items.some((item) => {
     // A change to the current period decodes as invalid here, because its key is not known yet.
     if (item.kind !== "command") return item.kind === "invalid" || keys.has(item.key);
-    return distinctChanges(item.command.operation).some((change) => hasPer(change) || keys.has(change.key));
+    const { operation } = item.command;
+    const { keysRead, writesKeysRead } = definitionOf(operation);
+    if (writesKeysRead) return keysRead(operation).some((key) => keys.has(key));
+    return distinctChanges(operation).some((change) => hasPer(change) || keys.has(change.key));
   });
 }

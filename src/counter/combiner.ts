@@ -30,7 +30,7 @@ export interface Combined {
   readonly commands: number;
   /** An upper bound for the encoded size of the items. It also limits the work of applying them. */
   readonly bytes: number;
-  /** The periods that the leader must add to the log entry (see `periodsNeeded`); absent if there are none. */
+  /** The periods that the leader must add to the log entry (see `periodsNeeded`). Absent unless a command needs the cluster time. */
   readonly periods?: readonly string[];
   /** Set if a command resets the clock. The leader must then add `PayloadHead.resetTo` to the log entry. */
   readonly resetsClock?: true;
@@ -47,6 +47,7 @@ export class Combiner {
   #bytes = 0;
   #commands = 0;
   #resetsClock = false;
+  #checksLimits = false;
 
   /**
    * Adds a command. Every command enters the log through this method or {@link addAll}.
@@ -72,6 +73,7 @@ export class Combiner {
     if (idempotency === undefined && operation.kind === "add" && isPlain(operation))
       return this.#addToRun(operation.key, operation.by);
     if (operation.kind === "resetClock") this.#resetsClock = true;
+    if (operation.kind === "limit") this.#checksLimits = true;
     for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
       if (!hasPer(change)) this.#open.delete(change.key);
@@ -112,7 +114,8 @@ export class Combiner {
     this.#open.clear();
     this.#bytes = 0;
     this.#commands = 0;
-    if (this.#periods.size === 0) return combined;
+    if (this.#periods.size === 0 && !this.#checksLimits) return combined;
+    this.#checksLimits = false;
     const periods = [...this.#periods];
     this.#periods.clear();
     return { ...combined, periods };

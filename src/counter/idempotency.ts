@@ -4,11 +4,13 @@
  */
 
 import { digestAdd, digestRemove, type Hash52 } from "../base/index.ts";
-import type { IdempotencyToken } from "./commands.ts";
+import type { Command, IdempotencyToken } from "./commands.ts";
+import { isRefusal } from "./limiter/verdict.ts";
 import { fingerprintOf, type Operation, perform } from "./operations/all.ts";
 import { decodeOutcome, encodeOutcome, isBeforeReset, OutcomeMismatch } from "./outcome-codec.ts";
 import { sessionBytes, sessionResponse } from "./session-responses.ts";
 import { liveSession } from "./sessions.ts";
+import { storedKey } from "./tenants.ts";
 import { type OpenSessionRow, refused, type Transaction } from "./transaction.ts";
 import type { Limits, Outcome, RememberedOutcome, Totals } from "./types.ts";
 import { outcomeRowHash } from "./working-set/outcome-rows.ts";
@@ -35,7 +37,7 @@ export function performKeyed(
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
   const outcome = perform(transaction, operation, tenant);
-  if (isRemembered(outcome))
+  if (isRemembered(outcome, operation))
     remember(transaction, {
       key,
       fingerprint,
@@ -164,7 +166,7 @@ export function performInSession(
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
   const outcome = perform(transaction, operation, tenant);
-  if (isRemembered(outcome)) {
+  if (isRemembered(outcome, operation)) {
     session.outcomes.set(
       token.seq,
       sessionResponse(fingerprint, encodeOutcome(outcome, operation, transaction.totals.clockResets)),
@@ -224,9 +226,23 @@ function mayDiffer({ totals }: Transaction, known: Retry["known"], outcome: Outc
 
 /**
  * Whether to remember this outcome for retries. IDEMPOTENCY_CAPACITY is not remembered, because a retry may find room.
- * Neither is CLOCK_SKEW, because a retry at another node may succeed.
+ * Neither is CLOCK_SKEW, because a retry at another node may succeed. A limit check is remembered only if it was
+ * allowed, because a read can refuse it too.
  */
-function isRemembered(outcome: Outcome): boolean {
+export function isRemembered(outcome: Outcome, operation: Operation): boolean {
+  if (operation.kind === "limit")
+    return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) !== true;
   if (outcome.kind !== "refused") return true;
   return outcome.code !== "IDEMPOTENCY_CAPACITY" && outcome.code !== "CLOCK_SKEW";
+}
+
+/** Returns false only if the log would run the command now, instead of replaying an outcome or refusing its session. */
+export function mayBeRetry(workingSet: WorkingSet, { idempotency, tenant }: Command): boolean {
+  if (idempotency === undefined) return false;
+  if (idempotency.kind === "key")
+    return workingSet.outcomeRows.get(storedKey(idempotency.key, tenant)) !== undefined;
+  const { session: id, seq, firstUnanswered } = idempotency;
+  const session = workingSet.sessionRows.get(id);
+  if (session === undefined || session.tenant !== tenant) return true;
+  return seq < Math.max(session.firstUnanswered, firstUnanswered) || session.outcomes.has(seq);
 }

@@ -42,9 +42,44 @@ export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from ".
 export { DATABASE_PREFIX } from "./databases.ts";
 export { entryPeriods, parsePeriodZone } from "./entry-periods.ts";
 export { idSetName } from "./id-sets.ts";
+export { isRemembered } from "./idempotency.ts";
 export { compareKeys } from "./key-order.ts";
+export {
+  isLimiterQuery,
+  type LimitCommand,
+  type LimiterAnswer,
+  type LimiterQuery,
+  runLimiterQuery,
+  type SubjectRules,
+} from "./limiter/queries.ts";
+export {
+  calendarSerial,
+  NO_POLICY,
+  overrideConflict,
+  POLICY_NAME,
+  policyConflict,
+  policyProblem,
+  ruleProblem,
+  SUBJECT_BYTES_MAX,
+} from "./limiter/rules.ts";
+export {
+  ALGORITHMS,
+  type Calendar,
+  type CandidatePeriod,
+  type Limit,
+  limitKey,
+  type Override,
+  type OverrideSettings,
+  type Policy,
+  type PolicySettings,
+  type ResolvedPeriods,
+  type Rule,
+} from "./limiter/types.ts";
+export { isRefusal, type Verdict } from "./limiter/verdict.ts";
+export type { CheckLimits } from "./operations/limit.ts";
+export type { PutOverride, PutPolicy } from "./operations/policy.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
-export { changesOf, definitionOf, type Operation } from "./operations/all.ts";
+export { changesOf, definitionOf, isListed, type Operation } from "./operations/all.ts";
 export type { Batch } from "./operations/batch.ts";
 export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";

@@ -4,6 +4,7 @@
  *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?, [hold, ...]?]
  *               [format, 1, code, detail, position, value?, expiry?, clockResets?]   refused
  *               [format, 2, [outcome ...], time]                       list
+ *               [format, 3, [verdict ...], [[key, value, revision, expiry?] ...], time]   limit check
  *     hold      the index of a result, the held amount, and the hold's expiry
  *
  * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
@@ -12,6 +13,7 @@
  */
 
 import { defined } from "../base/index.ts";
+import { decodeVerdict, encodeVerdict } from "./limiter/codec.ts";
 import { changesOf, type Operation } from "./operations/all.ts";
 import type { Change } from "./operations/changes.ts";
 import type { Read } from "./operations/read.ts";
@@ -26,6 +28,7 @@ const OUTCOME_FORMAT = 1;
 const DONE = 0;
 const REFUSED = 1;
 const DONE_LIST = 2;
+const DONE_LIMITS = 3;
 
 /** The stored number of each refusal code. Never reuse a number. */
 const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
@@ -43,6 +46,9 @@ const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   EXPIRY_PASSED: 12,
   EVENT_TOO_LATE: 13,
   CLOCK_SKEW: 14,
+  POLICY_NOT_FOUND: 15,
+  POLICY_CONFLICT: 16,
+  POLICY_CHANGED: 17,
 };
 
 const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
@@ -85,7 +91,27 @@ function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation, c
     for (const [at, one] of operation.operations.entries())
       writeOutcome(out, defined(outcome.parts?.[at], "list: each operation has an outcome"), one);
     out.number(outcome.time ?? 0);
+  } else if (outcome.verdicts !== undefined) {
+    writeHead(out, DONE_LIMITS, 5);
+    out.value(outcome.verdicts.map(encodeVerdict));
+    out.value(outcome.results.map(encodeCounted));
+    out.number(outcome.time ?? 0);
   } else writeDone(out, outcome.results, outcome.session, changesOf(operation));
+}
+
+/** Encodes a counter that a limit check has changed. */
+function encodeCounted({ key, value, revision, expiresAt }: Changed): wire.Wire {
+  return wire.wireTuple([wire.wireString(key), wire.wireInt64(value), revision, expiresAt]);
+}
+
+function decodeCounted(fields: unknown): Changed {
+  const [key, value, revision, expiry] = wire.decodeArray(fields);
+  const row = {
+    key: wire.decodeString(key),
+    value: wire.decodeInt64(value),
+    revision: wire.decodeCount(revision),
+  };
+  return { ...row, changed: true, ...(wire.isSet(expiry) && { expiresAt: wire.decodeCount(expiry) }) };
 }
 
 function writeHead(out: WireWriter, kind: number, length: number): void {
@@ -177,7 +203,15 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
     );
     return { kind: "done", results: [], parts, time: wire.decodeCount(second), replayed: true };
   }
-  if (kind === DONE_LIST || (kind === DONE && operation.kind === "list")) throw new OutcomeMismatch();
+  if (kind === DONE_LIMITS && operation.kind === "limit") {
+    const verdicts = wire.decodeArray(first).map(decodeVerdict);
+    if (verdicts.length !== operation.limits.length) throw new OutcomeMismatch();
+    const results = wire.decodeArray(second).map(decodeCounted);
+    return { kind: "done", results, verdicts, time: wire.decodeCount(third), replayed: true };
+  }
+  const hasOwnKind = operation.kind === "list" || operation.kind === "limit";
+  if (kind === DONE_LIST || kind === DONE_LIMITS || (kind === DONE && hasOwnKind))
+    throw new OutcomeMismatch();
   if (kind === DONE) {
     const amounts = wire.decodeOptional(third, wire.decodeArray) ?? [];
     const expiries = wire.decodeOptional(fourth, wire.decodeArray) ?? [];

@@ -9,9 +9,11 @@
  *     body      RUN + flags, result, (code, detail)?                            `done` adds succeeded
  *               SERIES, length, (value, revision) ...                           only from a leader of release 0.3.0
  *               outcome
- *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, outcome ...)?
+ *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, verdict ...)?,
+ *               (length, outcome ...)?
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?
+ *     verdict   isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter   -1 or "" if absent
  *
  * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
  * appends the current period to some keys. A leader also sends these records to a follower that has forwarded a bundle,
@@ -20,6 +22,7 @@
 
 import { assert, defined } from "../base/index.ts";
 import type { Item } from "./commands.ts";
+import type { Verdict } from "./limiter/verdict.ts";
 import { changesOf } from "./operations/all.ts";
 import type { Changed, ItemOutcome, MetLimit, Outcome, RefusalCode } from "./types.ts";
 import type { Draft } from "./wire.ts";
@@ -73,6 +76,7 @@ const HAS_AMOUNT = 512;
 const CHANGED = 1_024;
 const HAS_HOLD = 2_048;
 const HAS_RESET = 4_096;
+const HAS_VERDICTS = 8_192;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -126,9 +130,9 @@ class Packer {
   #outcome(outcome: Outcome): void {
     const replayed = outcome.replayed ? REPLAYED : 0;
     if (outcome.kind === "refused") return this.#refused(outcome, replayed);
-    const { results, session, time, reset, parts } = outcome;
+    const { results, session, time, reset, verdicts, parts } = outcome;
     const fields = flagIfSet(session, HAS_SESSION) | flagIfSet(time, HAS_TIME) | flagIfSet(parts, HAS_PARTS);
-    this.#number(DONE | replayed | fields | flagIfSet(reset, HAS_RESET));
+    this.#number(DONE | replayed | fields | flagIfSet(reset, HAS_RESET) | flagIfSet(verdicts, HAS_VERDICTS));
     this.#number(results.length);
     let highest = 0;
     for (const result of results) {
@@ -144,9 +148,24 @@ class Packer {
     if (session !== undefined) this.#number(session);
     if (time !== undefined) this.#number(time);
     if (reset !== undefined) for (const field of [reset.byMs, reset.expiries]) this.#number(field);
+    if (verdicts !== undefined) this.#verdicts(verdicts);
     if (parts === undefined) return;
     this.#number(parts.length);
     for (const part of parts) this.#outcome(part);
+  }
+
+  #verdicts(verdicts: readonly Verdict[]): void {
+    this.#number(verdicts.length);
+    for (const verdict of verdicts) {
+      this.#number(Number(verdict.isExceeded));
+      this.#number(Number(verdict.isEnforced));
+      this.#int64(verdict.capacity);
+      this.#int64(verdict.used);
+      this.#number(verdict.windowMs ?? -1);
+      this.#number(verdict.resetAt ?? -1);
+      this.#number(verdict.retryAfterMs ?? -1);
+      this.#string(verdict.counter ?? "");
+    }
   }
 
   #refused({ code, detail, position, limit }: Refused, replayed: number): void {
@@ -260,11 +279,31 @@ class Unpacker {
     if ((flags & HAS_SESSION) !== 0) outcome.session = this.#number();
     if ((flags & HAS_TIME) !== 0) outcome.time = this.#number();
     if ((flags & HAS_RESET) !== 0) outcome.reset = { byMs: this.#number(), expiries: this.#number() };
+    if ((flags & HAS_VERDICTS) !== 0)
+      outcome.verdicts = Array.from({ length: this.#number() }, () => this.#verdict());
     if ((flags & HAS_PARTS) === 0) return outcome;
     const parts: Outcome[] = [];
     for (let left = this.#number(); left > 0; left--) parts.push(this.#outcome(this.#number()));
     outcome.parts = parts;
     return outcome;
+  }
+
+  #verdict(): Verdict {
+    return {
+      isExceeded: this.#number() === 1,
+      isEnforced: this.#number() === 1,
+      capacity: this.#int64(),
+      used: this.#int64(),
+      windowMs: this.#optionalNumber(),
+      resetAt: this.#optionalNumber(),
+      retryAfterMs: this.#optionalNumber(),
+      counter: this.#string() || undefined,
+    };
+  }
+
+  #optionalNumber(): number | undefined {
+    const value = this.#number();
+    return value === -1 ? undefined : value;
   }
 
   #refused(flags: number, replayed: boolean): Refused {

@@ -7,6 +7,7 @@ import {
   IDEMPOTENCY_WINDOW_MS,
   type PayloadFormat,
 } from "../base/index.ts";
+import type { Verdict } from "./limiter/verdict.ts";
 
 /**
  * When a counter or a hold expires, on the cluster's clock (`Totals.time`): at a timestamp (ms since
@@ -90,7 +91,7 @@ interface HeldAmount {
 
 /**
  * Why a command was refused when it was applied. A refusal is stored and returned to retries like any other outcome,
- * unless its code begins with IDEMPOTENCY, SESSION, INVALID or CLOCK.
+ * unless its code begins with IDEMPOTENCY, SESSION, INVALID or CLOCK, or the command is a limit check.
  */
 export type RefusalCode = Extract<
   ErrorCode,
@@ -103,6 +104,9 @@ export type RefusalCode = Extract<
   | "EXPIRY_PASSED"
   | "EVENT_TOO_LATE"
   | "CLOCK_SKEW"
+  | "POLICY_NOT_FOUND"
+  | "POLICY_CONFLICT"
+  | "POLICY_CHANGED"
   | "SETTINGS_LIMIT"
   | "IDEMPOTENCY_KEY_REUSED"
   | "IDEMPOTENCY_CAPACITY"
@@ -135,7 +139,9 @@ export type Outcome =
       readonly session?: number;
       /** For a `List` of operations, the outcome of each operation. `results` is then empty. */
       readonly parts?: readonly Outcome[];
-      /** For a list, the cluster time at which it ran, ms since 1970. For a clock reset, the new cluster time. */
+      /** For a limit check, one per limit. `results` then has the counters that changed. */
+      readonly verdicts?: readonly Verdict[];
+      /** For a list or a limit check, the cluster time at which it ran, ms since 1970. For a clock reset, the new cluster time. */
       readonly time?: number;
       /** For a clock reset: how far the time went back, and the number of rows in the table of expiries. */
       readonly reset?: { readonly byMs: number; readonly expiries: number };
@@ -279,6 +285,10 @@ export interface Totals {
   readonly settingsChanged: number;
   /** How often `time` has been set back; absent before the first reset. Copies of the time are stale once it changes. */
   readonly clockResets?: number;
+  /** The number of changes to policies and overrides so far; absent before the first. */
+  readonly ruleChanges?: number;
+  /** The number of rows of limiter state; absent before the first. */
+  readonly limitStates?: number;
 }
 
 export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };

@@ -11,6 +11,7 @@ import {
   decodeOutcome,
   LIST_BYTES_MAX,
   LIST_MAX,
+  isListed,
   type ListedOperation,
   listBytes,
   listLength,
@@ -75,7 +76,7 @@ export class RedisForwarder {
   /** Concurrent calls may take effect in any order. */
   async write({ operation, idempotency }: Command): Promise<Outcome | Failure> {
     assert(
-      operation.kind !== "openSession" && operation.kind !== "setting" && operation.kind !== "resetClock",
+      operation.kind === "list" || isListed(operation),
       "forwarding: Redis commands change only counters",
     );
     if (idempotency !== undefined || (operation.kind === "list" && operation.watched !== undefined))

@@ -7,6 +7,7 @@
 import { z } from "zod";
 import { ERRORS } from "../base/index.ts";
 import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
+import { LIMIT_SCHEMAS } from "./limits.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
@@ -466,8 +467,10 @@ const permissions = z
   .object({
     read: prefixes,
     increment: prefixes,
+    limit: prefixes,
     count: prefixes,
     write: prefixes,
+    policies: prefixes,
     operate: prefixes,
   })
   .describe("The key prefixes for which each permission is granted");
@@ -553,6 +556,7 @@ export const RESPONSE_SCHEMAS = {
   Holds: holds,
   History: history,
   Top: top,
+  ...LIMIT_SCHEMAS,
   Leader: leader,
   Member: member,
   Configuration: configuration,

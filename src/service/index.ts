@@ -17,6 +17,8 @@ export {
   OwnLimits,
   type StreamKind,
 } from "./limits.ts";
+export { type LimitCheck, Limiter } from "./limiter.ts";
+export { escapeSubject, isShortened, unescapeSubject } from "./subjects.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,

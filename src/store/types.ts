@@ -5,6 +5,8 @@ import type {
   CounterChange,
   CounterRow,
   ItemOutcome,
+  LimiterAnswer,
+  LimiterQuery,
   Outcome,
   PackedOutcomes,
   Period,
@@ -102,6 +104,7 @@ export type Query =
   /** Reads a counter's holds, unless it has so many that `scanHolds` is needed. */
   | ({ readonly kind: "holds" } & HoldsRequest)
   | ScanQuery
+  | LimiterQuery
   /**
    * Returns the latest change of each counter that was changed or deleted after revision `after`. The result is in
    * revision order, and has at most `limit` changes.
@@ -264,6 +267,7 @@ export type QueryAnswer =
        */
       readonly since: number;
     }
+  | LimiterAnswer
   /** The settings are sorted by name. */
   | { readonly kind: "settings"; readonly settings: ReadonlyMap<string, string> }
   /**

@@ -2,6 +2,8 @@
 
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import {
+  isLimiterQuery,
+  runLimiterQuery,
   applyPayload,
   type Combined,
   Combiner,
@@ -228,6 +230,7 @@ export class MemoryService implements NodeService {
     if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };
+    if (isLimiterQuery(query)) return runLimiterQuery(this.#table, { ...query, time: this.time });
     return this.insteadOfAnswers ?? answerMany(this.#table.shown(), query);
   }
 

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
+  isListed,
   type Add,
   applyPayload,
   type Batch,
@@ -316,7 +317,7 @@ function withoutPeriod(one: Item): Item {
   if (one.kind === "run" || one.command.operation.kind === "openSession") return one;
   const { operation, idempotency: once } = one.command;
   if (operation.kind === "list" || operation.kind === "read") return item(OPEN, once);
-  if (operation.kind === "setting" || operation.kind === "resetClock") return one;
+  if (!isListed(operation)) return one;
   const strip = (change: Change): Change => {
     if (change.kind !== "add") return change;
     const { per: _, ...rest } = change;

@@ -5,6 +5,7 @@
 
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
+  isListed,
   type Add,
   type Batch,
   type Change,
@@ -252,6 +253,7 @@ export class NaiveModel {
     if (operation.kind === "list") return this.#list(operation);
     if (operation.kind === "read")
       return { kind: "done", results: [this.#unchanged(operation.key)], replayed: false };
+    if (!isListed(operation)) throw new Error(`the model has no operation ${operation.kind}`);
     const before = { counters: structuredClone(this.counters), revision: this.revision };
     this.#changedNow.clear();
     const results: Changed[] = [];

@@ -6,6 +6,8 @@
 
 import { defined, type Prng } from "../../src/base/index.ts";
 import {
+  isLimiterQuery,
+  runLimiterQuery,
   applyPayload,
   decodePayload,
   type Flush,
@@ -120,6 +122,7 @@ export class SimState {
     if (query.kind === "getMany") return readMany(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settingRows.all() };
     if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#table, query) };
+    if (isLimiterQuery(query)) return runLimiterQuery(this.#table, query);
     if (query.kind !== "list") throw new Error(`the simulator has no query of kind ${query.kind}`);
     const { prefix, after, limit } = query;
     const rows = this.#table.list(prefix, after, limit + 1);

@@ -1,5 +1,5 @@
 /**
- * The fast lane is a minimal HTTP parser for the most frequent requests: small ones that concern one counter. Node's
+ * The fast lane is a minimal HTTP parser for the most frequent requests: small ones that concern one counter or limit. Node's
  * own HTTP server would account for more than half of the time spent on such a request.
  *
  * The fast lane handles a request only if it arrives complete and alone in one chunk, and no header changes the
@@ -33,8 +33,9 @@ export interface LaneOptions {
 /** A request with more bytes than this is left to Node's HTTP server. */
 const REQUEST_BYTES_MAX = 8_192;
 
-/** Matches the request line of a request below /v1/counters/. Those routes have bounded responses and never stream. */
-const REQUEST_LINE = /^(GET|POST|PUT|DELETE) (\/v1\/counters\/[\w.~:@%+,;=!*()/?&-]+) HTTP\/1\.1\r\n/;
+/** Matches the request line of a request below /v1/counters/, or of a limit check. Those routes have bounded responses and never stream. */
+const REQUEST_LINE =
+  /^(GET|POST|PUT|DELETE) (\/v1\/(?:counters\/[\w.~:@%+,;=!*()/?&-]+|limit)) HTTP\/1\.1\r\n/;
 /**
  * Matches one header line, in the strictest syntax. The value must start with a visible character. Otherwise two parts
  * of the pattern could match the same spaces, and a long run of spaces would cause slow backtracking.

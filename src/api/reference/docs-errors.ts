@@ -176,6 +176,23 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
       "nodes.",
     "The node's clock is too far from the cluster's time to find the period.",
   ),
+  POLICY_NOT_FOUND: explain(
+    "No policy has this name.",
+    "Create the policy with `PUT /v1/policies/{policy}`, or correct its name.",
+    "There is no such policy.",
+  ),
+  POLICY_CONFLICT: explain(
+    "The request would change the `per`, `window` or `algorithm` of a policy, create a policy over existing " +
+      "counters, or store an override that does not fit its policy. A cluster can also have at most 1,000 " +
+      "policies, and an anchor or zone can change 32 times in 800 days.",
+    'Create a policy with another name. To use existing counters, send `"adopt":true`.',
+    'Counters already have the prefix of this policy. Send "adopt":true to use them.',
+  ),
+  POLICY_CHANGED: explain(
+    "The node tried a limit check five times, and each time the anchor or zone had changed, or the period had ended.",
+    "Retry the request.",
+    "The policy or its period changed while the request was on its way.",
+  ),
   SETTINGS_LIMIT: explain(
     "The cluster already has 1,000 settings, or the name or value of the new setting is too long. Each API " +
       "token is stored as one setting.",

@@ -31,6 +31,9 @@ const TAGS: Readonly<Record<Tag, string>> = {
   Counting:
     "A write has one of three outcomes: applied, refused (nothing changed) or unknown. If the outcome is " +
     "unknown, it is safe to retry the write with the same idempotency key.",
+  Limiting:
+    "A policy is a named rate limit or quota. One call checks it for a subject, such as a customer or an IP " +
+    "address, and counts the call if it is allowed.",
   Reading:
     "Every node serves reads. By default, reads are linearizable, which means that they include every " +
     "write that was acknowledged before the read began.",

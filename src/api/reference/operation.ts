@@ -21,6 +21,8 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   increment:
     "If authentication is on, this route requires the `count` permission. The `increment` permission is enough if the " +
     `total amount is between 1 and ${INCREMENT_MAX} and the request uses no options other than \`per\` and \`zone\`.`,
+  limit: "If authentication is on, this route requires the `limit` or the `count` permission.",
+  policies: "If authentication is on, this route requires the `policies` permission.",
   count: "If authentication is on, this route requires the `count` permission.",
   write: "If authentication is on, this route requires the `write` permission.",
   operate: "If authentication is on, this route requires the `operate` permission.",

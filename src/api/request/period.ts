@@ -101,6 +101,11 @@ function findConflict({
   return [zone === undefined ? "at" : "zone", "needs per, which sets the period"];
 }
 
+/** Why an option needs another `per`. */
+export function periodProblem(options: PeriodOptions): string | undefined {
+  return findConflict(options)?.join(" ");
+}
+
 /** Refuses an option of a request body that needs another `per`. */
 export function checkPeriod(options: PeriodOptions, context: z.RefinementCtx): void {
   const conflict = findConflict(options);
@@ -151,8 +156,8 @@ export function periodQuery(
   key: string,
   options: PeriodOptions,
 ): { readonly key: string } & Omit<PeriodChoice, "at"> {
-  const conflict = findConflict(options);
-  if (conflict !== undefined) throw new ProblemError("INVALID_QUERY", conflict.join(" "));
+  const problem = periodProblem(options);
+  if (problem !== undefined) throw new ProblemError("INVALID_QUERY", problem);
   const chosen = toPeriodChoice(key, options);
   const period = chosen.at === undefined ? undefined : chosen.resolved?.[0];
   return period === undefined ? { key, ...chosen } : { key: keyInPeriod(key, period) };

@@ -12,6 +12,9 @@ import { watchCluster } from "./events.ts";
 import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
+import { checkLimit } from "./limit.ts";
+import { POLICY_ROUTES } from "./policies.ts";
+import { SUBJECT_ROUTES } from "./subjects.ts";
 import { listHolds } from "./list-holds.ts";
 import { readMetrics } from "./metrics.ts";
 import { carryOutOperation } from "./operations.ts";
@@ -29,6 +32,9 @@ export const ROUTES: readonly RouteDeclaration[] = [
   writeBatch,
   openSession,
   carryOutOperation,
+  checkLimit,
+  ...POLICY_ROUTES,
+  ...SUBJECT_ROUTES,
   ...READ_ROUTES,
   listHolds,
   ...HISTORY_ROUTES,

@@ -9,7 +9,7 @@ import { jsonContent, POSITION } from "./content.ts";
 export const openSession = route({
   method: "POST",
   path: "/v1/sessions",
-  permission: "count",
+  permission: "limit",
   id: "openSession",
   tag: "Counting",
   summary: "Open a session for safe retries at a high write rate",

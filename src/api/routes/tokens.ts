@@ -11,6 +11,7 @@ import {
 } from "../../access/index.ts";
 import {
   KEY_BYTES_MAX,
+  LIMITER_VERSION,
   RATE_REQUESTS_MAX,
   RATE_SECONDS_MAX,
   TENANTS_VERSION,
@@ -50,11 +51,19 @@ const permissions = z
           "clients",
       )
       .optional(),
+    limit: prefixes
+      .describe(
+        "The key prefixes for which checks against policies are allowed, without a negative cost or a timestamp",
+      )
+      .optional(),
     count: prefixes
       .describe("The key prefixes for which all increments and decrements are allowed")
       .optional(),
     write: prefixes
       .describe("The key prefixes for which all writes are allowed, including set and delete")
+      .optional(),
+    policies: prefixes
+      .describe("The key prefixes for which policies and overrides may be changed, and subjects reset")
       .optional(),
     operate: prefixes
       .meta({ description: 'Must be [""], because this permission applies to the whole cluster' })
@@ -356,10 +365,13 @@ function refuseLimitedOperate({ operate = [] }: Permissions, field: string): voi
 }
 
 /**
- * @throws {ProblemError} UPGRADE_PENDING if an older member would ignore the `increment` permission, and so refuse the
+ * @throws {ProblemError} UPGRADE_PENDING if an older member would ignore a permission, and so refuse the
  * requests that the other members accept.
  */
-async function requireKnownPermissions(service: NodeService, { increment = [] }: Permissions): Promise<void> {
+async function requireKnownPermissions(service: NodeService, given: Permissions): Promise<void> {
+  const { increment = [], limit = [], policies = [] } = given;
+  if (limit.length + policies.length > 0)
+    await requireClusterVersion(service, LIMITER_VERSION, "a permission for policies");
   if (increment.length > 0)
     await requireClusterVersion(service, TOKEN_LIMITS_VERSION, "the increment permission");
 }

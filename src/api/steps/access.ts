@@ -316,7 +316,7 @@ export function requirePermissions(
  */
 export function requireSessionToken({ caller }: Pick<Call, "caller">): void {
   if (caller === undefined || "kind" in caller || caller.permissions === EVERYTHING) return;
-  if (caller.token !== undefined) return checkRoutePermission(caller, "count");
+  if (caller.token !== undefined) return checkRoutePermission(caller, "limit");
   throw new ProblemError(
     "TOKEN_REQUIRED",
     "a client session needs a token; without one, send Idempotency-Key",

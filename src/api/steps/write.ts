@@ -12,7 +12,7 @@ import {
   parseExceededLimit,
   withTenant,
 } from "../../counter/index.ts";
-import type { Redirect, WriteResult } from "../../service/index.ts";
+import type { AccessVersion, Redirect, WriteResult } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
 import { prefersText } from "../request/headers.ts";
@@ -32,6 +32,8 @@ interface Write {
   readonly call: Call;
   readonly command: Command;
   readonly responder: WriteResponder;
+  /** Replaces the plain write of the command, which has its tenant by then. */
+  submit?(command: Command, accessVersion: AccessVersion, forward: boolean): Promise<WriteResult>;
 }
 
 /**
@@ -57,6 +59,7 @@ export function performWrite(
     submit: ({ forward }) => {
       const owned = withTenant(command, authorized?.tenant);
       const accessVersion = (authorized ?? call.authorization)?.accessVersion;
+      if (write.submit !== undefined) return write.submit(owned, accessVersion, forward === true);
       return forward ? service.forward(owned, accessVersion) : service.write(owned, accessVersion);
     },
     respond: (result) => {

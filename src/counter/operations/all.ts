@@ -6,12 +6,22 @@ import type { Outcome } from "../types.ts";
 import type { Change } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
+import { type CheckLimits, LIMIT } from "./limit.ts";
 import { LIST, LISTED, type List, type ListedOperation } from "./list.ts";
 import { OPEN_SESSION, type OpenSession } from "./open-session.ts";
+import { OVERRIDE, POLICY, type PutOverride, type PutPolicy } from "./policy.ts";
 import { RESET_CLOCK, type ResetClock } from "./reset-clock.ts";
 import { SETTING, type SetSetting } from "./setting.ts";
 
-export type Operation = ListedOperation | List | OpenSession | SetSetting | ResetClock;
+export type Operation =
+  | ListedOperation
+  | List
+  | OpenSession
+  | SetSetting
+  | ResetClock
+  | CheckLimits
+  | PutPolicy
+  | PutOverride;
 
 type Row<Kind> = Definition<Extract<Operation, { readonly kind: Kind }>, Change>;
 
@@ -21,12 +31,19 @@ const OPERATIONS: { readonly [Kind in Operation["kind"]]: Row<Kind> } = {
   openSession: OPEN_SESSION,
   setting: SETTING,
   resetClock: RESET_CLOCK,
+  limit: LIMIT,
+  policy: POLICY,
+  override: OVERRIDE,
 };
 
 export const OPERATION_DECODER: Decoder<Operation> = new Decoder<Operation>(OPERATIONS);
 
 export function definitionOf<Kind extends Operation["kind"]>(operation: { readonly kind: Kind }): Row<Kind> {
   return OPERATIONS[operation.kind];
+}
+
+export function isListed(operation: Operation): operation is ListedOperation {
+  return operation.kind in LISTED;
 }
 
 export function changesOf(operation: Operation): readonly Change[] {

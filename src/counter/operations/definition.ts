@@ -16,8 +16,8 @@ import type { WireWriter } from "../wire-writer.ts";
 export type Parts = (number | string)[];
 
 /** A permission that an operation needs for the key `start`, or for no particular key. */
-interface Access<Change> {
-  readonly permission: "read" | "count" | "write" | "operate";
+export interface Access<Change> {
+  readonly permission: "read" | "limit" | "count" | "write" | "policies" | "operate";
   readonly start: string | undefined;
   readonly change?: Change;
 }
@@ -50,8 +50,10 @@ interface Keys<Op, Change> {
   /** All changes in order, including the repeats in a batch. */
   readonly changes: (operation: Op) => readonly Change[];
   readonly distinctChanges: (operation: Op) => readonly Change[];
-  /** The keys that the operation reads or watches without changing them. */
+  /** The keys that the operation reads or watches, apart from those of its changes. */
   readonly keysRead: (operation: Op) => readonly string[];
+  /** Set if the operation may change the counters that it reads. */
+  readonly writesKeysRead?: true;
 }
 
 /** `Change` is the type of the operation's changes, and `Scope` the part of the state that the operation may use. */
@@ -60,6 +62,8 @@ export interface Definition<Op, Change = never, Scope = Transaction> extends Bas
   readonly inner?: { assertKnown(value: unknown): void };
   /** For a group of operations: the limit that it exceeds. This check runs before the group is expanded. */
   readonly sizeProblem?: (operation: Op) => string | undefined;
+  /** For an operation without changes: whether it may add an unlimited number of rows. */
+  readonly addsRows?: (operation: Op) => boolean;
   readonly needs: (operation: Op) => readonly Access<Change>[];
   readonly apply: (transaction: Scope, operation: Op, tenant?: string) => Outcome;
 }

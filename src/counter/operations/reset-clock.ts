@@ -5,6 +5,7 @@
 
 import { CLOCK_RESET_VERSION } from "../../base/index.ts";
 import { NOTHING_LEFT, ownerOf } from "../id-sets.ts";
+import { hasExpiredStates } from "../limiter/states.ts";
 import { refused, type Transaction } from "../transaction.ts";
 import type { Changed, ItemOutcome, Outcome } from "../types.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
@@ -53,6 +54,7 @@ export function resetClock(transaction: Transaction, to: number, outcomes: ItemO
   const byMs = Math.max(0, totals.time - to);
   if (byMs > 0) {
     if (totals.ends > 0 && totals.nextEnd <= totals.time) return outcomes;
+    if (hasExpiredStates(transaction)) return outcomes;
     totals.time = to;
     totals.clockResets = (totals.clockResets ?? 0) + 1;
   }

@@ -37,7 +37,7 @@ interface KeyedDeclaration<Values>
 export type KeyedTable<Values extends AnyValues> = Table<KeyedRow<Values>, KeyedChanges, KeyedRows<Values>> &
   KeyedDeclaration<Values>;
 
-interface KeyedChanges {
+export interface KeyedChanges {
   /** Pairs of a set and an ID. The rows of the set are deleted up to and including the ID. */
   readonly deletedUpTo: string[];
   /** Pairs of a set and an ID. */
@@ -186,6 +186,18 @@ export class KeyedRows<Values extends AnyValues> {
     }
   }
 
+  /** The first `limit` rows of a set whose IDs sort after `after`. Each call passes all unflushed changes of the set. */
+  page(set: string, after: string, limit: number): readonly KeyedRow<Values>[] {
+    if (!this.#mayHaveIds) return [];
+    const added = [this.#dirty, this.#flushing].flatMap(({ sets }) =>
+      [...(sets.get(set)?.ids.keys() ?? [])].flatMap((id) => {
+        const values = compareKeys(id, after) > 0 && this.#unflushed(set, id);
+        return values ? [{ set, id, values }] : [];
+      }),
+    );
+    return this.#withStored(added, set, after, limit);
+  }
+
   /** Deletes up to `limit` IDs of a set, lowest first, and calls `onDelete` for each. Returns how many it deleted. */
   deleteLowest(set: string, limit: number, onDelete: (id: string, values: Values) => void): number {
     let deleted = 0;
@@ -242,13 +254,25 @@ export class KeyedRows<Values extends AnyValues> {
   }
 
   #lowest(set: string, limit: number): readonly KeyedRow<Values>[] {
-    const found = new Map<string, KeyedRow<Values>>();
+    const added: KeyedRow<Values>[] = [];
     let after = "";
     for (const changes of [this.#dirty.sets.get(set), this.#flushing.sets.get(set)]) {
       if (changes === undefined) continue;
       if (compareKeys(changes.deletedUpTo, after) > 0) after = changes.deletedUpTo;
-      for (const row of this.#lowestAdded(set, changes, limit)) found.set(row.id, row);
+      added.push(...this.#lowestAdded(set, changes, limit));
     }
+    return this.#withStored(added, set, after, limit);
+  }
+
+  /** The lowest `limit` rows among `added` and the stored rows after the ID `start`. */
+  #withStored(
+    added: readonly KeyedRow<Values>[],
+    set: string,
+    start: string,
+    limit: number,
+  ): KeyedRow<Values>[] {
+    const found = new Map(added.map((row) => [row.id, row]));
+    let after = start;
     for (let wanted = limit; wanted > 0; ) {
       const page = this.#stored.range(this.#byId, [set, after], limit);
       for (const { id, values } of page) {

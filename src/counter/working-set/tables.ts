@@ -1,10 +1,21 @@
 import { COUNTERS } from "./counter-rows.ts";
 import { EXPIRIES } from "./expiry-rows.ts";
 import { IDS } from "./id-rows.ts";
+import { LIMIT_STATES } from "./limit-state-rows.ts";
 import { OUTCOMES } from "./outcome-rows.ts";
+import { RULES } from "./rule-rows.ts";
 import { SESSIONS } from "./session-rows.ts";
 import { SETTINGS } from "./setting-rows.ts";
 import type { Table } from "./table.ts";
 
 /** The tables of the state machine, in the order in which they are created and written. */
-export const TABLES: readonly Table[] = [COUNTERS, EXPIRIES, IDS, OUTCOMES, SESSIONS, SETTINGS];
+export const TABLES: readonly Table[] = [
+  COUNTERS,
+  EXPIRIES,
+  IDS,
+  OUTCOMES,
+  SESSIONS,
+  SETTINGS,
+  RULES,
+  LIMIT_STATES,
+];

@@ -192,7 +192,7 @@ export class ReadQueue {
     if (this.#ready.some(needsNodeTime) && node.isResetting?.() === true) return NO_TICKETS;
     for (const read of this.#ready) {
       if (node.isOutdated(read.accessVersion)) this.#respond(read, ACCESS_CHANGED);
-      else this.#findPeriod(read, node);
+      else this.#applyTime(read, node);
     }
     const open = this.#stillOpen(this.#ready);
     this.#ready = [];
@@ -205,11 +205,13 @@ export class ReadQueue {
   }
 
   /**
-   * Rewrites a read with `per` to use the key of the current period. Refuses the read if the cluster time is unknown, or
-   * lies outside the periods that the front end resolved.
+   * Gives the cluster time to the limiter's reads, and rewrites a read with `per` to use the key of the current period.
+   * Refuses that read if the cluster time is unknown, or lies outside the periods that the front end resolved.
    */
-  #findPeriod(read: WaitingRead, node: NodeState): void {
+  #applyTime(read: WaitingRead, node: NodeState): void {
     const { query } = read;
+    if (query.kind === "limit" || query.kind === "rules")
+      read.query = { ...query, time: read.time ?? node.time() };
     if (query.kind !== "get" || query.per === undefined) return;
     const time = read.time ?? node.time();
     if (time === undefined) return this.#respond(read, TIME_UNKNOWN);
@@ -286,7 +288,10 @@ export class ReadQueue {
 }
 
 function needsNodeTime({ query, time }: WaitingRead): boolean {
-  return query.kind === "get" && query.per !== undefined && time === undefined;
+  if (time !== undefined) return false;
+  return (
+    query.kind === "limit" || query.kind === "rules" || (query.kind === "get" && query.per !== undefined)
+  );
 }
 
 function totalRequestCount(reads: readonly WaitingRead[]): number {
@@ -306,6 +311,10 @@ const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   changes: false,
   settings: false,
   holds: false,
+  limit: false,
+  rules: false,
+  policies: false,
+  overrides: false,
   scanHolds: true,
   top: true,
   scan: true,

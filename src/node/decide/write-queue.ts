@@ -131,7 +131,7 @@ export class WriteQueue {
     this.#lock.release();
   }
 
-  /** Whether a waiting write has `per`, so that its entry needs the cluster time. */
+  /** Whether a waiting write has `per` or checks a limit, so that its entry needs the cluster time. */
   get needsTime(): boolean {
     return this.#waiting.some(({ bundle }) => bundle.periods !== undefined);
   }

@@ -223,6 +223,8 @@ function parseTotals(text: string): Totals {
     settings: later("settings"),
     settingsChanged: later("settingsChanged"),
     ...(fields.has("clockResets") && { clockResets: count("clockResets") }),
+    ...(fields.has("ruleChanges") && { ruleChanges: count("ruleChanges") }),
+    ...(fields.has("limitStates") && { limitStates: count("limitStates") }),
   };
 }
 

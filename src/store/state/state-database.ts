@@ -10,8 +10,10 @@ import {
   type DecodedPayload,
   decodePayload,
   type ItemOutcome,
+  isLimiterQuery,
   LIMITS,
   MalformedBytes,
+  runLimiterQuery,
   type Totals,
   WorkingSet,
 } from "../../counter/index.ts";
@@ -252,6 +254,7 @@ export class StateDatabase {
     }
     if (query.kind === "settings")
       return { kind: "settings", settings: this.#opened.workingSet.settingRows.all() };
+    if (isLimiterQuery(query)) return runLimiterQuery(this.#opened.workingSet, query);
     assert(query.kind === "list", "state: scans are answered in a thread of their own");
     const { prefix, after, limit } = query;
     assert(Number.isSafeInteger(limit) && limit > 0, "state: a list asks for at least one row");

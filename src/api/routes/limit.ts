@@ -1,0 +1,156 @@
+import { z } from "zod";
+import { LIMITS_MAX } from "../../base/index.ts";
+import { type Limit, ruleProblem } from "../../counter/index.ts";
+import { escapeSubject } from "../../service/index.ts";
+import { ProblemError } from "../http/problem.ts";
+import { jsonBody } from "../request/body.ts";
+import { counterKey, int64 } from "../request/fields.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
+import { encodePeriod, periodOptions, periodProblem } from "../request/period.ts";
+import { policyName, ruleFields, toRule } from "../request/rules.ts";
+import { route } from "../route.ts";
+import { limitText, performLimit, toChecked } from "../steps/limit.ts";
+import { READ_ERRORS } from "../steps/read.ts";
+import { type WriteResponder, writeHeaders } from "../steps/write.ts";
+import { jsonContent } from "./content.ts";
+
+const limitFields = z.strictObject({
+  policy: policyName.optional(),
+  subject: z
+    .string()
+    .describe("Whom the policy limits: any text, such as a customer's ID or an IP address")
+    .optional(),
+  cost: int64.describe("How much the call uses, 1 by default. A negative cost is a refund").optional(),
+  at: periodOptions.at,
+  key: counterKey
+    .describe("Instead of a policy and a subject: the key that the rule in this request limits")
+    .optional(),
+  ...ruleFields,
+  max: ruleFields.max.optional(),
+});
+
+const limitBody = limitFields.extend({
+  limits: z
+    .array(limitFields)
+    .min(1, "must not be empty")
+    .max(LIMITS_MAX, `must hold at most ${LIMITS_MAX} limits`)
+    .describe(
+      "Several limits, which all count or none. `subject` and `cost` beside this list are defaults for its items",
+    )
+    .optional(),
+  dryRun: z.boolean().describe("Respond as usual, but count nothing").optional(),
+});
+
+type LimitFields = z.output<typeof limitFields>;
+type Where = { readonly position?: number };
+
+/** @throws {ProblemError} INVALID_BODY, INVALID_KEY. */
+function toLimits({ limits, dryRun: _, ...fields }: z.output<typeof limitBody>): Limit[] {
+  if (limits === undefined) return [toLimit(fields, {})];
+  const { subject, cost, ...others } = fields;
+  const [misplaced] = Object.keys(others);
+  if (misplaced !== undefined)
+    throw new ProblemError("INVALID_BODY", `${misplaced} belongs in the items of limits`);
+  return limits.map((item, position) =>
+    toLimit({ cost, ...(item.policy !== undefined && { subject }), ...item }, { position }),
+  );
+}
+
+function toLimit({ policy, subject, cost = 1n, at, ...inline }: LimitFields, where: Where): Limit {
+  const invalid = (detail: string): ProblemError => new ProblemError("INVALID_BODY", detail, where);
+  if (policy !== undefined) {
+    const [misplaced] = Object.keys(inline);
+    if (misplaced !== undefined)
+      throw invalid(`${misplaced} does not go together with policy, which has the rule`);
+    if (subject === undefined) throw invalid("subject is missing");
+    return { policy, subject: escapeSubject(subject), cost, at };
+  }
+  const { key, max, per: unit, zone, anchor } = inline;
+  if (key === undefined || max === undefined || subject !== undefined)
+    throw invalid("specify either policy and subject, or key and max");
+  const rule = toRule({ ...inline, max });
+  const problem = ruleProblem(rule, unit !== undefined) ?? periodProblem({ per: unit, zone, anchor, at });
+  if (problem !== undefined) throw invalid(problem);
+  const per = unit && encodePeriod(key, { per: unit, zone, anchor }, where);
+  return { key, rule, per, cost, at };
+}
+
+const ALLOWED = {
+  allowed: true,
+  limit: 100,
+  used: 1,
+  remaining: 99,
+  resetAt: "2026-12-24T08:01:00.000Z",
+  resetAfterMs: 60_000,
+  windowMs: 60_000,
+  key: "api:acme:window",
+  retryAfterMs: 0,
+};
+
+export const checkLimit = route({
+  method: "POST",
+  path: "/v1/limit",
+  permission: "limit",
+  id: "checkLimit",
+  tag: "Limiting",
+  summary: "Check a rate limit or a quota, and count the call",
+  description:
+    'Counts `cost` if it fits the limit. A refusal also has the status 200, with `"allowed":false`, and counts ' +
+    "nothing. Name a `policy` and a `subject`, or send a `key` together with a rule: `max`, and `window` or `per`. " +
+    "A rule with neither never resets.\n\n" +
+    "A period or a fixed window is an ordinary counter. For a policy, its key is `POLICY:SUBJECT:PERIOD` or " +
+    "`POLICY:SUBJECT:window`. For a rule in the request, it is `KEY:PERIOD` or `KEY`.\n\n" +
+    "A retry with the same idempotency key gets the response of the attempt that was counted. A refusal is not " +
+    "remembered, so its retry is checked again. Once a node has refused a subject, it answers further refusals " +
+    "with a linearizable read, and writes nothing to disk.\n\n" +
+    "A rule in the request, a negative cost and `at` need the `count` permission.",
+  help: '{"policy":"api","subject":"acme"}, or {"key":"logins","max":5,"window":"1m"}',
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "LimitBody",
+    schema: limitBody,
+    missing: 'a limit check needs a body such as {"policy":"api","subject":"acme"}',
+    examples: {
+      rule: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding" },
+      dryRun: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding", dryRun: true },
+      policy: { policy: "api", subject: "acme" },
+      several: { subject: "acme", limits: [{ policy: "api" }, { policy: "tokens", cost: 1_200 }] },
+    },
+  }),
+  responses: {
+    200: {
+      description: "The call is allowed or refused.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("LimitResult", {
+        allowed: ALLOWED,
+        refused: {
+          ...ALLOWED,
+          allowed: false,
+          used: 100,
+          remaining: 0,
+          resetAfterMs: 12_000,
+          retryAfterMs: 12_000,
+        },
+      }),
+    },
+  },
+  errors: [
+    ...READ_ERRORS,
+    "INVALID_KEY",
+    "POLICY_NOT_FOUND",
+    "POLICY_CHANGED",
+    "COUNTER_OVERFLOW",
+    "EVENT_TOO_LATE",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
+  curl: { options: `--json '{"key":"logins:ada","max":5,"window":"15m"}'`, target: "/v1/limit" },
+  handle({ call, headers: idempotency, body }, node) {
+    const isList = body.limits !== undefined;
+    const done: WriteResponder["done"] = (_, outcome) =>
+      new Response(limitText(toChecked(outcome), isList), { headers: writeHeaders(call, outcome) });
+    const operation = { kind: "limit", limits: toLimits(body) } as const;
+    const responder = { positions: isList, done };
+    return performLimit({ call, operation, idempotency, isDryRun: body.dryRun, responder }, node);
+  },
+});

@@ -1,0 +1,209 @@
+import { z } from "zod";
+import { type Need, unmet } from "../../access/index.ts";
+import { formatExactDuration } from "../../base/index.ts";
+import { type Policy, type PolicySettings, policyConflict, policyProblem } from "../../counter/index.ts";
+import type { ResponseBody } from "../../schemas/index.ts";
+import type { NodeService } from "../../service/index.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { jsonBody, noBody } from "../request/body.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
+import { POLICY, ruleFields, toCalendar, toRule } from "../request/rules.ts";
+import { route } from "../route.ts";
+import { LINEARIZABLE, READ_ERRORS, readAsCaller, readState } from "../steps/read.ts";
+import {
+  changeRule,
+  DRY_RUN,
+  exactJson,
+  INSPECTION,
+  inspectionNeed,
+  RULE_ERRORS,
+  readRules,
+  requirePolicy,
+} from "../steps/rules.ts";
+import { jsonContent } from "./content.ts";
+import { uncached } from "./respond.ts";
+
+const EXAMPLE = { name: "api", max: 100, algorithm: "sliding", window: "1m", enforce: true, overrides: 0 };
+
+function describePolicy({
+  name,
+  settings,
+  overrides,
+}: Pick<Policy, "name" | "settings" | "overrides">): ResponseBody<"Policy"> {
+  const { max, algorithm, windowMs, burst, unit: per, zone, anchor, keepMs, enforce } = settings;
+  const [window, expires] = [windowMs, keepMs].map((ms) =>
+    ms === undefined ? undefined : formatExactDuration(ms),
+  );
+  return { name, max, algorithm, window, burst, per, zone, anchor, expires, enforce, overrides };
+}
+
+async function hasCounters(service: NodeService, name: string): Promise<boolean> {
+  const { answer } = await readState(
+    service,
+    { kind: "list", prefix: `${name}:`, after: undefined, limit: 1 },
+    LINEARIZABLE,
+  );
+  return answer.rows.length > 0;
+}
+
+const putPolicy = route({
+  method: "PUT",
+  path: "/v1/policies/:policy",
+  permission: "policies",
+  id: "putPolicy",
+  tag: "Limiting",
+  summary: "Create or replace a policy",
+  description:
+    "A policy is a named rule that limits each subject separately. It needs `max`, and `window` or `per`. A change " +
+    "applies to every call that starts after this response, and keeps what each subject has used. `per`, `window` " +
+    "and `algorithm` cannot be changed.\n\n" +
+    "A new `anchor` or `zone` applies at once to a subject that has no usage in its running period. For any other " +
+    "subject it applies when that period ends, beginning with one short period.",
+  help: '{"max":100,"window":"1m","algorithm":"sliding"}; also GET and DELETE',
+  param: POLICY,
+  query: DRY_RUN,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "PolicyBody",
+    schema: z.strictObject({
+      ...ruleFields,
+      enforce: z
+        .boolean()
+        .describe("If false, every call is allowed and counted, and the response says `exceeded`")
+        .optional(),
+      adopt: z
+        .boolean()
+        .describe("Create the policy even if counters have its prefix, and count in them")
+        .optional(),
+    }),
+    missing: 'a policy needs a body such as {"max":100,"window":"1m"}',
+    examples: {
+      sliding: { max: 100, window: "1m", algorithm: "sliding" },
+      bucket: { max: 10, window: "1s", algorithm: "bucket", burst: 50 },
+      monthly: { max: 1_000_000, per: "month", expires: "400d" },
+    },
+  }),
+  responses: {
+    200: {
+      description: "The policy is stored.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("Policy", { stored: { ...EXAMPLE, changed: true } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_CONFLICT"],
+  curl: {
+    options: `-X PUT --json '{"max":100,"window":"1m","algorithm":"sliding"}'`,
+    target: "/v1/policies/api",
+  },
+  async handle({ call, param: name, query: { dryRun }, headers: idempotency, body }, node) {
+    const { per: unit, enforce = true, adopt = false } = body;
+    const settings: PolicySettings = { ...toRule(body), ...toCalendar(body), unit, enforce };
+    const problem = policyProblem(settings);
+    if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
+    const { policy: before, policies } = await readRules(call, node, { policy: name }, changeNeed(name));
+    const mayCreate = adopt || (before === undefined && !(await hasCounters(node.service, name)));
+    const operation = { kind: "policy", name, settings, mayCreate } as const;
+    const after = describePolicy({ name, settings, overrides: before?.overrides ?? 0 });
+    const changed = before === undefined || exactJson(describePolicy(before)) !== exactJson(after);
+    const conflict = policyConflict({ before, policies }, operation);
+    return await changeRule(
+      { call, operation, idempotency, dryRun, conflict, body: { ...after, changed } },
+      node,
+    );
+  },
+});
+
+function changeNeed(name: string): Need {
+  return { permission: "policies", start: `${name}:` };
+}
+
+const deletePolicy = route({
+  method: "DELETE",
+  path: "/v1/policies/:policy",
+  permission: "policies",
+  id: "deletePolicy",
+  tag: "Limiting",
+  summary: "Delete a policy and its overrides",
+  description: "The policy's counters stay. Later checks against the policy fail with `POLICY_NOT_FOUND`.",
+  help: false,
+  param: POLICY,
+  query: DRY_RUN,
+  headers: IDEMPOTENT,
+  body: noBody("deleting a policy"),
+  responses: {
+    200: {
+      description: "The policy is deleted, or did not exist.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("RuleDeleted", { deleted: { changed: true } }),
+    },
+  },
+  errors: RULE_ERRORS,
+  curl: { options: "-X DELETE", target: "/v1/policies/api" },
+  async handle({ call, param: name, query: { dryRun }, headers: idempotency }, node) {
+    const { policy } = await readRules(call, node, { policy: name }, changeNeed(name));
+    const operation = { kind: "policy", name, settings: undefined, mayCreate: false } as const;
+    return await changeRule(
+      { call, operation, idempotency, dryRun, body: { changed: policy !== undefined } },
+      node,
+    );
+  },
+});
+
+const readPolicy = route({
+  method: "GET",
+  path: "/v1/policies/:policy",
+  permission: "known",
+  id: "readPolicy",
+  tag: "Limiting",
+  summary: "Read a policy",
+  description: `${INSPECTION} \`POLICY:\`.`,
+  help: false,
+  param: POLICY,
+  responses: { 200: { description: "The policy.", content: jsonContent("Policy", { sliding: EXAMPLE }) } },
+  errors: [...RULE_ERRORS, "NOT_ALLOWED", "POLICY_NOT_FOUND"],
+  curl: { target: "/v1/policies/api" },
+  async handle({ call, param: name }, node) {
+    const { policy } = await readRules(call, node, { policy: name }, inspectionNeed(call, `${name}:`));
+    return uncached(call, exactJson(describePolicy(requirePolicy(policy))));
+  },
+});
+
+/** The permissions by which the list is filtered. The read fails if the caller loses one of them meanwhile. */
+function listingNeeds({ caller }: Call): Need[] {
+  if (caller === undefined || "kind" in caller) return [];
+  return (["read", "policies"] as const).flatMap((permission) =>
+    (caller.permissions[permission] ?? []).map((start) => ({ permission, start })),
+  );
+}
+
+/** Whether the caller may see a policy. */
+export function mayInspect(call: Call, name: string): boolean {
+  const { caller } = call;
+  if (caller === undefined) return true;
+  return !("kind" in caller) && unmet(caller.permissions, [inspectionNeed(call, `${name}:`)]) === undefined;
+}
+
+const listPolicies = route({
+  method: "GET",
+  path: "/v1/policies",
+  permission: "known",
+  id: "listPolicies",
+  tag: "Limiting",
+  summary: "List the policies",
+  description:
+    "Lists, by name, the policies for whose prefix the caller has the `read` or the `policies` permission.",
+  responses: {
+    200: { description: "The policies.", content: jsonContent("Policies", { one: { policies: [EXAMPLE] } }) },
+  },
+  errors: [...READ_ERRORS, "NOT_ALLOWED"],
+  curl: { target: "/v1/policies" },
+  async handle({ call }, { service }) {
+    const read = { ...LINEARIZABLE, needs: () => listingNeeds(call) };
+    const { answer } = await readAsCaller(call, service, { kind: "policies" }, read);
+    const policies = answer.policies.filter(({ name }) => mayInspect(call, name)).map(describePolicy);
+    return uncached(call, exactJson({ policies }));
+  },
+});
+
+export const POLICY_ROUTES = [putPolicy, readPolicy, listPolicies, deletePolicy];

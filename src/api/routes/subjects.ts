@@ -1,0 +1,282 @@
+/** The routes for the subjects of a policy: their usage, overrides and resets. */
+
+import { z } from "zod";
+import { assert, defined, PAGE_MAX } from "../../base/index.ts";
+import { type CheckLimits, type OverrideSettings, overrideConflict } from "../../counter/index.ts";
+import type { ResponseBody } from "../../schemas/index.ts";
+import { escapeSubject, isShortened, unescapeSubject } from "../../service/index.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { jsonBody, noBody } from "../request/body.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
+import { query, wholeNumber } from "../request/query.ts";
+import { POLICY, ruleFields, SUBJECT, type SubjectPath, toCalendar } from "../request/rules.ts";
+import { type RouteServices, route } from "../route.ts";
+import { toProblemError } from "../steps/access.ts";
+import { limiterOf, performLimit, requireLimiter, runCheck, toChecked, usageFields } from "../steps/limit.ts";
+import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
+import type { DoneOutcome } from "../steps/response-bodies.ts";
+import {
+  changeRule,
+  DRY_RUN,
+  exactJson,
+  INSPECTION,
+  inspectionNeed,
+  RULE_ERRORS,
+  readRules,
+  requirePolicy,
+} from "../steps/rules.ts";
+import { type WriteResponder, writeHeaders } from "../steps/write.ts";
+import { jsonContent } from "./content.ts";
+import { uncached } from "./respond.ts";
+
+const PATH = "/v1/policies/:policy/subjects/:subject";
+const PAGE_DEFAULT = 100;
+
+const USAGE = {
+  subject: "acme",
+  limit: 500,
+  used: 73,
+  remaining: 427,
+  resetAt: "2026-12-24T08:01:00.000Z",
+  resetAfterMs: 41_000,
+  windowMs: 60_000,
+  enforce: true,
+  override: { max: 500 },
+};
+
+/** A policy and an escaped subject, with the prefix of that subject's keys. */
+function escapePath({ policy, subject: given }: SubjectPath): SubjectPath & { readonly start: string } {
+  const subject = escapeSubject(given);
+  return { policy, subject, start: `${policy}:${subject}:` };
+}
+
+function overrideFields({
+  max,
+  burst,
+  zone,
+  anchor,
+  enforce,
+}: OverrideSettings): Omit<ResponseBody<"Override">, "subject"> {
+  return { max, burst, zone, anchor, enforce };
+}
+
+async function readOverride(call: Call, node: RouteServices, path: SubjectPath, isChange: boolean) {
+  const { policy: name, subject, start } = escapePath(path);
+  const need = isChange ? ({ permission: "policies", start } as const) : inspectionNeed(call, start);
+  const { policy, override } = await readRules(call, node, { policy: name, subject }, need);
+  return { policy: requirePolicy(policy), subject, before: override?.settings };
+}
+
+const putOverride = route({
+  method: "PUT",
+  path: PATH,
+  permission: "policies",
+  id: "putOverride",
+  tag: "Limiting",
+  summary: "Give one subject its own limit, anchor or time zone",
+  description:
+    "Replaces the subject's override. A field that the override lacks comes from the policy. The subject keeps " +
+    "what it has used. A new `anchor` or `zone` applies at once if the subject has no usage in its running " +
+    "period. Otherwise it applies when that period ends, beginning with one short period.",
+  help: '{"max":500}; GET shows the usage, DELETE removes the override',
+  param: SUBJECT,
+  query: DRY_RUN,
+  headers: IDEMPOTENT,
+  body: jsonBody({
+    name: "OverrideBody",
+    schema: z.strictObject({
+      max: ruleFields.max.optional(),
+      burst: ruleFields.burst,
+      zone: ruleFields.zone,
+      anchor: ruleFields.anchor,
+      enforce: z.boolean().describe("If false, every call of this subject is allowed and counted").optional(),
+    }),
+    missing: 'an override needs a body such as {"max":500}',
+    examples: {
+      raised: { max: 500 },
+      subscription: { max: 5_000_000, anchor: "2026-01-31", zone: "Europe/Berlin" },
+    },
+  }),
+  responses: {
+    200: {
+      description: "The override is stored.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("Override", { raised: { subject: "acme", max: 500, changed: true } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
+  curl: { options: `-X PUT --json '{"max":500}'`, target: "/v1/policies/api/subjects/acme" },
+  async handle({ call, param, query: { dryRun }, headers: idempotency, body }, node) {
+    const { policy, subject, before } = await readOverride(call, node, param, true);
+    const { max, burst, enforce } = body;
+    const fullSubject = isShortened(subject) ? param.subject : undefined;
+    const settings: OverrideSettings = { max, burst, enforce, ...toCalendar(body), fullSubject };
+    const operation = { kind: "override", policy: policy.name, subject, settings } as const;
+    const after = overrideFields(settings);
+    const changed = before === undefined || exactJson(overrideFields(before)) !== exactJson(after);
+    const response = { subject: param.subject, ...after, changed };
+    const conflict = overrideConflict(policy, settings);
+    return await changeRule({ call, operation, idempotency, dryRun, conflict, body: response }, node);
+  },
+});
+
+const deleteOverride = route({
+  method: "DELETE",
+  path: PATH,
+  permission: "policies",
+  id: "deleteOverride",
+  tag: "Limiting",
+  summary: "Delete the override of a subject",
+  description:
+    "The subject keeps its counters, and follows the policy again. If the override had an anchor or a zone, a " +
+    "running period with usage still ends on time.",
+  help: false,
+  param: SUBJECT,
+  query: DRY_RUN,
+  headers: IDEMPOTENT,
+  body: noBody("deleting an override"),
+  responses: {
+    200: {
+      description: "The override is deleted, or did not exist.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("RuleDeleted", { deleted: { changed: true } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
+  curl: { options: "-X DELETE", target: "/v1/policies/api/subjects/acme" },
+  async handle({ call, param, query: { dryRun }, headers: idempotency }, node) {
+    const { subject, before } = await readOverride(call, node, param, true);
+    const operation = { kind: "override", policy: param.policy, subject, settings: undefined } as const;
+    return await changeRule(
+      { call, operation, idempotency, dryRun, body: { changed: before !== undefined } },
+      node,
+    );
+  },
+});
+
+/** A check that counts nothing, and so reports the usage. */
+function usageCheck(policy: string, subject: string): CheckLimits {
+  return { kind: "limit", limits: [{ policy, subject, cost: 0n }] };
+}
+
+function usageText(subject: string, outcome: DoneOutcome, override: OverrideSettings | undefined): string {
+  const { verdicts, time } = toChecked(outcome);
+  const verdict = defined(verdicts[0], "limit: each limit has a verdict");
+  const own = override === undefined ? "" : `,"override":${exactJson(overrideFields(override))}`;
+  return `{"subject":${JSON.stringify(subject)},${usageFields(verdict, time)},"enforce":${verdict.isEnforced}${own}}`;
+}
+
+const readSubject = route({
+  method: "GET",
+  path: PATH,
+  permission: "known",
+  id: "readSubject",
+  tag: "Limiting",
+  summary: "Read the usage and the override of a subject",
+  description: `A subject that has never called has used 0. ${INSPECTION} \`POLICY:SUBJECT:\`.`,
+  help: false,
+  param: SUBJECT,
+  responses: {
+    200: { description: "The subject.", content: jsonContent("SubjectUsage", { raised: USAGE }) },
+  },
+  errors: [...RULE_ERRORS, "NOT_ALLOWED", "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
+  curl: { target: "/v1/policies/api/subjects/acme" },
+  async handle({ call, param }, node) {
+    const { subject, before } = await readOverride(call, node, param, false);
+    const check = limiterOf(node).check({ operation: usageCheck(param.policy, subject) }, true);
+    const result = await runCheck(node.service, check);
+    assert(result.kind !== "redirect", "limit: every node serves a dry run");
+    if (result.kind === "failed") throw toProblemError(result);
+    if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
+    return uncached(call, usageText(param.subject, result.outcome, before));
+  },
+});
+
+const resetSubject = route({
+  method: "POST",
+  path: `${PATH}/reset`,
+  permission: "policies",
+  id: "resetSubject",
+  tag: "Limiting",
+  summary: "Make a subject's whole limit available again",
+  description:
+    "Empties a sliding window or a bucket. The counter of a period or a fixed window keeps its value, so that no " +
+    "usage is lost: until the period or window ends, checks count only what is used after the reset.",
+  help: false,
+  param: SUBJECT,
+  headers: IDEMPOTENT,
+  body: noBody("resetting a subject"),
+  responses: {
+    200: {
+      description: "The subject is reset.",
+      headers: ["Idempotency-Replayed"],
+      content: jsonContent("SubjectUsage", { reset: { ...USAGE, used: 0, remaining: 500 } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
+  curl: { options: "-X POST", target: "/v1/policies/api/subjects/acme/reset" },
+  async handle({ call, param, headers: idempotency }, node) {
+    const { subject, before } = await readOverride(call, node, param, true);
+    const done: WriteResponder["done"] = (_, outcome) =>
+      new Response(usageText(param.subject, outcome, before), { headers: writeHeaders(call, outcome) });
+    const operation: CheckLimits = { ...usageCheck(param.policy, subject), resets: true };
+    return await performLimit({ call, operation, idempotency, responder: { positions: false, done } }, node);
+  },
+});
+
+/** Begins every cursor, because the subject after which a page begins can be empty. */
+const CURSOR_MARK = "s";
+
+function encodeCursor(subject: string): string {
+  return Buffer.from(CURSOR_MARK + subject).toString("base64url");
+}
+
+function decodeCursor(cursor: string): string {
+  const subject = Buffer.from(cursor, "base64url").toString().slice(CURSOR_MARK.length);
+  if (encodeCursor(subject) === cursor) return subject;
+  throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of a page of overrides");
+}
+
+const listOverrides = route({
+  method: "GET",
+  path: "/v1/policies/:policy/subjects",
+  permission: "known",
+  id: "listOverrides",
+  tag: "Limiting",
+  summary: "List the overrides of a policy",
+  description: `Continue until a page has no \`next\`, even after a short or empty page. ${INSPECTION} \`POLICY:\`.`,
+  help: false,
+  param: POLICY,
+  query: query({
+    limit: wholeNumber(1, PAGE_MAX)
+      .default(PAGE_DEFAULT)
+      .meta({ example: 100, description: "The maximum number of overrides to return." }),
+    cursor: z.string().optional().meta({ description: "The `next` value of the previous page." }),
+  }),
+  responses: {
+    200: {
+      description: "One page of overrides.",
+      content: jsonContent("Overrides", { one: { overrides: [{ subject: "acme", max: 500 }] } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "NOT_ALLOWED", "POLICY_NOT_FOUND"],
+  curl: { target: "/v1/policies/api/subjects" },
+  async handle({ call, param: policy, query: { limit, cursor } }, { service }) {
+    const after = cursor === undefined ? undefined : decodeCursor(cursor);
+    await requireLimiter(service);
+    const read = { ...LINEARIZABLE, needs: () => [inspectionNeed(call, `${policy}:`)] };
+    const { answer } = await readAsCaller(call, service, { kind: "overrides", policy, after, limit }, read);
+    const page = requirePolicy(answer.page);
+    const overrides = page.overrides.map(({ subject, settings }) => ({
+      subject: settings.fullSubject ?? unescapeSubject(subject),
+      ...overrideFields(settings),
+    }));
+    return uncached(
+      call,
+      exactJson({ overrides, next: page.next === undefined ? undefined : encodeCursor(page.next) }),
+    );
+  },
+});
+
+export const SUBJECT_ROUTES = [putOverride, readSubject, listOverrides, resetSubject, deleteOverride];

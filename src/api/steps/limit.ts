@@ -1,0 +1,133 @@
+/** Runs limit checks for the routes, and formats their verdicts. */
+
+import { defined, LIMITER_VERSION } from "../../base/index.ts";
+import {
+  type CheckLimits,
+  type IdempotencyToken,
+  isRefusal,
+  type LimitCommand,
+  type Verdict,
+} from "../../counter/index.ts";
+import {
+  type AccessVersion,
+  type LimitCheck,
+  Limiter,
+  type NodeService,
+  type WriteResult,
+} from "../../service/index.ts";
+import type { Call } from "../http/call.ts";
+import { perNode, type RouteServices } from "../route.ts";
+import { requireClusterVersion } from "./cluster-version.ts";
+import { type DoneOutcome, formatTimestamp } from "./response-bodies.ts";
+import { performWrite, type WriteResponder } from "./write.ts";
+
+export const limiterOf: (node: RouteServices) => Limiter = perNode(() => new Limiter(() => Date.now()));
+
+/** @throws {ProblemError} UPGRADE_PENDING. Without this check, a read would report that no policy exists. */
+export function requireLimiter(service: NodeService): Promise<void> {
+  return requireClusterVersion(service, LIMITER_VERSION, "a policy or a limit check");
+}
+
+interface LimitRequest {
+  readonly call: Call;
+  readonly operation: CheckLimits;
+  readonly idempotency?: IdempotencyToken | undefined;
+  readonly isDryRun?: boolean | undefined;
+  readonly responder: WriteResponder;
+}
+
+/** Like `performWrite`. A dry run or a certain refusal is answered by a read at this node. */
+export async function performLimit(request: LimitRequest, node: RouteServices): Promise<Response> {
+  const { call, operation, idempotency, isDryRun = false, responder } = request;
+  const { service } = node;
+  await requireLimiter(service);
+  const command = idempotency === undefined || isDryRun ? { operation } : { operation, idempotency };
+  return await performWrite(
+    {
+      call,
+      command,
+      responder,
+      submit: (owned, accessVersion, forward) =>
+        runCheck(service, limiterOf(node).check({ ...owned, operation }, isDryRun), accessVersion, forward),
+    },
+    node,
+  );
+}
+
+export async function runCheck(
+  service: NodeService,
+  check: LimitCheck,
+  accessVersion?: AccessVersion,
+  forward: boolean = false,
+): Promise<WriteResult> {
+  const write = (command: LimitCommand): Promise<WriteResult> =>
+    forward ? service.forward(command, accessVersion) : service.write(command, accessVersion);
+  let next = check.next();
+  while (next.done !== true) {
+    const step = next.value;
+    next = check.next(
+      await (step.kind === "write"
+        ? write(step.command)
+        : service.read(step.query, step.consistency, 0, accessVersion)),
+    );
+  }
+  return next.value;
+}
+
+/** The verdicts of a limit check, and the cluster time at which it ran. */
+export interface Checked {
+  readonly verdicts: readonly Verdict[];
+  readonly time: number;
+}
+
+export function toChecked({ verdicts, time }: DoneOutcome): Checked {
+  return {
+    verdicts: defined(verdicts, "limit: a check has verdicts"),
+    time: defined(time, "limit: a check has a time"),
+  };
+}
+
+export function remainingAmount({ capacity, used }: Verdict): bigint {
+  return used > capacity ? 0n : capacity - (used > 0n ? used : 0n);
+}
+
+/** The verdict that describes a whole call: the refusal with the longest wait, or else the enforced limit with the least left. */
+export function decidingVerdict(verdicts: readonly Verdict[]): Verdict {
+  const wait = (verdict: Verdict): number =>
+    isRefusal(verdict) ? (verdict.retryAfterMs ?? Number.POSITIVE_INFINITY) : 0;
+  return verdicts.reduce((best, other) => {
+    if (wait(other) !== wait(best)) return wait(other) > wait(best) ? other : best;
+    if (other.isEnforced !== best.isEnforced) return other.isEnforced ? other : best;
+    return remainingAmount(other) < remainingAmount(best) ? other : best;
+  });
+}
+
+/** The JSON fields that describe a subject's usage, without braces. */
+export function usageFields(verdict: Verdict, time: number): string {
+  const { capacity, used, resetAt, windowMs = null, counter } = verdict;
+  const amounts = `"limit":${capacity},"used":${used},"remaining":${remainingAmount(verdict)}`;
+  const reset =
+    resetAt === undefined
+      ? '"resetAt":null,"resetAfterMs":null'
+      : `"resetAt":"${formatTimestamp(resetAt)}","resetAfterMs":${Math.max(0, resetAt - time)}`;
+  return `${amounts},${reset},"windowMs":${windowMs}${counter === undefined ? "" : `,"key":${JSON.stringify(counter)}`}`;
+}
+
+function verdictFields(verdict: Verdict, time: number, isExceeded: boolean): string {
+  const usage = usageFields(verdict, time);
+  if (isRefusal(verdict)) return `"allowed":false,${usage},"retryAfterMs":${verdict.retryAfterMs ?? null}`;
+  return `"allowed":true,${isExceeded ? '"exceeded":true,' : ""}${usage},"retryAfterMs":0`;
+}
+
+/** The response to `POST /v1/limit`. @param isList - whether the request had `limits`. */
+export function limitText({ verdicts, time }: Checked, isList: boolean): string {
+  const deciding = decidingVerdict(verdicts);
+  const fields = verdictFields(
+    deciding,
+    time,
+    verdicts.some(({ isExceeded }) => isExceeded),
+  );
+  if (!isList) return `{${fields}}`;
+  const list = verdicts.map((verdict) => `{${verdictFields(verdict, time, verdict.isExceeded)}}`);
+  return `{${fields},"position":${verdicts.indexOf(deciding)},"limits":[${list.join(",")}]}`;
+}

@@ -1,0 +1,87 @@
+/** The steps that the routes of policies and of overrides share. */
+
+import { type Need, unmet } from "../../access/index.ts";
+import type { ErrorCode } from "../../base/index.ts";
+import {
+  type IdempotencyToken,
+  NO_POLICY,
+  type Policy,
+  type PutOverride,
+  type PutPolicy,
+  type SubjectRules,
+} from "../../counter/index.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { choice, query } from "../request/query.ts";
+import type { RouteServices } from "../route.ts";
+import { requireLimiter } from "./limit.ts";
+import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "./read.ts";
+import { performWrite, toCommand, type WriteResponder, writeHeaders } from "./write.ts";
+
+export const RULE_ERRORS: readonly ErrorCode[] = [...READ_ERRORS, "UPGRADE_PENDING"];
+export const INSPECTION = "The caller needs the `read` or the `policies` permission for the prefix";
+
+export const DRY_RUN = query({
+  dryRun: choice(["true", "false"])
+    .optional()
+    .meta({ description: "With `true`, respond as usual, but change nothing." }),
+});
+
+/** Like `JSON.stringify`, but writes a bigint as an integer. */
+export function exactJson(value: object): string {
+  // The ES2023 types lack `JSON.rawJSON`.
+  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
+  return JSON.stringify(value, (_, field: unknown) =>
+    typeof field === "bigint" ? rawJSON(`${field}`) : field,
+  );
+}
+
+/** The permission with which the caller may see the rules of keys that begin with `start`. */
+export function inspectionNeed({ caller }: Call, start: string): Need {
+  const need: Need = { permission: "policies", start };
+  const mayChange =
+    caller === undefined || "kind" in caller || unmet(caller.permissions, [need]) === undefined;
+  return mayChange ? need : { permission: "read", start };
+}
+
+/** Reads a policy, and the override of an escaped subject. */
+export async function readRules(
+  call: Call,
+  { service }: RouteServices,
+  wanted: { readonly policy: string; readonly subject?: string },
+  need: Need,
+): Promise<SubjectRules & { readonly policies: number }> {
+  await requireLimiter(service);
+  const read = { ...LINEARIZABLE, needs: () => [need] };
+  const { answer } = await readAsCaller(call, service, { kind: "rules", subjects: [wanted] }, read);
+  return { policy: answer.rules[0]?.policy, override: answer.rules[0]?.override, policies: answer.policies };
+}
+
+/** @throws {ProblemError} POLICY_NOT_FOUND. */
+export function requirePolicy<Found = Policy>(found: Found | undefined): Found {
+  if (found === undefined) throw new ProblemError(NO_POLICY.code, NO_POLICY.detail);
+  return found;
+}
+
+interface RuleChange {
+  readonly call: Call;
+  readonly operation: PutPolicy | PutOverride;
+  readonly idempotency: IdempotencyToken | undefined;
+  readonly dryRun: "true" | "false" | undefined;
+  /** Why the state machine would refuse the change, by the rules that the route has read. */
+  readonly conflict?: { readonly code: ErrorCode; readonly detail: string } | undefined;
+  readonly body: object;
+}
+
+export function changeRule(change: RuleChange, node: RouteServices): Response | Promise<Response> {
+  const { call, operation, idempotency, dryRun, conflict, body } = change;
+  const done: WriteResponder["done"] = (_, outcome) =>
+    new Response(exactJson(body), { headers: writeHeaders(call, outcome) });
+  if (dryRun !== "true")
+    return performWrite(
+      { call, command: toCommand(operation, idempotency), responder: { positions: false, done } },
+      node,
+    );
+  if (conflict !== undefined) throw new ProblemError(conflict.code, conflict.detail);
+  return done(call, { kind: "done", results: [], replayed: false }, { index: 0, term: 0 });
+}

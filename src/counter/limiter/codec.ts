@@ -1,0 +1,137 @@
+/**
+ * The encodings that the limiter's operations, rows and outcomes share. Absent fields are null.
+ *
+ *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
+ *     policy    [unit?, enforce, zone?, anchor?, ...rule]
+ *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?]
+ *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?]
+ */
+
+import { DURATION_MS_MAX } from "../../base/index.ts";
+import { encodeAmount } from "../operations/fields.ts";
+import { PERIOD_UNITS } from "../periods.ts";
+import * as wire from "../wire.ts";
+import { decodeOptional, MalformedBytes, type Wire } from "../wire.ts";
+import { policyProblem } from "./rules.ts";
+import { ALGORITHMS, type OverrideSettings, type PolicySettings, type Rule } from "./types.ts";
+import type { Verdict } from "./verdict.ts";
+
+/** A time zone, an anchor, a value of `per`, or the name of a period. */
+const LABEL = /^[ -~]{1,96}$/;
+
+export function decodeBoolean(value: unknown): boolean {
+  if (typeof value !== "boolean") throw new MalformedBytes("a boolean was expected");
+  return value;
+}
+
+export function decodeLabel(value: unknown): string {
+  const text = wire.decodeString(value);
+  if (!LABEL.test(text)) throw new MalformedBytes("a zone, an anchor or a period must be short and in ASCII");
+  return text;
+}
+
+function decodeAtLeast(value: unknown, least: bigint): bigint {
+  const amount = wire.decodeInt64(value);
+  if (amount < least) throw new MalformedBytes(`a limit must be at least ${least}`);
+  return amount;
+}
+
+const decodeMax = (value: unknown): bigint => decodeAtLeast(value, 0n);
+const decodeBurst = (value: unknown): bigint => decodeAtLeast(value, 1n);
+
+function decodeDuration(value: unknown): number {
+  const ms = wire.decodeCount(value);
+  if (ms < 1 || ms > DURATION_MS_MAX)
+    throw new MalformedBytes("a duration must be between 1 ms and 100 years");
+  return ms;
+}
+
+function decodeChoice<Word>(value: unknown, words: readonly Word[]): Word {
+  const word = words[wire.decodeCount(value)];
+  if (word === undefined) throw new MalformedBytes("an algorithm or a period is unknown");
+  return word;
+}
+
+export function encodeRule({ max, algorithm, windowMs, burst, keepMs }: Rule): Wire[] {
+  return [wire.wireInt64(max), ALGORITHMS.indexOf(algorithm), windowMs, encodeAmount(burst), keepMs];
+}
+
+export function decodeRule([max, algorithm, windowMs, burst, keepMs]: readonly unknown[]): Rule {
+  return {
+    max: decodeMax(max),
+    algorithm: decodeChoice(algorithm, ALGORITHMS),
+    windowMs: decodeOptional(windowMs, decodeDuration),
+    burst: decodeOptional(burst, decodeBurst),
+    keepMs: decodeOptional(keepMs, decodeDuration),
+  };
+}
+
+export function encodePolicySettings(settings: PolicySettings): Wire {
+  const { unit, enforce, zone, anchor } = settings;
+  return wire.wireTuple([unit && PERIOD_UNITS.indexOf(unit), enforce, zone, anchor, ...encodeRule(settings)]);
+}
+
+export function decodePolicySettings(value: unknown): PolicySettings {
+  const [unit, enforce, zone, anchor, ...rule] = wire.decodeArray(value);
+  const settings = {
+    ...decodeRule(rule),
+    unit: decodeOptional(unit, (index) => decodeChoice(index, PERIOD_UNITS)),
+    enforce: decodeBoolean(enforce),
+    zone: decodeOptional(zone, decodeLabel),
+    anchor: decodeOptional(anchor, decodeLabel),
+  };
+  const problem = policyProblem(settings);
+  if (problem !== undefined) throw new MalformedBytes(problem);
+  return settings;
+}
+
+export function encodeOverrideSettings({
+  max,
+  burst,
+  enforce,
+  zone,
+  anchor,
+  fullSubject,
+}: OverrideSettings): Wire {
+  const text = fullSubject && wire.wireString(fullSubject);
+  return wire.wireTuple([encodeAmount(max), encodeAmount(burst), enforce, zone, anchor, text]);
+}
+
+export function decodeOverrideSettings(value: unknown): OverrideSettings {
+  const [max, burst, enforce, zone, anchor, fullSubject] = wire.decodeArray(value);
+  return {
+    max: decodeOptional(max, decodeMax),
+    burst: decodeOptional(burst, decodeBurst),
+    enforce: decodeOptional(enforce, decodeBoolean),
+    zone: decodeOptional(zone, decodeLabel),
+    anchor: decodeOptional(anchor, decodeLabel),
+    fullSubject: decodeOptional(fullSubject, wire.decodeString),
+  };
+}
+
+export function encodeVerdict(verdict: Verdict): Wire {
+  const { isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter } = verdict;
+  const amounts = [wire.wireInt64(capacity), wire.wireInt64(used)];
+  const key = counter && wire.wireString(counter);
+  return wire.wireTuple([isExceeded, isEnforced, ...amounts, windowMs, resetAt, retryAfterMs, key]);
+}
+
+export function decodeVerdict(value: unknown): Verdict {
+  const [isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter] =
+    wire.decodeArray(value);
+  return {
+    isExceeded: decodeBoolean(isExceeded),
+    isEnforced: decodeBoolean(isEnforced),
+    capacity: wire.decodeInt64(capacity),
+    used: wire.decodeInt64(used),
+    windowMs: decodeOptional(windowMs, wire.decodeCount),
+    resetAt: decodeOptional(resetAt, wire.decodeCount),
+    retryAfterMs: decodeOptional(retryAfterMs, wire.decodeCount),
+    counter: decodeOptional(counter, wire.decodeString),
+  };
+}
+
+/** The values of an encoding as parts of a fingerprint. */
+export function wireParts(value: Wire): string[] {
+  return Array.isArray(value) ? [`[${value.length}`, ...value.flatMap(wireParts)] : [`${value ?? ""}`];
+}

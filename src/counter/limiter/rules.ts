@@ -1,0 +1,101 @@
+/** Which rules, policies and changes to them are valid. */
+
+import type { CommandRefusal } from "../transaction.ts";
+import type {
+  Calendar,
+  CalendarChange,
+  Override,
+  OverrideSettings,
+  Policy,
+  PolicySettings,
+  Rule,
+} from "./types.ts";
+
+export const POLICY_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+/** The longest escaped subject. It leaves room in a key for the longest policy name and period. */
+export const SUBJECT_BYTES_MAX = 400;
+
+/* The state machine checks these limits, so they must be the same on all nodes. */
+export const POLICIES_MAX = 1_000;
+export const CALENDARS_MAX = 32;
+/** A calendar is forgotten once it has been replaced for 800 days, ms. Every period that it began has ended long before. */
+const CALENDAR_KEPT_MS = 69_120_000_000;
+
+export const NO_POLICY: CommandRefusal = { code: "POLICY_NOT_FOUND", detail: "There is no such policy." };
+
+/** Why the fields of a rule do not fit together. The names are those of the HTTP API. */
+export function ruleProblem(
+  { algorithm, windowMs, burst, keepMs }: Rule,
+  hasPeriods: boolean,
+): string | undefined {
+  if (hasPeriods && windowMs !== undefined) return "specify either window or per, not both";
+  if (algorithm !== "fixed" && windowMs === undefined) return `the algorithm ${algorithm} needs window`;
+  if (burst !== undefined && algorithm !== "bucket") return "burst needs the algorithm bucket";
+  if (keepMs !== undefined && !hasPeriods) return "expires needs per, because a window expires by itself";
+  return undefined;
+}
+
+export function policyProblem(settings: PolicySettings): string | undefined {
+  if (settings.unit === undefined && settings.windowMs === undefined) return "a policy needs window or per";
+  return ruleProblem(settings, settings.unit !== undefined) ?? calendarProblem(settings, settings);
+}
+
+function calendarProblem({ unit }: PolicySettings, { zone, anchor }: Calendar): string | undefined {
+  if (anchor !== undefined && unit !== "month") return 'anchor needs a policy whose per is "month"';
+  return zone !== undefined && unit === undefined ? "zone needs a policy with per" : undefined;
+}
+
+function conflict(detail: string): CommandRefusal {
+  return { code: "POLICY_CONFLICT", detail };
+}
+
+/**
+ * Why a policy cannot get these settings.
+ * @param mayCreate - false if counters have the policy's prefix, and the client has not asked to adopt them.
+ */
+export function policyConflict(
+  { before, policies }: { readonly before: Policy | undefined; readonly policies: number },
+  { settings, mayCreate }: { readonly settings: PolicySettings; readonly mayCreate: boolean },
+): CommandRefusal | undefined {
+  if (before === undefined) {
+    if (policies >= POLICIES_MAX) return conflict(`There are ${POLICIES_MAX} policies, the most possible.`);
+    return mayCreate
+      ? undefined
+      : conflict('Counters already have the prefix of this policy. Send "adopt":true to use them.');
+  }
+  const { unit, windowMs, algorithm } = before.settings;
+  if (unit === settings.unit && windowMs === settings.windowMs && algorithm === settings.algorithm)
+    return undefined;
+  return conflict(
+    "Changing per, window or algorithm would give every subject a fresh quota. Create a policy with another name.",
+  );
+}
+
+export function overrideConflict(
+  { settings }: Policy,
+  override: OverrideSettings,
+): CommandRefusal | undefined {
+  const problem =
+    ruleProblem({ ...settings, burst: override.burst }, settings.unit !== undefined) ??
+    calendarProblem(settings, override);
+  return problem === undefined ? undefined : conflict(`The override does not fit its policy: ${problem}.`);
+}
+
+/** Appends a change to a history of calendars. Returns the same list if the calendar stays as it is. */
+export function withCalendar(
+  calendars: readonly CalendarChange[],
+  change: CalendarChange,
+): readonly CalendarChange[] | CommandRefusal {
+  const last = calendars.at(-1);
+  if (last?.zone === change.zone && last?.anchor === change.anchor) return calendars;
+  const kept = calendars.filter(
+    (_, at) => change.since - (calendars[at + 1] ?? change).since < CALENDAR_KEPT_MS,
+  );
+  if (kept.length < CALENDARS_MAX) return [...kept, change];
+  return conflict(`The anchor or zone has changed ${CALENDARS_MAX} times in 800 days, the most possible.`);
+}
+
+/** Identifies the calendars of a subject. Every change to them raises this number. */
+export function calendarSerial(policy: Policy, override: Override | undefined): number {
+  return Math.max(policy.calendars.at(-1)?.serial ?? 0, override?.calendars.at(-1)?.serial ?? 0);
+}

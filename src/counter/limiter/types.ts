@@ -1,0 +1,123 @@
+/** The rules of rate limits and quotas, and the limits that a call is checked against. */
+
+import type { PeriodUnit } from "../periods.ts";
+import type { Period } from "../types.ts";
+
+export const ALGORITHMS = ["fixed", "sliding", "bucket"] as const;
+export type Algorithm = (typeof ALGORITHMS)[number];
+
+export interface Rule {
+  /** The total cost that is allowed in one window or period. */
+  readonly max: bigint;
+  readonly algorithm: Algorithm;
+  /** Absent for a period, and for a quota that never resets. */
+  readonly windowMs?: number | undefined;
+  /** The capacity of a bucket; `max` by default. */
+  readonly burst?: bigint | undefined;
+  /** How long the counter of a period is kept after the period; forever by default. */
+  readonly keepMs?: number | undefined;
+}
+
+/** The options that decide where periods begin, as the client wrote them. The state machine only compares them. */
+export interface Calendar {
+  readonly zone?: string | undefined;
+  readonly anchor?: string | undefined;
+}
+
+export interface CalendarChange extends Calendar {
+  /** The cluster time of the change, ms since 1970. */
+  readonly since: number;
+  /** The value of `Totals.ruleChanges` after the change. */
+  readonly serial: number;
+}
+
+export interface PolicySettings extends Rule, Calendar {
+  readonly unit?: PeriodUnit | undefined;
+  /** If false, every call is allowed and counted. */
+  readonly enforce: boolean;
+}
+
+export interface Policy {
+  readonly name: string;
+  /** The serial of the policy's creation. It tells the policy from a deleted one of the same name. */
+  readonly id: number;
+  readonly settings: PolicySettings;
+  /** Oldest first. The first calendar also applies to all earlier times. */
+  readonly calendars: readonly CalendarChange[];
+  readonly overrides: number;
+  /** Whether any subject has had a calendar of its own. */
+  readonly hasSubjectCalendars: boolean;
+}
+
+/** The settings that replace those of the policy for one subject. */
+export interface OverrideSettings extends Calendar {
+  readonly max?: bigint | undefined;
+  readonly burst?: bigint | undefined;
+  readonly enforce?: boolean | undefined;
+  /** The subject as the client wrote it, if its escaped form is shortened. */
+  readonly fullSubject?: string | undefined;
+}
+
+export interface Override {
+  /** Absent if the override was deleted. The row stays, because its calendars still name the subject's earlier periods. */
+  readonly settings?: OverrideSettings | undefined;
+  readonly calendars: readonly CalendarChange[];
+}
+
+/** A period in which a subject may be counting. A subject stays in the period of an earlier calendar while it has usage there. */
+export interface CandidatePeriod extends Period {
+  readonly from: number;
+  /** The serial of the period's calendar. */
+  readonly calendar: number;
+  /** Whether an earlier calendar may have had a period of this name, as after a change of the time zone. */
+  readonly mayCollide: boolean;
+}
+
+/** The periods of a limit, which the front end resolves. They are not part of the fingerprint. */
+export interface ResolvedPeriods {
+  /** The limit is refused with POLICY_CHANGED unless this equals `calendarSerial` of its rules. 0 without a policy. */
+  readonly serial: number;
+  /** The times for which the candidates are right, ms since 1970. */
+  readonly from: number;
+  readonly until: number;
+  /** The latest calendar first. */
+  readonly candidates: readonly CandidatePeriod[];
+}
+
+interface Charge {
+  /** A negative cost is a refund. */
+  readonly cost: bigint;
+  /** The timestamp that selects the period instead of the cluster time, ms since 1970. */
+  readonly at?: number | undefined;
+  readonly periods?: ResolvedPeriods | undefined;
+}
+
+interface PolicyLimit extends Charge {
+  readonly policy: string;
+  /** Escaped, so that it is one segment of a key. */
+  readonly subject: string;
+}
+
+interface InlineLimit extends Charge {
+  readonly key: string;
+  readonly rule: Rule;
+  /** A result of `perOf`. */
+  readonly per?: string | undefined;
+}
+
+export type Limit = PolicyLimit | InlineLimit;
+
+/** The key of a limit, before the name of a period or `window` is appended. */
+export function limitKey(limit: Limit): string {
+  return "policy" in limit ? `${limit.policy}:${limit.subject}` : limit.key;
+}
+
+/** A row with limiter state that is not a count. meters.ts defines the meaning of its numbers. */
+export interface LimitState {
+  readonly key: string;
+  readonly since: number;
+  readonly used: bigint;
+  readonly rest: bigint;
+  /** When the row expires, ms since 1970. */
+  readonly at: number;
+}

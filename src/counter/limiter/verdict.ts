@@ -1,0 +1,22 @@
+/** The result for one limit: its state after the call, or before the call if that was refused. */
+export interface Verdict {
+  /** Whether the cost did not fit. */
+  readonly isExceeded: boolean;
+  readonly isEnforced: boolean;
+  /** The most that can be used at once. */
+  readonly capacity: bigint;
+  /** Rounded up. It can exceed the capacity. */
+  readonly used: bigint;
+  /** The time in which a subject earns its whole capacity, ms; undefined if it never does. */
+  readonly windowMs: number | undefined;
+  /** When the whole capacity is available again, ms since 1970; undefined for never. */
+  readonly resetAt: number | undefined;
+  /** 0 if the cost fits; undefined if it never will. */
+  readonly retryAfterMs: number | undefined;
+  /** The key of the counter; undefined for a sliding window or a bucket. */
+  readonly counter: string | undefined;
+}
+
+export function isRefusal({ isExceeded, isEnforced }: Verdict): boolean {
+  return isExceeded && isEnforced;
+}

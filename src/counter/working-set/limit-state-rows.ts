@@ -1,0 +1,117 @@
+/** The state of sliding windows and buckets, and the other rows of the limiter that expire. No row is a counter. */
+
+import { type Hash52, hash52 } from "../../base/index.ts";
+import { compareKeys } from "../key-order.ts";
+import type { LimitState } from "../limiter/types.ts";
+import { decodeInteger, type Range, type StoredRows, sortedPositions, type Table } from "./table.ts";
+import { TimedRows } from "./timed-rows.ts";
+
+export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
+  name: "limit_states",
+  format: 4,
+  schema: `CREATE TABLE limit_states (
+    key TEXT PRIMARY KEY, since INTEGER NOT NULL, used INTEGER NOT NULL, rest INTEGER NOT NULL, at INTEGER NOT NULL,
+    hash INTEGER NOT NULL
+  ) STRICT, WITHOUT ROWID;
+  CREATE INDEX limit_states_by_time ON limit_states (at);`,
+  columns: ["key", "since", "used", "rest", "at"],
+  keyColumns: 1,
+  hasBigints: true,
+  count: ({ limitStates = 0 }) => limitStates,
+  decode([key, start, used, rest, time]) {
+    const [since, at] = [decodeInteger(start), decodeInteger(time)];
+    const isValid = typeof key === "string" && typeof used === "bigint" && typeof rest === "bigint";
+    return isValid && since !== undefined && at !== undefined ? { key, since, used, rest, at } : undefined;
+  },
+  hash: stateHash,
+  open: (stored) => new LimitStateRows(stored),
+  write({ deleted, keys, numbers }, writer) {
+    for (const key of deleted) writer.delete(key);
+    writer.put(sortedPositions(keys), (at, to) =>
+      to.push(keys[at], ...numbers.subarray(NUMBERS * at, NUMBERS * (at + 1))),
+    );
+  },
+};
+
+const BY_TIME: Range<LimitState> = { table: LIMIT_STATES, equal: [], order: ["at", "key"] };
+
+function stateHash({ key, since, used, rest, at }: LimitState): Hash52 {
+  return hash52(["limit_states", key, since, used.toString(), rest.toString(), at]);
+}
+
+/** The number of columns after the key, including the hash. */
+const NUMBERS = 5;
+/** The memory for an unflushed row, apart from its key. */
+const ROW_BYTES = 280;
+
+interface StateChanges {
+  readonly deleted: readonly string[];
+  readonly keys: readonly string[];
+  readonly numbers: BigInt64Array;
+}
+
+export class LimitStateRows {
+  readonly #stored: StoredRows;
+  readonly #rows: TimedRows<string, LimitState>;
+
+  constructor(stored: StoredRows) {
+    this.#stored = stored;
+    this.#rows = new TimedRows({
+      key: ({ key }) => key,
+      time: ({ at }) => at,
+      rank: () => 0,
+      compare: (a, b) => compareKeys(a.key, b.key),
+      bytes: ({ key }) => ROW_BYTES + key.length,
+      stored: (after) => stored.range(BY_TIME, after === undefined ? [-1, ""] : [after.at, after.key]),
+    });
+  }
+
+  get dirtyRows(): number {
+    return this.#rows.dirtyRows;
+  }
+
+  get unflushedBytes(): number {
+    return this.#rows.unflushedBytes;
+  }
+
+  get bytes(): number {
+    return this.unflushedBytes;
+  }
+
+  /** Returns the row even if it has expired. */
+  get(key: string): LimitState | undefined {
+    const change = this.#rows.unflushed(key);
+    if (change === undefined) return this.#stored.get(LIMIT_STATES, key);
+    return change.isDeleted ? undefined : change.row;
+  }
+
+  put(row: LimitState): void {
+    this.#rows.put(row);
+  }
+
+  delete(row: LimitState): void {
+    this.#rows.delete(row);
+  }
+
+  /** At most `limit` rows that are due by `time`, sorted by their time and then by key. */
+  upTo(time: number, limit: number): readonly LimitState[] {
+    return this.#rows.upTo(time, limit);
+  }
+
+  beginFlush(): StateChanges {
+    const changes = this.#rows.beginFlush();
+    const kept = changes.filter(({ isDeleted }) => !isDeleted).map(({ row }) => row);
+    const numbers = new BigInt64Array(NUMBERS * kept.length);
+    for (const [at, row] of kept.entries())
+      numbers.set(
+        [BigInt(row.since), row.used, row.rest, BigInt(row.at), BigInt(stateHash(row))],
+        NUMBERS * at,
+      );
+    const deleted = changes.filter(({ isDeleted }) => isDeleted).map(({ row }) => row.key);
+    return { deleted, keys: kept.map(({ key }) => key), numbers };
+  }
+
+  endFlush(): void {
+    this.#rows.endFlush();
+  }
+}

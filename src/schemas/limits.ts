@@ -1,0 +1,93 @@
+/** The responses of limit checks, policies and overrides. */
+
+import { z } from "zod";
+import { int64, whole } from "./fields.ts";
+
+const usage = z.object({
+  limit: int64.describe("The most that can be used at once: `max`, or the `burst` of a bucket"),
+  used: int64.describe(
+    "How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced",
+  ),
+  remaining: int64.describe("How much is left; never negative"),
+  resetAt: z.iso
+    .datetime()
+    .nullable()
+    .describe("When the whole limit is available again if nothing more is counted; null for never"),
+  resetAfterMs: whole.nullable().describe("The time until `resetAt`, by the cluster's clock"),
+  windowMs: whole
+    .nullable()
+    .describe("The length of the window or period, or the time that a full bucket takes to drain"),
+  key: z.string().describe("The key of the counter. Sliding windows and buckets have none").optional(),
+});
+
+const verdict = z.object({
+  allowed: z.boolean().describe("If false, nothing was counted"),
+  exceeded: z
+    .boolean()
+    .describe("True if the call was allowed only because a limit is not enforced; otherwise absent")
+    .optional(),
+  ...usage.shape,
+  retryAfterMs: whole
+    .nullable()
+    .describe(
+      "0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits",
+    ),
+});
+
+const changed = z
+  .boolean()
+  .describe("Only in the response to a change: false if everything was as requested already")
+  .optional();
+const calendar = { zone: z.string().optional(), anchor: z.string().optional() };
+
+const policy = z.object({
+  name: z.string(),
+  max: int64,
+  algorithm: z.enum(["fixed", "sliding", "bucket"]),
+  window: z.string().optional(),
+  burst: int64.optional(),
+  per: z.string().optional(),
+  ...calendar,
+  expires: z.string().optional(),
+  enforce: z.boolean(),
+  overrides: whole.describe("The number of subjects that have an override"),
+  changed,
+});
+
+const overrideFields = z.object({
+  max: int64.optional(),
+  burst: int64.optional(),
+  ...calendar,
+  enforce: z.boolean().optional(),
+});
+const override = z.object({ subject: z.string(), ...overrideFields.shape, changed });
+
+export const LIMIT_SCHEMAS = {
+  LimitVerdict: verdict,
+  LimitResult: verdict.extend({
+    position: whole
+      .describe(
+        "Only with `limits`: the index of the limit that the other fields describe. That is the limit with the " +
+          "longest wait if the call is refused, and otherwise the enforced limit with the least left",
+      )
+      .optional(),
+    limits: z
+      .array(verdict)
+      .describe("Only with `limits`: the result of each. Here, `allowed` says whether that limit had room")
+      .optional(),
+  }),
+  Policy: policy,
+  Policies: z.object({ policies: z.array(policy) }),
+  Override: override,
+  Overrides: z.object({
+    overrides: z.array(override),
+    next: z.string().describe("The `cursor` for the next page. Absent on the last page").optional(),
+  }),
+  SubjectUsage: z.object({
+    subject: z.string(),
+    ...usage.shape,
+    enforce: z.boolean(),
+    override: overrideFields.describe("Absent if the subject has no override").optional(),
+  }),
+  RuleDeleted: z.object({ changed: z.boolean().describe("False if there was nothing to delete") }),
+};

@@ -1,0 +1,216 @@
+/**
+ * The front end's part of a limit check: it resolves the periods, and decides between a read and a write. A check is a
+ * generator of requests to the node, so that the simulator can run it without promises.
+ *
+ * Nothing here decides a result. The state machine refuses periods that are out of date with POLICY_CHANGED, and the check
+ * then reads the rules and the cluster time, and tries again.
+ */
+
+import { assert } from "../base/index.ts";
+import {
+  isRefusal,
+  type Limit,
+  type LimitCommand,
+  type LimiterAnswer,
+  type LimiterQuery,
+  limitKey,
+  type Outcome,
+  type Policy,
+  type ResolvedPeriods,
+} from "../counter/index.ts";
+import { fixedSchedule, resolvePeriods, type Schedule, subjectSchedule } from "./limit-periods.ts";
+import type { Consistency, NodeRefusal, ReadResult, WriteResult } from "./types.ts";
+
+export type LimiterStep =
+  | { readonly kind: "read"; readonly query: LimiterQuery; readonly consistency: Consistency }
+  | { readonly kind: "write"; readonly command: LimitCommand };
+
+type Steps<Result> = Generator<LimiterStep, Result, ReadResult | WriteResult>;
+
+/** A check that a read has answered is reported as applied, at the index of the state that was read. */
+export type LimitCheck = Steps<WriteResult>;
+
+type Answered<Kind> = {
+  readonly answer: Extract<LimiterAnswer, { kind: Kind }>;
+  index: number;
+  term: number;
+};
+
+interface CachedSchedule {
+  /** Undefined for a policy with a window. */
+  readonly schedule: Schedule | undefined;
+  /** The periods of the latest check without a timestamp. */
+  periods?: ResolvedPeriods;
+}
+
+/** An attempt fails only if a calendar changes or a period ends while it is on its way. */
+const ATTEMPTS_MAX = 5;
+/** The most schedules, and the most blocked subjects, in one generation of a {@link RecentMap}. */
+const REMEMBERED_MAX = 25_000;
+
+/** Keeps the entries that were used recently. Dropping a whole generation at once needs no bookkeeping for each use. */
+class RecentMap<Value> {
+  #young = new Map<string, Value>();
+  #old = new Map<string, Value>();
+
+  get(key: string): Value | undefined {
+    const value = this.#young.get(key);
+    if (value !== undefined) return value;
+    const old = this.#old.get(key);
+    if (old !== undefined) this.set(key, old);
+    return old;
+  }
+
+  set(key: string, value: Value): void {
+    if (this.#young.size >= REMEMBERED_MAX) [this.#young, this.#old] = [new Map(), this.#young];
+    this.#young.set(key, value);
+  }
+
+  delete(key: string): void {
+    this.#young.delete(key);
+    this.#old.delete(key);
+  }
+}
+
+export class Limiter {
+  readonly #wallClock: () => number;
+  /** The cluster time minus the wall clock, as of the last check that was out of date, ms. */
+  #skewMs = 0;
+  readonly #policies = new Map<string, Policy>();
+  /** By policy, by policy and subject if the policy has subject calendars, or by a space and `per`. */
+  readonly #schedules = new RecentMap<CachedSchedule>();
+  /** The keys of the limits that will probably refuse their next call. */
+  readonly #blocked = new RecentMap<true>();
+
+  /** @param wallClock - returns ms since 1970. */
+  constructor(wallClock: () => number) {
+    this.#wallClock = wallClock;
+  }
+
+  /** @param request - a command whose limits lack their periods. */
+  *check(request: LimitCommand, isDryRun: boolean): LimitCheck {
+    const { limits } = request.operation;
+    const unknown = limits.filter((limit) => this.#cached(limit) === undefined);
+    // A failure is no problem here, because the state machine checks the periods.
+    if (unknown.length > 0) yield* this.#load(unknown, "stale");
+    for (let attempt = 1; ; attempt++) {
+      const result = yield* this.#attempt(request, isDryRun);
+      if (result.kind !== "applied") return result;
+      const { outcome } = result;
+      const code = outcome.kind === "refused" ? outcome.code : undefined;
+      if (!isDryRun) this.#remember(limits, outcome);
+      if (code !== "POLICY_CHANGED" || attempt === ATTEMPTS_MAX) return result;
+      const failure = yield* this.#load(limits, "linearizable");
+      if (failure !== undefined) return failure;
+    }
+  }
+
+  *#attempt(request: LimitCommand, isDryRun: boolean): LimitCheck {
+    const { operation } = request;
+    const limits = operation.limits.map((limit) => this.#withPeriods(limit));
+    const command = { ...request, operation: { ...operation, limits } };
+    if (isDryRun || limits.some((limit) => this.#expectsRefusal(limit))) {
+      const read = yield* readLimiter({ kind: "limit", command }, "linearizable");
+      if (!("answer" in read)) return read;
+      const { answer, index, term } = read;
+      if (isDryRun || (answer.isCertain && changesNothing(answer.outcome)))
+        return { kind: "applied", outcome: answer.outcome, index, term };
+    }
+    const result = yield { kind: "write", command };
+    assert(result.kind !== "answer", "limiter: a write has the result of a write");
+    return result;
+  }
+
+  #expectsRefusal(limit: Limit): boolean {
+    if ("policy" in limit && !this.#policies.has(limit.policy)) return true;
+    return limit.cost >= 0n && this.#blocked.get(limitKey(limit)) === true;
+  }
+
+  #remember(limits: readonly Limit[], outcome: Outcome): void {
+    for (const [at, limit] of limits.entries()) {
+      if (outcome.kind === "refused") {
+        if (outcome.code === "POLICY_NOT_FOUND" && outcome.position === at && "policy" in limit)
+          this.#policies.delete(limit.policy);
+        continue;
+      }
+      const verdict = outcome.verdicts?.[at];
+      if (verdict === undefined) continue;
+      // A subject stays blocked until a call leaves room for another. Otherwise a client that keeps trying would cause
+      // refused writes after each call that it is allowed.
+      if (isRefusal(verdict)) this.#blocked.set(limitKey(limit), true);
+      else if (!verdict.isEnforced || verdict.used + limit.cost <= verdict.capacity)
+        this.#blocked.delete(limitKey(limit));
+    }
+  }
+
+  #withPeriods(limit: Limit): Limit {
+    const cached = this.#cached(limit);
+    if (cached?.schedule === undefined) return limit;
+    if (limit.at !== undefined) return { ...limit, periods: resolvePeriods(cached.schedule, limit.at, true) };
+    const time = this.#wallClock() + this.#skewMs;
+    if (cached.periods === undefined || time < cached.periods.from || time >= cached.periods.until)
+      cached.periods = resolvePeriods(cached.schedule, time, false);
+    return { ...limit, periods: cached.periods };
+  }
+
+  #cached(limit: Limit): CachedSchedule | undefined {
+    if ("policy" in limit) {
+      const policy = this.#policies.get(limit.policy);
+      return policy && this.#schedules.get(scheduleKey(policy, limit));
+    }
+    if (limit.per === undefined) return NO_SCHEDULE;
+    const cached = this.#schedules.get(` ${limit.per}`) ?? { schedule: fixedSchedule(limit.per) };
+    this.#schedules.set(` ${limit.per}`, cached);
+    return cached;
+  }
+
+  *#load(limits: readonly Limit[], consistency: Consistency): Steps<NodeRefusal | undefined> {
+    const named = limits.filter((limit) => "policy" in limit);
+    const subjects = named.map(({ policy, subject }) => ({ policy, subject }));
+    const read = yield* readLimiter({ kind: "rules", subjects }, consistency);
+    if (!("answer" in read)) return read;
+    const { rules, time } = read.answer;
+    if (consistency === "linearizable" && time > 0) this.#skewMs = time - this.#wallClock();
+    for (const [at, limit] of named.entries()) {
+      const { policy, override } = rules[at] ?? {};
+      if (policy === undefined) {
+        this.#policies.delete(limit.policy);
+        continue;
+      }
+      this.#policies.set(policy.name, policy);
+      this.#schedules.set(scheduleKey(policy, limit), { schedule: subjectSchedule(policy, override) });
+    }
+    return undefined;
+  }
+}
+
+const NO_SCHEDULE: CachedSchedule = { schedule: undefined };
+
+/** The key has the serial of the policy's calendar, so that one reload outdates the schedules of all subjects. */
+function scheduleKey({ name, calendars, hasSubjectCalendars }: Policy, limit: Limit): string {
+  return `${calendars.at(-1)?.serial} ${hasSubjectCalendars ? limitKey(limit) : name}`;
+}
+
+function changesNothing(outcome: Outcome): boolean {
+  return outcome.kind === "refused" || outcome.verdicts?.some(isRefusal) === true;
+}
+
+function* readLimiter<Kind extends LimiterQuery["kind"]>(
+  query: LimiterQuery & { readonly kind: Kind },
+  consistency: Consistency,
+): Steps<Answered<Kind> | NodeRefusal> {
+  const result = yield { kind: "read", query, consistency };
+  if (result.kind === "failed") return result;
+  assert(
+    result.kind === "answer" && hasKind(result.answer, query.kind),
+    "limiter: a read has the result of its query",
+  );
+  return { answer: result.answer, index: result.index, term: result.term };
+}
+
+function hasKind<Kind>(
+  answer: { readonly kind: unknown },
+  kind: Kind,
+): answer is Extract<LimiterAnswer, { kind: Kind }> {
+  return answer.kind === kind;
+}
