@@ -131,8 +131,8 @@ function openMeter(view: LimitView, limit: Limit, rule: Rule, hasPeriods: boolea
   const { from, until, candidates } = defined(limit.periods, "limit: the periods are resolved");
   const time = limit.at ?? view.time;
   if (time < from || time >= until) return POLICY_CHANGED;
-  const target = periodTarget(view, { key, mayHaveOffset }, candidates, rule.keepMs);
-  const period = defined(target.period, "limit: the counter has a period");
+  const target = periodTarget(view, { key, time }, candidates, rule.keepMs);
+  const { period } = target;
   if (rule.keepMs !== undefined && period.until + rule.keepMs <= view.time) return eventTooLate(period);
-  return new CounterMeter(view, target, rule);
+  return new CounterMeter(view, { ...target, mayHaveOffset }, rule);
 }

@@ -1,44 +1,54 @@
 /**
- * Chooses the counter of a subject whose anchor or time zone has changed. The subject counts in the latest candidate period
- * in which it has usage, and otherwise in the period of the latest calendar. A running period therefore always ends on time.
+ * Chooses the counter of a subject whose anchor or time zone has changed. The subject counts in the period of the earliest
+ * calendar in which it has usage, and otherwise in that of the latest calendar. A running period therefore ends on time.
  *
- * The names of periods do not contain the time zone, so two calendars can give different periods the same name. The later
- * calendar then claims the counter with a row that has its serial in `since`, or appends `~SERIAL` if the counter is taken.
+ * A counter that is created during such a change gets a *claim*: a row with the serial of its calendar in `used`, and the
+ * time of its first count in `since`. The claim settles two things:
+ *
+ * - The subject has left the periods that were running at that time, even if a late event gives one of them usage.
+ * - The counter belongs to this calendar. Names of periods lack the time zone, so two calendars can give different periods
+ *   the same name. If an earlier calendar has the counter, the later one appends `~SERIAL` to the key.
  */
 
 import { defined } from "../../base/index.ts";
 import { keyInPeriod } from "../periods.ts";
 import { type CounterTarget, type LimitView, stateKey } from "./meters.ts";
-import type { CandidatePeriod } from "./types.ts";
+import type { CandidatePeriod, LimitState } from "./types.ts";
 
 /** How long a claim outlasts its period if the counter is kept forever: 400 days, ms. */
 const CLAIM_MS = 34_560_000_000;
 
+interface Usage {
+  readonly key: string;
+  readonly period: CandidatePeriod;
+  readonly claim: LimitState | undefined;
+}
+
+/** @param time - the timestamp of the event, or the cluster time. */
 export function periodTarget(
   view: LimitView,
-  base: { readonly key: string; readonly mayHaveOffset: boolean },
+  { key: base, time }: { readonly key: string; readonly time: number },
   candidates: readonly CandidatePeriod[],
   keepMs: number = CLAIM_MS,
-): CounterTarget {
+): Omit<CounterTarget, "mayHaveOffset"> & { readonly period: CandidatePeriod } {
   const latest = defined(candidates[0], "limit: there is a candidate period");
-  if (candidates.length === 1 && !latest.mayCollide)
-    return { ...base, key: keyInPeriod(base.key, latest), period: latest };
+  const plain = keyInPeriod(base, latest);
+  if (candidates.length === 1 && !latest.mayCollide) return { key: plain, period: latest };
+  let chosen: Usage | undefined;
   for (const period of candidates) {
-    const key = usedCounter(view, base.key, period);
-    if (key !== undefined) return { ...base, key, period };
+    const hasLeft = chosen?.claim !== undefined && chosen.claim.since < period.until;
+    if (!hasLeft) chosen = findUsage(view, base, period) ?? chosen;
   }
-  const key = keyInPeriod(base.key, latest);
-  if (!latest.mayCollide) return { ...base, key, period: latest };
-  if (view.counter(key) !== undefined) return { ...base, key: numberedKey(base.key, latest), period: latest };
-  const at = latest.until + keepMs;
-  const claim = { key: stateKey(key, "claim"), since: latest.calendar, used: 0n, rest: 0n, at };
-  return { ...base, key, period: latest, claim };
+  if (chosen !== undefined) return { key: chosen.key, period: chosen.period };
+  const key = latest.mayCollide && view.counter(plain) !== undefined ? numberedKey(base, latest) : plain;
+  const [used, at] = [BigInt(latest.calendar), latest.until + keepMs];
+  return { key, period: latest, claim: { key: stateKey(key, "claim"), since: time, used, rest: 0n, at } };
 }
 
 /** The keys of all counters that a period may use. */
 export function periodKeys(key: string, period: CandidatePeriod): string[] {
   return period.mayCollide
-    ? [keyInPeriod(key, period), numberedKey(key, period)]
+    ? [numberedKey(key, period), keyInPeriod(key, period)]
     : [keyInPeriod(key, period)];
 }
 
@@ -46,12 +56,12 @@ function numberedKey(key: string, period: CandidatePeriod): string {
   return `${keyInPeriod(key, period)}~${period.calendar}`;
 }
 
-/** The counter that has the subject's usage in this period, if any. */
-function usedCounter(view: LimitView, base: string, period: CandidatePeriod): string | undefined {
-  if (period.mayCollide && view.counter(numberedKey(base, period)) !== undefined)
-    return numberedKey(base, period);
-  const key = keyInPeriod(base, period);
-  if (view.counter(key) === undefined) return undefined;
-  const owner = view.state(stateKey(key, "claim"))?.since;
-  return owner === period.calendar || (owner === undefined && !period.mayCollide) ? key : undefined;
+function findUsage(view: LimitView, base: string, period: CandidatePeriod): Usage | undefined {
+  for (const key of periodKeys(base, period)) {
+    if (view.counter(key) === undefined) continue;
+    const claim = view.state(stateKey(key, "claim"));
+    const isOwn = claim === undefined ? !period.mayCollide : claim.used === BigInt(period.calendar);
+    if (isOwn) return { key, period, claim };
+  }
+  return undefined;
 }

@@ -25,11 +25,12 @@ export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
   },
   hash: stateHash,
   open: (stored) => new LimitStateRows(stored),
-  write({ deleted, keys, numbers }, writer) {
+  write({ deleted, keys, amounts, numbers }, writer) {
     for (const key of deleted) writer.delete(key);
-    writer.put(sortedPositions(keys), (at, to) =>
-      to.push(keys[at], ...numbers.subarray(NUMBERS * at, NUMBERS * (at + 1))),
-    );
+    writer.put(sortedPositions(keys), (at, to) => {
+      const [since, due, hash] = numbers.subarray(3 * at, 3 * at + 3);
+      to.push(keys[at], since, amounts[2 * at], amounts[2 * at + 1], due, hash);
+    });
   },
 };
 
@@ -39,15 +40,16 @@ function stateHash({ key, since, used, rest, at }: LimitState): Hash52 {
   return hash52(["limit_states", key, since, used.toString(), rest.toString(), at]);
 }
 
-/** The number of columns after the key, including the hash. */
-const NUMBERS = 5;
 /** The memory for an unflushed row, apart from its key. */
 const ROW_BYTES = 280;
 
 interface StateChanges {
   readonly deleted: readonly string[];
   readonly keys: readonly string[];
-  readonly numbers: BigInt64Array;
+  /** `used` and `rest` of each row. */
+  readonly amounts: BigInt64Array;
+  /** `since`, `at` and the hash of each row. */
+  readonly numbers: Float64Array;
 }
 
 export class LimitStateRows {
@@ -101,14 +103,10 @@ export class LimitStateRows {
   beginFlush(): StateChanges {
     const changes = this.#rows.beginFlush();
     const kept = changes.filter(({ isDeleted }) => !isDeleted).map(({ row }) => row);
-    const numbers = new BigInt64Array(NUMBERS * kept.length);
-    for (const [at, row] of kept.entries())
-      numbers.set(
-        [BigInt(row.since), row.used, row.rest, BigInt(row.at), BigInt(stateHash(row))],
-        NUMBERS * at,
-      );
+    const amounts = BigInt64Array.from(kept.flatMap(({ used, rest }) => [used, rest]));
+    const numbers = Float64Array.from(kept.flatMap((row) => [row.since, row.at, stateHash(row)]));
     const deleted = changes.filter(({ isDeleted }) => isDeleted).map(({ row }) => row.key);
-    return { deleted, keys: kept.map(({ key }) => key), numbers };
+    return { deleted, keys: kept.map(({ key }) => key), amounts, numbers };
   }
 
   endFlush(): void {

@@ -21,8 +21,8 @@ import type { CalendarChange, Override, OverrideSettings, Policy } from "../limi
 import type { OpenTotals } from "../types.ts";
 import * as wire from "../wire.ts";
 import { WireWriter } from "../wire-writer.ts";
-import { type KeyedChanges, KeyedRows, type KeyedTable, keyedTable } from "./keyed-rows.ts";
-import type { Table } from "./table.ts";
+import { KeyedRows, type KeyedTable, keyedTable } from "./keyed-rows.ts";
+import type { StoredRows } from "./table.ts";
 
 type Values = [Uint8Array];
 type Digest = Pick<OpenTotals, "digest">;
@@ -42,9 +42,9 @@ const ROWS: KeyedTable<Values> = keyedTable<Values>({
   hash: ({ set, id, values: [rule] }) => hash52(["rules", set, id, rule.length, crc32c(rule)]),
 });
 
-export const RULES: Table<unknown, KeyedChanges, RuleRows> = {
+export const RULES: Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows): RuleRows } = {
   ...ROWS,
-  open: (stored) => new RuleRows(ROWS, stored),
+  open: (stored) => new RuleRows(RULES, stored),
 };
 
 const POLICY_SET = "policies";
