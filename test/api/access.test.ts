@@ -32,6 +32,8 @@ function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
   if (need === "known") return PERMISSIONS;
   if (need === "operator") return ["operate"];
   if (need === "increment") return ["increment", "count", "write"];
+  if (need === "limit") return ["limit", "count", "write"];
+  if (need === "rules") return ["read", "policies"];
   return need === "count" ? ["count", "write"] : [need];
 }
 
@@ -55,7 +57,7 @@ describe("GET /v1/permissions", () => {
   });
 
   it("reports everything but the management of tokens while no token is required", async () => {
-    const everything = { read: [""], count: [""], write: [""], operate: [""] };
+    const everything = { read: [""], count: [""], write: [""], policies: [""], operate: [""] };
     expect(await read(makeBench(), "unknown")).toEqual({ may: everything, operator: false });
     expect(await read(makeBench(), OPERATOR)).toEqual({ token: "operator", may: everything, operator: true });
   });

@@ -41,6 +41,7 @@ describe.each(
       bench.service.known = [OWN, { ...OWN, id: nodeId("n4") }];
       if (EMPTY.includes(`${operation.method} ${operation.path}`)) await count(bench);
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
+      if (operation.tag === "Limiting" && operation.id !== "putPolicy") await createPolicies(bench);
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
@@ -74,6 +75,13 @@ function waysOf(operation: RouteOperation, sent: Sent): readonly Sent[] {
 async function count(bench: Bench): Promise<void> {
   for (const key of ["visits", "a"])
     await post(bench, `/v1/counters/${key}/increment`, { body: '{"once":"order-17","hold":"15m"}' });
+}
+
+async function createPolicies({ service }: Bench): Promise<void> {
+  service.time = Date.now();
+  const settings = { max: 10_000n, algorithm: "fixed", unit: "month", enforce: true } as const;
+  for (const name of ["api", "tokens"])
+    await service.write({ operation: { kind: "policy", name, settings, mayCreate: true } });
 }
 
 /** How a refusal is brought about: the node is changed, the request, or both. Undefined: not on this route. */
@@ -143,7 +151,9 @@ const withHeaders =
 const withKey =
   (key: string): Cause =>
   (_bench, sent, { path }) =>
-    /:(?:key|tenant)/.test(path) ? { ...sent, path: path.replace(/:(?:key|tenant)/, key) } : undefined;
+    /:(?:key|tenant|policy)/.test(path)
+      ? { ...sent, path: path.replace(/:(?:key|tenant|policy)/, key) }
+      : undefined;
 
 /** A token that nobody has. */
 const SHOP = { hash: "", may: {} };
@@ -176,6 +186,15 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     const { headers = {} } = closed(bench, sent, operation) ?? {};
     return { ...sent, headers: { ...headers, Authorization: "Bearer none" } };
   },
+  POLICY_NOT_FOUND: (bench, sent) => {
+    void bench.service.write({
+      operation: { kind: "policy", name: "api", settings: undefined, mayCreate: false },
+    });
+    return sent;
+  },
+  // Only a write can be given an outcome here.
+  POLICY_CHANGED: (bench, sent, operation) =>
+    operation.id === "readSubject" ? undefined : decides("POLICY_CHANGED")(bench, sent, operation),
   TOKEN_NOT_FOUND: (_bench, sent) => ({ ...sent, path: "/v1/tokens/none" }),
   PREFIX_IN_USE: (bench, sent) => {
     void bench.service.write({ operation: { kind: "add", key: "__db:1:visits", by: 1n } });
@@ -279,6 +298,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
         "HOLD_TOO_SMALL",
         "EXPIRY_PASSED",
         "EVENT_TOO_LATE",
+        "POLICY_CONFLICT",
         "SETTINGS_LIMIT",
         "REVISION_MISMATCH",
         "IDEMPOTENCY_KEY_REUSED",
@@ -305,6 +325,7 @@ describe("a refusal that the document names", () => {
     const options: Partial<ApiOptions> = isLimit ? { rateLimit: { requests: 1, seconds: 60 } } : {};
     const bench = makeBench({ badges: true, ...options });
     if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
+    if (operation.tag === "Limiting") await createPolicies(bench);
     const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);
     const sent = cause?.(bench, requestOf(operation), operation);
     // These have tests of their own, which the causes here cannot bring about.

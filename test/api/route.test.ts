@@ -70,7 +70,7 @@ describe("a route declaration", () => {
 });
 
 describe("invalid permissions", () => {
-  const known = "read, increment, count, write, operate";
+  const known = "read, increment, limit, count, write, policies, operate";
   it.each([
     [
       "POST",

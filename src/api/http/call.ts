@@ -326,9 +326,10 @@ type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
  * - `nothing`: the route is public.
  * - `known`: any token is enough, and none is needed while access is open.
  * - `operator`: a token with the permission to operate is needed, even while access is open.
+ * - `rules`: the caller must have `read` or `policies` for at least one key.
  * - A `Permission`: the caller must have it for at least one key. `requirePermissions` checks the request's keys later.
  */
-export type RoutePermission = "nothing" | "known" | "operator" | Permission;
+export type RoutePermission = "nothing" | "known" | "operator" | "rules" | Permission;
 
 export interface Route {
   readonly method: Method;

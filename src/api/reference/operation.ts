@@ -22,6 +22,7 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
     "If authentication is on, this route requires the `count` permission. The `increment` permission is enough if the " +
     `total amount is between 1 and ${INCREMENT_MAX} and the request uses no options other than \`per\` and \`zone\`.`,
   limit: "If authentication is on, this route requires the `limit` or the `count` permission.",
+  rules: "If authentication is on, this route requires the `read` or the `policies` permission.",
   policies: "If authentication is on, this route requires the `policies` permission.",
   count: "If authentication is on, this route requires the `count` permission.",
   write: "If authentication is on, this route requires the `write` permission.",

@@ -111,9 +111,9 @@ export const checkLimit = route({
     schema: limitBody,
     missing: 'a limit check needs a body such as {"policy":"api","subject":"acme"}',
     examples: {
+      policy: { policy: "api", subject: "acme" },
       rule: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding" },
       dryRun: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding", dryRun: true },
-      policy: { policy: "api", subject: "acme" },
       several: { subject: "acme", limits: [{ policy: "api" }, { policy: "tokens", cost: 1_200 }] },
     },
   }),

@@ -15,7 +15,6 @@ import {
   changeRule,
   DRY_RUN,
   exactJson,
-  INSPECTION,
   inspectionNeed,
   RULE_ERRORS,
   readRules,
@@ -153,15 +152,15 @@ const deletePolicy = route({
 const readPolicy = route({
   method: "GET",
   path: "/v1/policies/:policy",
-  permission: "known",
+  permission: "rules",
   id: "readPolicy",
   tag: "Limiting",
   summary: "Read a policy",
-  description: `${INSPECTION} \`POLICY:\`.`,
+  description: "The permission must cover the prefix `POLICY:`.",
   help: false,
   param: POLICY,
   responses: { 200: { description: "The policy.", content: jsonContent("Policy", { sliding: EXAMPLE }) } },
-  errors: [...RULE_ERRORS, "NOT_ALLOWED", "POLICY_NOT_FOUND"],
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND"],
   curl: { target: "/v1/policies/api" },
   async handle({ call, param: name }, node) {
     const { policy } = await readRules(call, node, { policy: name }, inspectionNeed(call, `${name}:`));
@@ -187,16 +186,15 @@ export function mayInspect(call: Call, name: string): boolean {
 const listPolicies = route({
   method: "GET",
   path: "/v1/policies",
-  permission: "known",
+  permission: "rules",
   id: "listPolicies",
   tag: "Limiting",
   summary: "List the policies",
-  description:
-    "Lists, by name, the policies for whose prefix the caller has the `read` or the `policies` permission.",
+  description: "Lists, by name, the policies whose prefix the caller's permissions cover.",
   responses: {
     200: { description: "The policies.", content: jsonContent("Policies", { one: { policies: [EXAMPLE] } }) },
   },
-  errors: [...READ_ERRORS, "NOT_ALLOWED"],
+  errors: READ_ERRORS,
   curl: { target: "/v1/policies" },
   async handle({ call }, { service }) {
     const read = { ...LINEARIZABLE, needs: () => listingNeeds(call) };

@@ -20,7 +20,6 @@ import {
   changeRule,
   DRY_RUN,
   exactJson,
-  INSPECTION,
   inspectionNeed,
   RULE_ERRORS,
   readRules,
@@ -170,17 +169,18 @@ function usageText(subject: string, outcome: DoneOutcome, override: OverrideSett
 const readSubject = route({
   method: "GET",
   path: PATH,
-  permission: "known",
+  permission: "rules",
   id: "readSubject",
   tag: "Limiting",
   summary: "Read the usage and the override of a subject",
-  description: `A subject that has never called has used 0. ${INSPECTION} \`POLICY:SUBJECT:\`.`,
+  description:
+    "A subject that has never called has used 0. The permission must cover the prefix `POLICY:SUBJECT:`.",
   help: false,
   param: SUBJECT,
   responses: {
     200: { description: "The subject.", content: jsonContent("SubjectUsage", { raised: USAGE }) },
   },
-  errors: [...RULE_ERRORS, "NOT_ALLOWED", "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { target: "/v1/policies/api/subjects/acme" },
   async handle({ call, param }, node) {
     const { subject, before } = await readOverride(call, node, param, false);
@@ -203,7 +203,6 @@ const resetSubject = route({
   description:
     "Empties a sliding window or a bucket. The counter of a period or a fixed window keeps its value, so that no " +
     "usage is lost: until the period or window ends, checks count only what is used after the reset.",
-  help: false,
   param: SUBJECT,
   headers: IDEMPOTENT,
   body: noBody("resetting a subject"),
@@ -241,11 +240,12 @@ function decodeCursor(cursor: string): string {
 const listOverrides = route({
   method: "GET",
   path: "/v1/policies/:policy/subjects",
-  permission: "known",
+  permission: "rules",
   id: "listOverrides",
   tag: "Limiting",
   summary: "List the overrides of a policy",
-  description: `Continue until a page has no \`next\`, even after a short or empty page. ${INSPECTION} \`POLICY:\`.`,
+  description:
+    "Continue until a page has no `next`, even after a short or empty page. The permission must cover the prefix `POLICY:`.",
   help: false,
   param: POLICY,
   query: query({
@@ -260,7 +260,7 @@ const listOverrides = route({
       content: jsonContent("Overrides", { one: { overrides: [{ subject: "acme", max: 500 }] } }),
     },
   },
-  errors: [...RULE_ERRORS, "NOT_ALLOWED", "POLICY_NOT_FOUND"],
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND"],
   curl: { target: "/v1/policies/api/subjects" },
   async handle({ call, param: policy, query: { limit, cursor } }, { service }) {
     const after = cursor === undefined ? undefined : decodeCursor(cursor);

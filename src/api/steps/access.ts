@@ -85,7 +85,7 @@ export class AccessGate {
     token: string | undefined,
   ): Identified | Promise<Identified> {
     if (need === "operator" && token !== undefined) return this.#authenticator.find(token);
-    if (need !== "read") return this.#authenticator.identify(token, "latest");
+    if (need !== "read" && need !== "rules") return this.#authenticator.identify(token, "latest");
     const target = context.env?.incoming?.url ?? context.req.url;
     // A stream may start on a possibly outdated token list, because the caller is checked again while the stream is
     // open.
@@ -284,7 +284,10 @@ export function checkRoutePermission(caller: Caller, need: RoutePermission): voi
     if (mayReadStatus(caller)) return;
     throw new ProblemError("TOKEN_REQUIRED", "node status and metrics need a token");
   }
-  const missing = unmet(caller.permissions, [{ permission: need, start: undefined }]);
+  if (need === "rules" && (caller.permissions.policies ?? []).length > 0) return;
+  const missing = unmet(caller.permissions, [
+    { permission: need === "rules" ? "read" : need, start: undefined },
+  ]);
   if (missing !== undefined) throw permissionError(caller, missing);
 }
 

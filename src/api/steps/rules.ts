@@ -19,7 +19,6 @@ import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "./read.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "./write.ts";
 
 export const RULE_ERRORS: readonly ErrorCode[] = [...READ_ERRORS, "UPGRADE_PENDING"];
-export const INSPECTION = "The caller needs the `read` or the `policies` permission for the prefix";
 
 export const DRY_RUN = query({
   dryRun: choice(["true", "false"])
