@@ -1,11 +1,13 @@
 /** Mounts all routes, and responds to requests that match no route or fail unexpectedly. */
 
+import { METHODS } from "node:http";
 import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
 import { InvariantViolation, type RateLimit } from "../base/index.ts";
 import { MemberAddresses } from "../legacy-forwarding/index.ts";
 import { type NodeLimits, type NodeService, OwnLimits } from "../service/index.ts";
 import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./http/call.ts";
+import { guardForwardAuth } from "./http/forward-auth.ts";
 import { Gate, Origins, preflightResponse } from "./http/gate.ts";
 import { ProblemError, problemResponse } from "./http/problem.ts";
 import { RateLimiter } from "./http/rate-limit.ts";
@@ -102,12 +104,16 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     ({ enabled }) => enabled?.(services) ?? true,
   );
   const gate = new Gate(new Origins(service, options.origins), limiter);
-  for (const route of routes.map((declaration) => mount(declaration, services)))
-    api.on(
-      route.method,
-      route.path,
-      metrics.time(route, gate.guard({ ...route, handler: access.guard(route) })),
-    );
+  const fail = (error: Error, context: ApiContext): Response => {
+    access.count(error);
+    return respondToError(error, context, options);
+  };
+  for (const route of routes.map((declaration) => mount(declaration, services))) {
+    const handler = access.guard(route);
+    if (route.forwardAuth)
+      api.on(METHODS, route.path, metrics.time(route, guardForwardAuth(handler, limiter, fail)));
+    else api.on(route.method, route.path, metrics.time(route, gate.guard({ ...route, handler })));
+  }
   api.notFound(
     metrics.timeOthers(async (context) => {
       // CORS preflights are not rate-limited, because a browser sends them without a token and does not show the web
@@ -116,10 +122,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
       return gate.leave(context, refuseRoute(context, routes, gate));
     }),
   );
-  api.onError((error, context) => {
-    access.count(error);
-    return gate.leave(context, respondToError(error, context, options));
-  });
+  api.onError((error, context) => gate.leave(context, fail(error, context)));
   if (options.onRequest !== undefined) logRequests(api, options.onRequest);
   return api;
 }

@@ -52,6 +52,7 @@ export type ErrorCode =
   | "POLICY_NOT_FOUND"
   | "POLICY_CONFLICT"
   | "POLICY_CHANGED"
+  | "GATEWAY_MISCONFIGURED"
   | "SETTINGS_LIMIT"
   | "COUNTER_OVERFLOW"
   | "LIMIT_REACHED"
@@ -119,6 +120,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   POLICY_NOT_FOUND: refused(404, "There is no such policy."),
   POLICY_CONFLICT: decided(409, "The policy cannot be changed in this way."),
   POLICY_CHANGED: later(503, "The policy kept changing during the request."),
+  GATEWAY_MISCONFIGURED: refused(500, "The gateway's request for a limit check is not valid."),
   SETTINGS_LIMIT: decided(409, "The setting is too long, or there are too many settings."),
   COUNTER_OVERFLOW: decided(409, "The counter would leave the signed 64-bit range."),
   LIMIT_REACHED: decided(409, "The counter would exceed its limit."),

@@ -18,7 +18,7 @@ import { originForm } from "./target.ts";
  */
 export type ApiEnv = {
   Bindings: Partial<HttpBindings>;
-  Variables: { caller?: KnownCaller; authorization?: Authorization };
+  Variables: { caller?: KnownCaller; authorization?: Authorization; gatewayToken?: string };
 };
 /** The identified caller, or the reason why the node cannot determine the caller's permissions. */
 type KnownCaller = Exclude<Identified, "unknown">;
@@ -62,6 +62,8 @@ export class Call {
   readonly caller: KnownCaller | undefined;
   /** Undefined on a public route, and if the node cannot identify the caller. */
   readonly authorization: Authorization | undefined;
+  /** Only on a forward-auth route, where the `Authorization` header belongs to the gateway's client. */
+  readonly gatewayToken: string | undefined;
   readonly #request: Request;
   readonly #incoming: IncomingMessage | undefined;
   #body: Buffer | undefined;
@@ -74,6 +76,7 @@ export class Call {
     this.target = targetOf(this.#request, env);
     this.caller = context.get("caller");
     this.authorization = context.get("authorization");
+    this.gatewayToken = context.get("gatewayToken");
   }
 
   get method(): string {
@@ -344,4 +347,6 @@ export interface Route {
   readonly noHead?: true;
   /** Set for routes without a rate limit, such as health checks. */
   readonly unlimited?: true;
+  /** Set for routes that gateways call, with any method. forward-auth.ts replaces their errors below status 500. */
+  readonly forwardAuth?: true;
 }

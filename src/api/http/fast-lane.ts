@@ -35,7 +35,7 @@ const REQUEST_BYTES_MAX = 8_192;
 
 /** Matches the request line of a request below /v1/counters/, or of a limit check. Those routes have bounded responses and never stream. */
 const REQUEST_LINE =
-  /^(GET|POST|PUT|DELETE) (\/v1\/(?:counters\/[\w.~:@%+,;=!*()/?&-]+|limit)) HTTP\/1\.1\r\n/;
+  /^(GET|POST|PUT|DELETE) (\/v1\/(?:counters\/[\w.~:@%+,;=!*()/?&-]+|limit|policies\/[\w.-]+\/gate\?[\w=&-]+)) HTTP\/1\.1\r\n/;
 /**
  * Matches one header line, in the strictest syntax. The value must start with a visible character. Otherwise two parts
  * of the pattern could match the same spaces, and a long run of spaces would cause slow backtracking.

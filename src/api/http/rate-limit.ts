@@ -85,7 +85,8 @@ export class RateLimiter {
   /** Adds the `RateLimit` and `RateLimit-Policy` headers (draft-ietf-httpapi-ratelimit-headers) to a response. */
   mark(response: Response, context: ApiContext): Response {
     const counted = this.#charges.get(context);
-    if (counted === undefined) return response;
+    // In a response to a gateway, these headers describe the policy.
+    if (counted === undefined || context.get("gatewayToken") !== undefined) return response;
     const { charge, limit } = counted;
     const { requests, seconds } = limit;
     response.headers.set("RateLimit-Policy", `"default";q=${requests};w=${seconds}`);

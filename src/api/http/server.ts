@@ -18,6 +18,7 @@ import { SCHEME } from "../steps/forward.ts";
 import { endStreamOf } from "../streams/sse.ts";
 import { type Api, makeRequestId } from "./call.ts";
 import { FastLane } from "./fast-lane.ts";
+import { TOKEN_HEADER } from "./forward-auth.ts";
 import { hasQueuedRequests, isQueued, keepParsing, runInTurn } from "./pipelining.ts";
 import { problemResponse, problemText } from "./problem.ts";
 import { Slices } from "./slices.ts";
@@ -244,8 +245,11 @@ const HOST_REPEATED: EarlyRefusal = {
 const HOST = /^[\w.:[\]-]{1,255}$/;
 
 /** Redirects to HTTPS on the same port, so that clients that still have an http:// URL keep working. */
-function toHttps({ headers: { host = "" }, url = "/" }: IncomingMessage): EarlyRefusal {
+function toHttps({ headers, url = "/" }: IncomingMessage): EarlyRefusal {
+  const { host = "" } = headers;
   const detail = "this node serves only https: use a URL that begins with https://";
+  // A gateway would relay the redirect to its own client.
+  if (headers[TOKEN_HEADER] !== undefined) return { code: "GATEWAY_MISCONFIGURED", detail };
   const refusal = { code: "MALFORMED_REQUEST", detail } as const;
   return HOST.test(host) ? { ...refusal, status: 307, location: `https://${host}${url}` } : refusal;
 }

@@ -193,6 +193,12 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "Retry the request.",
     "The policy or its period changed while the request was on its way.",
   ),
+  GATEWAY_MISCONFIGURED: explain(
+    "A gateway called `/v1/policies/{policy}/gate` with a missing or wrong token, an invalid URL, or the name " +
+      "of a policy that does not exist. The status is 500, because the gateway's client is not at fault.",
+    "Correct the gateway's configuration, or create the policy. `detail` names the cause.",
+    "POLICY_NOT_FOUND: There is no such policy.",
+  ),
   SETTINGS_LIMIT: explain(
     "The cluster already has 1,000 settings, or the name or value of the new setting is too long. Each API " +
       "token is stored as one setting.",
@@ -262,8 +268,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "no leader is known; an election may be in progress",
   ),
   OVERLOADED: explain(
-    "Too many requests are waiting on this node, or the node's disk has no room for a backup. The node did " +
-      "not start processing this request.",
+    "Too many requests are waiting on this node, or the node's disk has no room for a backup. A gateway " +
+      "also gets this error in place of `TOO_MANY_REQUESTS`. The node did not start processing this request.",
     "Wait for the time in `Retry-After` plus a small random delay, and send fewer requests. One batch can " +
       "carry up to 1,000 increments.",
     "too many writes are waiting",

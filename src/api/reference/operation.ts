@@ -62,6 +62,7 @@ function listParameters({ param, query, headers }: RouteDeclaration): readonly P
 }
 
 function listErrors(route: RouteDeclaration): readonly ErrorCode[] {
+  if (route.forwardAuth) return route.errors ?? [];
   const { method, permission, param, query, headers, body } = route;
   const groups: readonly (readonly ErrorCode[] | undefined)[] = [
     query === undefined ? ["INVALID_QUERY"] : query.errors,

@@ -9,6 +9,7 @@ import { DASHBOARD_ROUTES } from "./dashboard.ts";
 import { enableDatabases } from "./databases.ts";
 import { DOCS_ROUTES } from "./docs.ts";
 import { watchCluster } from "./events.ts";
+import { gateRequest } from "./forward-auth.ts";
 import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
@@ -33,6 +34,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   openSession,
   carryOutOperation,
   checkLimit,
+  gateRequest,
   ...POLICY_ROUTES,
   ...SUBJECT_ROUTES,
   ...READ_ROUTES,

@@ -254,8 +254,10 @@ export function isAccessError(code: ErrorCode): boolean {
 
 const BEARER = /^bearer +([\w.~+/=-]+) *$/i;
 
-/** Returns the bearer token of a request without verifying it. */
+/** Returns the token of a request without verifying it. */
 export function tokenOf(context: ApiContext): string | undefined {
+  const gatewayToken = context.get("gatewayToken");
+  if (gatewayToken !== undefined) return gatewayToken;
   const incoming = context.env?.incoming;
   const header =
     incoming === undefined ? context.req.raw.headers.get("authorization") : incoming.headers.authorization;

@@ -149,7 +149,7 @@ export class LeaderRouter {
   async #submitForwarded<T extends LeaderResult>(request: LeaderRequest<T>): Promise<Response | Redirect> {
     // A node that believes it leads also checks: it may have been deposed without knowing it, and would then forward the request.
     const caller = await this.#authenticator.identify(
-      parseBearer(request.call.header("authorization")),
+      request.call.gatewayToken ?? parseBearer(request.call.header("authorization")),
       "current",
     );
     if (caller === "unknown") throw unknownTokenError();
@@ -184,8 +184,10 @@ export class LeaderRouter {
 }
 
 /**
- * Whether the client has asked for forwarding, or a redirect would break the request. A redirect breaks two kinds of
+ * Whether the client has asked for forwarding, or a redirect would break the request. A redirect breaks three kinds of
  * request.
+ *
+ * Requests from gateways, which would relay the redirect to their own clients.
  *
  * Requests from web pages: a browser that follows a redirect to a third origin sends `Origin: null`. That origin is
  * refused, because any page can send it (Fetch, "HTTP-redirect fetch" and "serializing a request origin").
@@ -194,6 +196,7 @@ export class LeaderRouter {
  * a request is redirected only if the client declares, with `Prefer: redirect`, that it handles redirects itself.
  */
 function needsForwarding(call: Call): boolean {
+  if (call.gatewayToken !== undefined) return true;
   const prefer = call.header("prefer");
   if (call.header("origin") !== undefined || prefers(prefer, "forward")) return true;
   return call.header("authorization") !== undefined && !prefers(prefer, "redirect");

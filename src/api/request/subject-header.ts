@@ -1,0 +1,34 @@
+/** Takes the subject of a limit check from a header that a gateway has set or passed on. */
+
+import { isUtf8 } from "node:buffer";
+import { createHash } from "node:crypto";
+import type { Call } from "../http/call.ts";
+
+/** All requests without a usable header share this subject, so that omitting the header does not avoid the limit. */
+const NO_SUBJECT = "-";
+/** Matches the names of headers whose values must not appear in keys, backups or the dashboard. */
+const CREDENTIAL = /authorization|auth$|cookie|credential|jwt|key|password|secret|session|token/;
+const AUTHORIZATION_SCHEME = /^\S+\s+/;
+
+/**
+ * Returns the subject, not escaped.
+ * @param name - must be in lower case.
+ * @param isSecret - hashes the value even if the header's name does not suggest a credential.
+ */
+export function parseSubjectHeader(call: Call, name: string, isSecret: boolean): string {
+  // Node decodes the bytes of a header as Latin-1.
+  const bytes = Buffer.from(identifyingPart(call, name), "latin1");
+  if (bytes.length === 0) return NO_SUBJECT;
+  if (isSecret || CREDENTIAL.test(name)) return createHash("sha256").update(bytes).digest("hex");
+  return bytes.toString(isUtf8(bytes) ? "utf8" : "latin1");
+}
+
+/** Drops the parts of a header that an end user could vary to get a fresh quota for the same identity. */
+function identifyingPart(call: Call, name: string): string {
+  const value = call.header(name) ?? "";
+  // Each proxy appends an address, so only the last address is not the end user's own claim.
+  if (name === "x-forwarded-for") return value.slice(value.lastIndexOf(",") + 1).trim();
+  // The application might read any of the values.
+  if (call.isRepeated(name)) return "";
+  return name.endsWith("authorization") ? value.replace(AUTHORIZATION_SCHEME, "") : value;
+}
