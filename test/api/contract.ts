@@ -106,7 +106,9 @@ function plainNumbers(value: unknown): unknown {
 export function operationFor(method: string, target: string): RouteOperation | undefined {
   const given = pathOf(target).split("/");
   const asked = method === "HEAD" ? "GET" : method;
-  const fitting = OPERATIONS.filter((operation) => operation.method === asked && fits(operation.path, given));
+  const fitting = OPERATIONS.filter(
+    (operation) => (operation.method === asked || operation.forwardAuth) && fits(operation.path, given),
+  );
   return fitting.sort((a, b) => a.path.split(":").length - b.path.split(":").length)[0];
 }
 
@@ -150,8 +152,8 @@ export function violationsOf(answer: GivenAnswer): readonly string[] {
 
 function problemsOf(answer: GivenAnswer): readonly string[] {
   const { method, target, status } = answer;
-  if (method === "OPTIONS") return preflightProblems(answer);
   const operation = operationFor(method, target);
+  if (method === "OPTIONS" && operation === undefined) return preflightProblems(answer);
   if (operation === undefined) return outsideProblems(answer);
   const path = pathTemplate(operation.path);
   const given = DOCUMENT.paths[path]?.[operation.method.toLowerCase()]?.responses[String(status)];

@@ -108,6 +108,7 @@ describe("the lane", () => {
     ["a body", `${HEAD}Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{"by":5}`],
     ["a token", `${HEAD}Authorization: Bearer abc\r\n\r\n`],
     ["a read", "GET /v1/counters/a%2Fb?consistency=stale HTTP/1.1\r\nhost: [::1]:4000\r\n\r\n"],
+    ["a gateway's check", "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a connection that goes on", `${HEAD}connection: Keep-Alive\r\n\r\n`],
   ])("takes a request with %s", (_, request) => {
     const { socket, say } = laneWith(AT_ONCE);

@@ -192,6 +192,14 @@ describe("a server with a certificate", () => {
     expect((await fetch(`http://127.0.0.1:${port}/readyz?leader`)).status).toBe(200);
     expect((await ask(port, INCREMENT, "{}")).status).toBe(200);
   });
+
+  it("does not redirect a gateway with --tls-only", async () => {
+    const { port } = await serve({}, true);
+    const options = { headers: { "Raftally-Token": "none" }, redirect: "manual" } as const;
+    const plain = await fetch(`http://127.0.0.1:${port}/v1/policies/api/gate?header=X-Real-IP`, options);
+    expect([plain.status, plain.headers.get("location")]).toEqual([500, null]);
+    expect(await plain.json()).toMatchObject({ code: "GATEWAY_MISCONFIGURED" });
+  });
 });
 
 describe("a follower with a certificate", () => {

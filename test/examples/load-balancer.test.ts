@@ -81,6 +81,7 @@ const WRITES = [
   ["DELETE", "/v1/counters/a"],
   ["PATCH", "/v1/counters/a"],
   ["GET", "/hit/a.svg"],
+  ["GET", "/v1/policies/api/gate?header=X-Real-IP"],
 ] as const;
 
 describe.each(EXAMPLES)("$file", (example) => {

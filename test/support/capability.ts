@@ -44,6 +44,8 @@ export type Capability =
   | "nginx"
   | "nginx-stream"
   | "haproxy"
+  | "caddy"
+  | "traefik"
   | "nutcracker"
   | "promtool"
   | "faketime"
@@ -69,6 +71,9 @@ export const CHROMIUM: string = "/usr/bin/chromium";
 
 /** The Python of the conda environment that `.ci/run --all` creates. */
 export const CONDA_PYTHON: string = join(import.meta.dirname, "../../.build/conda/bin/python");
+
+/** Debian has no Traefik, so `.ci/run` installs it from conda-forge. */
+export const TRAEFIK: string = join(import.meta.dirname, "../../.build/traefik/bin/traefik");
 
 /** The oldest supported Node.js. It has a folder of its own, so that it does not replace the project's. */
 export const OLDEST_NODE: string = join(import.meta.dirname, "../e2e/oldest-node/node_modules/.bin/node");
@@ -107,6 +112,12 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     probe: () => (existsSync("/usr/lib/nginx/modules/ngx_stream_module.so") ? "present" : "absent"),
   },
   haproxy: { lack: "HAProxy", package: "haproxy", probe: () => probeCommand("haproxy", ["-v"]) },
+  caddy: { lack: "Caddy", package: "caddy", probe: () => probeCommand("caddy", ["version"]) },
+  traefik: {
+    lack: "the Traefik from conda-forge that `.ci/run` installs with micromamba",
+    package: undefined,
+    probe: () => (existsSync(TRAEFIK) ? "present" : "refused"),
+  },
   nutcracker: { lack: "twemproxy", package: "nutcracker", probe: () => probeCommand("nutcracker", ["-V"]) },
   promtool: {
     lack: "Prometheus's own checker (promtool)",

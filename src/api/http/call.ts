@@ -112,7 +112,9 @@ export class Call {
   header(name: string): string | undefined {
     if (this.#incoming === undefined) return this.#request.headers.get(name) ?? undefined;
     const value = this.#incoming.headers[name];
-    return typeof value === "object" ? value.join(", ") : value;
+    if (typeof value === "string") return value;
+    // A name such as `constructor` finds a function of the prototype.
+    return Array.isArray(value) ? value.join(", ") : undefined;
   }
 
   /**
