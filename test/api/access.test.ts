@@ -63,7 +63,10 @@ describe("GET /v1/permissions", () => {
 
 describe("the table of what routes need is what nodes do", () => {
   // The views exist only with a built dashboard. page.test.ts loads them without a token.
-  const served = OPERATIONS.filter(({ path }) => path !== "/counters" && path !== "/operations");
+  // The route for gateways has no 401 or 403. forward-auth.test.ts checks its permissions.
+  const served = OPERATIONS.filter(
+    ({ path, forwardAuth }) => path !== "/counters" && path !== "/operations" && !forwardAuth,
+  );
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s",
     async (_name, operation) => {

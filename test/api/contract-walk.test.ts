@@ -41,6 +41,15 @@ describe.each(
       bench.service.known = [OWN, { ...OWN, id: nodeId("n4") }];
       if (EMPTY.includes(`${operation.method} ${operation.path}`)) await count(bench);
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
+      if (operation.forwardAuth) {
+        const headers = { "Content-Type": "application/json" };
+        await send(bench, {
+          method: "PUT",
+          path: "/v1/policies/api",
+          headers,
+          body: '{"max":9,"window":"1m"}',
+        });
+      }
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
@@ -208,6 +217,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     sent.method === "GET"
       ? undefined
       : withHeaders({ Origin: "https://example.org" })(bench, sent, operation),
+  GATEWAY_MISCONFIGURED: (_bench, sent) => ({ ...sent, headers: {} }),
   METHOD_NOT_ALLOWED: (_bench, sent) => ({ ...sent, method: "HEAD" }),
   NOT_LEADER: (bench, sent) => {
     // A port on which nobody listens: some routes look whether the leader is there.
@@ -339,6 +349,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET /v1/backup 200": "backup.test.ts",
   "GET /hit/{key}.svg 404": "badge.test.ts",
   "GET /metrics/query 404": "compat.test.ts",
+  "GET /v1/policies/{policy}/gate 403": "forward-auth.test.ts",
+  "GET /v1/policies/{policy}/gate 429": "forward-auth.test.ts",
   "GET /readyz 503": "reads.test.ts",
   "GET /metrics 200 with link": "compat.test.ts",
   "GET / 200 text/html": "page.test.ts",

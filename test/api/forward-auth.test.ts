@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { hashOfToken } from "../../src/access/index.ts";
+import { hashOfToken, PERMISSIONS } from "../../src/access/index.ts";
 import { type ApiOptions, serveApi } from "../../src/api/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { type Bench, expectRefusal, type Headers, makeBench, OPERATOR, RawConnection } from "./kit.ts";
@@ -36,7 +36,12 @@ async function requireTokens(bench: Bench, fields: object = {}): Promise<void> {
     await setting(bench, `token:${name}`, { hash: hashOfToken(name), may, ...fields });
 }
 
-async function check({ api }: Bench, headers: Headers = {}, target = GATE, method = "GET"): Promise<Response> {
+async function check(
+  { api }: Bench,
+  headers: Headers = {},
+  target = GATE,
+  method = "GET",
+): Promise<Response> {
   return await api.request(target, { method, headers: { ...GATEWAY, ...headers } });
 }
 
@@ -221,9 +226,20 @@ describe("a fault that is not the end user's", () => {
     const bench = await start();
     await requireTokens(bench);
     const { index } = bench.service;
-    const response = await check(bench, { "Raftally-Token": token, Authorization: `Bearer ${OPERATOR}` }, target);
+    const response = await check(
+      bench,
+      { "Raftally-Token": token, Authorization: `Bearer ${OPERATOR}` },
+      target,
+    );
     await expectRefusal(response, "GATEWAY_MISCONFIGURED", new RegExp(`^${cause}`));
     expect([response.headers.get("www-authenticate"), bench.service.index]).toEqual([null, index]);
+  });
+
+  it.each(PERMISSIONS)("has the status 500 unless the permission %s includes limit", async (permission) => {
+    const bench = await start();
+    await requireTokens(bench, { may: { [permission]: [""] } });
+    const { status } = await check(bench, { "Raftally-Token": "gateway" });
+    expect(status).toBe(["limit", "count", "write"].includes(permission) ? 200 : 500);
   });
 
   it.each(["node", "token"])("has the status 503 beyond the rate limit of the %s", async (owner) => {

@@ -105,10 +105,13 @@ describe("the table of routes and the document", () => {
       const bench = benchOfAll();
       const response = await bench.api.request(`${pathWithExamples(operation)}?no-such=1`, {
         method: operation.method,
-        headers: needsOperator(operation) ? { Authorization: `Bearer ${OPERATOR}` } : {},
+        headers: {
+          "Raftally-Token": "none",
+          ...(needsOperator(operation) && { Authorization: `Bearer ${OPERATOR}` }),
+        },
       });
       const { code, ...said } = (await bodyOf(response)) as Refused;
-      expect(code).toBe("INVALID_QUERY");
+      expect(code).toBe(operation.forwardAuth ? "GATEWAY_MISCONFIGURED" : "INVALID_QUERY");
       const sentence = said.detail ?? said.error ?? said.errors?.detail ?? "";
       const known = /known: (.*)$/.exec(sentence)?.[1]?.split(", ") ?? [];
       const described = operation.parameters.filter((parameter) => parameter.in === "query");

@@ -34,7 +34,7 @@ export function requestOf(operation: RouteOperation, example?: unknown): Sent {
   return {
     path: query.length === 0 ? path : `${path}?${query.join("&")}`,
     method: operation.method,
-    headers,
+    headers: operation.forwardAuth ? { "Raftally-Token": "none" } : headers,
     body,
   };
 }

@@ -33,7 +33,11 @@ export interface GatewaySetup {
 const RESPONSE_TIMEOUT = /read_timeout|upstream_timeout|header_timeout|try_duration|HeaderTimeout/;
 
 /** @throws {Error} if an example has a port that the test does not replace. */
-function configure(text: string, ports: Readonly<Record<string, number | undefined>>, setup: GatewaySetup): string {
+function configure(
+  text: string,
+  ports: Readonly<Record<string, number | undefined>>,
+  setup: GatewaySetup,
+): string {
   const { token = "none", failsOpen = false, timesOut = false } = setup;
   return text
     .replace(/(?<=127\.0\.0\.1:|http:\/\/:)\d+/g, (port) => {

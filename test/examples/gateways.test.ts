@@ -61,9 +61,16 @@ class Site {
 }
 
 /** A node that requires tokens, and has no policy yet. Its cluster time stands still. */
-async function startNode(): Promise<{ api: LimitBench; port: number; createPolicy(max: number): Promise<unknown> }> {
+async function startNode(): Promise<{
+  api: LimitBench;
+  port: number;
+  createPolicy(max: number): Promise<unknown>;
+}> {
   const api = new LimitBench();
-  const settings = { access: { may: {} }, "token:gateway": { hash: hashOfToken(TOKEN), may: { limit: ["api:"] } } };
+  const settings = {
+    access: { may: {} },
+    "token:gateway": { hash: hashOfToken(TOKEN), may: { limit: ["api:"] } },
+  };
   for (const [name, value] of Object.entries(settings))
     await api.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
   const server = await serveApi(api.bench.api, { host: "127.0.0.1", port: 0 });
@@ -209,7 +216,10 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
     await expect.poll(async () => (await fetch(`${follower}/v1/policies/api`, init)).status).toBe(200);
     // On a busy machine, an election can make a check fail, with or without counting it.
     const statuses: number[] = [];
-    await until(async () => statuses.push((await site.send("/page")).status) > 0 && statuses.includes(429), "a refusal");
+    await until(
+      async () => statuses.push((await site.send("/page")).status) > 0 && statuses.includes(429),
+      "a refusal",
+    );
     expect(statuses.filter((status) => status < 500).join()).toMatch(/^(?:200,){1,3}429$/);
   });
 });

@@ -53,7 +53,9 @@ export const gateRequest = route({
           "`-`. The subject of a credential, such as `Authorization`, `Cookie` or `X-Api-Key`, is its SHA-256 hash.",
       }),
     hash: choice(["true"]).optional().meta({ description: "Hash the subject, whatever the header's name." }),
-    cost: wholeNumber(1, Number.MAX_SAFE_INTEGER).default(1).meta({ description: "How much the request uses." }),
+    cost: wholeNumber(1, Number.MAX_SAFE_INTEGER)
+      .default(1)
+      .meta({ description: "How much the request uses." }),
     refusal: choice(["429", "403"])
       .default("429")
       .meta({ description: "The status of a refusal. nginx needs 403." }),

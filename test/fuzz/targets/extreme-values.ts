@@ -104,7 +104,10 @@ async function sendHttp(api: ReturnType<typeof createApi>, { path, ...request }:
   const headers = { ...request.headers, Authorization: `Bearer ${OPERATOR}` };
   const response = await api.request(path, { ...request, headers });
   const body = await response.text();
-  demand(response.status !== 500 || body.includes('"code":"GATEWAY_MISCONFIGURED"'), `an internal error: ${body}`);
+  demand(
+    response.status !== 500 || body.includes('"code":"GATEWAY_MISCONFIGURED"'),
+    `an internal error: ${body}`,
+  );
 }
 
 async function sendRedis(connection: RedisConnection, commands: Exclude<Step, HttpRequest>): Promise<void> {
