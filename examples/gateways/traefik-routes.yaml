@@ -34,10 +34,10 @@ http:
           X-Forwarded-Host: ""
           X-Forwarded-Method: ""
           X-Forwarded-Uri: ""
-    # Traefik repeats only a check that it has not sent.
+    # Traefik repeats only a check that it has not sent. It can pick a node twice before it has tried all three.
     raftally-retry:
       retry:
-        attempts: 3
+        attempts: 5
     fail-open:
       errors:
         status: ["502-507"]

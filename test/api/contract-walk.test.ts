@@ -327,6 +327,8 @@ describe("a refusal that the document names", () => {
     const bench = makeBench({ badges: true, ...options });
     if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
     if (operation.tag === "Limiting") await createPolicies(bench);
+    // A forwarding node that has never read the tokens reports NO_LEADER instead.
+    if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
     const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);
     const sent = cause?.(bench, requestOf(operation), operation);
     // These have tests of their own, which the causes here cannot bring about.

@@ -202,7 +202,7 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])("%s", (gateway) => {
     const { port, createPolicy } = await startNode();
     const site = await Site.start(gateway, { nodes: [...(await freePorts(2)), port], token: TOKEN });
     await createPolicy(100);
-    for (let sent = 0; sent < 6; sent++) expect((await site.send("/page")).status).toBe(200);
+    for (let sent = 0; sent < 20; sent++) expect((await site.send("/page")).status).toBe(200);
   });
 
   it("enforces the limit through a follower", async () => {
