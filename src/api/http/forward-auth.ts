@@ -38,9 +38,9 @@ export function guardForwardAuth(
     if (response.status >= 500 || response.headers.get("content-type") !== "application/problem+json")
       return response;
     const problem = (await response.json()) as ProblemFields & { readonly retryAfterMs?: number };
+    const wait = problem.retryAfterMs === undefined ? {} : { retryAfterMs: problem.retryAfterMs };
     const detail = `${problem.code}: ${problem.detail}`;
-    const { retryAfterMs } = problem;
-    return problemResponse(toServerError(problem.code), { detail, retryAfterMs }, call.requestId());
+    return problemResponse(toServerError(problem.code), { ...wait, detail }, call.requestId());
   };
 }
 
