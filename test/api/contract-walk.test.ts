@@ -227,6 +227,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     sent.method === "GET"
       ? undefined
       : withHeaders({ Origin: "https://example.org" })(bench, sent, operation),
+  GATEWAY_MISCONFIGURED: (_bench, sent) => ({ ...sent, headers: {} }),
   METHOD_NOT_ALLOWED: (_bench, sent) => ({ ...sent, method: "HEAD" }),
   NOT_LEADER: (bench, sent) => {
     // A port on which nobody listens: some routes look whether the leader is there.
@@ -326,6 +327,8 @@ describe("a refusal that the document names", () => {
     const bench = makeBench({ badges: true, ...options });
     if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
     if (operation.tag === "Limiting") await createPolicies(bench);
+    // A forwarding node that has never read the tokens reports NO_LEADER instead.
+    if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
     const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);
     const sent = cause?.(bench, requestOf(operation), operation);
     // These have tests of their own, which the causes here cannot bring about.
@@ -360,6 +363,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET /v1/backup 200": "backup.test.ts",
   "GET /hit/{key}.svg 404": "badge.test.ts",
   "GET /metrics/query 404": "compat.test.ts",
+  "GET /v1/policies/{policy}/gate 403": "forward-auth.test.ts",
+  "GET /v1/policies/{policy}/gate 429": "forward-auth.test.ts",
   "GET /readyz 503": "reads.test.ts",
   "GET /metrics 200 with link": "compat.test.ts",
   "GET / 200 text/html": "page.test.ts",

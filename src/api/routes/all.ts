@@ -9,18 +9,19 @@ import { DASHBOARD_ROUTES } from "./dashboard.ts";
 import { enableDatabases } from "./databases.ts";
 import { DOCS_ROUTES } from "./docs.ts";
 import { watchCluster } from "./events.ts";
+import { gateRequest } from "./forward-auth.ts";
 import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
 import { checkLimit } from "./limit.ts";
-import { POLICY_ROUTES } from "./policies.ts";
-import { SUBJECT_ROUTES } from "./subjects.ts";
 import { listHolds } from "./list-holds.ts";
 import { readMetrics } from "./metrics.ts";
 import { carryOutOperation } from "./operations.ts";
 import { readPermissions } from "./permissions.ts";
+import { POLICY_ROUTES } from "./policies.ts";
 import { READ_ROUTES } from "./reads.ts";
 import { openSession } from "./sessions.ts";
+import { SUBJECT_ROUTES } from "./subjects.ts";
 import { TOKEN_ROUTES } from "./tokens.ts";
 import { watchCounters } from "./watch.ts";
 import { WRITE_ROUTES } from "./writes.ts";
@@ -33,6 +34,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   openSession,
   carryOutOperation,
   checkLimit,
+  gateRequest,
   ...POLICY_ROUTES,
   ...SUBJECT_ROUTES,
   ...READ_ROUTES,
