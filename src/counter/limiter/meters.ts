@@ -119,6 +119,8 @@ export class Bucket implements Meter {
   readonly #rate: bigint;
   readonly #unit: bigint;
   #level: bigint;
+  /** When the stored row expires. After the rate was lowered, this is earlier than the level would reach 0. */
+  #expiry: number;
 
   constructor(view: LimitView, key: string, { max, burst = max }: Rule, windowMs: number) {
     this.key = stateKey(key, `bucket ${windowMs}`);
@@ -132,6 +134,7 @@ export class Bucket implements Meter {
       row === undefined || row.since > view.time
         ? 0n
         : greater(0n, row.used * this.#unit + row.rest - BigInt(view.time - row.since) * max);
+    this.#expiry = row?.at ?? view.time;
   }
 
   get windowMs(): number {
@@ -143,18 +146,20 @@ export class Bucket implements Meter {
   }
 
   get resetAt(): number {
-    return this.#time + this.#drainMs(this.#level);
+    return Math.min(this.#expiry, this.#time + this.#drainMs(this.#level));
   }
 
-  fitsAt(cost: bigint): number | undefined {
-    if (this.#rate === 0n) return undefined;
-    return this.#time + this.#drainMs(this.#level + (cost - this.capacity) * this.#unit);
+  fitsAt(cost: bigint): number {
+    const excess = this.#level + (cost - this.capacity) * this.#unit;
+    return Math.min(this.#expiry, this.#time + this.#drainMs(excess));
   }
 
   /** A bucket that is not enforced overflows, so that enforcing it later blocks no subject for long. */
   add(cost: bigint): void {
     const highest = greater(this.#level, this.capacity * this.#unit);
     this.#level = lesser(highest, greater(0n, this.#level + cost * this.#unit));
+    // With a rate of 0, the level is kept for one window.
+    if (cost !== 0n) this.#expiry = this.#rate === 0n ? this.#time + this.windowMs : Number.POSITIVE_INFINITY;
   }
 
   reset(): void {
@@ -166,9 +171,8 @@ export class Bucket implements Meter {
     writer.putState({ key: this.key, since: this.#time, used, rest, at: this.resetAt });
   }
 
-  /** With a rate of 0, the level is kept for one window. */
   #drainMs(level: bigint): number {
-    if (this.#rate === 0n) return level === 0n ? 0 : Number(this.#unit);
+    if (this.#rate === 0n) return level === 0n ? 0 : EXPIRY_MS_MAX;
     return toMs(divideUp(level, this.#rate));
   }
 }
