@@ -60,8 +60,10 @@ function findUsage(view: LimitView, base: string, period: CandidatePeriod): Usag
   for (const key of periodKeys(base, period)) {
     if (view.counter(key) === undefined) continue;
     const claim = view.state(stateKey(key, "claim"));
-    const isOwn = claim === undefined ? !period.mayCollide : claim.used === BigInt(period.calendar);
-    if (isOwn) return { key, period, claim };
+    const owner = Number(claim?.used ?? 0n);
+    if (owner === period.calendar) return { key, period, claim };
+    // If no earlier calendar can have had this name, an earlier claim is that of a deleted policy.
+    if (owner < period.calendar && !period.mayCollide) return { key, period, claim: undefined };
   }
   return undefined;
 }
