@@ -17,6 +17,7 @@ import {
 import { SECOND_RELEASE } from "../support/released.ts";
 import { anyHistory, anyItem, keyed, OPEN, place, remove, saidOnce, set } from "./commands.ts";
 import { record } from "./extreme-commands.ts";
+import { anyLimiterHistory } from "./limiter-commands.ts";
 
 const PERIOD_MS = 40;
 /** Histories start at this time, so that the first entry has a past. */
@@ -177,4 +178,8 @@ function historyIn(period: fc.Arbitrary<PeriodChoice>): fc.Arbitrary<(Payload & 
 /** Payloads in order, which cross several period boundaries. The first few are from before the upgrade to format 3. */
 export const anyBillingHistory: typeof anyHistory = fc.oneof(...PERIOD_CHOICES.map(historyIn));
 
-export const anyHistoryOfAnyFormat: typeof anyHistory = fc.oneof(anyHistory, anyBillingHistory);
+export const anyHistoryOfAnyFormat: typeof anyHistory = fc.oneof(
+  anyHistory,
+  anyBillingHistory,
+  anyLimiterHistory,
+);

@@ -1,7 +1,7 @@
 /** Generators of commands whose fields lie at the limits of their ranges and encodings, on both sides. */
 
 import fc from "fast-check";
-import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { DURATION_MS_MAX, INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
   type Change,
   type Command,
@@ -145,6 +145,67 @@ export const extremeBillingCommand: fc.Arbitrary<Command> = record(
     ),
   },
   { idempotency, tenant: extremeText },
+);
+
+const duration = mostly(fc.constantFrom(1, 1_000, DURATION_MS_MAX), extremeCount);
+const size = mostly(fc.constantFrom(0n, 1n, 7n, 2n ** 53n, INT64_MAX), extremeInt64);
+const policy = mostly(fc.constant("p"), extremeText);
+const subject = mostly(fc.constant("s"), extremeText);
+const calendar = { zone: extremeText, anchor: extremeText };
+const windowRule = fc.oneof(
+  record({ max: size, algorithm: fc.constantFrom("fixed", "sliding"), windowMs: duration }),
+  record({ max: size, algorithm: kind("bucket"), windowMs: duration }, { burst: size }),
+);
+const periodRule = record({ max: size, algorithm: kind("fixed") }, { keepMs: duration });
+const start = mostly(fc.constant(0), extremeCount);
+const end = mostly(fc.constant(EXPIRY_MS_MAX), extremeCount);
+const serial = mostly(fc.constant(1), extremeCount);
+const candidate = record({
+  name: extremeText,
+  from: start,
+  until: end,
+  calendar: serial,
+  mayCollide: fc.boolean(),
+});
+const periods = record({
+  serial,
+  from: start,
+  until: end,
+  candidates: fc.array(candidate, { maxLength: 2 }),
+});
+const checked = fc.oneof(
+  { weight: 2, arbitrary: record({ policy, subject, cost: extremeInt64 }) },
+  record({ policy, subject, cost: extremeInt64, periods }, { at: extremeCount }),
+  record({ key: subject, rule: windowRule, cost: extremeInt64 }),
+  record({ key: subject, rule: periodRule, cost: extremeInt64, per, periods }, { at: extremeCount }),
+);
+const policySettings = fc
+  .tuple(
+    fc.oneof(
+      { weight: 2, arbitrary: fc.tuple(windowRule) },
+      fc.tuple(periodRule, record({ unit: kind("month") }, calendar)),
+    ),
+    record({ enforce: fc.boolean() }),
+  )
+  .map(([parts, enforce]) => Object.assign({}, ...parts, enforce));
+const overrideSettings = fc.oneof(
+  record({}, { max: size, enforce: fc.boolean(), fullSubject: extremeText }),
+  record({}, { burst: size, ...calendar }),
+);
+const resetLimit = record({ policy, subject, cost: fc.constant(0n) }, { periods });
+
+/** A limit check, or a change of a policy or an override. Most of them concern the same policy and subject. */
+export const extremeLimiterCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      { weight: 6, arbitrary: record({ kind: kind("limit"), limits: fc.array(checked, { maxLength: 2 }) }) },
+      record({ kind: kind("limit"), limits: fc.tuple(resetLimit), resets: yes }),
+      record({ kind: kind("policy"), name: policy, mayCreate: yes, settings: policySettings }),
+      record({ kind: kind("policy"), name: policy, mayCreate: fc.boolean() }, { settings: policySettings }),
+      record({ kind: kind("override"), policy, subject }, { settings: overrideSettings }),
+    ),
+  },
+  { idempotency: record({ kind: kind("key"), key }) },
 );
 
 const item = fc.oneof(

@@ -28,7 +28,7 @@ const anyStep = fc.record({
 });
 
 describe("rows that belong to a key", () => {
-  it("keep their latest values through each step of a flush, and are deleted in order", () => {
+  it("keep their latest values through each step of a flush, and are listed and deleted in order", () => {
     const property = fc.property(fc.array(anyStep, { maxLength: 60, size: "max" }), (steps) => {
       const disk = new MemoryDisk();
       const rows = NOTES.open(disk, EMPTY_TOTALS, { bytesMax: 0, seed: 1 });
@@ -57,6 +57,10 @@ describe("rows that belong to a key", () => {
           for (const one of lowest) model.delete(set + one);
         }
         expect(IDS.map((one) => rows.get(set, one))).toEqual(IDS.map((one) => model.get(set + one)));
+        const later = IDS.filter((one) => one > id && model.has(set + one)).slice(0, 2);
+        expect(rows.page(set, id, 2)).toEqual(
+          later.map((one) => ({ set, id: one, values: model.get(set + one) })),
+        );
       }
     });
     fc.assert(property, { numRuns: cases(200) });

@@ -5,7 +5,6 @@
 
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
-  isListed,
   type Add,
   type Batch,
   type Change,
@@ -15,6 +14,7 @@ import {
   type ExpiryRow,
   type Item,
   type ItemOutcome,
+  isListed,
   type Limits,
   type List,
   type Operation,
@@ -28,6 +28,7 @@ import {
   type SetSetting,
 } from "../../src/counter/index.ts";
 import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
+import { type LimiterCase, NaiveLimiter } from "./naive-limiter.ts";
 
 interface Counter {
   value: bigint;
@@ -128,6 +129,7 @@ export class NaiveModel {
   opened = 0;
   readonly settings: Map<string, string> = new Map();
   settingsChanged = 0;
+  readonly limiter: NaiveLimiter;
   /** The revision of each counter that the current command has changed. */
   readonly #changedNow: Map<string, number> = new Map();
   readonly #limits: Limits;
@@ -139,9 +141,20 @@ export class NaiveModel {
   #resets = 0;
   #resetTo: number | undefined;
 
-  constructor(limits: Limits, reached: (name: BillingCase) => void = () => undefined) {
+  constructor(limits: Limits, reached: (name: BillingCase | LimiterCase) => void = () => undefined) {
     this.#limits = limits;
     this.#reached = reached;
+    const put = (key: string, value: bigint, expiry: number | undefined): Changed => {
+      this.#changedNow.clear();
+      return this.#write(key, {
+        ids: [],
+        ...this.counters.get(key),
+        value,
+        expiry,
+        revision: this.#next(key),
+      });
+    };
+    this.limiter = new NaiveLimiter({ get: (key) => this.counters.get(key), put }, reached);
   }
 
   applyPayload({ format, elapsed, time = 0, periods, resetTo, items }: Payload): Bare[] {
@@ -151,6 +164,7 @@ export class NaiveModel {
     this.now += elapsed;
     this.time = Math.max(this.time, time);
     this.#removeEnded();
+    this.limiter.removeExpired(this.time);
     drop(this.keys, (one) => this.now - one.at > this.#limits.windowMs);
     drop(this.sessions, (one) => this.now - one.usedAt > this.#limits.windowMs);
     const outcomes = items.flatMap((item) => {
@@ -198,7 +212,8 @@ export class NaiveModel {
     for (const seq of [...session.seqs.keys()]) if (seq < first) session.seqs.delete(seq);
     if (memory !== undefined && !this.#isOver(memory)) return this.#again(memory);
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome)) session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets });
+    if (isRemembered(outcome, operation))
+      session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets });
     return outcome;
   }
 
@@ -219,7 +234,7 @@ export class NaiveModel {
       this.keys.shift();
     }
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome))
+    if (isRemembered(outcome, operation))
       this.keys.push({
         key,
         tenant,
@@ -253,7 +268,7 @@ export class NaiveModel {
     if (operation.kind === "list") return this.#list(operation);
     if (operation.kind === "read")
       return { kind: "done", results: [this.#unchanged(operation.key)], replayed: false };
-    if (!isListed(operation)) throw new Error(`the model has no operation ${operation.kind}`);
+    if (!isListed(operation)) return this.limiter.perform(operation, this.time);
     const before = { counters: structuredClone(this.counters), revision: this.revision };
     this.#changedNow.clear();
     const results: Changed[] = [];
@@ -664,12 +679,14 @@ function asText(operation: Operation): string {
         : operation;
   return JSON.stringify(said, (name, value: unknown) => {
     // Each attempt of a request has its periods resolved again.
-    if (name === "resolved") return undefined;
+    if (name === "resolved" || name === "periods" || name === "mayCreate") return undefined;
     return typeof value === "bigint" ? `${value}n` : value;
   });
 }
 
-function isRemembered(outcome: Outcome): boolean {
+function isRemembered(outcome: Outcome, { kind }: Operation): boolean {
+  if (kind === "limit")
+    return outcome.kind === "done" && !outcome.verdicts?.some((one) => one.isExceeded && one.isEnforced);
   return outcome.kind === "done" || !["IDEMPOTENCY_CAPACITY", "CLOCK_SKEW"].includes(outcome.code);
 }
 

@@ -1,0 +1,249 @@
+/** Shorthand for the operations of the limiter, and seeded histories of them. */
+
+import fc from "fast-check";
+import { INT64_MAX, INT64_MIN, Prng } from "../../src/base/index.ts";
+import {
+  applyPayload,
+  type Calendar,
+  type CheckLimits,
+  type Command,
+  type Item,
+  type Limit,
+  type Operation,
+  type OverrideSettings,
+  type Payload,
+  type PolicySettings,
+  type PutOverride,
+  type PutPolicy,
+  perOf,
+  runLimiterQuery,
+  type Verdict,
+  type WorkingSet,
+} from "../../src/counter/index.ts";
+import { fixedSchedule, resolvePeriods, subjectSchedule } from "../../src/service/limit-periods.ts";
+import { add, command, ending, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
+import { MemoryTable } from "./memory-table.ts";
+
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
+/** 2026-01-10T10:00:00Z. */
+export const START_MS = 1_768_039_200_000;
+
+export type Settings = Partial<PolicySettings> & Pick<PolicySettings, "max">;
+
+export function putPolicy(
+  name: string,
+  settings: Settings | undefined,
+  mayCreate: boolean = true,
+): PutPolicy {
+  const whole = settings && ({ algorithm: "fixed", enforce: true, ...settings } as const);
+  return { kind: "policy", name, settings: whole, mayCreate };
+}
+
+export function putOverride(policy: string, subject: string, settings?: OverrideSettings): PutOverride {
+  return { kind: "override", policy, subject, settings };
+}
+
+export function check(...limits: readonly Limit[]): CheckLimits {
+  return { kind: "limit", limits };
+}
+
+export function resetSubject(policy: string, subject: string): CheckLimits {
+  return { ...check({ policy, subject, cost: 0n }), resets: true };
+}
+
+/** Adds the periods that a front end resolves if it knows the current rules, and its clock shows `time`. */
+export function withPeriods(table: WorkingSet, operation: CheckLimits, time: number): CheckLimits {
+  const limits = operation.limits.map((limit) => {
+    const subjects = "policy" in limit ? [limit] : [];
+    const answer = runLimiterQuery(table, { kind: "rules", subjects });
+    const { policy, override } = (answer.kind === "rules" ? answer.rules[0] : undefined) ?? {};
+    const per = "per" in limit ? limit.per : undefined;
+    const schedule = per === undefined ? policy && subjectSchedule(policy, override) : fixedSchedule(per);
+    return {
+      ...limit,
+      periods: schedule && resolvePeriods(schedule, limit.at ?? time, limit.at !== undefined),
+    };
+  });
+  return { ...operation, limits };
+}
+
+export type Shape = Pick<PolicySettings, "algorithm" | "windowMs" | "unit">;
+
+export const SHAPES: readonly Shape[] = [
+  { algorithm: "fixed", windowMs: 50 },
+  { algorithm: "sliding", windowMs: 50 },
+  { algorithm: "sliding", windowMs: HOUR_MS },
+  { algorithm: "bucket", windowMs: 50 },
+  { algorithm: "bucket", windowMs: HOUR_MS },
+  { algorithm: "fixed", unit: "day" },
+  { algorithm: "fixed", unit: "day" },
+  { algorithm: "fixed", unit: "month" },
+];
+
+const ZONES = [undefined, "UTC", "Asia/Tokyo", "America/Los_Angeles"];
+const ANCHORS = [undefined, "2025-12-31", "2025-12-11", "2025-12-10T15:30:00.000Z"];
+
+/** Draws the settings of policies and overrides that fit a shape. */
+export class RuleDrawer {
+  readonly #prng: Prng;
+  readonly #anchors: readonly (string | undefined)[];
+
+  constructor(prng: Prng, anchors: readonly (string | undefined)[] = ANCHORS) {
+    this.#prng = prng;
+    this.#anchors = anchors;
+  }
+
+  policy(shape: Shape): PolicySettings {
+    const prng = this.#prng;
+    const keepMs = shape.unit && prng.pick([undefined, undefined, HOUR_MS, 3 * DAY_MS]);
+    return { ...shape, ...this.#sizes(shape), ...this.#calendar(shape), keepMs, enforce: prng.chance(0.85) };
+  }
+
+  override(shape: Shape): OverrideSettings {
+    const prng = this.#prng;
+    const enforce = prng.pick([undefined, undefined, true, false]);
+    return { ...(prng.chance(0.7) && this.#sizes(shape)), ...this.#calendar(shape), enforce };
+  }
+
+  #sizes({ algorithm }: Shape): Pick<PolicySettings, "max" | "burst"> {
+    const prng = this.#prng;
+    const max = prng.chance(0.1) ? prng.pick([0n, INT64_MAX]) : prng.pick([1n, 3n, 3n, 7n]);
+    return { max, burst: algorithm === "bucket" ? prng.pick([undefined, 1n, 5n]) : undefined };
+  }
+
+  #calendar({ unit }: Shape): Calendar {
+    const prng = this.#prng;
+    return {
+      zone: unit && prng.pick(ZONES),
+      anchor: unit === "month" ? prng.pick(this.#anchors) : undefined,
+    };
+  }
+}
+
+/** Applies its entries to a table, because periods depend on the rules, and the interesting times on the verdicts. */
+class HistoryMaker {
+  readonly #prng: Prng;
+  readonly #rules: RuleDrawer;
+  readonly #table = new MemoryTable();
+  readonly #shapes: Readonly<Record<"a" | "b", Shape>>;
+  readonly #commands: Command[] = [];
+  #verdict: Verdict | undefined;
+  #time = START_MS;
+
+  constructor(seed: number) {
+    this.#prng = new Prng(seed);
+    this.#rules = new RuleDrawer(this.#prng);
+    this.#shapes = { a: this.#prng.pick(SHAPES), b: this.#prng.pick(SHAPES) };
+  }
+
+  make(entries: number): (Payload & { items: Item[] })[] {
+    const prng = this.#prng;
+    const policies = Object.entries(this.#shapes).map(([name, one]) =>
+      putPolicy(name, this.#rules.policy(one)),
+    );
+    const history = [this.#apply([OPEN, ...policies].map((operation) => command(operation)))];
+    while (history.length < entries) {
+      this.#time += Math.max(0, this.#pause());
+      if (prng.chance(0.02)) history.push(this.#apply([], this.#time - prng.pick([20, 200, DAY_MS])));
+      else history.push(this.#apply(Array.from({ length: prng.between(1, 3) }, () => this.#command())));
+    }
+    return history;
+  }
+
+  #apply(commands: readonly Command[], resetTo?: number): Payload & { items: Item[] } {
+    const items = commands.map((one): Item => ({ kind: "command", command: one }));
+    const payload = { format: 4, elapsed: 1, time: this.#time, items, ...(resetTo && { resetTo }) } as const;
+    for (const one of applyPayload(this.#table, payload, WIDE))
+      if (one.kind === "command" && one.outcome.kind === "done")
+        this.#verdict = one.outcome.verdicts?.[0] ?? this.#verdict;
+    this.#time = this.#table.totals().time;
+    return payload;
+  }
+
+  /** Often ends at, or 1 ms before, a time that the last verdict has named. */
+  #pause(): number {
+    const prng = this.#prng;
+    const { retryAfterMs = 0, resetAt = 0, windowMs = 50 } = this.#verdict ?? {};
+    if (prng.chance(0.5)) return prng.between(0, 3);
+    if (prng.chance(0.7)) return Math.floor((prng.real() * Math.min(windowMs, 31 * DAY_MS)) / 3);
+    return Math.min(prng.pick([retryAfterMs, resetAt - this.#time]), 31 * DAY_MS) - prng.between(0, 1);
+  }
+
+  #command(): Command {
+    const prng = this.#prng;
+    if (this.#commands.length > 0 && prng.chance(0.15)) {
+      const earlier = prng.pick(this.#commands.slice(-6));
+      return prng.chance(0.5) ? earlier : { ...earlier, operation: this.#resolve(earlier.operation) };
+    }
+    const seq = this.#commands.length;
+    const token = prng.pick([
+      undefined,
+      keyed(`k${seq - prng.pick([0, 0, 0, 1])}`),
+      place(1, seq, seq && seq - 1),
+    ]);
+    const fresh = command(this.#resolve(this.#operation()), token);
+    this.#commands.push(fresh);
+    return fresh;
+  }
+
+  /** The clock of the front end is sometimes wrong. */
+  #resolve(operation: Operation): Operation {
+    const time = this.#time + (this.#prng.chance(0.1) ? this.#prng.between(-12, 12) * HOUR_MS : 0);
+    return operation.kind === "limit" ? withPeriods(this.#table, operation, time) : operation;
+  }
+
+  #operation(): Operation {
+    const prng = this.#prng;
+    const dice = prng.real();
+    const [name, subject] = [this.#policy(), this.#subject()];
+    const shape = prng.chance(0.9) ? this.#shapes[name] : prng.pick(SHAPES);
+    if (dice < 0.6) return check(this.#limit(name));
+    if (dice < 0.7) return check(this.#limit(name), this.#limit(prng.pick(["a", "b", "b"])));
+    if (dice < 0.74) return resetSubject(name, subject);
+    if (dice < 0.86) return putPolicy(name, this.#rules.policy(shape), prng.chance(0.9));
+    if (dice < 0.87) return putPolicy(name, undefined);
+    if (dice < 0.96)
+      return putOverride(name, subject, prng.chance(0.7) ? this.#rules.override(shape) : undefined);
+    const key = this.#verdict?.counter ?? "a:x:window";
+    return prng.pick([add(key, 2n), set(key, -2n), remove(key), ending(key, { afterMs: 10 })]);
+  }
+
+  #policy(): "a" | "b" {
+    return this.#prng.chance(0.85) ? "a" : "b";
+  }
+
+  #subject(): string {
+    return this.#prng.pick(["x", "x", "x", "y", ""]);
+  }
+
+  #limit(policy: "a" | "b"): Limit {
+    const prng = this.#prng;
+    const cost = prng.chance(0.03)
+      ? prng.pick([INT64_MAX, INT64_MIN])
+      : prng.pick([1n, 1n, 1n, 2n, 3n, 0n, -2n]);
+    const shape = this.#shapes[policy];
+    const isEvent = prng.chance(shape.unit === undefined ? 0.01 : 0.15);
+    const at = isEvent ? this.#time - prng.between(-2, 40) * HOUR_MS : undefined;
+    if (prng.chance(0.85)) return { policy, subject: this.#subject(), cost, at };
+    const { max, algorithm, windowMs, burst, keepMs } = this.#rules.policy(shape);
+    const per = shape.unit && perOf(shape.unit, "UTC");
+    const rule = {
+      max,
+      algorithm,
+      burst,
+      keepMs,
+      windowMs: algorithm === "fixed" && cost === 3n ? undefined : windowMs,
+    };
+    return { key: prng.pick(["inline", `${policy}:x`]), rule, per, cost, at };
+  }
+}
+
+export function limiterHistory(seed: number, entries: number = 50): readonly (Payload & { items: Item[] })[] {
+  return new HistoryMaker(seed).make(entries);
+}
+
+/** A failure shrinks to the shortest beginning of its history. */
+export const anyLimiterHistory: fc.Arbitrary<readonly (Payload & { items: Item[] })[]> = fc
+  .tuple(fc.noShrink(fc.noBias(fc.nat())), fc.noBias(fc.nat(16)))
+  .map(([seed, entries]) => limiterHistory(seed, entries));

@@ -1,0 +1,100 @@
+/** The limiter, compared with its naive model on seeded histories. */
+
+import { describe, expect, it } from "vitest";
+import { Prng } from "../../src/base/index.ts";
+import {
+  applyPayload,
+  decodePayload,
+  EMPTY_TOTALS,
+  encodePayload,
+  type Limits,
+  runLimiterQuery,
+  WorkingSet,
+} from "../../src/counter/index.ts";
+import { cases } from "../support/cases.ts";
+import { SMALL, WIDE } from "./commands.ts";
+import { limiterHistory } from "./limiter-commands.ts";
+import { MemoryDisk } from "./memory-disk.ts";
+import { LIMITER_CASES } from "./naive-limiter.ts";
+import { bareOutcomes, NaiveModel } from "./naive-model.ts";
+
+/** The model does not know the size of a remembered outcome. */
+const SCARCE: Limits = { ...SMALL, floorMs: 2, windowMs: 20, sessionBytesMax: WIDE.sessionBytesMax };
+
+function* flushForever(table: WorkingSet, disk: MemoryDisk): Generator<"begun" | "written" | "ended", never> {
+  for (;;) {
+    const [flush, { digest }] = [structuredClone(table.beginFlush()), table.totals()];
+    yield "begun";
+    disk.write(flush);
+    expect(disk.digestOfRows()).toBe(digest);
+    yield "written";
+    table.endFlush();
+    yield "ended";
+  }
+}
+
+function expectSameRules(table: WorkingSet, { limiter }: NaiveModel, seed: string): void {
+  const policies = [...limiter.policies].sort(([a], [b]) => (a < b ? -1 : 1));
+  const answer = runLimiterQuery(table, { kind: "policies" });
+  const found = answer.kind === "policies" ? answer.policies : [];
+  expect(
+    found.map(({ name, settings, overrides }) => [name, settings, overrides]),
+    seed,
+  ).toEqual(policies.map(([name, { settings, overrides }]) => [name, settings, overrides.size]));
+  for (const [policy, { overrides }] of policies) {
+    const listed = new Map<string, unknown>();
+    let after: string | undefined;
+    do {
+      const list = runLimiterQuery(table, { kind: "overrides", policy, after, limit: 1 });
+      const page = list.kind === "overrides" ? list.page : undefined;
+      for (const { subject, settings } of page?.overrides ?? []) listed.set(subject, settings);
+      after = page?.next;
+    } while (after !== undefined);
+    expect(listed, seed).toEqual(overrides);
+  }
+}
+
+/** Applies a history with flushes at random times, and with restarts from the flushed rows. */
+function expectAgreement(seed: number, limits: Limits, reached?: (name: string) => void): void {
+  const prng = new Prng(seed);
+  const disk = new MemoryDisk();
+  const options = { bytesMax: prng.pick([100, 1e6]), seed };
+  const model = new NaiveModel(limits, reached);
+  let table = new WorkingSet(disk, EMPTY_TOTALS, options);
+  let flushes = flushForever(table, disk);
+  // The empty entry removes the overrides of a policy that the last entry has deleted.
+  for (const [at, payload] of [...limiterHistory(seed), { elapsed: 0, items: [] }].entries()) {
+    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
+    const where = `seed ${seed}, entry ${at}`;
+    expect(bareOutcomes(payload.items, outcomes), where).toEqual(model.applyPayload(payload));
+    if (prng.chance(0.2)) expectSameRules(table, model, where);
+    if (prng.chance(0.5)) flushes.next();
+    if (!prng.chance(0.05)) continue;
+    for (let ended = 0; ended < 2; ) if (flushes.next().value === "ended") ended++;
+    table = new WorkingSet(disk, table.totals(), options);
+    flushes = flushForever(table, disk);
+  }
+  expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(model.limiter.notes.size);
+  const counters = table
+    .list("", undefined, 1_000)
+    .map(({ key, value, expiresAt }) => [key, [value, expiresAt]] as const);
+  expect(new Map(counters)).toEqual(
+    new Map([...model.counters].map(([key, { value, expiry }]) => [key, [value, expiry]])),
+  );
+}
+
+describe("the limiter", () => {
+  it("agrees with the naive model on each rule", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, WIDE, (name) => reached.add(name));
+    expect(
+      LIMITER_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("agrees with the naive model on further histories, also while idempotency keys are scarce", () => {
+    for (let seed = 1_000; seed < 1_000 + cases(60); seed++)
+      expectAgreement(seed, seed % 3 === 0 ? SCARCE : WIDE);
+  });
+});

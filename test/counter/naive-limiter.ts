@@ -1,0 +1,513 @@
+/**
+ * The limiter in its simplest form. Usage is an exact fraction that depends on the time, and every wait is found by
+ * searching for the first ms that fits. The model derives periods from the history of the rules, and ignores the
+ * candidates that a front end has put into a command. It shares only the calendar with the product.
+ */
+
+import { INT64_MAX } from "../../src/base/index.ts";
+import {
+  type Calendar,
+  type Changed,
+  type CheckLimits,
+  EXPIRY_MS_MAX,
+  type Limit,
+  type Operation,
+  type Outcome,
+  type OverrideSettings,
+  type PolicySettings,
+  type PutOverride,
+  type PutPolicy,
+  perOf,
+  type RefusalCode,
+  type Rule,
+  type Verdict,
+} from "../../src/counter/index.ts";
+import { type CalendarPeriod, formatAnchor, periodAt } from "../../src/service/calendar.ts";
+import { findZone } from "../../src/service/time-zones.ts";
+
+/** The rules of the limiter, which the model reports when they decide an outcome. */
+export const LIMITER_CASES = [
+  "calls allowed by a fixed window",
+  "calls refused by a fixed window",
+  "calls allowed by a sliding window",
+  "calls refused by a sliding window",
+  "calls allowed by a bucket",
+  "calls refused by a bucket",
+  "calls allowed by a period",
+  "calls refused by a period",
+  "costs that can never fit",
+  "calls over a limit that is not enforced",
+  "calls refused by one of several limits",
+  "checks under an override",
+  "checks with outdated periods",
+  "checks in the period of an earlier calendar",
+  "checks in a period whose name an earlier calendar had",
+  "refunds",
+  "resets of a subject",
+  "policies changed",
+  "policies deleted",
+  "policy changes refused",
+] as const;
+
+export type LimiterCase = (typeof LIMITER_CASES)[number];
+type LimiterOperation = CheckLimits | PutPolicy | PutOverride;
+
+export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
+  return operation.kind === "limit" || operation.kind === "policy" || operation.kind === "override";
+}
+
+interface Counters {
+  get(key: string): { readonly value: bigint; readonly expiry?: number | undefined } | undefined;
+  put(key: string, value: bigint, expiry: number | undefined): Changed;
+}
+
+interface CalendarChange extends Calendar {
+  /** Undefined for a change of the policy. */
+  readonly subject: string | undefined;
+  readonly serial: number;
+  readonly since: number;
+}
+
+interface Policy {
+  settings: PolicySettings;
+  readonly overrides: Map<string, OverrideSettings>;
+  readonly changes: CalendarChange[];
+}
+
+/** A calendar that a subject had from `since` until `replacedAt`. */
+interface Era {
+  readonly per: string;
+  readonly serial: number;
+  readonly since: number;
+  replacedAt: number;
+}
+
+/** Limiter state that is not a count. It is forgotten at `until`. */
+interface Note {
+  readonly until: number;
+  /** The time of the last change. */
+  readonly since: number;
+  /** The level of a bucket, the offset of a reset, or the serial of the calendar that owns a counter. */
+  readonly amount?: bigint;
+  /** The counts of a sliding window, by the number of the window. */
+  readonly counts?: ReadonlyMap<number, bigint>;
+}
+
+/** The usage of one limit. Changes return a new account, and only `save` changes the model. */
+interface Account {
+  readonly kind: "a fixed window" | "a sliding window" | "a bucket" | "a period";
+  readonly name: string;
+  readonly capacity: bigint;
+  readonly windowMs: number | undefined;
+  readonly resetAt: number | undefined;
+  /** The value of the counter, if the account is one. */
+  readonly value?: bigint;
+  readonly denominator: bigint;
+  /** The numerator of the usage at a time from now on, if nothing more is counted. */
+  usedAt(time: number): bigint;
+  charge(cost: bigint): Account;
+  clear(): Account;
+  save(): Changed[];
+}
+
+interface Target {
+  readonly key: string;
+  readonly period?: CalendarPeriod;
+  /** Set for a subject's first count in a period while it has several calendars: the calendar's serial, and the time. */
+  readonly claim?: Pick<Note, "amount" | "since">;
+}
+
+const CALENDARS_MAX = 32;
+const DAY_MS = 86_400_000;
+const NEVER = Number.POSITIVE_INFINITY;
+
+export class NaiveLimiter {
+  readonly notes: Map<string, Note> = new Map();
+  readonly policies: Map<string, Policy> = new Map();
+  readonly #counters: Counters;
+  readonly #reached: (name: LimiterCase) => void;
+  #changes = 0;
+  #now = 0;
+
+  constructor(counters: Counters, reached: (name: LimiterCase) => void) {
+    this.#counters = counters;
+    this.#reached = reached;
+  }
+
+  removeExpired(time: number): void {
+    for (const [name, { until }] of this.notes) if (until <= time) this.notes.delete(name);
+  }
+
+  perform(operation: LimiterOperation, time: number): Outcome {
+    this.#now = time;
+    if (operation.kind === "limit") return this.#check(operation, false);
+    const code = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
+    this.#note("policy changes refused", code === "POLICY_CONFLICT");
+    return code === undefined ? { kind: "done", results: [], replayed: false } : refusal(code, 0);
+  }
+
+  /** The outcome that a check would have at `time`. A limit without periods is never out of date. */
+  preview(operation: CheckLimits, time: number): Outcome {
+    this.#now = time;
+    return this.#check(operation, true);
+  }
+
+  #putPolicy({ name, settings, mayCreate }: PutPolicy): RefusalCode | undefined {
+    const before = this.policies.get(name);
+    if (settings === undefined) {
+      this.#note("policies deleted", this.policies.delete(name));
+      return undefined;
+    }
+    const shape = ({ unit, windowMs, algorithm }: PolicySettings): string =>
+      `${unit} ${windowMs} ${algorithm}`;
+    if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
+      return "POLICY_CONFLICT";
+    const policy: Policy = before ?? { settings, overrides: new Map(), changes: [] };
+    if (!this.#record(policy, undefined, settings)) return "POLICY_CONFLICT";
+    this.#note("policies changed", before !== undefined);
+    policy.settings = settings;
+    this.policies.set(name, policy);
+    return undefined;
+  }
+
+  #putOverride({ policy: name, subject, settings }: PutOverride): RefusalCode | undefined {
+    const policy = this.policies.get(name);
+    if (policy === undefined) return "POLICY_NOT_FOUND";
+    const { unit, algorithm } = policy.settings;
+    if (settings?.burst !== undefined && algorithm !== "bucket") return "POLICY_CONFLICT";
+    if (settings?.zone !== undefined && unit === undefined) return "POLICY_CONFLICT";
+    if (settings?.anchor !== undefined && unit !== "month") return "POLICY_CONFLICT";
+    if (!this.#record(policy, subject, settings ?? {})) return "POLICY_CONFLICT";
+    if (settings === undefined) policy.overrides.delete(subject);
+    else policy.overrides.set(subject, settings);
+    return undefined;
+  }
+
+  /** Numbers a change, and records its calendar if that is new. Returns false if there are too many calendars. */
+  #record({ changes }: Policy, subject: string | undefined, { zone, anchor }: Calendar): boolean {
+    const own = changes.filter((change) => change.subject === subject);
+    const isNew = changes.length === 0 || own.at(-1)?.zone !== zone || own.at(-1)?.anchor !== anchor;
+    if (isNew && own.length === CALENDARS_MAX) return false;
+    this.#changes++;
+    if (isNew) changes.push({ subject, zone, anchor, serial: this.#changes, since: this.#now });
+    return true;
+  }
+
+  #check({ limits, resets }: CheckLimits, isDryRun: boolean): Outcome {
+    const now = this.#now;
+    if (now === 0) return refusal("CLOCK_SKEW", 0);
+    const charges: { limit: Limit; account: Account; isEnforced: boolean; wait: number | undefined }[] = [];
+    for (const [position, limit] of limits.entries()) {
+      const opened = this.#open(limit, isDryRun);
+      if (typeof opened === "string") return refusal(opened, position);
+      if (charges.some(({ account }) => account.name === opened.account.name))
+        return refusal("INVALID_BODY", position);
+      const account = resets ? opened.account.clear() : opened.account;
+      charges.push({ limit, account, isEnforced: opened.isEnforced, wait: waitMs(account, limit, now) });
+    }
+    const isAllowed = charges.every(({ isEnforced, wait }) => wait === 0 || !isEnforced);
+    const overflowing = charges.findIndex(
+      ({ account: { value }, limit }) => value !== undefined && value + limit.cost > INT64_MAX,
+    );
+    if (isAllowed && overflowing >= 0) return refusal("COUNTER_OVERFLOW", overflowing);
+    const results: Changed[] = [];
+    const verdicts = charges.map(({ limit: { cost }, account: before, isEnforced, wait }): Verdict => {
+      const account = isAllowed && cost !== 0n ? before.charge(cost) : before;
+      if (!isDryRun && (resets || account !== before)) results.push(...account.save());
+      this.#note(`calls allowed by ${account.kind}`, isAllowed && cost > 0n);
+      this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
+      this.#note("calls refused by one of several limits", !isAllowed && wait === 0);
+      this.#note("calls over a limit that is not enforced", isAllowed && wait !== 0);
+      this.#note("costs that can never fit", wait === undefined);
+      this.#note("refunds", isAllowed && cost < 0n && before.usedAt(now) > 0n);
+      this.#note("resets of a subject", resets === true);
+      return {
+        isExceeded: wait !== 0,
+        isEnforced,
+        capacity: account.capacity,
+        used: least(INT64_MAX, (account.usedAt(now) + account.denominator - 1n) / account.denominator),
+        windowMs: account.windowMs,
+        resetAt: account.resetAt,
+        retryAfterMs: wait,
+        counter: account.value === undefined ? undefined : account.name,
+      };
+    });
+    return { kind: "done", results, verdicts, time: now, replayed: false };
+  }
+
+  #open(limit: Limit, isDryRun: boolean): { account: Account; isEnforced: boolean } | RefusalCode {
+    if (!("policy" in limit)) {
+      const eras =
+        limit.per === undefined ? [] : [{ per: limit.per, serial: 0, since: 0, replacedAt: NEVER }];
+      const account = this.#account(limit, limit.rule, eras);
+      return typeof account === "string" ? account : { account, isEnforced: true };
+    }
+    const policy = this.policies.get(limit.policy);
+    if (policy === undefined) return "POLICY_NOT_FOUND";
+    const { settings, overrides } = policy;
+    const changes = policy.changes.filter(
+      ({ subject }) => subject === undefined || subject === limit.subject,
+    );
+    const serial = settings.unit === undefined ? undefined : changes.at(-1)?.serial;
+    if (limit.periods?.serial !== serial && !(isDryRun && limit.periods === undefined)) {
+      this.#note("checks with outdated periods");
+      return "POLICY_CHANGED";
+    }
+    this.#note("checks under an override", overrides.has(limit.subject));
+    const {
+      max = settings.max,
+      burst = settings.burst,
+      enforce = settings.enforce,
+    } = overrides.get(limit.subject) ?? {};
+    const account = this.#account(limit, { ...settings, max, burst }, listEras(settings, changes));
+    return typeof account === "string" ? account : { account, isEnforced: enforce };
+  }
+
+  #account(limit: Limit, rule: Rule, eras: readonly Era[]): Account | RefusalCode {
+    const hasPolicy = "policy" in limit;
+    const key = hasPolicy ? `${limit.policy}:${limit.subject}` : limit.key;
+    if (eras.length === 0) {
+      const { algorithm, windowMs = 0 } = rule;
+      if (limit.at !== undefined) return "INVALID_BODY";
+      if (algorithm === "fixed")
+        return this.#count({ key: hasPolicy ? `${key}:window` : key }, rule, hasPolicy);
+      const name = `${algorithm} ${windowMs} ${key}`;
+      const open = algorithm === "bucket" ? this.#bucket : this.#sliding;
+      return open.call(this, name, { ...rule, windowMs }, this.#read(name));
+    }
+    const time = limit.at ?? this.#now;
+    if (limit.periods !== undefined && (time < limit.periods.from || time >= limit.periods.until))
+      return "POLICY_CHANGED";
+    const known = eras.filter(({ since }, at) => limit.at === undefined || at === 0 || since <= time);
+    const target = this.#choosePeriod(key, known, time);
+    if (target.period.until + (rule.keepMs ?? NEVER) <= this.#now) return "EVENT_TOO_LATE";
+    return this.#count(target, rule, hasPolicy);
+  }
+
+  /**
+   * A subject stays in a period in which it has counted, even if the period's calendar has been replaced. It does not return
+   * to a period that was running when it began to count in a later calendar.
+   */
+  #choosePeriod(base: string, eras: readonly Era[], time: number): Target & { period: CalendarPeriod } {
+    const running = eras.flatMap(({ per, serial, replacedAt }, at) => {
+      const period = findPeriod(per, time);
+      if (at < eras.length - 1 && period.from > replacedAt) return [];
+      const isSecond = eras.slice(0, at).some((earlier) => mayHaveHad(earlier, period.name));
+      const [plain, numbered] = [`${base}:${period.name}`, `${base}:${period.name}~${serial}`];
+      const owner = (key: string): number => Number(this.#read(`owner ${key}`)?.amount ?? 0n);
+      const used = (isSecond ? [numbered, plain] : [plain]).find(
+        (key) =>
+          this.#counter(key) !== undefined && (isSecond ? owner(key) === serial : owner(key) <= serial),
+      );
+      const key = used ?? (isSecond && this.#counter(plain) !== undefined ? numbered : plain);
+      const enteredAt = (owner(key) === serial ? this.#read(`owner ${key}`)?.since : undefined) ?? NEVER;
+      return [{ key, period, serial, isSecond, isUsed: used !== undefined, enteredAt }];
+    });
+    const latest = running.at(-1);
+    if (latest === undefined) throw new Error("a limit with periods has a calendar");
+    const used = running.filter(({ isUsed }) => isUsed);
+    const target =
+      used.length === 0
+        ? latest
+        : used.reduceRight((later, earlier) => (later.enteredAt < earlier.period.until ? later : earlier));
+    this.#note("checks in the period of an earlier calendar", target !== latest);
+    this.#note("checks in a period whose name an earlier calendar had", target.isSecond);
+    const isClaimed = used.length === 0 && (running.length > 1 || latest.isSecond);
+    return isClaimed ? { ...target, claim: { amount: BigInt(target.serial), since: time } } : target;
+  }
+
+  #count({ key, period, claim }: Target, { max, windowMs, keepMs }: Rule, hasPolicy: boolean): Account {
+    const now = this.#now;
+    const stored = this.#counter(key) ?? { value: 0n };
+    const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
+    const newExpiry = period === undefined ? windowMs && now + windowMs : keepMs && period.until + keepMs;
+    const account = (value: bigint, wantedOffset: bigint): Account => {
+      const offset = least(wantedOffset, most(0n, value));
+      const expiry = stored.expiry ?? (value === stored.value ? undefined : newExpiry);
+      const end = Math.min(expiry ?? NEVER, period?.until ?? NEVER);
+      const resetAt = end !== NEVER ? end : value === 0n && windowMs !== undefined ? now : undefined;
+      return {
+        kind: period === undefined ? "a fixed window" : "a period",
+        name: key,
+        capacity: max,
+        windowMs: period === undefined ? windowMs : period.until - period.from,
+        resetAt,
+        value,
+        denominator: 1n,
+        usedAt: (time) => (time === now || time < end ? value - offset : 0n),
+        charge: (cost) => account(cost > 0n ? value + cost : value - least(-cost, most(0n, value)), offset),
+        clear: () => account(value, INT64_MAX),
+        save: () => {
+          if (offset !== storedOffset)
+            this.#write(`offset ${key}`, offset === 0n ? now : (resetAt ?? EXPIRY_MS_MAX), {
+              amount: offset,
+            });
+          if (value === stored.value) return [];
+          if (claim !== undefined && period !== undefined)
+            this.#write(`owner ${key}`, period.until + (keepMs ?? 400 * DAY_MS), claim);
+          return [this.#counters.put(key, value, expiry)];
+        },
+      };
+    };
+    return account(stored.value, storedOffset);
+  }
+
+  /** After a clock reset, the counts of a window that has not begun yet are ignored. */
+  #sliding(name: string, rule: Rule & { windowMs: number }, note: Note | undefined): Account {
+    const { max, windowMs } = rule;
+    const now = this.#now;
+    const windowAt = (time: number): number => Math.floor(time / windowMs);
+    const counts = note !== undefined && windowAt(note.since) <= windowAt(now) ? note.counts : undefined;
+    const count = (window: number): bigint => counts?.get(window) ?? 0n;
+    const usedAt = (time: number): bigint =>
+      count(windowAt(time)) * BigInt(windowMs) +
+      count(windowAt(time) - 1) * BigInt(windowMs - (time % windowMs));
+    const resetAt = firstTime(now, (time) => usedAt(time) === 0n) ?? NEVER;
+    const window = windowAt(now);
+    const withCounts = (current: bigint, previous: bigint): Account =>
+      this.#sliding(name, rule, {
+        since: now,
+        until: NEVER,
+        counts: new Map([
+          [window, least(INT64_MAX, most(0n, current))],
+          [window - 1, most(0n, previous)],
+        ]),
+      });
+    return {
+      kind: "a sliding window",
+      name,
+      capacity: max,
+      windowMs,
+      resetAt,
+      denominator: BigInt(windowMs),
+      usedAt,
+      // A refund that exceeds the count of this window takes the rest from the previous window.
+      charge: (cost) => withCounts(count(window) + cost, count(window - 1) + least(0n, count(window) + cost)),
+      clear: () => withCounts(0n, 0n),
+      save: () => this.#write(name, resetAt, { counts: counts ?? new Map() }),
+    };
+  }
+
+  /**
+   * The level falls at the current rate since the last counted call. It is 0 at the latest when the rate of that call
+   * would have emptied the bucket.
+   */
+  #bucket(name: string, rule: Rule & { windowMs: number }, note: Note | undefined): Account {
+    const { max, burst = max, windowMs } = rule;
+    const now = this.#now;
+    const { since = now, until = now, amount = 0n } = note !== undefined && note.since <= now ? note : {};
+    const denominator = BigInt(windowMs);
+    const capacity = max === 0n ? 0n : burst;
+    const full = capacity * denominator;
+    const usedAt = (time: number): bigint =>
+      time >= until ? 0n : most(0n, amount - BigInt(time - since) * max);
+    const resetAt = firstTime(now, (time) => usedAt(time) === 0n) ?? NEVER;
+    const withLevel = (level: bigint): Account =>
+      this.#bucket(name, rule, { since: now, until: max === 0n ? now + windowMs : NEVER, amount: level });
+    return {
+      kind: "a bucket",
+      name,
+      capacity,
+      windowMs: max === 0n ? windowMs : firstTime(0, (ms) => BigInt(ms) * max >= full),
+      resetAt,
+      denominator,
+      usedAt,
+      // A bucket that is not enforced overflows.
+      charge: (cost) => withLevel(least(usedAt(now) + cost * denominator, most(full, usedAt(now)))),
+      clear: () => withLevel(0n),
+      save: () => this.#write(name, resetAt, { amount: usedAt(now) }),
+    };
+  }
+
+  #counter(key: string): ReturnType<Counters["get"]> {
+    const counter = this.#counters.get(key);
+    return (counter?.expiry ?? NEVER) > this.#now ? counter : undefined;
+  }
+
+  #read(name: string): Note | undefined {
+    const note = this.notes.get(name);
+    return (note?.until ?? 0) > this.#now ? note : undefined;
+  }
+
+  #write(name: string, until: number, content: Partial<Note>): [] {
+    if (until > this.#now) this.notes.set(name, { since: this.#now, ...content, until });
+    else this.notes.delete(name);
+    return [];
+  }
+
+  #note(name: LimiterCase, isReached: boolean = true): void {
+    if (isReached) this.#reached(name);
+  }
+}
+
+function waitMs(account: Account, { cost, at }: Limit, now: number): number | undefined {
+  const fits = (time: number): boolean =>
+    account.usedAt(time) <= (account.capacity - cost) * account.denominator;
+  if (cost < 0n || fits(now)) return 0;
+  // An event stays in the period of its timestamp.
+  const time = at === undefined ? firstTime(now, fits) : undefined;
+  return time === undefined ? undefined : time - now;
+}
+
+/** The first ms from `start` on at which a condition holds that then keeps holding. */
+function firstTime(start: number, holds: (time: number) => boolean): number | undefined {
+  if (!holds(start + EXPIRY_MS_MAX)) return undefined;
+  let [low, high] = [start, start];
+  while (!holds(high)) [low, high] = [high + 1, 2 * high - start + 1];
+  while (low < high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if (holds(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+/** The calendars of a subject, oldest first. The zone and the anchor of an override each replace those of the policy. */
+function listEras({ unit }: PolicySettings, changes: readonly CalendarChange[]): Era[] {
+  const eras: Era[] = [];
+  if (unit === undefined) return eras;
+  for (const [at, { serial, since }] of changes.entries()) {
+    const shared = changes.findLast(({ subject }, index) => index <= at && subject === undefined);
+    const own = changes.findLast(({ subject }, index) => index <= at && subject !== undefined);
+    const [zone, anchor] = [own?.zone ?? shared?.zone ?? "UTC", own?.anchor ?? shared?.anchor];
+    const local = anchor?.includes("T")
+      ? findZone(zone).localTime(Date.parse(anchor))
+      : Date.parse(anchor ?? "");
+    const per = perOf(unit, zone, anchor && formatAnchor(local));
+    const last = eras.at(-1);
+    if (last?.per === per) continue;
+    if (last !== undefined) last.replacedAt = since;
+    eras.push({ per, serial, since, replacedAt: NEVER });
+  }
+  return eras;
+}
+
+/** Whether a calendar can have had a period of this name before it was replaced. */
+function mayHaveHad({ per, replacedAt }: Era, name: string): boolean {
+  const last = findPeriod(per, replacedAt).name;
+  return last.split("@")[1] === name.split("@")[1] && name <= last;
+}
+
+const knownPeriods = new Map<string, CalendarPeriod[]>();
+
+/** Caches periods, because time zones are slow. */
+function findPeriod(per: string, time: number): CalendarPeriod {
+  const known = knownPeriods.get(per) ?? [];
+  const found = known.findLast(({ from, until }) => from <= time && time < until);
+  if (found !== undefined) return found;
+  const period = periodAt(per, time);
+  knownPeriods.set(per, [...known.slice(-50), period]);
+  return period;
+}
+
+function least(a: bigint, b: bigint): bigint {
+  return a < b ? a : b;
+}
+
+function most(a: bigint, b: bigint): bigint {
+  return a > b ? a : b;
+}
+
+function refusal(code: RefusalCode, position: number): Outcome {
+  return { kind: "refused", code, detail: "", position, replayed: false };
+}
