@@ -6,6 +6,8 @@ import { Prng } from "../../src/base/index.ts";
 import { STATE_ADVICE, stateFailure } from "../../src/store/errors.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
+import { item } from "../counter/commands.ts";
+import { check, putOverride, putPolicy } from "../counter/limiter-commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 let directory = "";
@@ -25,7 +27,13 @@ function openHere(clusterId: string = CLUSTER): StateDatabase {
 
 function fill(): void {
   const state = openHere();
-  state.apply(new LogMaker(20).many(80), false);
+  const log = new LogMaker(20);
+  const limiter = [
+    putPolicy("p", { max: 5n, algorithm: "sliding", windowMs: 1_000 }),
+    putOverride("p", "s", { max: 6n }),
+    check({ policy: "p", subject: "s", cost: 1n }),
+  ];
+  state.apply([...log.many(80), log.commands(limiter.map((operation) => item(operation)))], false);
   state.close();
 }
 
@@ -63,6 +71,11 @@ describe("a damaged state", () => {
     ["a session", "UPDATE sessions SET used_at = used_at + 1"],
     ["a setting", "UPDATE settings SET value = value || 'x'"],
     ["a lost setting", "DELETE FROM settings WHERE name = (SELECT min(name) FROM settings)"],
+    ["a policy", "UPDATE rules SET rule = x'c0' WHERE key = 'policies'"],
+    ["a lost override", "DELETE FROM rules WHERE key <> 'policies'"],
+    ["the count of a sliding window", "UPDATE limit_states SET used = used + 1"],
+    ["the expiry of a sliding window", "UPDATE limit_states SET at = at + 1"],
+    ["a lost sliding window", "DELETE FROM limit_states"],
     ["a session's outcomes", "UPDATE sessions SET outcomes = x'c1'"],
     // Numbers are kept as doubles, and the hashes of 24 and 24.000001 are the same.
     ["a fraction in the number of a session's outcome", `UPDATE sessions SET outcomes = ${withByte(8)}`],
@@ -171,7 +184,7 @@ describe("a state that is not this node's", () => {
 
   it("is refused if a newer version wrote it, and left as it is", async () => {
     fill();
-    tamper("PRAGMA user_version = 4");
+    tamper("PRAGMA user_version = 5");
     const before = readFileSync(path);
     const options = { path, clusterId: CLUSTER, initial: INITIAL };
     await expect(StateStore.open(options)).rejects.toThrow(expect.toBeMessage("state format newer"));

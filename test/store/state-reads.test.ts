@@ -1,8 +1,17 @@
 /** How much the working set reads from SQLite. */
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { applyPayload, type Change, type Command, LIMITS, WorkingSet } from "../../src/counter/index.ts";
+import {
+  applyPayload,
+  type Change,
+  type Command,
+  LIMITS,
+  runLimiterQuery,
+  WorkingSet,
+} from "../../src/counter/index.ts";
+import { LIMIT_STATES } from "../../src/counter/working-set/limit-state-rows.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
+import { check, putOverride, putPolicy } from "../counter/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 
@@ -32,6 +41,8 @@ function padded(number: number): string {
 }
 
 describe("the queries of the working set", () => {
+  const CHECK = check({ policy: "p", subject: "s", cost: 1n });
+
   /** Makes each query of each table. */
   function readEverything(workingSet: WorkingSet): void {
     const { expiryRows, idRows, outcomeRows, sessionRows, settingRows } = workingSet;
@@ -49,6 +60,9 @@ describe("the queries of the working set", () => {
     sessionRows.get(1);
     sessionRows.oldest();
     settingRows.all();
+    runLimiterQuery(workingSet, { kind: "overrides", policy: "p", limit: 1 });
+    runLimiterQuery(workingSet, { kind: "limit", command: { operation: CHECK } });
+    workingSet.rows(LIMIT_STATES).upTo(1, 1);
   }
 
   it("search an index and sort nothing", () => {
@@ -57,6 +71,8 @@ describe("the queries of the working set", () => {
     apply([{ operation: { kind: "openSession" } }]);
     apply([{ operation: add, idempotency: { kind: "key", key: "key" } }]);
     apply([{ operation: { kind: "setting", name: "a", value: "b" } }]);
+    const policy = putPolicy("p", { max: 5n, algorithm: "bucket", windowMs: 1_000 });
+    apply([policy, putOverride("p", "s", { max: 6n }), CHECK].map((operation) => ({ operation })));
     state.flush();
     const plain = state.table.totals();
     apply([{ operation: { ...add, once: "other", expiry: { afterMs: 1_000 } } }]);
@@ -69,7 +85,7 @@ describe("the queries of the working set", () => {
       stored.endReading();
     }
     const queries = new Set(prepare.mock.calls.map(([sql]) => sql).filter((sql) => sql.startsWith("SELECT")));
-    expect(queries.size).toBeGreaterThanOrEqual(20);
+    expect(queries.size).toBeGreaterThanOrEqual(24);
     const plan = (sql: string): readonly string[] =>
       database
         .prepare<unknown[], { readonly detail: string }>(`EXPLAIN QUERY PLAN ${sql}`)
@@ -77,10 +93,11 @@ describe("the queries of the working set", () => {
         .map(({ detail }) => detail);
     expect([...queries].flatMap(plan).join("\n")).not.toMatch(/TEMP B-TREE|AUTOMATIC/);
     const slow = [...queries].filter((sql) => plan(sql).some((step) => !step.startsWith("SEARCH")));
-    // The first query stops at its first row. The other two begin to read a whole table.
+    // Two queries stop at their first row. The other two begin to read a whole table.
     expect(slow).toEqual([
       "SELECT 1 FROM members LIMIT 1",
       expect.stringMatching(/FROM outcomes +ORDER BY serial LIMIT/),
+      "SELECT 1 FROM rules LIMIT 1",
       expect.stringMatching(/FROM settings ORDER BY name LIMIT/),
     ]);
   });

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { crc32c } from "../../src/base/index.ts";
-import { encodePayload } from "../../src/counter/index.ts";
+import { ALGORITHMS, encodePayload } from "../../src/counter/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
@@ -13,6 +13,7 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
+import { check } from "../counter/limiter-commands.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
@@ -101,6 +102,16 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
     expect(again.recovered).toMatchObject({ base: meta, applied: last.index + 5, entries: [] });
     expect((await countersOf(again))["hits"]?.[0]).toBe("5");
   });
+
+  it.each(ALGORITHMS)(
+    "data-v0.4.0 has a policy of the algorithm %s, with an override and usage",
+    async (policy) => {
+      cpSync(join(FIXTURES, "data-v0.4.0", "n1"), data, { recursive: true });
+      const command = { operation: check({ policy, subject: "acme", cost: 1n }) };
+      const { answers } = await (await open("fixture")).query([{ kind: "limit", command }]);
+      expect(answers).toMatchObject([{ outcome: { verdicts: [{ capacity: 70n, used: 13n }] } }]);
+    },
+  );
 });
 
 describe("what a newer version has written", { timeout: 180_000 }, () => {
@@ -129,7 +140,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
   it("is refused with a sentence that says so: state.db", async () => {
     const identity = await stopped();
     const database = new Sqlite(join(data, "state.db"));
-    database.pragma("user_version = 4");
+    database.pragma("user_version = 5");
     database.close();
     const error = await refusal(openStore({ directory: data, identity }));
     expect(error).toBeInstanceOf(NewerFormatError);

@@ -1,0 +1,99 @@
+/** Policies, overrides and limiter state in SQLite. */
+
+import { readFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import Sqlite from "better-sqlite3";
+import { expect, it } from "vitest";
+import { ALGORITHMS, type LimiterQuery, type Operation, runLimiterQuery } from "../../src/counter/index.ts";
+import { openDirectory, restoreBackup, writeBackup } from "../../src/store/index.ts";
+import type { StateStore } from "../../src/store/state/state-store.ts";
+import { add, item } from "../counter/commands.ts";
+import { check, DAY_MS, putOverride, putPolicy, resetSubject } from "../counter/limiter-commands.ts";
+import { SELF } from "./backup-source.ts";
+import { directory, openSnapshots, openState, prepareSnapshotHome } from "./snapshot-home.ts";
+import { LogMaker, replay } from "./state-log.ts";
+
+prepareSnapshotHome();
+
+const SUBJECTS = ["", "acme", "größe"];
+const OPERATIONS: readonly Operation[] = ALGORITHMS.flatMap((policy) => [
+  putPolicy(policy, { max: 5n, algorithm: policy, windowMs: DAY_MS }),
+  putOverride(policy, "acme", { max: 2n ** 63n - 1n, enforce: false }),
+  putOverride(policy, "", { max: 4n }),
+  ...SUBJECTS.map((subject) => check({ policy, subject, cost: subject === "acme" ? 2n ** 62n : 3n })),
+  resetSubject(policy, "größe"),
+  check({ policy, subject: "größe", cost: 1n }),
+]);
+const QUERIES: readonly LimiterQuery[] = [
+  { kind: "policies" },
+  ...ALGORITHMS.flatMap((policy): LimiterQuery[] => [
+    { kind: "overrides", policy, limit: 10 },
+    {
+      kind: "limit",
+      command: { operation: check(...SUBJECTS.map((subject) => ({ policy, subject, cost: 2n }))) },
+    },
+  ]),
+];
+
+function readFormat(): unknown {
+  const database = new Sqlite(join(directory, "state.db"), { readonly: true });
+  try {
+    return database.pragma("user_version", { simple: true });
+  } finally {
+    database.close();
+  }
+}
+
+it("keeps the rows of the limiter through a restart, a snapshot and a backup, in format 4", async () => {
+  const log = new LogMaker(1);
+  const plain = log.commands([item(add("a"))]);
+  const limiting = log.commands(OPERATIONS.map((operation) => item(operation)));
+  const { table } = replay([plain, limiting]);
+  const expected = QUERIES.map((query) => runLimiterQuery(table, query));
+  expect(expected.at(-1)).toMatchObject({
+    outcome: { verdicts: [{ used: 3n }, { used: 2n ** 62n }, { used: 1n }] },
+  });
+  const expectRows = async (state: Pick<StateStore, "query" | "totals">): Promise<void> => {
+    expect((await state.query(QUERIES)).answers).toEqual(expected);
+    expect(await state.totals()).toMatchObject({
+      digest: table.totals().digest,
+      ruleChanges: 9,
+      limitStates: 7,
+    });
+  };
+
+  const first = await openState();
+  await first.apply([plain], false);
+  await first.close();
+  expect(readFormat()).toBe(1);
+  const second = await openState();
+  await second.apply([limiting], false);
+  await second.close();
+  expect(readFormat()).toBe(4);
+  const restarted = await openState();
+  await expectRows(restarted);
+
+  const taken = await openSnapshots("taken");
+  const manifest = await taken.take(restarted);
+  const snapshot = taken.hold(manifest.meta) ?? "";
+  const received = await openSnapshots("received");
+  const incoming = await received.receive(manifest);
+  await incoming.write(readFileSync(snapshot));
+  expect(await incoming.finish()).toBe(true);
+  const follower = await openState("follower.db");
+  await follower.apply(
+    [new LogMaker(2).commands([item(putPolicy("other", { max: 1n, unit: "day" }))])],
+    false,
+  );
+  await follower.restore(received.hold(manifest.meta) ?? "", manifest);
+  await expectRows(follower);
+
+  const file = join(directory, "backup");
+  await writeFile(file, writeBackup(manifest, snapshot, "1.2.3"));
+  const place = { directory: join(directory, "restored"), clusterId: "c2" };
+  await restoreBackup({ ...SELF, ...place, file });
+  const found = await openDirectory({ ...place, id: SELF.id, members: [] });
+  const restored = await found.openStore({ onFailure: () => undefined });
+  await expectRows(restored).finally(() => restored.close());
+});
