@@ -7,6 +7,7 @@ import type { QueryAnswer } from "../../src/store/index.ts";
 import { BILLING_CASES } from "../counter/naive-model.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
+import { LIMITER_EVENTS } from "./checkers/limits-hold.ts";
 import type { Watcher } from "./checkers/reference.ts";
 import { REVOCATION_EVENTS } from "./checkers/revocations-hold.ts";
 import { FORWARDING_EVENTS } from "./forwarding-coverage.ts";
@@ -164,6 +165,7 @@ export type Counted = (
   | typeof REVOCATION_EVENTS
   | typeof SCRIPT_EVENTS
   | typeof BILLING_CASES
+  | typeof LIMITER_EVENTS
 )[number];
 
 /** Each of these must happen in a large number of seeds. */
@@ -174,6 +176,7 @@ const COUNTED: readonly Counted[] = [
   ...REVOCATION_EVENTS,
   ...SCRIPT_EVENTS,
   ...BILLING_CASES,
+  ...LIMITER_EVENTS,
 ];
 
 export class Coverage {

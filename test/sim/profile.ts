@@ -113,6 +113,8 @@ export interface Profile {
   readonly tenants: boolean;
   /** Mean ms between two changes of the access rules (revocations.ts); 0 for never. */
   readonly revokeEveryMs: number;
+  /** The number of clients that check limits while an operator changes the policies (limit-clients.ts). */
+  readonly limiters: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -147,6 +149,7 @@ const NO_FORWARDING = { forward: 0, pipelines: 0, disconnectEveryMs: 0 } as cons
 const CHANCE_OF_FORWARDING = 0.4;
 const CHANCE_OF_SCRIPTS = 0.5;
 const CHANCE_OF_BILLING = 0.3;
+const CHANCE_OF_LIMITERS = 0.15;
 const CHANCE_OF_SQLITE = 0.03;
 const CHANCE_OF_SLOW_DISKS = 0.1;
 const SYNCS_MS = [10, 50, 100, 200, 400, 1_000] as const;
@@ -183,6 +186,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     billing: 0,
     tenants: false,
     revokeEveryMs: 0,
+    limiters: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -269,6 +273,12 @@ const CHANCE_OF_RESETS = 0.15;
 export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
   if (!prng.chance(CHANCE_OF_BILLING)) return profile;
   return { ...profile, billing: prng.pick([0.2, 0.6]), tenants: prng.chance(0.6) };
+}
+
+/** On some short runs, clients check limits. */
+export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
+  if (profile.length !== "short" || !prng.chance(CHANCE_OF_LIMITERS)) return profile;
+  return { ...profile, limiters: prng.between(2, 4) };
 }
 
 /** On some seeds that forward writes, an operator revokes tokens. */

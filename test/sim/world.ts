@@ -17,6 +17,7 @@ import { Courier } from "./courier.ts";
 import { type Counted, Coverage, countingRuns } from "./coverage.ts";
 import { EventQueue } from "./event-queue.ts";
 import { type FaultId, Faults, type Happened } from "./faults.ts";
+import { LimitClients } from "./limit-clients.ts";
 import { Links, peersIn } from "./links.ts";
 import { Nemesis, Survivors } from "./nemesis.ts";
 import { Network } from "./network.ts";
@@ -31,6 +32,7 @@ import {
   withDrawnBilling,
   withDrawnCache,
   withDrawnForwarding,
+  withDrawnLimiters,
   withDrawnResets,
   withDrawnRevocations,
   withDrawnScripts,
@@ -103,6 +105,7 @@ export class World {
   readonly #pipelines: Pipelines;
   readonly #scripts: ScriptClients;
   readonly #revocations: Revocations;
+  readonly #limiters: LimitClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -161,12 +164,9 @@ export class World {
       log: this.#log,
       revocations,
     });
-    this.#operator = new Operator({
-      ...known,
-      prng: stream("operator"),
-      views: this.#views,
-      log: this.#log,
-    });
+    this.#limiters = new LimitClients({ ...known, prng: stream("limit clients") });
+    const views = this.#views;
+    this.#operator = new Operator({ ...known, prng: stream("operator"), views, log: this.#log });
     this.#announcer = new Announcer({
       ...known,
       prng: stream("announcements"),
@@ -197,7 +197,8 @@ export class World {
     const revoking = withDrawnRevocations(this.#stream("revocations"), forwarding);
     const resets = withDrawnResets(this.#stream("clock resets"), revoking);
     const scripts = withDrawnScripts(this.#stream("scripts"), resets);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), scripts), ...profile };
+    const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), limiters), ...profile };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, node: { ...drawn.node, ...whole.node } };
   }
@@ -219,6 +220,7 @@ export class World {
     };
     const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
     watchers.push((_, executions) => this.#scripts.checker.applied(executions));
+    if (this.profile.limiters > 0) watchers.push((...entry) => this.#limiters.checker.applied(...entry));
     return all([
       ...extra,
       this.#standing.observer,
@@ -240,6 +242,7 @@ export class World {
         coverage: this.#coverage,
         standing: this.#standing,
       }),
+      { ended: () => this.#limiters.checker.ended() },
       { drained: (node, effects) => this.#hash(node, effects) },
     ]);
   }
@@ -320,6 +323,7 @@ export class World {
     this.#pipelines.start();
     this.#revocations.start();
     this.#scripts.start();
+    this.#limiters.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
@@ -332,6 +336,7 @@ export class World {
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
     this.#revocations.stop();
+    this.#limiters.stop();
     this.#scripts.rest();
     this.#roster.keep();
     this.#tryMajority();
@@ -362,8 +367,8 @@ export class World {
   }
 
   get #forwards(): boolean {
-    const { forward, pipelines, revokeEveryMs, scripts } = this.profile;
-    return forward > 0 || pipelines > 0 || revokeEveryMs > 0 || scripts > 0;
+    const { forward, pipelines, revokeEveryMs, scripts, limiters } = this.profile;
+    return forward > 0 || pipelines > 0 || revokeEveryMs > 0 || scripts > 0 || limiters > 0;
   }
 
   /** Heals only a majority, which must then serve and agree. */

@@ -26,6 +26,8 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
 
   function checkRead(who: string, query: Query, result: ReadResult & { kind: "answer" }): void {
     const { answer, index } = result;
+    // limits-hold.ts checks the result of the whole limit check.
+    if (query.kind === "limit" || query.kind === "rules") return;
     if (query.kind === "get") {
       const key = answer.kind === "get" && query.per !== undefined ? (answer.key ?? "") : query.key;
       if (!key.startsWith(query.key)) fail(`${who} read ${key} in the place of ${query.key}`);

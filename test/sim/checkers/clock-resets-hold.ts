@@ -4,6 +4,7 @@
  */
 
 import { applyPayload, type Limits, type Payload } from "../../../src/counter/index.ts";
+import { LIMIT_STATES } from "../../../src/counter/working-set/limit-state-rows.ts";
 import { type Entry, majority, type NodeId } from "../../../src/raft/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
@@ -107,7 +108,9 @@ function checkReset(
   time: number,
   proposal: Proposal | undefined,
 ): "done" | "waits" | undefined {
-  const hasExpired = (table.expiryRows.firstTime() ?? Number.POSITIVE_INFINITY) <= time;
+  const hasExpired =
+    (table.expiryRows.firstTime() ?? Number.POSITIVE_INFINITY) <= time ||
+    table.rows(LIMIT_STATES).upTo(time, 1).length > 0;
   const isDue = resetTo !== undefined && resetTo < time;
   const expected = isDue && !hasExpired ? resetTo : time;
   if (table.totals().time !== expected) fail(`the time is ${table.totals().time}, not ${expected}`);

@@ -5,17 +5,18 @@
 
 import type { Limits } from "../../../src/counter/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
+import type { LimiterCase } from "../../counter/naive-limiter.ts";
 import { type Bare, type BillingCase, bare, NaiveModel } from "../../counter/naive-model.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
-import type { Reference } from "./reference.ts";
+import { canonicalText, type Reference } from "./reference.ts";
 
 export function countsLikeTheModel(
   log: CommittedLog,
   reference: Reference,
   limits: Limits,
-  reached?: (name: BillingCase) => void,
+  reached?: (name: BillingCase | LimiterCase) => void,
 ): Partial<Observer> {
   return {
     ended() {
@@ -28,10 +29,10 @@ export function countsLikeTheModel(
         const { resetTo, ...payload } = decodeValid(entry.data);
         const isReset = found.some((outcome) => outcome.kind === "done" && outcome.reset !== undefined);
         const expected = model.applyPayload(isReset ? { ...payload, resetTo } : payload);
-        if (words(found) !== words(expected)) {
+        if (canonicalText(found) !== canonicalText(expected)) {
           throw new Violation(
             "counts like the model",
-            `at ${index}: ${words(found)}, not ${words(expected)}`,
+            `at ${index}: ${canonicalText(found)}, not ${canonicalText(expected)}`,
           );
         }
       }
@@ -43,13 +44,4 @@ export function countsLikeTheModel(
 function withoutExpiries(outcome: Bare): Bare {
   if (outcome.kind !== "done" || outcome.reset === undefined) return outcome;
   return { ...outcome, results: [], reset: { ...outcome.reset, expiries: 0 } };
-}
-
-/** Puts fields into a fixed order, so that equal outcomes give equal texts. */
-function words(value: unknown): string {
-  return JSON.stringify(value, (_, part: unknown) => {
-    if (typeof part === "bigint") return `${part}n`;
-    if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
-    return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
-  });
 }

@@ -4,7 +4,7 @@
  * flag, because a second execution makes new revisions.
  */
 
-import type { Command, Limits, Outcome } from "../../../src/counter/index.ts";
+import { type Command, isRefusal, type Limits, type Outcome } from "../../../src/counter/index.ts";
 import { Violation } from "../violation.ts";
 import { timeAfterReset, type Watcher } from "./reference.ts";
 
@@ -35,7 +35,8 @@ export function exactlyOnce(limits: Limits): Watcher {
         known !== undefined && isPastWindow(command.idempotency, logTime - known.logTime, limits);
       if (known === undefined || known.until <= time || (mayBeGone && !outcome.replayed)) {
         if (outcome.replayed) fail(`${name} was replayed and had never been carried out`);
-        told.set(name, { operation, outcome: said, logTime, until });
+        if (isRefusedCheck(command, outcome)) told.delete(name);
+        else told.set(name, { operation, outcome: said, logTime, until });
         continue;
       }
       if (known.operation !== operation) fail(`${name} was used for two operations`);
@@ -55,6 +56,13 @@ function isNeverRemembered(outcome: Outcome): boolean {
   return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_/.test(outcome.code);
 }
 
+/** The retry of a refused limit check is checked again. */
+function isRefusedCheck({ operation }: Command, outcome: Outcome): boolean {
+  return (
+    operation.kind === "limit" && (outcome.kind === "refused" || outcome.verdicts?.some(isRefusal) === true)
+  );
+}
+
 /**
  * Whether the record may be gone. If the memory is small, a record may be dropped after the floor instead of the whole
  * window.
@@ -69,10 +77,10 @@ function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | unde
   return tenant === undefined ? `key ${once.key}` : `key ${once.key} of ${tenant}`;
 }
 
-/** Without how long a refusal holds, which every replay says anew. */
+/** Without how long a refusal holds, which every replay says anew, and the periods that each attempt resolves anew. */
 function words(value: unknown): string {
   return JSON.stringify(value, (name, part: unknown) => {
-    if (name === "inMs") return undefined;
+    if (name === "inMs" || name === "periods") return undefined;
     return typeof part === "bigint" ? `${part}n` : part;
   });
 }

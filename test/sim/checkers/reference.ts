@@ -1,5 +1,6 @@
 /** The reference state machine. It applies the committed log once, in order, and keeps all outcomes. */
 
+import { isDeepStrictEqual } from "node:util";
 import { assertNever } from "../../../src/base/index.ts";
 import {
   type Add,
@@ -17,6 +18,7 @@ import {
 import type { Entry } from "../../../src/raft/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
+import { isLimiterOperation } from "../../counter/naive-limiter.ts";
 import { SEATS } from "../billing.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -170,6 +172,7 @@ function keysOf({ operation }: Command, outcome: Outcome): string[] {
 
 /** A command as text, independent of the order of its fields. */
 export function textOf({ operation, idempotency: once, tenant }: Command): string {
+  if (isLimiterOperation(operation)) return `${canonicalText(operation)} | ${onceText(once)}`;
   const isOther =
     operation.kind === "openSession" || operation.kind === "setting" || operation.kind === "resetClock";
   const changes = isOther ? [operation] : changesOf(operation);
@@ -200,6 +203,15 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
   return `${words.join("; ")} | ${onceText(once)}${tenant === undefined ? "" : ` of ${tenant}`}`;
 }
 
+/** Puts fields into a fixed order, so that equal values give equal texts. */
+export function canonicalText(value: unknown): string {
+  return JSON.stringify(value, (_, part: unknown) => {
+    if (typeof part === "bigint") return `${part}n`;
+    if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
+    return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
+  });
+}
+
 function endText(expiry: Add["expiry"]): string {
   if (expiry === undefined) return "";
   return `${"at" in expiry ? `at ${expiry.at}` : `after ${expiry.afterMs}`} ${expiry.renews} ${expiry.holds}`;
@@ -224,6 +236,7 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
   }
   if (other.kind !== "done" || one.session !== other.session) return false;
   if (one.reset?.byMs !== other.reset?.byMs || one.reset?.expiries !== other.reset?.expiries) return false;
+  if (one.time !== other.time || !isDeepStrictEqual(one.verdicts, other.verdicts)) return false;
   return (
     one.results.length === other.results.length &&
     one.results.every((result, at) => {

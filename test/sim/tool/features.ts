@@ -68,6 +68,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   billing: { billing: 0 },
   tenants: { tenants: false },
   revokeEveryMs: { revokeEveryMs: 0 },
+  limiters: { limiters: 0 },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },

@@ -1,0 +1,188 @@
+/**
+ * Limit checks and changes of policies have the outcomes of the naive model at their position in the log. A check that a
+ * read answers has the model's verdicts for a state and a time during the call, counts nothing, and is not the retry of a
+ * counted call.
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import {
+  type Command,
+  isRefusal,
+  type LimitCommand,
+  type Limits,
+  type Outcome,
+  type Payload,
+} from "../../../src/counter/index.ts";
+import type { WriteResult } from "../../../src/service/index.ts";
+import { isLimiterOperation, LIMITER_CASES } from "../../counter/naive-limiter.ts";
+import { type Bare, bare, NaiveModel } from "../../counter/naive-model.ts";
+import { Violation } from "../violation.ts";
+import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
+
+export const LIMITER_EVENTS = [
+  ...LIMITER_CASES,
+  "dry runs of a limit check",
+  "limit checks refused by a read",
+  "limit checks replayed",
+] as const;
+
+/** The cluster time runs at half speed while it is ahead, on a clock that may be slow. */
+const SLOWEST_RATE = 0.4;
+
+type Applied = WriteResult & { readonly kind: "applied" };
+type Count = (event: (typeof LIMITER_EVENTS)[number]) => void;
+
+interface CommittedEntry {
+  readonly index: number;
+  readonly term: number;
+  readonly time: number | undefined;
+  readonly resetTo: number | undefined;
+  /** The executions of the limiter's operations. */
+  readonly executions: readonly Execution[];
+  /** The entry was committed by this virtual time, ms. */
+  readonly seenMs: number;
+}
+
+export interface LimitCall {
+  readonly request: LimitCommand;
+  readonly isDryRun: boolean;
+  /** Virtual time, ms. */
+  readonly startedMs: number;
+  /** The highest index that had been acknowledged for a change or a check when the call started. */
+  readonly acknowledged: number;
+  /** The last entry that was known to be committed when the call started. */
+  readonly after: CommittedEntry | undefined;
+}
+
+interface LimitsHoldOptions {
+  readonly limits: Limits;
+  /** False if clocks can stop, or the cluster time can be reset. */
+  readonly isTimeSteady: boolean;
+  readonly virtualMs: () => number;
+  readonly count: Count;
+}
+
+export class LimitsHold {
+  readonly #options: LimitsHoldOptions;
+  readonly #entries: CommittedEntry[] = [];
+  readonly #reads: { readonly call: LimitCall; readonly result: Applied }[] = [];
+  #acknowledged = 0;
+
+  constructor(options: LimitsHoldOptions) {
+    this.#options = options;
+  }
+
+  /** Takes each committed entry with commands, in order. */
+  applied(
+    { time }: Payload,
+    all: readonly Execution[],
+    { index, term }: Pick<Applied, "index" | "term">,
+  ): void {
+    const executions = all.filter(({ command }) => isLimiterOperation(command.operation));
+    const seenMs = this.#options.virtualMs();
+    this.#entries.push({ index, term, time, resetTo: timeAfterReset(all), executions, seenMs });
+  }
+
+  acknowledge(index: number): void {
+    this.#acknowledged = Math.max(this.#acknowledged, index);
+  }
+
+  begin(request: LimitCommand, isDryRun: boolean): LimitCall {
+    const startedMs = this.#options.virtualMs();
+    return { request, isDryRun, startedMs, acknowledged: this.#acknowledged, after: this.#entries.at(-1) };
+  }
+
+  /** @param source - the kind of the call's last step. answers-are-true.ts compares the result of a write with the log. */
+  answered(call: LimitCall, result: Applied, source: "read" | "write"): void {
+    const { outcome, index } = result;
+    const { count } = this.#options;
+    if (index < call.acknowledged)
+      throw new Violation(
+        "a change applies to later checks",
+        `a check saw the state at ${index}, and started after ${call.acknowledged} was acknowledged`,
+      );
+    this.acknowledge(index);
+    if (call.isDryRun && source === "write")
+      throw new Violation("a dry run counts nothing", `entry ${index}`);
+    if (outcome.replayed) count("limit checks replayed");
+    if (source === "write") return;
+    if (!call.isDryRun && isAllowed(outcome))
+      throw new Violation("an allowed call counts once", `a read at ${index} allowed a call`);
+    if (outcome.kind === "done")
+      count(call.isDryRun ? "dry runs of a limit check" : "limit checks refused by a read");
+    this.#checkTime(call, result);
+    this.#reads.push({ call, result });
+  }
+
+  /** Replays the log through the model, and compares each read with the model at its index. */
+  ended(): void {
+    const model = new NaiveModel(this.#options.limits, (name) => {
+      const event = LIMITER_CASES.find((one) => one === name);
+      if (event !== undefined) this.#options.count(event);
+    });
+    const reads = this.#reads.toSorted((a, b) => b.result.index - a.result.index);
+    const checkReadsBefore = (index: number): void => {
+      for (let read = reads.at(-1); read !== undefined && read.result.index < index; read = reads.at(-1)) {
+        this.#checkRead(model, read.call, read.result);
+        reads.pop();
+      }
+    };
+    for (const { index, time, resetTo, executions } of this.#entries) {
+      checkReadsBefore(index);
+      const performed = executions.filter(({ outcome }) => wasPerformed(outcome));
+      const items = performed.map(
+        ({ command: { operation } }) => ({ kind: "command", command: { operation } }) as const,
+      );
+      const expected = model.applyPayload({ format: 4, elapsed: 0, time: time ?? 0, resetTo, items });
+      for (const [at, { outcome }] of performed.entries()) compare(`entry ${index}`, outcome, expected[at]);
+    }
+    checkReadsBefore(Number.POSITIVE_INFINITY);
+  }
+
+  /** The time of a read must have kept running since the last entry of the same leader. */
+  #checkTime({ after, startedMs }: LimitCall, { outcome, term }: Applied): void {
+    if (!this.#options.isTimeSteady || after?.time === undefined || after.term !== term) return;
+    const earliest = after.time + Math.floor(SLOWEST_RATE * (startedMs - after.seenMs));
+    if (outcome.kind === "done" && (outcome.time ?? 0) < earliest - 1)
+      throw new Violation("a read of a limit uses the running time", `${outcome.time} is before ${earliest}`);
+  }
+
+  #checkRead(model: NaiveModel, { request, isDryRun }: LimitCall, { outcome, index }: Applied): void {
+    if (!isDryRun && this.#isRemembered(request, index))
+      throw new Violation("a counted call is never refused", `a read at ${index}: ${canonicalText(request)}`);
+    // These refusals depend on the clock of a node or of its front end.
+    if (outcome.kind === "refused" && outcome.code !== "POLICY_NOT_FOUND" && outcome.code !== "INVALID_BODY")
+      return;
+    const time = Math.max(model.time, outcome.kind === "done" ? (outcome.time ?? 0) : 1);
+    compare(`a read at ${index}`, outcome, bare(model.limiter.preview(request.operation, time)));
+  }
+
+  /** Whether the call was counted by `index`, and its outcome cannot have been forgotten. */
+  #isRemembered({ idempotency }: Command, index: number): boolean {
+    if (idempotency === undefined || (idempotency.kind === "key" && this.#options.limits.capacity < 1_000))
+      return false;
+    const isCounted = ({ command, outcome }: Execution): boolean =>
+      isAllowed(outcome) && isDeepStrictEqual(command.idempotency, idempotency);
+    return this.#entries.some((entry) => entry.index <= index && entry.executions.some(isCounted));
+  }
+}
+
+function isAllowed(outcome: Outcome): boolean {
+  return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) === false;
+}
+
+/** exactly-once.ts checks replays. */
+function wasPerformed(outcome: Outcome): boolean {
+  return !outcome.replayed && (outcome.kind === "done" || !/^(?:IDEMPOTENCY|SESSION)_/.test(outcome.code));
+}
+
+/** Ignores revisions, because this model sees no other writes. */
+function compare(where: string, outcome: Outcome, model: Bare | undefined): void {
+  const [found, expected] = [bare(outcome), model].map((one) =>
+    canonicalText(
+      one?.kind === "done" ? { ...one, results: one.results.map(({ revision: _, ...rest }) => rest) } : one,
+    ),
+  );
+  if (found !== expected)
+    throw new Violation("limits match the model", `${where}: ${found}, not ${expected}`);
+}

@@ -1,0 +1,229 @@
+/**
+ * Clients that check limits at any node, and an operator who changes the policies and overrides. Each process has the real
+ * `Limiter` of a front end, with its own caches and wall clock.
+ */
+
+import type { Prng } from "../../src/base/index.ts";
+import type {
+  CheckLimits,
+  Command,
+  IdempotencyToken,
+  Limit,
+  LimitCommand,
+  Operation,
+  Outcome,
+} from "../../src/counter/index.ts";
+import { Limiter, type ReadResult, type WriteResult } from "../../src/service/index.ts";
+import {
+  check,
+  putOverride,
+  putPolicy,
+  RuleDrawer,
+  resetSubject,
+  type Shape,
+} from "../counter/limiter-commands.ts";
+import { LimitsHold } from "./checkers/limits-hold.ts";
+import type { Coverage } from "./coverage.ts";
+import type { EventQueue } from "./event-queue.ts";
+import type { Profile } from "./profile.ts";
+import type { Roster } from "./roster.ts";
+import type { SimNode } from "./sim-node.ts";
+import { START_MS } from "./wall-clock.ts";
+
+const POLICIES: Readonly<Record<string, Shape>> = {
+  fixed: { algorithm: "fixed", windowMs: 700 },
+  sliding: { algorithm: "sliding", windowMs: 500 },
+  bucket: { algorithm: "bucket", windowMs: 1_100 },
+  daily: { algorithm: "fixed", unit: "day" },
+  monthly: { algorithm: "fixed", unit: "month" },
+};
+/** Months with these anchors end during a run. */
+const ANCHORS = [
+  undefined,
+  ...[1, 2, 3, 4].map((seconds) => new Date(START_MS + 1_000 * seconds).toISOString()),
+];
+
+/* The maximum pauses of a client and of the operator, and the time after which a client retries, ms. */
+const PAUSE_MS = 30;
+const OPERATOR_PAUSE_MS = 200;
+const TIMEOUT_MS = 300;
+
+interface LimitClientsOptions {
+  readonly queue: EventQueue;
+  readonly prng: Prng;
+  readonly profile: Profile;
+  readonly roster: Roster;
+  readonly coverage: Coverage;
+}
+
+interface Client {
+  session: { readonly id: number; next: number } | undefined;
+  node: SimNode | undefined;
+}
+
+export class LimitClients {
+  readonly checker: LimitsHold;
+  readonly #options: LimitClientsOptions;
+  readonly #rules: RuleDrawer;
+  readonly #limiters: Map<SimNode, { readonly boot: number; readonly limiter: Limiter }> = new Map();
+  /** A run uses few policies, so that their subjects reach the limits. */
+  readonly #policies: readonly (readonly [string, Shape])[];
+  /** The policies that exist, as far as the operator knows. */
+  readonly #created: Set<string> = new Set();
+  #keys = 0;
+  #isStopped = false;
+
+  constructor(options: LimitClientsOptions) {
+    const { profile, queue, prng, coverage } = options;
+    this.#options = options;
+    this.#rules = new RuleDrawer(prng, ANCHORS);
+    this.#policies = [1, 2, 3].map(() => prng.pick(Object.entries(POLICIES)));
+    this.checker = new LimitsHold({
+      limits: profile.limits,
+      isTimeSteady: profile.freezeEveryMs === 0 && profile.resetEveryMs === 0,
+      virtualMs: () => queue.now,
+      count: (event) => coverage.count(event),
+    });
+  }
+
+  start(): void {
+    const { limiters } = this.#options.profile;
+    if (limiters > 0) this.#operate();
+    for (let left = limiters; left > 0; left--) this.#next({ session: undefined, node: undefined });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #later(msMax: number, act: () => void): void {
+    const { queue, prng } = this.#options;
+    queue.after(prng.real() * msMax, () => {
+      if (!this.#isStopped) act();
+    });
+  }
+
+  #operate(): void {
+    const { prng, roster } = this.#options;
+    const missing = this.#policies.find(([name]) => !this.#created.has(name));
+    const operation = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
+    this.#write(prng.pick(roster.nodes), { operation }, (outcome) => {
+      if (operation.kind !== "policy" || outcome.kind !== "done") return;
+      if (operation.settings === undefined) this.#created.delete(operation.name);
+      else this.#created.add(operation.name);
+    });
+    this.#later(missing ? 2 * PAUSE_MS : OPERATOR_PAUSE_MS, () => this.#operate());
+  }
+
+  #change(): Operation {
+    const { prng } = this.#options;
+    const [name, shape] = prng.pick(this.#policies);
+    const dice = prng.real();
+    if (dice < 0.45) return putPolicy(name, this.#rules.policy(shape));
+    if (dice < 0.52) return putPolicy(name, this.#rules.policy({ algorithm: "sliding", windowMs: 1 }), false);
+    if (dice < 0.58) return putPolicy(name, undefined);
+    return putOverride(name, this.#subject(), dice < 0.9 ? this.#rules.override(shape) : undefined);
+  }
+
+  #write(node: SimNode, command: Command, done: (outcome: Outcome) => void): void {
+    node.request(
+      (id) => ({ kind: "write", id, command, forwarding: "wait" }),
+      (answer) => {
+        const result = answer as WriteResult;
+        if (result.kind !== "applied") return;
+        this.checker.acknowledge(result.index);
+        done(result.outcome);
+      },
+    );
+  }
+
+  #subject(): string {
+    return this.#options.prng.pick(["x", "x", "x", "y"]);
+  }
+
+  #operation(): CheckLimits {
+    const { prng } = this.#options;
+    const limit = (): Limit => {
+      const cost = prng.pick([1n, 1n, 1n, 1n, 2n, 2n, 4n, -1n]);
+      return { policy: prng.pick(this.#policies)[0], subject: this.#subject(), cost };
+    };
+    if (prng.chance(0.03)) return resetSubject(prng.pick(this.#policies)[0], this.#subject());
+    return prng.chance(0.15) ? check(limit(), limit()) : check(limit());
+  }
+
+  #token(client: Client): IdempotencyToken | undefined {
+    const { prng, roster } = this.#options;
+    const { session } = client;
+    if (prng.chance(0.2)) return undefined;
+    if (session !== undefined && prng.chance(0.6)) {
+      const seq = session.next++;
+      return { kind: "session", session: session.id, seq, firstUnanswered: Math.max(0, seq - 2) };
+    }
+    if (session === undefined && prng.chance(0.3))
+      this.#write(prng.pick(roster.nodes), { operation: { kind: "openSession" } }, (outcome) => {
+        if (outcome.kind === "done") client.session ??= { id: outcome.session ?? 0, next: 0 };
+      });
+    return { kind: "key", key: `check-${++this.#keys}` };
+  }
+
+  #next(client: Client): void {
+    const { prng } = this.#options;
+    const isDryRun = prng.chance(0.15);
+    const idempotency = isDryRun ? undefined : this.#token(client);
+    const request = { operation: this.#operation(), ...(idempotency && { idempotency }) };
+    const attempt = (): void =>
+      this.#attempt(client, request, isDryRun, (outcome) => {
+        if (outcome?.kind === "refused" && outcome.code === "SESSION_EXPIRED") client.session = undefined;
+        // Some responses are lost, so that counted calls are retried too.
+        const retries = idempotency !== undefined && prng.chance(outcome === undefined ? 0.9 : 0.25);
+        this.#later(PAUSE_MS, retries ? attempt : () => this.#next(client));
+      });
+    attempt();
+  }
+
+  /** Runs a check at one node. `done` gets undefined after a failure or a timeout, while the check may still be running. */
+  #attempt(
+    client: Client,
+    request: LimitCommand,
+    isDryRun: boolean,
+    done: (outcome?: Outcome) => void,
+  ): void {
+    const { prng, roster, queue } = this.#options;
+    const node = client.node !== undefined && prng.chance(0.7) ? client.node : prng.pick(roster.nodes);
+    const { boot } = node;
+    let isOver = false;
+    const end = (outcome?: Outcome): void => {
+      if (isOver) return;
+      isOver = true;
+      client.node = outcome && node;
+      done(outcome);
+    };
+    if (!node.isUp) return end();
+    queue.after(TIMEOUT_MS, end);
+    const call = this.checker.begin(request, isDryRun);
+    const steps = this.#limiter(node).check(request, isDryRun);
+    const advance = (next: ReturnType<typeof steps.next>, source: "read" | "write"): void => {
+      if (next.done === true) {
+        if (next.value.kind !== "applied") return end();
+        this.checker.answered(call, next.value, source);
+        return end(next.value.outcome);
+      }
+      const step = next.value;
+      if (node.boot !== boot) return;
+      node.request(
+        (id) => (step.kind === "write" ? { ...step, id, forwarding: "wait" } : { ...step, id }),
+        (result) =>
+          queue.after(prng.real(), () => advance(steps.next(result as ReadResult | WriteResult), step.kind)),
+      );
+    };
+    advance(steps.next(), "read");
+  }
+
+  #limiter(node: SimNode): Limiter {
+    const known = this.#limiters.get(node);
+    if (known?.boot === node.boot) return known.limiter;
+    const limiter = new Limiter(() => Math.floor(START_MS + node.clock.wallMs));
+    this.#limiters.set(node, { boot: node.boot, limiter });
+    return limiter;
+  }
+}
