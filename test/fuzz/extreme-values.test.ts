@@ -4,7 +4,7 @@ import { Prng } from "../../src/base/index.ts";
 import { COMMANDS } from "../../src/resp/commands.ts";
 import { SCRIPT_HASHES } from "../../src/resp/scripts.ts";
 import { OPERATIONS } from "../api/operations-list.ts";
-import { drawStep, type Step } from "./targets/extreme-requests.ts";
+import { drawLimiterStep, drawStep, type Step } from "./targets/extreme-requests.ts";
 import { runSteps } from "./targets/extreme-values.ts";
 
 const SEED = 20_261_225;
@@ -36,6 +36,18 @@ it("lets no extreme argument of any route or Redis command into the log that a n
     ...SCRIPT_HASHES.filter((hash) => !READING.includes(hash)),
   ];
   expect(ways.filter((way) => !logged.has(way))).toEqual([]);
+});
+
+it("lets no extreme limit check, policy or override into the log that a node cannot apply", async () => {
+  const prng = new Prng(SEED);
+  const logged = new Set<string>();
+  for (let cluster = 0; cluster < 8; cluster++) {
+    const steps = await runSteps(Array.from({ length: STEPS }, () => drawLimiterStep(prng)));
+    for (const part of steps.flatMap(partsOf)) logged.add(part);
+  }
+  const ways = ["POST /v1/limit", "PUT /v1/policies/:policy", "PUT /v1/policies/:policy/subjects/:subject"];
+  const fields = ["policy", "key", "cost", "window", "algorithm", "per"];
+  expect([...ways, ...fields].filter((way) => !logged.has(way))).toEqual([]);
 });
 
 it.each([

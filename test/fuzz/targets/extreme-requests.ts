@@ -51,7 +51,7 @@ function key(prng: Prng): string {
 }
 
 export function drawStep(prng: Prng): Step {
-  if (prng.chance(0.5)) return drawHttp(prng);
+  if (prng.chance(0.5)) return drawHttp(prng, prng.chance(0.6) ? COUNTING : ROUTES, () => prng.chance(0.3));
   const commands = Array.from({ length: prng.between(1, 3) }, () => drawCommand(prng));
   return prng.chance(0.2) ? [["WATCH", "a"], ["MULTI"], ...commands, ["EXEC"]] : commands;
 }
@@ -86,9 +86,29 @@ const ROUTES = OPERATIONS.filter(
   ({ method, path, tag }) => tag !== "Pages" && !(method === "GET" && /watch|events|backup/.test(path)),
 );
 const COUNTING = ROUTES.filter(({ tag }) => tag === "Counting");
+const LIMITING = ROUTES.filter(({ tag }) => tag === "Limiting");
 
-function drawHttp(prng: Prng): HttpRequest {
-  const { method, path: route } = prng.pick(prng.chance(0.6) ? COUNTING : ROUTES);
+/** Whether an object has an optional field. */
+type FieldChoice = (name: string) => boolean;
+
+/** Most fields of the limiter exclude each other, so random sets of them would all be refused. */
+const LIMITER_FIELDS = [
+  ["policy", "subject", "cost"],
+  ["policy", "subject", "at", "max", "per", "zone"],
+  ["key", "max", "window", "algorithm", "cost"],
+  ["key", "max", "per", "at", "expires", "cost"],
+  ["max", "enforce"],
+];
+
+/** A limit check, or a request for a policy or a subject. */
+export function drawLimiterStep(prng: Prng): Step {
+  const fields = prng.pick(LIMITER_FIELDS);
+  const routes = prng.chance(0.5) ? LIMITING.filter(({ method }) => /PUT|POST/.test(method)) : LIMITING;
+  return drawHttp(prng, routes, (name) => prng.chance(fields.includes(name) ? 0.9 : 0.05));
+}
+
+function drawHttp(prng: Prng, routes: typeof ROUTES, has: FieldChoice): HttpRequest {
+  const { method, path: route } = prng.pick(routes);
   const { parameters = [], requestBody } = DOCUMENT.paths[pathTemplate(route)]?.[method.toLowerCase()] ?? {};
   let path = route;
   const query = new URLSearchParams();
@@ -96,7 +116,7 @@ function drawHttp(prng: Prng): HttpRequest {
   for (const { name, in: place, required, schema } of parameters) {
     if (required !== true && !prng.chance(0.2)) continue;
     const value =
-      place === "header" ? header(prng, name) : String(JSON.parse(quoted(json(prng, schema, name))));
+      place === "header" ? header(prng, name) : String(JSON.parse(quoted(json(prng, schema, name, has))));
     if (place === "path") path = path.replace(`:${name}`, encodeURIComponent(value));
     else if (place === "query") query.set(name, value);
     else headers[name] = value;
@@ -107,7 +127,7 @@ function drawHttp(prng: Prng): HttpRequest {
   return {
     ...request,
     headers: { ...headers, "Content-Type": "application/json" },
-    body: json(prng, schema, ""),
+    body: json(prng, schema, "", has),
   };
 }
 
@@ -123,17 +143,17 @@ function header(prng: Prng, name: string): string {
 }
 
 /** JSON text, because `JSON.stringify` cannot write 64-bit integers. */
-function json(prng: Prng, schema: Schema, field: string): string {
+function json(prng: Prng, schema: Schema, field: string, has: FieldChoice): string {
   const target = DOCUMENT.components.schemas[schema.$ref?.split("/").at(-1) ?? ""];
   const choices = target === undefined ? (schema.oneOf ?? schema.anyOf) : [target];
-  if (choices !== undefined) return json(prng, prng.pick(choices), field);
+  if (choices !== undefined) return json(prng, prng.pick(choices), field, has);
   if (schema.const !== undefined) return JSON.stringify(schema.const);
   if (schema.enum !== undefined) return JSON.stringify(prng.pick(schema.enum));
   switch (schema.type) {
     case "object":
-      return object(prng, schema);
+      return object(prng, schema, has);
     case "array":
-      return `[${Array.from({ length: prng.between(1, 2) }, () => json(prng, schema.items ?? {}, field))}]`;
+      return `[${Array.from({ length: prng.between(1, 2) }, () => json(prng, schema.items ?? {}, field, has))}]`;
     case "integer":
     case "number":
       return String(integer(prng));
@@ -144,15 +164,20 @@ function json(prng: Prng, schema: Schema, field: string): string {
   }
 }
 
-function object(prng: Prng, { properties = {}, required = [], additionalProperties }: Schema): string {
-  const fields = Object.entries(properties).filter(([name]) => required.includes(name) || prng.chance(0.3));
+function object(
+  prng: Prng,
+  { properties = {}, required = [], additionalProperties }: Schema,
+  has: FieldChoice,
+): string {
+  const fields = Object.entries(properties).filter(([name]) => required.includes(name) || has(name));
   if (typeof additionalProperties === "object") fields.push([key(prng), additionalProperties]);
-  return `{${fields.map(([name, schema]) => `${JSON.stringify(name)}:${json(prng, schema, name)}`)}}`;
+  return `{${fields.map(([name, schema]) => `${JSON.stringify(name)}:${json(prng, schema, name, has)}`)}}`;
 }
 
 function text(prng: Prng, field: string): string {
-  if (/^(expires|hold|next)$/.test(field)) return prng.chance(0.3) ? "1h" : prng.pick(TIMES);
+  if (/^(expires|hold|next|window)$/.test(field)) return prng.chance(0.3) ? "1h" : prng.pick(TIMES);
   if (/^(anchor|at)$/.test(field)) return prng.pick(PERIOD_TIMES);
+  if (field === "policy") return prng.pick(["p", "p", "p", "p".repeat(64), "p".repeat(65)]);
   if (field === "zone") return prng.pick(ZONES);
   if (field === "operation") return forwardedList(prng);
   return prng.chance(0.15) ? String(integer(prng)) : key(prng);

@@ -15,7 +15,7 @@ import { StoredState } from "../../../src/store/state/stored-state.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
-import { drawStep, type HttpRequest, type Step } from "./extreme-requests.ts";
+import { drawLimiterStep, drawStep, type HttpRequest, type Step } from "./extreme-requests.ts";
 
 const OPERATOR = operatorToken("the secret of the fuzzer");
 const STEPS_MAX = 30;
@@ -33,7 +33,8 @@ export const extremeValues: Target = {
 };
 
 function drawSteps(prng: Prng): readonly Step[] {
-  return Array.from({ length: prng.between(1, STEPS_MAX) }, () => drawStep(prng));
+  const drawOne = prng.chance(0.2) ? drawLimiterStep : drawStep;
+  return Array.from({ length: prng.between(1, STEPS_MAX) }, () => drawOne(prng));
 }
 
 /** One step a line, so that the shrinker can remove steps. */
