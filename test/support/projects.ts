@@ -58,7 +58,7 @@ export const LONG: readonly string[] = [
   "test/dashboard/operations.test.ts",
   "test/e2e/{billing-upgrade,forwarding-upgrade,full-disk,mixed-versions,oldest-node,upgrade}.test.ts",
   "test/examples/{kubernetes-life,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
-  "test/e2e/{clock-reset,restored-revisions}.test.ts",
+  "test/e2e/{clock-reset,limits,restored-revisions}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",
   "test/store/differential-long.test.ts",
