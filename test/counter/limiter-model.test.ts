@@ -59,7 +59,7 @@ function expectAgreement(seed: number, limits: Limits, reached?: (name: string) 
   const prng = new Prng(seed);
   const disk = new MemoryDisk();
   const options = { bytesMax: prng.pick([100, 1e6]), seed };
-  const model = new NaiveModel(limits, reached);
+  const model = new NaiveModel(limits, undefined, reached);
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   let flushes = flushForever(table, disk);
   // The empty entry removes the overrides of a policy that the last entry has deleted.

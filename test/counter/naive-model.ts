@@ -141,7 +141,11 @@ export class NaiveModel {
   #resets = 0;
   #resetTo: number | undefined;
 
-  constructor(limits: Limits, reached: (name: BillingCase | LimiterCase) => void = () => undefined) {
+  constructor(
+    limits: Limits,
+    reached: (name: BillingCase) => void = () => undefined,
+    reachedInLimiter: (name: LimiterCase) => void = () => undefined,
+  ) {
     this.#limits = limits;
     this.#reached = reached;
     const put = (key: string, value: bigint, expiry: number | undefined): Changed => {
@@ -154,7 +158,7 @@ export class NaiveModel {
         revision: this.#next(key),
       });
     };
-    this.limiter = new NaiveLimiter({ get: (key) => this.counters.get(key), put }, reached);
+    this.limiter = new NaiveLimiter({ get: (key) => this.counters.get(key), put }, reachedInLimiter);
   }
 
   applyPayload({ format, elapsed, time = 0, periods, resetTo, items }: Payload): Bare[] {

@@ -5,7 +5,6 @@
 
 import type { Limits } from "../../../src/counter/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
-import type { LimiterCase } from "../../counter/naive-limiter.ts";
 import { type Bare, type BillingCase, bare, NaiveModel } from "../../counter/naive-model.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
@@ -16,7 +15,7 @@ export function countsLikeTheModel(
   log: CommittedLog,
   reference: Reference,
   limits: Limits,
-  reached?: (name: BillingCase | LimiterCase) => void,
+  reached?: (name: BillingCase) => void,
 ): Partial<Observer> {
   return {
     ended() {

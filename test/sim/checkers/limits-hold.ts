@@ -116,10 +116,7 @@ export class LimitsHold {
 
   /** Replays the log through the model, and compares each read with the model at its index. */
   ended(): void {
-    const model = new NaiveModel(this.#options.limits, (name) => {
-      const event = LIMITER_CASES.find((one) => one === name);
-      if (event !== undefined) this.#options.count(event);
-    });
+    const model = new NaiveModel(this.#options.limits, undefined, this.#options.count);
     const reads = this.#reads.toSorted((a, b) => b.result.index - a.result.index);
     const checkReadsBefore = (index: number): void => {
       for (let read = reads.at(-1); read !== undefined && read.result.index < index; read = reads.at(-1)) {
