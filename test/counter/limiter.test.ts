@@ -15,6 +15,7 @@ import {
   unpackOutcomes,
 } from "../../src/counter/index.ts";
 import { RULES } from "../../src/counter/working-set/rule-rows.ts";
+import { Limiter } from "../../src/service/index.ts";
 import { cases, least } from "../support/cases.ts";
 import { add, keyed, OPEN, place } from "./commands.ts";
 import { extremeLimiterCommand } from "./extreme-commands.ts";
@@ -104,6 +105,12 @@ describe("a limit check", () => {
       change();
       expect(node.preview()).toMatchObject(algorithm === "bucket" ? { used } : { used, resetAt, counter });
     });
+  });
+
+  it("reads linearizably when it writes nothing", () => {
+    const operation = check({ key: "k", rule: { max: 1n, algorithm: "fixed" }, cost: 1n });
+    const steps = new Limiter(() => START_MS).check({ operation }, true);
+    expect(steps.next().value).toMatchObject({ kind: "read", consistency: "linearizable" });
   });
 
   it("allows exactly 7 an hour from a bucket, at the first ms of each seventh", () => {

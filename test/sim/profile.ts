@@ -278,7 +278,7 @@ export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
 /** On some short runs, clients check limits. */
 export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
   if (profile.length !== "short" || !prng.chance(CHANCE_OF_LIMITERS)) return profile;
-  return { ...profile, limiters: prng.between(2, 4) };
+  return { ...profile, limiters: prng.between(4, 8) };
 }
 
 /** On some seeds that forward writes, an operator revokes tokens. */
