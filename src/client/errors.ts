@@ -42,11 +42,9 @@ export interface LimitMet {
   readonly value: bigint;
   /** How much could still be added. */
   readonly remaining: bigint;
-  /**
-   * When the counter expires, so that counting starts again from 0. `retryAfterMs` is the time until then. Both fields
-   * are undefined if the counter has no TTL.
-   */
+  /** When the counter expires, so that counting starts again from 0. Undefined if the counter has no TTL. */
   readonly expiresAt: string | undefined;
+  /** The time until expiring holds or the reset free enough. Undefined if the amount can never fit. */
   readonly retryAfterMs: number | undefined;
 }
 

@@ -4,14 +4,17 @@ import { defined } from "../base/index.ts";
 import { ownerOf } from "./id-sets.ts";
 import type { OpenCounter } from "./open-counters.ts";
 import type { CounterTransaction, Transaction } from "./transaction.ts";
-import type { Expiry, ExpiryRow } from "./types.ts";
+import type { Expiry, ExpiryRow, Period } from "./types.ts";
 import { clampToInt64 } from "./validate.ts";
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 
-/** Converts an expiry to a timestamp, ms since 1970. A TTL starts at the time of the current log entry. */
-export function expiryTime({ totals }: CounterTransaction, expiry: Expiry): number {
-  return "at" in expiry ? expiry.at : totals.time + expiry.afterMs;
+/**
+ * Converts an expiry to a timestamp, ms since 1970. A TTL starts at the end of `period`, or else at the time of the
+ * current log entry.
+ */
+export function expiryTime({ totals }: CounterTransaction, expiry: Expiry, period?: Period): number {
+  return "at" in expiry ? expiry.at : (period?.until ?? totals.time) + expiry.afterMs;
 }
 
 /**

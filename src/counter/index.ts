@@ -122,15 +122,18 @@ export {
   type ItemOutcome,
   LIMITS,
   type Limits,
+  type MetLimit,
   type Outcome,
   type Period,
   type PeriodChoice,
   type RefusalCode,
   type RememberedOutcome,
+  type RequiredRange,
   type SessionRow,
   type Totals,
 } from "./types.ts";
 export {
+  clampToInt64,
   hasLoneSurrogate,
   idempotencyKeyProblem,
   idProblem,

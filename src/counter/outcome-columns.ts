@@ -11,7 +11,8 @@
  *               outcome
  *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, verdict ...)?,
  *               (length, outcome ...)?
- *               REFUSED + flags, code, detail, position, value?, (at, inMs)?
+ *               REFUSED + flags, code, detail, position, value?, (at, inMs)?, (time, length, range ...)?
+ *     range     key, value, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?
  *     verdict   isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter   -1 or "" if absent
  *
@@ -24,7 +25,7 @@ import { assert, defined } from "../base/index.ts";
 import type { Item } from "./commands.ts";
 import type { Verdict } from "./limiter/verdict.ts";
 import { changesOf } from "./operations/all.ts";
-import type { Changed, ItemOutcome, MetLimit, Outcome, RefusalCode } from "./types.ts";
+import type { Changed, ItemOutcome, MetLimit, Outcome, RefusalCode, RequiredRange } from "./types.ts";
 import type { Draft } from "./wire.ts";
 
 export interface PackedOutcomes {
@@ -77,6 +78,7 @@ const CHANGED = 1_024;
 const HAS_HOLD = 2_048;
 const HAS_RESET = 4_096;
 const HAS_VERDICTS = 8_192;
+const HAS_RANGES = 16_384;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -169,15 +171,32 @@ class Packer {
   }
 
   #refused({ code, detail, position, limit }: Refused, replayed: number): void {
-    this.#number(REFUSED | replayed | flagIfSet(limit, HAS_LIMIT) | flagIfSet(limit?.expiry, HAS_EXPIRY));
+    const fields = flagIfSet(limit?.expiry, HAS_EXPIRY) | flagIfSet(limit?.required, HAS_RANGES);
+    this.#number(REFUSED | replayed | flagIfSet(limit, HAS_LIMIT) | fields);
     this.#string(code);
     this.#string(detail);
     this.#number(position);
     if (limit === undefined) return;
     this.#int64(limit.value);
-    if (limit.expiry === undefined) return;
-    this.#number(limit.expiry.at);
-    this.#number(limit.expiry.inMs);
+    const { expiry, required } = limit;
+    if (expiry !== undefined) {
+      this.#number(expiry.at);
+      this.#number(expiry.inMs);
+    }
+    if (required === undefined) return;
+    this.#number(required.time);
+    this.#number(required.ranges.length);
+    for (const range of required.ranges) this.#range(range);
+  }
+
+  #range({ key, value, min, max, resetAt, deadline, hasHolds, ownHolds }: RequiredRange): void {
+    this.#string(key);
+    for (const field of [value, min, max]) this.#int64(field);
+    for (const field of [resetAt, deadline, Number(hasHolds), ownHolds.length]) this.#number(field);
+    for (const { by, expiresAt } of ownHolds) {
+      this.#int64(by);
+      this.#number(expiresAt);
+    }
   }
 
   #result({ value, revision, changed, expiresAt, applied, hold }: Changed): void {
@@ -313,7 +332,28 @@ class Unpacker {
     if ((flags & HAS_LIMIT) === 0) return { kind: "refused", code, detail, position, replayed };
     const limit: Draft<MetLimit> = { value: this.#int64() };
     if ((flags & HAS_EXPIRY) !== 0) limit.expiry = { at: this.#number(), inMs: this.#number() };
+    if ((flags & HAS_RANGES) !== 0)
+      limit.required = {
+        time: this.#number(),
+        ranges: Array.from({ length: this.#number() }, () => this.#range()),
+      };
     return { kind: "refused", code, detail, position, limit, replayed };
+  }
+
+  #range(): RequiredRange {
+    return {
+      key: this.#string(),
+      value: this.#int64(),
+      min: this.#int64(),
+      max: this.#int64(),
+      resetAt: this.#number(),
+      deadline: this.#number(),
+      hasHolds: this.#number() === 1,
+      ownHolds: Array.from({ length: this.#number() }, () => ({
+        by: this.#int64(),
+        expiresAt: this.#number(),
+      })),
+    };
   }
 
   #result(key: string): Changed {

@@ -51,7 +51,8 @@ export interface PayloadHead {
   /**
    * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
    * and `max` both apply to every add, whatever its sign. Formats from 3 on enforce `Limits.sessionBytesMax`, refuse an add
-   * whose expiry has passed, report `Changed.hold`, and report the limit of a batch that resets last.
+   * whose expiry has passed, report `Changed.hold`, and report the limit of a batch that resets last. Format 4 reports
+   * `MetLimit.required`, and obeys `SetValue.refusesPast`.
    */
   readonly format?: Exclude<PayloadFormat, 1> | undefined;
   /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
@@ -91,7 +92,8 @@ interface HeldAmount {
 
 /**
  * Why a command was refused when it was applied. A refusal is stored and returned to retries like any other outcome,
- * unless its code begins with IDEMPOTENCY, SESSION, INVALID or CLOCK, or the command is a limit check.
+ * unless its code begins with IDEMPOTENCY, SESSION, INVALID or CLOCK, the command is a limit check, or a hold may
+ * free the limit (see `isRemembered`).
  */
 export type RefusalCode = Extract<
   ErrorCode,
@@ -122,6 +124,25 @@ export interface MetLimit {
    * to retries only until then, so that a later retry can succeed.
    */
   readonly expiry?: CounterExpiry;
+  /** Set for a batch, and for a counter with holds, unless the refusal is replayed. `time` is the entry's cluster time. */
+  readonly required?: { readonly time: number; readonly ranges: readonly RequiredRange[] };
+}
+
+/** The values that a counter must have before a refused command, for the command to pass. Times are ms since 1970, or infinite. */
+export interface RequiredRange {
+  readonly key: string;
+  /** The counter's value at the refusal. */
+  readonly value: bigint;
+  /** Greater than `max` if no value is enough. */
+  readonly min: bigint;
+  readonly max: bigint;
+  /** When counting restarts from 0. */
+  readonly resetAt: number;
+  /** When the command stops being possible, because a hold or a counter that it needs expires. */
+  readonly deadline: number;
+  readonly hasHolds: boolean;
+  /** The holds that the command releases or repeats. Their expiry frees nothing for this command. */
+  readonly ownHolds: readonly HeldAmount[];
 }
 
 /** A timestamp (`at`, ms since 1970), and the time from the current log entry until that timestamp (`inMs`). */

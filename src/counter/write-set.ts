@@ -22,6 +22,8 @@ export class WriteSet extends OpenCounters {
   /** How many more `once` IDs of deleted counters this log entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
+  /** For {@link hasHolds}: the ID of a counter's stored hold that this entry had not changed, or undefined if none is left. */
+  #foundHolds: Map<OpenCounter, string | undefined> | undefined;
 
   /**
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
@@ -76,6 +78,20 @@ export class WriteSet extends OpenCounters {
     const storedHold =
       isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
     return { isPresent: isStored, hold: storedHold, isStored, storedHold };
+  }
+
+  /** Whether the counter has a hold, even one that has expired and is not undone yet. Call it only outside a batch. */
+  hasHolds(counter: OpenCounter): boolean {
+    for (const { hold } of counter.ids?.values() ?? []) if (hold !== undefined) return true;
+    if (!counter.existed || counter.cleared || this.#totals.ends === 0) return false;
+    const isUnchanged = (id: string): boolean => counter.ids?.has(id) !== true;
+    this.#foundHolds ??= new Map();
+    let id = this.#foundHolds.get(counter);
+    if (id === undefined ? !this.#foundHolds.has(counter) : !isUnchanged(id)) {
+      id = this.#workingSet.expiryRows.findHold(this.#setOf(counter), isUnchanged);
+      this.#foundHolds.set(counter, id);
+    }
+    return id !== undefined;
   }
 
   /**

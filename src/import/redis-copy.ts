@@ -1,7 +1,7 @@
 /** Compares the counters of a Redis scan with those in the cluster, and writes the ones that differ. */
 
 import { BATCH_MAX } from "../base/index.ts";
-import type { Counter, Operation, RaftallyClient } from "../client/index.ts";
+import { type Counter, type Operation, type RaftallyClient, Refused } from "../client/index.ts";
 import { knownCounters } from "./known.ts";
 import type { RedisCounter } from "./redis-scan.ts";
 
@@ -41,7 +41,7 @@ export async function copyCounters(
   for await (const batch of inBatches(groups)) {
     copied.found += batch.length;
     const differences = client === undefined ? [] : await findDifferences(batch, client);
-    if (!dryRun && differences.length > 0) await client?.batch(differences.map(setOperation));
+    if (client !== undefined && !dryRun && differences.length > 0) await write(differences, client);
     for (const { inCluster } of differences) copied[inCluster === undefined ? "created" : "updated"] += 1;
     copied.examples.push(...differences.slice(0, EXAMPLES_MAX - copied.examples.length));
     onBatch(copied);
@@ -84,6 +84,23 @@ export function isSameExpiry(
   return Math.abs(inRedis - Date.parse(inCluster)) < EXPIRY_TOLERANCE_MS;
 }
 
-function setOperation({ inRedis: { key, value, expiresAt } }: Difference): Operation {
+/** A counter that has expired since the scan is deleted, because the cluster refuses to set an expiry in the past. */
+async function write(differences: readonly Difference[], client: RaftallyClient): Promise<void> {
+  for (let now = Date.now(); ; now = Math.max(now, Date.now())) {
+    try {
+      await client.batch(differences.map(({ inRedis }) => toOperation(inRedis, now)));
+      return;
+    } catch (error) {
+      const position =
+        error instanceof Refused && error.code === "EXPIRY_PASSED" ? error.position : undefined;
+      const expiresAt = position === undefined ? undefined : differences[position]?.inRedis.expiresAt;
+      if (expiresAt === undefined) throw error;
+      now = expiresAt;
+    }
+  }
+}
+
+function toOperation({ key, value, expiresAt }: RedisCounter, now: number): Operation {
+  if (expiresAt !== undefined && expiresAt <= now) return { op: "delete", key };
   return { op: "set", key, value, ...(expiresAt === undefined ? {} : { expires: new Date(expiresAt) }) };
 }

@@ -114,7 +114,7 @@ async function write(batch: readonly Entry[], sending: Sending & { readonly numb
   const { client, mode, marker, number, unit, onExisting, onExpired } = sending;
   const counted: Operation = { key: marker, by: 1, max: number + 1, expires: MARKER_TTL };
   for (let now = Date.now(); ; now = Math.max(now, Date.now())) {
-    // Setting a counter with an expiry in the past would delete it, and adding to it would be refused.
+    // An expiry in the past would be refused.
     const live = batch.filter((entry) => !hasExpired(entry, now));
     const entries = mode === "absent" ? await missing(live, client) : live;
     try {

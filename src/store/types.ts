@@ -181,6 +181,7 @@ export interface HoldsRequest {
   readonly key: string;
   readonly after: string | undefined;
   readonly limit: number;
+  readonly withExpiries?: true;
 }
 
 /** A counter, the total of all its holds, and one page of them. */
@@ -192,6 +193,11 @@ export interface HoldsPage {
   readonly count: number;
   readonly holds: readonly ListedHold[];
   readonly more: boolean;
+  /**
+   * If requested: the times at which the holds of all pages expire, ascending, and the total amount that expires at each
+   * time. Typed arrays pass through the main thread much faster than objects.
+   */
+  readonly expiries?: { readonly times: Float64Array; readonly amounts: BigInt64Array };
 }
 
 export interface ListedHold {

@@ -5,7 +5,7 @@ import { formatTimestamp } from "../steps/response-bodies.ts";
 interface ProblemDetails {
   readonly detail: string;
   /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
-  readonly retryAfterMs?: number;
+  readonly retryAfterMs?: number | undefined;
   /** The zero-based index of the refused operation in a batch. */
   readonly position?: number;
   readonly leader?: { readonly id: string; readonly url: string };
@@ -26,8 +26,8 @@ interface LimitFields {
   readonly value: bigint;
   /** The amount that could still be added before the limit is reached. */
   readonly remaining: bigint;
-  /** When the counter expires, in Unix ms, and how many ms remain until then. */
-  readonly expiry?: { readonly at: number; readonly inMs: number };
+  /** When the counter expires, in Unix ms. */
+  readonly expiry?: { readonly at: number };
 }
 
 /**
@@ -118,13 +118,10 @@ export function problemResponse(code: ErrorCode, details: ProblemDetails, reques
 
 /**
  * Returns how long the client should wait before a retry. A redirect has no delay, because clients should follow it at
- * once. LIMIT_REACHED has a delay only if the counter has an expiry, because an expired counter starts again at 0.
+ * once. LIMIT_REACHED has a delay only if waiting can help.
  */
 function retryAfterMs(code: ErrorCode, details: ProblemDetails): number | undefined {
-  if (details.limit !== undefined) {
-    const { expiry } = details.limit;
-    return expiry === undefined ? undefined : Math.max(0, expiry.inMs);
-  }
+  if (details.limit !== undefined) return details.retryAfterMs;
   if (!ERRORS[code].retry || code === "NOT_LEADER") return undefined;
   return details.retryAfterMs ?? RETRY_AFTER_MS;
 }

@@ -157,7 +157,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The hold is for -2, so -3 cannot be confirmed.",
   ),
   EXPIRY_PASSED: explain(
-    "The `expires` or `hold` field is a timestamp in the past, so the increment would expire " +
+    "The `expires` or `hold` field is in the past, so the increment or the value that is set would expire " +
       "immediately.",
     "Send a later timestamp, or a duration. To delete a counter, use `DELETE`.",
     "The expiry is in the past, so the count would be lost at once.",
@@ -208,8 +208,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The result would be below the request's `min` or above its `max`. For example, the stock or the quota " +
       "is used up.",
     "This error is a normal result, so handle it in your application. `remaining` is the amount that can " +
-      "still be added within the limit. If the error has `expiresAt`, the counter resets after the time in " +
-      "`Retry-After`. To apply only the remaining amount instead of getting an error, send " +
+      "still be added within the limit. `expiresAt` is when the counter resets. `Retry-After` is the time " +
+      "until expiring holds or the reset free enough, and is absent if the amount can never fit. To apply only the remaining amount instead of getting an error, send " +
       '`"onLimit":"saturate"`.',
     "The counter is at 10; adding -100 would bring it to -90, below the minimum of 0.",
   ),

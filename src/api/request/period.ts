@@ -148,6 +148,13 @@ export function toPeriodChoice(
   return at === undefined ? { per, resolved } : { per, at, resolved };
 }
 
+/** Like {@link toPeriodChoice}, for query parameters. @throws {ProblemError} INVALID_QUERY, INVALID_KEY. */
+export function parsePeriodParameters(key: string, options: PeriodOptions): PeriodChoice {
+  const problem = periodProblem(options);
+  if (problem !== undefined) throw new ProblemError("INVALID_QUERY", problem);
+  return toPeriodChoice(key, options);
+}
+
 /**
  * Converts query parameters to the fields of a query for one counter. With `at`, the result is the period's full key.
  * @throws {ProblemError} INVALID_QUERY, INVALID_KEY.
@@ -156,9 +163,7 @@ export function periodQuery(
   key: string,
   options: PeriodOptions,
 ): { readonly key: string } & Omit<PeriodChoice, "at"> {
-  const problem = periodProblem(options);
-  if (problem !== undefined) throw new ProblemError("INVALID_QUERY", problem);
-  const chosen = toPeriodChoice(key, options);
+  const chosen = parsePeriodParameters(key, options);
   const period = chosen.at === undefined ? undefined : chosen.resolved?.[0];
   return period === undefined ? { key, ...chosen } : { key: keyInPeriod(key, period) };
 }

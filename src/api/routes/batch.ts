@@ -8,7 +8,7 @@ import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";
 import { describeJson, ownProperty, parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
-import { checkPeriod } from "../request/period.ts";
+import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
 import { batchText } from "../steps/response-bodies.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
@@ -50,7 +50,9 @@ const operationSchema = z.discriminatedUnion(
     z
       .strictObject({ op: z.literal("increment").optional(), key: counterKey, ...incrementOptions.shape })
       .superRefine(checkCombination),
-    z.strictObject({ op: z.literal("set"), key: counterKey, ...setBody.shape, ifRevision }),
+    z
+      .strictObject({ op: z.literal("set"), key: counterKey, ...setBody.shape, ifRevision })
+      .superRefine(checkPeriod),
     z
       .strictObject({ op: z.literal("confirm"), key: counterKey, ...confirmOptions.shape })
       .superRefine(checkPeriod),
@@ -60,8 +62,12 @@ const operationSchema = z.discriminatedUnion(
     z
       .strictObject({ op: z.literal("resize"), key: counterKey, ...resizeOptions.shape })
       .superRefine(checkResize),
-    z.strictObject({ op: z.literal("expire"), key: counterKey, ...expiryBody.shape, ifRevision }),
-    z.strictObject({ op: z.literal("delete"), key: counterKey, ifRevision }),
+    z
+      .strictObject({ op: z.literal("expire"), key: counterKey, ...expiryBody.shape, ifRevision })
+      .superRefine(checkPeriod),
+    z
+      .strictObject({ op: z.literal("delete"), key: counterKey, ...periodOptions, ifRevision })
+      .superRefine(checkPeriod),
   ],
   { error: 'must be "increment", "set", "delete", "expire", "confirm", "release" or "resize"' },
 );
@@ -91,16 +97,21 @@ function refuseSize(input: unknown): void {
 function toChange(operation: z.output<typeof operationSchema>, position: number): Change {
   switch (operation.op) {
     case "set":
-      return { ...toSet(operation.key, operation), ...revisionCondition(operation) };
+      return { ...toSet(operation.key, operation, { position }), ...revisionCondition(operation) };
     case "confirm":
     case "release":
       return toResolveHold(operation.key, operation.op, operation, { position });
     case "resize":
       return toResizeHold(operation.key, operation, { position });
     case "expire":
-      return { ...toSetExpiry(operation.key, operation.expires), ...revisionCondition(operation) };
+      return { ...toSetExpiry(operation.key, operation, { position }), ...revisionCondition(operation) };
     case "delete":
-      return { kind: "delete", key: operation.key, ...revisionCondition(operation) };
+      return {
+        kind: "delete",
+        key: operation.key,
+        ...toPeriodChoice(operation.key, operation, { position }),
+        ...revisionCondition(operation),
+      };
     default:
       return toAdd(operation.key, operation, { position });
   }
@@ -183,8 +194,8 @@ export const writeBatch = route({
     "`confirm`, `release` or `resize`. Each operation has a `key` and the fields of the corresponding " +
     "route. `set`, `delete` and `expire` also accept `ifRevision`, which is the revision that the counter " +
     'must have. Set `ifRevision` to 0 if the counter must not exist, or to `"any"` if it must exist.\n\n' +
-    "If the batch exceeds several quotas, the error describes the quota that resets last, so the wait in " +
-    "`Retry-After` is long enough for all of those quotas.",
+    "If the batch exceeds several quotas, the error describes the quota that resets last. " +
+    "`Retry-After` gives the earliest time at which the whole batch fits.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
   headers: IDEMPOTENT,
   body: customBody(

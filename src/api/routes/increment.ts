@@ -26,7 +26,7 @@ export const incrementOptions = z.strictObject({
     undefined,
     "Makes the increment a hold. Requires `once`. The value sets when the hold expires",
   ).optional(),
-  renew: z.boolean().describe("Reset an existing expiry to the time in `expires` or `hold`").optional(),
+  renew: z.boolean().describe("Reset existing expiries to the times in `expires` and `hold`").optional(),
   ...periodOptions,
 });
 
@@ -45,8 +45,6 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
   checkPeriod(body, context);
   if (body.hold !== undefined && body.once === undefined)
     refuse("hold", "needs once, which gives the hold its ID");
-  if (body.hold !== undefined && body.expires !== undefined)
-    refuse("hold", "does not go together with expires");
   if (body.min === undefined || body.max === undefined || body.min <= body.max) return;
   context.addIssue({ code: "custom", path: ["min"], message: `must not be above max; got ${body.min}` });
 }
@@ -71,6 +69,7 @@ export function toAdd(key: string, body: IncrementBody, details?: { readonly pos
     if (body.renew === true) expiry = { ...expiry, renews: true };
     add.expiry = hold === undefined ? expiry : { ...expiry, holds: true };
   }
+  if (hold !== undefined && body.expires !== undefined) add.counterExpiry = body.expires;
   if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, details));
   return add;
 }
@@ -117,8 +116,11 @@ export const incrementCounter = route({
     "**Limits.** An increment that would take the value below `min` or above `max` fails with " +
     "`LIMIT_REACHED`. If the value is already past a limit, an increment that moves the value back toward " +
     'that limit succeeds. With `"onLimit":"saturate"`, the increment does not fail, but adds as much as ' +
-    "the limit allows. `applied` in the response is then the amount that was added. To check a limit " +
-    'without changing the counter, send `"by":0`.\n\n' +
+    "the limit allows. `applied` in the response is then the amount that was added. An increment " +
+    'with `"by":0` succeeds even if the counter is exactly at its limit, so it does not show whether another ' +
+    'call would fit. To check that, send `"dryRun":true` to `POST /v1/limit`.\n\n' +
+    "`Retry-After` and `retryAfterMs` in the error give the earliest time at which expiring holds or the " +
+    "counter's reset free enough, if there are no other writes. They are absent if the amount can never fit.\n\n" +
     "**Count once.** `once` is an ID of your choice, such as a visitor ID or an order number. Each ID is " +
     "counted only once per counter, for as long as the counter exists.\n\n" +
     "**Expiry (TTL).** With `expires`, the counter expires after a duration or at a timestamp. The next " +
@@ -132,7 +134,9 @@ export const incrementCounter = route({
     "hold expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. A " +
     "second increment with the same ID does not change the held amount. If the second increment has " +
     '`"renew":true`, it resets the hold\'s expiry. If it has no `hold` field, it makes the hold permanent. ' +
-    "The `hold` field of the response shows the hold's current amount and expiry. If `expires` or `hold` " +
+    "The `hold` field of the response shows the hold's current amount and expiry. A hold can also have " +
+    "`expires`, which sets the counter's expiry; `renew` then resets both expiries. When a counter expires, " +
+    "its holds are deleted with it. If `expires` or `hold` " +
     "is a timestamp in the past, the increment fails with `EXPIRY_PASSED`.\n\n" +
     "**Periods.** With `per`, each calendar period has its own counter. The full key of that counter is " +
     "the key in the request, followed by the period's name. For `visits`, the full keys look like " +

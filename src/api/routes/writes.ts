@@ -1,9 +1,16 @@
 import { z } from "zod";
-import type { Add, ExpectedRevision, Expiry, SetExpiry, SetValue } from "../../counter/index.ts";
+import type { Add, ExpectedRevision, SetExpiry, SetValue } from "../../counter/index.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { expiry, int64, integer } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
-import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
+import {
+  checkPeriod,
+  parsePeriodParameters,
+  periodOptions,
+  periodParameters,
+  toPeriodChoice,
+} from "../request/period.ts";
+import { query } from "../request/query.ts";
 import { route } from "../route.ts";
 import { allocatedText, changedText } from "../steps/response-bodies.ts";
 import {
@@ -27,13 +34,24 @@ export function revisionCondition(operation: { readonly ifRevision?: ExpectedRev
 export const setBody = z.strictObject({
   value: int64.describe("The new value"),
   expires: expiry("keep").optional(),
+  ...periodOptions,
 });
 
-export function toSet(key: string, { value, expires }: z.output<typeof setBody>): SetValue {
-  const set = { kind: "set", key, value } as const;
+export function toSet(
+  key: string,
+  body: z.output<typeof setBody>,
+  details?: { readonly position: number },
+): SetValue {
+  const { value, expires } = body;
+  const set = { kind: "set", key, value, ...toPeriodChoice(key, body, details) } as const;
   if (expires === undefined) return set;
-  return expires === "keep" ? { ...set, keepExpiry: true } : { ...set, expiry: expires };
+  return expires === "keep" ? { ...set, keepExpiry: true } : { ...set, expiry: expires, refusesPast: true };
 }
+
+const IN_PERIOD =
+  "With `per`, the request applies to the counter of the current period, or of the period that contains `at`. " +
+  "Send the same `per`, `zone` and `anchor` as in the increments.";
+const TTL_IN_PERIOD = `${IN_PERIOD} A duration in \`expires\` is then measured from the end of the period.`;
 
 const setCounter = route({
   method: "PUT",
@@ -46,20 +64,25 @@ const setCounter = route({
     "Sets the counter to `value`. For a compare-and-set, send the `ETag` of an earlier read in `If-Match`. " +
     "To create the counter only if it does not exist, send `If-None-Match: *`.\n\n" +
     'Setting a counter removes its expiry. Send `expires` to set a new expiry, or `"expires":"keep"` to keep ' +
-    "the current expiry.",
+    "the current expiry. If the new expiry is in the past, the request fails with `EXPIRY_PASSED`.\n\n" +
+    TTL_IN_PERIOD,
   help: '{"value":5}; If-Match: "12" writes only at that revision; the same for DELETE',
   param: KEY,
   headers: conditional({ creates: true }),
   body: jsonBody({
     name: "SetBody",
-    schema: setBody,
+    schema: setBody.superRefine(checkPeriod),
     missing: 'setting a counter needs a body such as {"value":5}',
-    examples: { five: { value: 5 }, hour: { value: 5, expires: "1h" } },
+    examples: {
+      five: { value: 5 },
+      hour: { value: 5, expires: "1h" },
+      today: { value: 0, per: "day", expires: "keep" },
+    },
   }),
   responses: {
     200: counterDone("The counter is set.", "Changed", { set: { ...ROW, changed: true, ...POSITION } }),
   },
-  errors: ["REVISION_MISMATCH", "UPGRADE_PENDING"],
+  errors: ["REVISION_MISMATCH", "EXPIRY_PASSED", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"value":5}'`, target: "/v1/counters/visits" },
   handle({ call, param: key, headers, body }, node) {
     const command = toCommand({ ...toSet(key, body), ...revisionCondition(headers) }, headers.idempotency);
@@ -67,10 +90,20 @@ const setCounter = route({
   },
 });
 
-export const expiryBody = z.strictObject({ expires: expiry("never") });
+export const expiryBody = z.strictObject({ expires: expiry("never"), ...periodOptions });
 
-export function toSetExpiry(key: string, expires: Expiry | "never"): SetExpiry {
-  return { kind: "expire", key, expiry: expires === "never" ? undefined : expires };
+export function toSetExpiry(
+  key: string,
+  body: z.output<typeof expiryBody>,
+  details?: { readonly position: number },
+): SetExpiry {
+  const { expires } = body;
+  return {
+    kind: "expire",
+    key,
+    expiry: expires === "never" ? undefined : expires,
+    ...toPeriodChoice(key, body, details),
+  };
 }
 
 const expireCounter = route({
@@ -83,7 +116,7 @@ const expireCounter = route({
   description:
     'Makes the counter expire after a duration or at a timestamp. `"never"` removes the expiry. The ' +
     "counter keeps its value and gets a new revision. A timestamp in the past makes the counter expire " +
-    "immediately.\n\n" +
+    `immediately.\n\n${TTL_IN_PERIOD}\n\n` +
     "Expiry uses the cluster's time, which a majority of the nodes agree on. A wrong clock on one node " +
     "therefore cannot make a counter expire early. A counter can expire up to 100 ms late. If the cluster " +
     "has no leader, no counter expires until a leader is elected.",
@@ -92,7 +125,7 @@ const expireCounter = route({
   headers: conditional({ creates: false }),
   body: jsonBody({
     name: "ExpiryBody",
-    schema: expiryBody,
+    schema: expiryBody.superRefine(checkPeriod),
     missing: 'an end needs a body such as {"expires":"1h"}',
     examples: {
       never: { expires: "never" },
@@ -105,11 +138,11 @@ const expireCounter = route({
       ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },
     }),
   },
-  errors: ["COUNTER_NOT_FOUND", "REVISION_MISMATCH", "UPGRADE_PENDING"],
+  errors: ["COUNTER_NOT_FOUND", "REVISION_MISMATCH", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"expires":"1h"}'`, target: "/v1/counters/visits/expiry" },
   handle({ call, param: key, headers, body }, node) {
     const command = toCommand(
-      { ...toSetExpiry(key, body.expires), ...revisionCondition(headers) },
+      { ...toSetExpiry(key, body), ...revisionCondition(headers) },
       headers.idempotency,
     );
     return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
@@ -125,9 +158,10 @@ const deleteCounter = route({
   summary: "Delete a counter",
   description:
     "Deletes the counter and its `once` IDs. The request also succeeds if the counter does not exist; " +
-    "`changed` is then false.",
+    `\`changed\` is then false.\n\n${IN_PERIOD}`,
   help: false,
   param: KEY,
+  query: query(periodParameters),
   headers: conditional({ creates: false }),
   body: noBody("deleting a counter"),
   responses: {
@@ -139,10 +173,14 @@ const deleteCounter = route({
       }),
     },
   },
-  errors: ["REVISION_MISMATCH"],
+  errors: ["REVISION_MISMATCH", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: "-X DELETE", target: "/v1/counters/visits" },
-  handle({ call, param: key, headers }, node) {
-    const command = toCommand({ kind: "delete", key, ...revisionCondition(headers) }, headers.idempotency);
+  handle({ call, param: key, query: given, headers }, node) {
+    const period = parsePeriodParameters(key, given);
+    const command = toCommand(
+      { kind: "delete", key, ...period, ...revisionCondition(headers) },
+      headers.idempotency,
+    );
     // The response has no ETag, because the counter is gone.
     const done: WriteResponder["done"] = (_, outcome, at) =>
       new Response(changedText(onlyResult(outcome), at), { headers: writeHeaders(call, outcome) });

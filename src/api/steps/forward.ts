@@ -38,7 +38,7 @@ interface LeaderRequest<T extends LeaderResult> {
   authorize(caller: Caller): void;
   /** Submits the request to this node. If no leader is known, the node waits a limited time for an election. */
   submit(options: LeaderOptions): Promise<T | Redirect>;
-  respond(result: T | NodeRefusal): Response;
+  respond(result: T | NodeRefusal): Response | Promise<Response>;
   /** Whether forwarding over HTTP may send the request twice, for example because it has an idempotency key. */
   readonly repeatable: boolean;
 }
@@ -164,7 +164,7 @@ export class LeaderRouter {
     let result: T | Redirect | NodeRefusal = await request.submit({ forward: true });
     if (isAccessChanged(result)) result = await resubmit(request, { forward: true });
     if (isRedirect(result)) return result;
-    const response = request.respond(result);
+    const response = await request.respond(result);
     // The leader from before the request is preferred, because the request itself may have transferred the leadership.
     const leader = before ?? cluster.view.leader;
     if (leader !== undefined && leader.id !== id && !NOT_FORWARDED.has(result.code))

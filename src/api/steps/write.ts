@@ -12,13 +12,14 @@ import {
   parseExceededLimit,
   withTenant,
 } from "../../counter/index.ts";
-import type { AccessVersion, Redirect, WriteResult } from "../../service/index.ts";
+import type { AccessVersion, NodeService, Redirect, WriteResult } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
 import { prefersText } from "../request/headers.ts";
 import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
 import type { NodeAccess } from "./forward.ts";
 import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
+import { waitForRanges, waitForReset } from "./retry-after.ts";
 
 export interface WriteResponder {
   /** Whether an error reports the position of the refused operation in the batch. */
@@ -65,7 +66,7 @@ export function performWrite(
     respond: (result) => {
       if (result.kind === "applied")
         authenticator.idempotencyKeys.count(authorized?.token, command, result.outcome);
-      return respondToWrite(write, result);
+      return respondToWrite(write, result, service);
     },
     repeatable: command.idempotency !== undefined,
   });
@@ -93,15 +94,15 @@ export function writeHeaders(call: Call, outcome: DoneOutcome): Record<string, s
 }
 
 function respondToWrite(
-  { call, command, responder }: Write,
+  write: Write,
   result: Exclude<WriteResult, Redirect>,
-): Response {
+  service: NodeService,
+): Response | Promise<Response> {
+  const { call, responder } = write;
   switch (result.kind) {
     case "applied":
       if (result.outcome.kind === "done") return responder.done(call, result.outcome, result);
-      return (
-        responder.refused?.(result.outcome) ?? respondToRefusal(result.outcome, { call, command, responder })
-      );
+      return responder.refused?.(result.outcome) ?? respondToRefusal(write, result.outcome, result, service);
     case "failed":
       return problemResponse(result.code, result, call.requestId());
     default:
@@ -113,17 +114,28 @@ const WHOLE_REQUEST_ERROR = /^(?:IDEMPOTENCY|SESSION)_/;
 
 type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
 
-function respondToRefusal(outcome: RefusedOutcome, { call, command, responder }: Write): Response {
+function respondToRefusal(
+  { call, command, responder }: Write,
+  outcome: RefusedOutcome,
+  { index }: Position,
+  service: NodeService,
+): Response | Promise<Response> {
   const { code, detail, position, replayed, limit } = outcome;
   // An error about the idempotency key or the session concerns the whole batch, so it reports no `position`.
   const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
   if (limit === undefined) return problemResponse(code, { detail, replayed, ...where }, call.requestId());
-  const remaining = remainingAmount(changesOf(command.operation)[position], limit.value, detail);
-  return problemResponse(
-    code,
-    { detail, replayed, limit: { remaining, ...limit }, ...where },
-    call.requestId(),
-  );
+  const change = changesOf(command.operation)[position];
+  const fields = {
+    detail,
+    replayed,
+    limit: { remaining: remainingAmount(change, limit.value, detail), ...limit },
+    ...where,
+  };
+  const respond = (retryAfterMs: number | undefined): Response =>
+    problemResponse(code, { ...fields, retryAfterMs }, call.requestId());
+  if (limit.required === undefined) return respond(waitForReset(change, limit));
+  const { ranges, time } = limit.required;
+  return waitForRanges(service, ranges, { index, time }).then(respond);
 }
 
 /** How far the counter could still move before it reaches the limit that refused the change. */

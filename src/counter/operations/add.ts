@@ -5,10 +5,12 @@
  *     [5, key, by, min?, max?, id?]                               saturating
  *     [7, key, by, min?, max?, id?, expiry?, flags, per?]         extended
  *     [14, key, by, min?, max?, id?, expiry?, flags, ...period]   the front end has resolved the period
+ *     [21, key, by, min?, max?, id, expiry, flags, counterExpiry, ...period]   a hold that sets its counter's expiry
  */
 
 import {
   assert,
+  COUNTER_EXPIRY_VERSION,
   FIRST_VERSION,
   INT64_MAX,
   INT64_MIN,
@@ -17,9 +19,8 @@ import {
 } from "../../base/index.ts";
 import { expiryTime, NEVER, releaseHold } from "../expiry.ts";
 import type { OpenCounter } from "../open-counters.ts";
-import { CLOCK_SKEW, currentPeriod, perBytes, perVersion, resolvedBytes } from "../period-choice.ts";
+import { CLOCK_SKEW, perBytes, perVersion, resolvedBytes } from "../period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
-import { keyInPeriod } from "../periods.ts";
 import {
   changedTo,
   EXPIRY_PASSED,
@@ -30,13 +31,14 @@ import {
   withHold,
 } from "../results.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
-import type { Changed, Expiry, Period, PeriodChoice } from "../types.ts";
+import type { Changed, Expiry, PeriodChoice } from "../types.ts";
 import { isInt64, utf8Bytes } from "../validate.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet, MalformedBytes, wireInt64 } from "../wire.ts";
 import type { WireWriter } from "../wire-writer.ts";
 import { type ChangeDefinition, defineChange, type Parts } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, expiryParts, keyBytes } from "./fields.ts";
+import { findTarget, type Target } from "./period-change.ts";
 
 /** An absent counter counts as 0. With `per`, a TTL starts at the end of the period. */
 export interface Add extends PeriodChoice {
@@ -67,6 +69,11 @@ export interface Add extends PeriodChoice {
    */
   readonly expiry?: Expiry & { readonly renews?: true; readonly holds?: true };
   /**
+   * Only for a hold: sets the counter's expiry if the counter has none. If the hold `renews`, replaces an existing expiry
+   * too, even when the hold exists already. A hold that outlasts its counter is deleted with the counter.
+   */
+  readonly counterExpiry?: Expiry;
+  /**
    * Follows Redis's INCREX. An ordinary add checks only the limit that it moves towards; a strict add checks both. Adding 0
    * creates the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
    */
@@ -77,6 +84,7 @@ const BASIC_TAG = 0;
 const SATURATING_TAG = 5;
 const EXTENDED_TAG = 7;
 const RESOLVED_TAG = 14;
+const COUNTER_EXPIRY_TAG = 21;
 
 /* The bits of `flags`. */
 const SATURATES = 1;
@@ -84,8 +92,11 @@ const RENEWS = 2;
 const HOLDS = 4;
 const STRICT = 8;
 
+/** An upper bound for an encoded expiry and the three empty fields of an absent period. */
+const EXPIRY_BYTES = 16;
+
 export const ADD: ChangeDefinition<Add> = defineChange({
-  tags: [BASIC_TAG, SATURATING_TAG, EXTENDED_TAG, RESOLVED_TAG],
+  tags: [BASIC_TAG, SATURATING_TAG, EXTENDED_TAG, RESOLVED_TAG, COUNTER_EXPIRY_TAG],
   version: addVersion,
   permission: "count",
   addsData: true,
@@ -137,6 +148,11 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
   },
   at: { version: METERING_VERSION, fingerprint: { wrap: (parts, at) => ["at a time", ...parts, at] } },
   resolved: { version: METERING_VERSION, bytes: resolvedBytes, fingerprint: "never" },
+  counterExpiry: {
+    version: COUNTER_EXPIRY_VERSION,
+    bytes: () => EXPIRY_BYTES,
+    fingerprint: { wrap: (parts, expiry) => ["in an expiring counter", ...parts, ...expiryParts(expiry)] },
+  },
 };
 
 const WRAPPERS = Object.keys(OPTIONS)
@@ -206,24 +222,19 @@ function digits(value: bigint): string {
 
 /** Adds are too frequent for `tupleCodec`, so they are written and checked without an array of their fields. */
 function writeAdd(out: WireWriter, add: Add): void {
-  const { min, max, once, expiry, per } = add;
+  const { min, max, once, expiry, counterExpiry, per } = add;
   const period = isResolved(add) ? encodePeriodChoice(add) : undefined;
+  const tail =
+    counterExpiry === undefined ? period : [encodeExpiry(counterExpiry), ...encodePeriodChoice(add)];
   const isExtended =
-    expiry !== undefined || per !== undefined || period !== undefined || add.strict !== undefined;
+    expiry !== undefined || per !== undefined || tail !== undefined || add.strict !== undefined;
   // Absent fields at the end are left out.
   const basicLength = once !== undefined ? 6 : max !== undefined ? 5 : min !== undefined ? 4 : 3;
-  const length =
-    period !== undefined ? 8 + period.length : per !== undefined ? 9 : isExtended ? 8 : basicLength;
+  const length = tail !== undefined ? 8 + tail.length : per !== undefined ? 9 : isExtended ? 8 : basicLength;
+  const basicTag = add.saturate === true ? SATURATING_TAG : BASIC_TAG;
+  const tailTag = counterExpiry === undefined ? RESOLVED_TAG : COUNTER_EXPIRY_TAG;
   out.array(length);
-  out.number(
-    period !== undefined
-      ? RESOLVED_TAG
-      : isExtended
-        ? EXTENDED_TAG
-        : add.saturate === true
-          ? SATURATING_TAG
-          : BASIC_TAG,
-  );
+  out.number(tail !== undefined ? tailTag : isExtended ? EXTENDED_TAG : basicTag);
   out.string(add.key);
   out.int64(add.by);
   if (length > 3) out.int64(min);
@@ -237,18 +248,19 @@ function writeAdd(out: WireWriter, add: Add): void {
       (expiry?.holds === true ? HOLDS : 0) +
       (add.strict === true ? STRICT : 0),
   );
-  if (period !== undefined) for (const field of period) out.value(field);
+  if (tail !== undefined) for (const field of tail) out.value(field);
   else if (per !== undefined) out.value(per);
 }
 
 function checkAdd(add: Add): void {
-  const { by, min, max, expiry } = add;
+  const { by, min, max, expiry, counterExpiry } = add;
   if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
   wire.decodeInt64(by);
   if (min !== undefined) wire.decodeInt64(min);
   if (max !== undefined) wire.decodeInt64(max);
   checkSaturation(add);
   if (expiry !== undefined) decodeMs("at" in expiry ? expiry.at : expiry.afterMs);
+  if (counterExpiry !== undefined) decodeExpiry(encodeExpiry(counterExpiry));
   checkHold(add);
 }
 
@@ -261,7 +273,9 @@ function checkSaturation({ saturate, strict, min, max }: Add): void {
     throw new MalformedBytes("a saturating add lacks a limit");
 }
 
-function checkHold({ expiry, once }: Add): void {
+function checkHold({ expiry, once, counterExpiry, strict }: Add): void {
+  if (counterExpiry !== undefined && (expiry?.holds !== true || strict === true))
+    throw new MalformedBytes("only a hold has a second expiry");
   if (expiry?.holds === true && once === undefined) throw new MalformedBytes("a hold lacks its once ID");
 }
 
@@ -270,6 +284,16 @@ function decodeAdd(fields: readonly unknown[]): Add {
   if (tag === EXTENDED_TAG) return decodeExtendedAdd(fields);
   if (tag === RESOLVED_TAG)
     return Object.assign(decodeResolvedPeriod(fields.slice(8)), decodeExtendedAdd(fields));
+  if (tag === COUNTER_EXPIRY_TAG) {
+    const counterExpiry = decodeExpiry(fields[8]);
+    const hold = {
+      ...decodeExtendedAdd(fields.slice(0, 8)),
+      ...decodePeriodChoice(fields.slice(9)),
+      counterExpiry,
+    };
+    checkHold(hold);
+    return hold;
+  }
   const add = decodeBasicAdd(fields);
   if (tag === SATURATING_TAG) {
     add.saturate = true;
@@ -317,18 +341,11 @@ function decodeResolvedPeriod(fields: readonly unknown[]): PeriodChoice {
 }
 
 function tryAdd(transaction: CounterTransaction, add: Add, base: number): Changed | CommandRefusal {
-  const period = currentPeriod(transaction, add);
-  if (period === undefined && add.per !== undefined) return CLOCK_SKEW;
-  const counter = transaction.writeSet.at(period === undefined ? add.key : keyInPeriod(add.key, period));
-  const result = addTo(transaction, { counter, period }, add, base);
+  const target = findTarget(transaction, add);
+  if (target === undefined) return CLOCK_SKEW;
+  const result = addTo(transaction, target, add, base);
   if (add.expiry?.holds !== true || transaction.format < 3 || "code" in result) return result;
-  return withHold(transaction, counter, add.once ?? "", result);
-}
-
-/** The counter that a change affects, and its period if the change has `per`. */
-interface Target {
-  readonly counter: OpenCounter;
-  readonly period: Period | undefined;
+  return withHold(transaction, target.counter, add.once ?? "", result);
 }
 
 function addTo(
@@ -341,52 +358,46 @@ function addTo(
   const { time } = transaction.totals;
   const id = add.strict === true ? undefined : add.once;
   if (id !== undefined && isCounted(transaction, counter, id, base))
-    return updateHold(transaction, counter, id, add) ?? report(add, unchanged(counter), 0n);
-  const expiresAt = requestedExpiry(transaction, add, period);
-  if (add.at !== undefined && period !== undefined && hasTtl(add) && expiresAt <= time)
+    return report(add, repeatAdd(transaction, target, add, base), 0n);
+  const isHold = add.expiry?.holds === true;
+  const expiry = isHold ? add.counterExpiry : add.expiry;
+  const expiresAt = expiry === undefined ? NEVER : expiryTime(transaction, expiry, period);
+  if (add.at !== undefined && period !== undefined && isTtl(expiry) && expiresAt <= time)
     return eventTooLate(period);
   const goal = resolve(counter, add, transaction.format);
   if (goal === "unchanged") return report(add, unchanged(counter), 0n);
   if (goal === "overflow") return overflow(counter.value, add.by);
   if (typeof goal !== "bigint") return limitReached(transaction, target, add, goal.passed);
 
-  const isHold = add.expiry?.holds === true;
-  const setsExpiry =
-    add.expiry !== undefined && !isHold && (counter.expiry === undefined || add.expiry.renews === true);
-  if ((isHold || setsExpiry) && isRefusedAsPast(transaction, add)) return EXPIRY_PASSED;
+  const setsExpiry = expiry !== undefined && (counter.expiry === undefined || add.expiry?.renews === true);
+  if (isHold && isRefusedAsPast(transaction, add, add.expiry)) return EXPIRY_PASSED;
+  if (setsExpiry && isRefusedAsPast(transaction, add, expiry)) return EXPIRY_PASSED;
   const applied = goal - counter.value;
   transaction.writeSet.write(counter, goal, nextRevision(transaction, counter, base));
   if (id !== undefined) {
-    const hold = isHold ? { key: counter.key, at: expiresAt, hold: { id, by: applied } } : undefined;
+    const at = isHold && add.expiry !== undefined ? expiryTime(transaction, add.expiry) : undefined;
+    const hold = at === undefined ? undefined : { key: counter.key, at, hold: { id, by: applied } };
     transaction.writeSet.putId(counter, id, { isPresent: true, hold });
   }
   if (setsExpiry) transaction.writeSet.setExpiry(counter, expiresAt);
   return report(add, changedTo(transaction, counter), applied);
 }
 
-/** Whether the add gives the counter, and not a hold, an expiry in the form of a duration. */
-function hasTtl({ expiry }: Add): boolean {
-  return expiry !== undefined && expiry.holds !== true && "afterMs" in expiry;
-}
-
-/** When the counter or the hold would expire, ms since 1970. The TTL of a period's counter starts at the end of the period. */
-function requestedExpiry(
-  transaction: CounterTransaction,
-  { expiry }: Add,
-  period: Period | undefined,
-): number {
-  if (expiry === undefined) return NEVER;
-  if (period === undefined || expiry.holds === true || "at" in expiry) return expiryTime(transaction, expiry);
-  return period.until + expiry.afterMs;
+function isTtl(expiry: Expiry | undefined): boolean {
+  return expiry !== undefined && "afterMs" in expiry;
 }
 
 /** A timestamp in the past would discard the add and bypass its limits. Redis's INCREX (`strict`) allows one. */
-function isRefusedAsPast({ format, totals }: CounterTransaction, { strict, expiry }: Add): boolean {
+function isRefusedAsPast({ format, totals }: CounterTransaction, { strict }: Add, expiry?: Expiry): boolean {
   return format >= 3 && strict !== true && expiry !== undefined && "at" in expiry && expiry.at <= totals.time;
 }
 
-function report({ saturate }: Add, result: Changed, applied: bigint): Changed {
-  return saturate === true ? Object.assign(result, { applied }) : result;
+function report(
+  { saturate }: Add,
+  result: Changed | CommandRefusal,
+  applied: bigint,
+): Changed | CommandRefusal {
+  return saturate === true && !("code" in result) ? Object.assign(result, { applied }) : result;
 }
 
 /**
@@ -456,25 +467,28 @@ function isCounted(transaction: CounterTransaction, counter: OpenCounter, id: st
 }
 
 /**
- * Handles a repeated add whose `once` ID belongs to a hold. Without the `holds` option, the repeat
- * makes the hold permanent. With `holds` and `renews`, the repeat moves the hold's expiry.
+ * Handles an add whose `once` ID has been counted. If the ID belongs to a hold, a repeat without the `holds` option makes
+ * the hold permanent. With `holds` and `renews`, the repeat moves the hold's expiry, and the counter's to `counterExpiry`.
  */
-function updateHold(
+function repeatAdd(
   transaction: CounterTransaction,
-  counter: OpenCounter,
-  id: string,
+  { counter, period }: Target,
   add: Add,
-): CommandRefusal | undefined {
-  const { writeSet } = transaction;
-  const { expiry } = add;
+  base: number,
+): Changed | CommandRefusal {
+  const { writeSet, totals } = transaction;
+  const { once: id = "", expiry, counterExpiry } = add;
   const { hold } = writeSet.id(counter, id);
-  if (hold === undefined) return undefined;
+  if (hold === undefined) return unchanged(counter);
   if (expiry?.holds !== true) writeSet.putId(counter, id, { isPresent: true, hold: undefined });
-  else if (expiry.renews === true) {
-    if (isRefusedAsPast(transaction, add)) return EXPIRY_PASSED;
-    writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });
-  }
-  return undefined;
+  if (expiry?.holds !== true || expiry.renews !== true) return unchanged(counter);
+  const expiresAt = counterExpiry && expiryTime(transaction, counterExpiry, period);
+  if (isRefusedAsPast(transaction, add, expiry) || (expiresAt ?? NEVER) <= totals.time) return EXPIRY_PASSED;
+  writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });
+  if (expiresAt === undefined || expiresAt === counter.expiry) return unchanged(counter);
+  writeSet.write(counter, counter.value, nextRevision(transaction, counter, base));
+  writeSet.setExpiry(counter, expiresAt);
+  return changedTo(transaction, counter);
 }
 
 /** Finds which limit a LIMIT_REACHED refusal names. The stored refusal has only its text, which never changes. */

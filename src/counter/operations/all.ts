@@ -1,6 +1,7 @@
 /** The table of all operations. It does not compile while a kind of `Operation` lacks its row. */
 
 import { type Hash52, hash52 } from "../../base/index.ts";
+import { requiredRanges } from "../required-ranges.ts";
 import type { Transaction } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import type { Change } from "./changes.ts";
@@ -59,5 +60,9 @@ export function fingerprintOf(operation: Operation): Hash52 {
 }
 
 export function perform(transaction: Transaction, operation: Operation, tenant: string | undefined): Outcome {
-  return definitionOf(operation).apply(transaction, operation, tenant);
+  const outcome = definitionOf(operation).apply(transaction, operation, tenant);
+  if (outcome.kind === "done" || outcome.limit === undefined || transaction.format < 4) return outcome;
+  const ranges = requiredRanges(transaction, changesOf(operation));
+  if (ranges === undefined) return outcome;
+  return { ...outcome, limit: { ...outcome.limit, required: { time: transaction.totals.time, ranges } } };
 }

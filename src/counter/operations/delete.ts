@@ -3,13 +3,14 @@
 import { FIRST_VERSION } from "../../base/index.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
-import type { Changed, ExpectedRevision } from "../types.ts";
+import type { Changed, ExpectedRevision, PeriodChoice } from "../types.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet } from "../wire.ts";
-import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
-import { badKey, decodeExpected, encodeExpected, keyBytes } from "./fields.ts";
+import type { ChangeDefinition } from "./definition.ts";
+import { decodeExpected, encodeExpected } from "./fields.ts";
+import { definePeriodChange, type Target } from "./period-change.ts";
 
-export interface Delete {
+export interface Delete extends PeriodChoice {
   readonly kind: "delete";
   readonly key: string;
   readonly ifRevision?: ExpectedRevision;
@@ -17,17 +18,13 @@ export interface Delete {
 
 const TAG = 2;
 
-export const DELETE: ChangeDefinition<Delete> = defineChange({
+export const DELETE: ChangeDefinition<Delete> = definePeriodChange({
   tags: [TAG],
+  periodTag: 24,
   version: () => FIRST_VERSION,
-  permission: "write",
   addsData: false,
-  bytes: keyBytes,
-  textProblem: badKey,
-  ...tupleCodec(
-    ({ key, ifRevision }) => [TAG, wire.wireString(key), encodeExpected(ifRevision)],
-    decodeDelete,
-  ),
+  encode: ({ key, ifRevision }) => [TAG, wire.wireString(key), encodeExpected(ifRevision)],
+  decode: decodeDelete,
   fingerprint: ({ key, ifRevision }) => ["delete", key, ifRevision ?? "none"],
   effect: tryDelete,
 });
@@ -40,10 +37,10 @@ function decodeDelete([, key, ifRevision]: readonly unknown[]): Delete {
 
 function tryDelete(
   transaction: CounterTransaction,
-  { key, ifRevision }: Delete,
+  { counter }: Target,
+  { ifRevision }: Delete,
   base: number,
 ): Changed | CommandRefusal {
-  const counter = transaction.writeSet.at(key);
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   if (!counter.exists) return unchanged(counter);
   transaction.writeSet.remove(counter, nextRevision(transaction, counter, base));

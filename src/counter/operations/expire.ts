@@ -4,22 +4,15 @@ import { TIMED_VERSION } from "../../base/index.ts";
 import { expiryTime, NEVER } from "../expiry.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
-import type { Changed, ExpectedRevision, Expiry } from "../types.ts";
+import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../types.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet, type Wire } from "../wire.ts";
-import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
-import {
-  badKey,
-  decodeExpected,
-  decodeExpiry,
-  encodeExpected,
-  encodeExpiry,
-  expiryParts,
-  keyBytes,
-} from "./fields.ts";
+import type { ChangeDefinition } from "./definition.ts";
+import { decodeExpected, decodeExpiry, encodeExpected, encodeExpiry, expiryParts } from "./fields.ts";
+import { definePeriodChange, type Target } from "./period-change.ts";
 
-/** Refused with COUNTER_NOT_FOUND if the counter does not exist. */
-export interface SetExpiry {
+/** Refused with COUNTER_NOT_FOUND if the counter does not exist. With `per`, a TTL starts at the end of the period. */
+export interface SetExpiry extends PeriodChoice {
   readonly kind: "expire";
   readonly key: string;
   /** Undefined removes the expiry. */
@@ -36,14 +29,13 @@ export interface SetExpiry {
 const TAG = 9;
 const EXPIRY_CONDITIONS = ["none", "some", "later", "earlier", "sooner"] as const;
 
-export const EXPIRE: ChangeDefinition<SetExpiry> = defineChange({
+export const EXPIRE: ChangeDefinition<SetExpiry> = definePeriodChange({
   tags: [TAG],
+  periodTag: 23,
   version: () => TIMED_VERSION,
-  permission: "write",
   addsData: false,
-  bytes: keyBytes,
-  textProblem: badKey,
-  ...tupleCodec(encodeSetExpiry, decodeSetExpiry),
+  encode: encodeSetExpiry,
+  decode: decodeSetExpiry,
   fingerprint({ key, expiry, ifRevision, ifExpiry }) {
     const parts = ["end", key, ...expiryParts(expiry), ifRevision ?? "none"];
     return ifExpiry === undefined ? parts : [...parts, ifExpiry];
@@ -72,13 +64,13 @@ function decodeSetExpiry(fields: readonly unknown[]): SetExpiry {
 
 function trySetExpiry(
   transaction: CounterTransaction,
-  { key, expiry, ifRevision, ifExpiry }: SetExpiry,
+  { counter, period }: Target,
+  { expiry, ifRevision, ifExpiry }: SetExpiry,
   base: number,
 ): Changed | CommandRefusal {
-  const counter = transaction.writeSet.at(key);
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   if (!counter.exists) return { code: "COUNTER_NOT_FOUND", detail: "There is no such counter." };
-  const expiresAt = expiry === undefined ? undefined : expiryTime(transaction, expiry);
+  const expiresAt = expiry === undefined ? undefined : expiryTime(transaction, expiry, period);
   if (ifExpiry !== undefined && !meetsCondition(counter.expiry, ifExpiry, expiresAt)) {
     return { code: "REVISION_MISMATCH", detail: "The counter has another end than was expected." };
   }

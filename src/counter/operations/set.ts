@@ -2,35 +2,34 @@
  * Sets a counter.
  *
  *     [1, key, value, ifRevision?]
- *     [8, key, value, ifRevision?, expiry?, keepExpiry?]   sets or keeps an expiry
+ *     [8, key, value, ifRevision?, expiry?, keepExpiry?, refusesPast?]   sets or keeps an expiry
  */
 
 import { assert, FIRST_VERSION, TIMED_VERSION } from "../../base/index.ts";
 import { expiryTime } from "../expiry.ts";
-import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import { changedTo, EXPIRY_PASSED, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
-import type { Changed, ExpectedRevision, Expiry } from "../types.ts";
+import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../types.ts";
 import { isInt64 } from "../validate.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet, MalformedBytes, type Wire } from "../wire.ts";
-import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
-import {
-  badKey,
-  decodeExpected,
-  decodeExpiry,
-  encodeExpected,
-  encodeExpiry,
-  expiryParts,
-  keyBytes,
-} from "./fields.ts";
+import type { ChangeDefinition } from "./definition.ts";
+import { decodeExpected, decodeExpiry, encodeExpected, encodeExpiry, expiryParts } from "./fields.ts";
+import { definePeriodChange, type Target } from "./period-change.ts";
 
-/** A set removes the expiry, unless `expiry` or `keepExpiry` is given. */
-export interface SetValue {
+/** A set removes the expiry, unless `expiry` or `keepExpiry` is given. With `per`, a TTL starts at the end of the period. */
+export interface SetValue extends PeriodChoice {
   readonly kind: "set";
   readonly key: string;
   readonly value: bigint;
   readonly expiry?: Expiry;
   readonly keepExpiry?: true;
+  /**
+   * Refuses an `expiry` that has passed with EXPIRY_PASSED. Otherwise such a set deletes the counter, as in Redis. The
+   * option needs no cluster version, because older nodes and payload formats below 4 ignore it. It is not part of the
+   * fingerprint, so that a retry is recognized at a node of any release.
+   */
+  readonly refusesPast?: true;
   /** The change is refused with REVISION_MISMATCH if the counter has a different revision. */
   readonly ifRevision?: ExpectedRevision;
 }
@@ -38,14 +37,13 @@ export interface SetValue {
 const BASIC_TAG = 1;
 const EXPIRY_TAG = 8;
 
-export const SET: ChangeDefinition<SetValue> = defineChange({
+export const SET: ChangeDefinition<SetValue> = definePeriodChange({
   tags: [BASIC_TAG, EXPIRY_TAG],
+  periodTag: 22,
   version: (set) => (isBasic(set) ? FIRST_VERSION : TIMED_VERSION),
-  permission: "write",
   addsData: true,
-  bytes: keyBytes,
-  textProblem: badKey,
-  ...tupleCodec(encodeSet, decodeSet),
+  encode: encodeSet,
+  decode: decodeSet,
   fingerprint(set) {
     const parts = ["set", set.key, set.value.toString(), set.ifRevision ?? "none"];
     if (isBasic(set)) return parts;
@@ -60,29 +58,34 @@ function isBasic({ expiry, keepExpiry }: SetValue): boolean {
 
 function encodeSet(set: SetValue): Wire[] {
   const fields = [wire.wireString(set.key), wire.wireInt64(set.value), encodeExpected(set.ifRevision)];
-  return [isBasic(set) ? BASIC_TAG : EXPIRY_TAG, ...fields, encodeExpiry(set.expiry), set.keepExpiry];
+  if (isBasic(set)) return [BASIC_TAG, ...fields];
+  return [EXPIRY_TAG, ...fields, encodeExpiry(set.expiry), set.keepExpiry, set.refusesPast];
 }
 
-function decodeSet([tag, key, value, ifRevision, written, keepExpiry]: readonly unknown[]): SetValue {
+function decodeSet(fields: readonly unknown[]): SetValue {
+  const [tag, key, value, ifRevision, written, keepExpiry, refusesPast] = fields;
   const set: Draft<SetValue> = { kind: "set", key: wire.decodeString(key), value: wire.decodeInt64(value) };
   if (isSet(ifRevision)) set.ifRevision = decodeExpected(ifRevision);
   if (tag === BASIC_TAG) return set;
   if (isSet(written)) set.expiry = decodeExpiry(written);
   if (keepExpiry === true) set.keepExpiry = true;
+  if (refusesPast === true) set.refusesPast = true;
   if (isBasic(set)) throw new MalformedBytes("an extended set lacks its expiry");
   return set;
 }
 
 function trySet(
   transaction: CounterTransaction,
-  { key, value, ifRevision, expiry, keepExpiry }: SetValue,
+  { counter, period }: Target,
+  { value, ifRevision, expiry, keepExpiry, refusesPast }: SetValue,
   base: number,
 ): Changed | CommandRefusal {
   assert(isInt64(value), "set: the value is in the range of a counter");
-  const counter = transaction.writeSet.at(key);
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   const kept = keepExpiry === true ? counter.expiry : undefined;
-  const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry);
+  const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry, period);
+  const hasPassed = expiresAt !== undefined && expiresAt <= transaction.totals.time;
+  if (hasPassed && refusesPast === true && transaction.format >= 4) return EXPIRY_PASSED;
   if (counter.exists && counter.value === value && counter.expiry === expiresAt) return unchanged(counter);
   transaction.writeSet.write(counter, value, nextRevision(transaction, counter, base));
   if (counter.expiry !== expiresAt) transaction.writeSet.setExpiry(counter, expiresAt);

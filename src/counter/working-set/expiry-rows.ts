@@ -137,6 +137,22 @@ export class ExpiryRows {
   }
 
   /**
+   * The ID of any hold in a set that `accepts` allows. Which ID is found depends on the flushes, but whether one is found
+   * does not.
+   */
+  findHold(set: string, accepts: (id: string) => boolean): string | undefined {
+    const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
+    for (const ids of [dirty, flushing])
+      for (const id of ids) if (accepts(id) && this.hold(set, id) !== undefined) return id;
+    for (let [after, limit] = [GENERATION, 1]; ; limit *= 2) {
+      const ids = this.#stored.range(BY_MEMBER, [set, after], limit).map(expiryMember);
+      const found = ids.find((id) => accepts(id) && !dirty.has(id) && !flushing.has(id));
+      if (found !== undefined || ids.length < limit) return found;
+      after = ids.at(-1) ?? after;
+    }
+  }
+
+  /**
    * The row that names the current set of a counter's `once` IDs. Undefined unless the counter was deleted with more
    * IDs than one log entry may remove.
    */

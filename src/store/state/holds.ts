@@ -5,6 +5,7 @@
 
 import {
   type CounterRow,
+  clampToInt64,
   compareKeys,
   type ExpiryRow,
   idSetName,
@@ -36,17 +37,26 @@ export function readFewHolds(workingSet: WorkingSet, request: HoldsRequest): Hol
  * Adds up all holds, and lists one page of them. An expired hold counts until it is undone, because until then the
  * counter's value includes its amount.
  */
-export function pageOfHolds({ after, limit }: HoldsRequest, { row, holds, time }: HoldSource): HoldsPage {
+export function pageOfHolds(
+  { after, limit, withExpiries }: HoldsRequest,
+  { row, holds, time }: HoldSource,
+): HoldsPage {
   const listed: ListedHold[] = [];
+  const byTime = withExpiries && new Map<number, bigint>();
   let [held, count, more] = [0n, 0, false];
   // The holds of an expired counter stay in the table until the counter is removed.
   for (const { hold, at } of row === undefined ? [] : holds) {
     if (hold === undefined) continue;
     held += hold.by;
     count++;
+    byTime?.set(at, (byTime.get(at) ?? 0n) + hold.by);
     if (more || (after !== undefined && compareKeys(hold.id, after) <= 0)) continue;
     more = listed.length === limit;
     if (!more) listed.push({ id: hold.id, by: hold.by, expiresAt: at, isExpired: at <= time });
   }
-  return { row, held, count, holds: listed, more };
+  const page = { row, held, count, holds: listed, more };
+  if (byTime === undefined) return page;
+  const times = Float64Array.from(byTime.keys()).sort();
+  const amounts = BigInt64Array.from(times, (at) => clampToInt64(byTime.get(at) ?? 0n));
+  return { ...page, expiries: { times, amounts } };
 }
