@@ -266,7 +266,6 @@ describe("what is no end", () => {
     [{ expires: "2030-01-31" }, message("invalid expiry", "expires", GOT)],
     [{ expires: "never" }, message("invalid expiry", "expires", GOT)],
     [{ hold: "1m" }, message("hold without once")],
-    [{ hold: "1m", once: "a", expires: "1m" }, message("hold with expires")],
     [{ renew: true }, message("renew without an expiry")],
   ])("is refused: %j", async (body, detail) => {
     await expectRefusal(await increment(body), "INVALID_BODY", detail);

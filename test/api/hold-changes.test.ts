@@ -72,11 +72,13 @@ describe("resizing a hold", () => {
     expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({ value: -3, remaining: 2 });
   });
 
-  it("reports when the counter expires, like any reached limit", async () => {
+  it("reports when the counter expires, but no wait, because the hold is deleted with the counter", async () => {
     await succeed("increment", { by: -1, expires: "1m" });
     const response = await send("resize", { once: "cart", by: -2, min: 0 });
-    expect(response.headers.get("retry-after")).toBe("60");
-    await expectRefusal(response, "LIMIT_REACHED");
+    expect(response.headers.get("retry-after")).toBeNull();
+    expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({
+      expiresAt: "2030-02-01T00:00:00.000Z",
+    });
   });
 
   it("moves the expiry on request, but not into the past", async () => {

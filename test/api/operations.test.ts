@@ -26,6 +26,8 @@ describe("POST /v1/operations", () => {
     ["another form", { kind: "add", key: "a", by: 1n }],
     ["a session", { kind: "openSession" }],
     ["a period", list({ kind: "add", key: "a", by: 1n, per: "day nowhere" })],
+    ["a set in a period", list({ kind: "set", key: "a", value: 1n, per: "day nowhere" })],
+    ["a delete in a period", list({ kind: "delete", key: "a", per: "day utc" })],
     ["a member", list({ kind: "add", key: "a", by: 1n, once: "\n" })],
   ])("refuses %s", async (_, operation) => {
     await expectRefusal(await pass(makeBench(), operation), "INVALID_BODY");

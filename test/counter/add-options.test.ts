@@ -12,7 +12,8 @@ const EVERY: Required<Omit<Add, "kind" | "key" | "by">> = {
   max: 9n,
   saturate: true,
   once: "member",
-  expiry: { afterMs: 5, renews: true },
+  expiry: { afterMs: 5, renews: true, holds: true },
+  counterExpiry: { afterMs: 7 },
   per: "day utc",
   strict: true,
   at: 2,
@@ -20,7 +21,13 @@ const EVERY: Required<Omit<Add, "kind" | "key" | "by">> = {
 };
 const OPTIONS = Object.keys(EVERY) as (keyof typeof EVERY)[];
 /** The options that cannot stay when another is left out. */
-const DEPENDENT: Record<string, string[]> = { per: ["at", "resolved"], at: ["resolved"], resolved: ["at"] };
+const DEPENDENT: Record<string, string[]> = {
+  per: ["at", "resolved"],
+  at: ["resolved"],
+  resolved: ["at"],
+  once: ["expiry", "counterExpiry"],
+  expiry: ["counterExpiry"],
+};
 
 describe.each(OPTIONS)("the option %s of an add", (option) => {
   const omitted = [option, ...(DEPENDENT[option] ?? [])];

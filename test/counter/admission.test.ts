@@ -17,7 +17,7 @@ import {
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
-import { extremeBillingCommand, extremeCommand } from "./extreme-commands.ts";
+import { extremeBillingCommand, extremeCommand, extremePeriodCommand } from "./extreme-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [
@@ -43,6 +43,7 @@ describe("a command that the decoder would reject", () => {
   it.each([
     ["released commands", extremeCommand],
     ["commands of format 3", extremeBillingCommand],
+    ["changes of format 4", extremePeriodCommand],
   ])("is recognised without encoding it, for the reason that the decoder gives: %s", (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
     const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));

@@ -137,6 +137,25 @@ const idempotency = fc.oneof(
 
 export const extremeCommand: fc.Arbitrary<Command> = record({ operation: extremeOperation }, { idempotency });
 
+/** A command with the fields of payload format 4. */
+export const extremePeriodCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      record(
+        { kind: kind("add"), key, by: extremeInt64, counterExpiry: expiry() },
+        { once: extremeText, expiry: expiry({ renews: yes, holds: yes }), ...periodOptions },
+      ),
+      record(
+        { kind: kind("set"), key, value: extremeInt64 },
+        { ifRevision, expiry: expiry(), refusesPast: yes, ...periodOptions },
+      ),
+      record({ kind: kind("expire"), key }, { ifRevision, expiry: expiry(), ...periodOptions }),
+      record({ kind: kind("delete"), key }, { ifRevision, ...periodOptions }),
+    ),
+  },
+  { idempotency },
+);
+
 export const extremeBillingCommand: fc.Arbitrary<Command> = record(
   {
     operation: fc.oneof(

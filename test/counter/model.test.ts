@@ -16,6 +16,7 @@ import { anyBillingHistory } from "./billing-commands.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
+import { anyPeriodHistory } from "./period-commands.ts";
 
 function agrees(limits: Limits, history: readonly Payload[], reached?: (name: BillingCase) => void): void {
   const table = new MemoryTable();
@@ -95,6 +96,13 @@ describe("applying payloads", () => {
     fc.assert(
       fc.property(limits, anyBillingHistory, (some, history) => agrees(some, history)),
       { numRuns: cases(1_000) },
+    );
+  });
+
+  it("does what the naive model does with sets, expires and deletes in periods, and holds in expiring counters", () => {
+    fc.assert(
+      fc.property(anyPeriodHistory, (history) => agrees(WIDE, history)),
+      { numRuns: cases(500) },
     );
   });
 

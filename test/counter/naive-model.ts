@@ -99,7 +99,10 @@ export function bare(outcome: Outcome): Bare {
     return { ...outcome, parts: outcome.parts.map((part) => bare(part) as Outcome) };
   if (outcome.kind === "done") return outcome;
   const { detail: _, ...rest } = outcome;
-  return rest;
+  if (rest.limit === undefined) return rest;
+  // test/api/retry-after.test.ts checks the required ranges by their effect.
+  const { required: __, ...limit } = rest.limit;
+  return { ...rest, limit };
 }
 
 /** The outcome of each command of a payload, with one for each add of a run. */
@@ -198,7 +201,8 @@ export class NaiveModel {
     for (const seq of [...session.seqs.keys()]) if (seq < first) session.seqs.delete(seq);
     if (memory !== undefined && !this.#isOver(memory)) return this.#again(memory);
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome)) session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets });
+    if (isRemembered(outcome) && !this.#awaitsHolds(operation, outcome))
+      session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets });
     return outcome;
   }
 
@@ -219,7 +223,7 @@ export class NaiveModel {
       this.keys.shift();
     }
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome))
+    if (isRemembered(outcome) && !this.#awaitsHolds(operation, outcome))
       this.keys.push({
         key,
         tenant,
@@ -227,6 +231,16 @@ export class NaiveModel {
         memory: { operation: text, outcome, resets: this.#resets },
       });
     return outcome;
+  }
+
+  /** Whether a limit refused the operation, and one of its counters with a limit has holds. */
+  #awaitsHolds(operation: Operation, outcome: Outcome): boolean {
+    if (this.#format !== 4 || outcome.kind === "done" || outcome.code !== "LIMIT_REACHED") return false;
+    const changes = oneByOne(operation as Change | Batch);
+    if (changes.some((change) => "strict" in change)) return false;
+    return changes
+      .filter((change) => ("min" in change || "max" in change) && !("saturate" in change))
+      .some((change) => this.counters.get(this.#place(change)?.change.key ?? "")?.holds?.length);
   }
 
   /** Whether the counter that refused the first attempt has ended. */
@@ -320,6 +334,12 @@ export class NaiveModel {
       this.#note("adds in an anchored period", at === undefined && resolved !== undefined);
       return this.#placeAdd({ ...plain, key }, period, at !== undefined);
     }
+    if (plain.kind === "delete") return { change: { ...plain, key } };
+    if (plain.kind === "set" || plain.kind === "expire") {
+      const { expiry } = plain;
+      const moved = expiry && "afterMs" in expiry && { expiry: { at: period.until + expiry.afterMs } };
+      return { change: { ...plain, key, ...moved } };
+    }
     const previous =
       place === undefined ? this.#periods?.get(`previous ${per}`)?.name : resolved?.[place - 1]?.name;
     const keys = previous === undefined ? [key] : [key, `${change.key}:${previous}`];
@@ -338,11 +358,11 @@ export class NaiveModel {
 
   /** A counter's TTL starts at the end of its period. A hold's TTL starts now. */
   #placeAdd(add: Add, { until }: Period, isEvent: boolean): Placed {
-    const { expiry } = add;
-    if (expiry === undefined || !("afterMs" in expiry) || expiry.holds === true)
-      return { change: add, resetsAt: until };
+    const field = add.expiry?.holds === true ? "counterExpiry" : "expiry";
+    const expiry = add[field];
+    if (expiry === undefined || !("afterMs" in expiry)) return { change: add, resetsAt: until };
     const at = until + expiry.afterMs;
-    const change = { ...add, expiry: { ...expiry, afterMs: at - this.time } };
+    const change = { ...add, [field]: { ...expiry, afterMs: at - this.time } };
     return { change, resetsAt: until, isTooLate: isEvent && at <= this.time };
   }
 
@@ -410,7 +430,7 @@ export class NaiveModel {
       const { saturate: _, ...plain } = change;
       if (plain.once !== undefined && counter?.ids.includes(plain.once)) {
         const repeated = this.#change(plain);
-        return typeof repeated === "string" ? repeated : { ...same, applied: 0n };
+        return typeof repeated === "string" ? repeated : { ...repeated, applied: 0n };
       }
       const by = amountThatFits(value, { ...plain, ...this.#boundsOf(plain) });
       if (by === "COUNTER_OVERFLOW") return by;
@@ -439,6 +459,12 @@ export class NaiveModel {
           const moved = holds.map((one) =>
             one.hold?.id === change.once ? { ...one, at: this.#momentOf(expiry) } : one,
           );
+          const isHeld = this.#hold(key, change.once) !== undefined;
+          const until =
+            isHeld && change.counterExpiry ? this.#momentOf(change.counterExpiry) : counter.expiry;
+          if (until !== undefined && until <= this.time) return "EXPIRY_PASSED";
+          if (until !== counter.expiry)
+            return this.#write(key, { ...counter, holds: moved, expiry: until, revision: this.#next(key) });
           this.counters.set(key, { ...counter, holds: moved });
         }
         return same;
@@ -459,8 +485,11 @@ export class NaiveModel {
       if (isHold && change.expiry !== undefined && change.once !== undefined) {
         const hold = { id: change.once, by: change.by };
         const more = [...holds, { key, at: this.#momentOf(change.expiry), hold }];
-        const revision = this.#next(key);
-        return this.#write(key, { value: sum, revision, ids, expiry: counter?.expiry, holds: more });
+        const given =
+          counter?.expiry === undefined || change.expiry.renews ? change.counterExpiry : undefined;
+        if (this.#hasPassed(given)) return "EXPIRY_PASSED";
+        const expiry = given === undefined ? counter?.expiry : this.#momentOf(given);
+        return this.#write(key, { value: sum, revision: this.#next(key), ids, expiry, holds: more });
       }
       const isGiven =
         change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
@@ -489,6 +518,8 @@ export class NaiveModel {
     if (change.kind === "set") {
       const kept = change.keepExpiry === true ? counter?.expiry : undefined;
       const expiry = change.expiry === undefined ? kept : this.#momentOf(change.expiry);
+      if (change.refusesPast && this.#format === 4 && (expiry ?? Infinity) <= this.time)
+        return "EXPIRY_PASSED";
       if (counter?.value === change.value && counter.expiry === expiry) return same;
       const ids = counter?.ids ?? [];
       return this.#write(key, { value: change.value, revision: this.#next(key), ids, expiry, holds });

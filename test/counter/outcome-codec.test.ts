@@ -23,6 +23,10 @@ function raw(value: unknown): Uint8Array {
 
 function asReplay(outcome: Outcome): Outcome {
   const again = { ...outcome, replayed: true };
+  if (again.kind === "refused" && again.limit !== undefined) {
+    const { required: _, ...limit } = again.limit;
+    return { ...again, limit };
+  }
   if (again.kind === "refused" || again.parts === undefined) return again;
   return { ...again, parts: again.parts.map(asReplay) };
 }

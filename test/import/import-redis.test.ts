@@ -4,6 +4,7 @@ import { Redis } from "ioredis";
 import { afterEach, describe, expect, it, type TestContext, vi } from "vitest";
 import { createApi, serveApi } from "../../src/api/index.ts";
 import { RaftallyClient, Refused } from "../../src/client/index.ts";
+import { copyCounters } from "../../src/import/redis-copy.ts";
 import { deleteUnchanged } from "../../src/import/redis-missing.ts";
 import { type RedisCounter, RedisScan } from "../../src/import/redis-scan.ts";
 import { MemoryService } from "../api/memory-service.ts";
@@ -17,9 +18,9 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-async function node(): Promise<{ readonly service: MemoryService; readonly url: string }> {
+async function node(aheadMs = 0): Promise<{ readonly service: MemoryService; readonly url: string }> {
   // Its clock is the one by which counters end.
-  const service = Object.defineProperty(new MemoryService(), "time", { get: () => Date.now() });
+  const service = Object.defineProperty(new MemoryService(), "time", { get: () => Date.now() + aheadMs });
   const api = createApi(service, { onFatal: (error) => expect.fail(String(error)) });
   const server = await serveApi(api, { host: "127.0.0.1", port: 0 });
   ends.push(() => server.close(0));
@@ -97,6 +98,20 @@ async function scanStub(keys: readonly string[], stub: object): Promise<readonly
   });
   return [(await toArray(scan.counters())).flat(), scan.skipped];
 }
+
+it("deletes a counter that has expired by the cluster's time when it is written, and copies the others", async () => {
+  const { service, url } = await node(3_600_000);
+  const client = new RaftallyClient({ urls: [url], discoverMs: 0 });
+  await client.set("soon", 1);
+  async function* scan(): AsyncGenerator<RedisCounter[]> {
+    yield [
+      { key: "later", value: 2n, expiresAt: Date.now() + 7_200_000 },
+      { key: "soon", value: 3n, expiresAt: Date.now() + 1_800_000 },
+    ];
+  }
+  await copyCounters(scan(), { client, dryRun: false, onBatch: () => undefined });
+  expect([service.counter("later")?.value, service.counter("soon")]).toEqual([2n, undefined]);
+});
 
 it("leaves out a key that expires between reading its value and its TTL", async () => {
   const [counters, skipped] = await scanStub(["calls:ann", "calls:bob", "total"], {

@@ -31,6 +31,7 @@ export class Billing {
   /** Recent holds, to be confirmed, released, resized or repeated. */
   readonly #holds: (Add & { readonly once: string })[] = [];
   #ids = 0;
+  #changes = 0;
 
   /** @param now - the cluster's time as the clients know it, ms since 1970. */
   constructor(prng: Prng, now: () => number) {
@@ -55,7 +56,24 @@ export class Billing {
     return { kind: "holds", key: SEATS, after, limit: prng.between(1, 3) };
   }
 
+  /** The options of payload format 4 are counted and not drawn, so that earlier seeds still draw the same. */
   #change(): Change {
+    const change = this.#drawChange();
+    const turn = ++this.#changes % 24;
+    if (change.kind !== "add") return change;
+    if (change.expiry?.holds === true)
+      return turn % 3 === 0 ? { ...change, max: 6n, counterExpiry: { afterMs: 1_500 } } : change;
+    const { key, per, at, resolved, expiry = { afterMs: 200 } } = change;
+    const period = { ...(per && { per }), ...(at !== undefined && { at }), ...(resolved && { resolved }) };
+    const plain = "at" in expiry ? { at: expiry.at } : { afterMs: expiry.afterMs };
+    if (turn === 0) return { kind: "delete", key, ...period };
+    if (turn === 8) return { kind: "expire", key, expiry: plain, ...period };
+    return turn % 12 === 4
+      ? { kind: "set", key, value: 2n, expiry: plain, refusesPast: true, ...period }
+      : change;
+  }
+
+  #drawChange(): Change {
     const dice = this.#prng.real();
     if (dice < 0.15) return this.#quota();
     if (dice < 0.35) return this.#event();

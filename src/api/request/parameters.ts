@@ -34,7 +34,8 @@ const IDEMPOTENCY_KEY: Parameter = {
     "quotes (RFC 8941). The request is applied only once, no matter how often you send it with the same " +
     "idempotency key. A retry gets the response to the first attempt, with the header " +
     "`Idempotency-Replayed: true`. The cluster remembers each idempotency key for at least 10 minutes, or " +
-    "for at least 1 minute if the storage for these keys is full.",
+    "for at least 1 minute if the storage for these keys is full. A request that was refused with " +
+    "`LIMIT_REACHED` runs again if the counter has reset since, or had holds.",
 };
 
 const SESSION: Parameter = {

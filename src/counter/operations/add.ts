@@ -254,13 +254,13 @@ function writeAdd(out: WireWriter, add: Add): void {
 
 function checkAdd(add: Add): void {
   const { by, min, max, expiry, counterExpiry } = add;
+  if (counterExpiry !== undefined) decodeCounterExpiry(encodeExpiry(counterExpiry), expiry?.holds === true);
   if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
   wire.decodeInt64(by);
   if (min !== undefined) wire.decodeInt64(min);
   if (max !== undefined) wire.decodeInt64(max);
   checkSaturation(add);
   if (expiry !== undefined) decodeMs("at" in expiry ? expiry.at : expiry.afterMs);
-  if (counterExpiry !== undefined) decodeExpiry(encodeExpiry(counterExpiry));
   checkHold(add);
 }
 
@@ -273,9 +273,7 @@ function checkSaturation({ saturate, strict, min, max }: Add): void {
     throw new MalformedBytes("a saturating add lacks a limit");
 }
 
-function checkHold({ expiry, once, counterExpiry, strict }: Add): void {
-  if (counterExpiry !== undefined && (expiry?.holds !== true || strict === true))
-    throw new MalformedBytes("only a hold has a second expiry");
+function checkHold({ expiry, once }: Add): void {
   if (expiry?.holds === true && once === undefined) throw new MalformedBytes("a hold lacks its once ID");
 }
 
@@ -285,14 +283,12 @@ function decodeAdd(fields: readonly unknown[]): Add {
   if (tag === RESOLVED_TAG)
     return Object.assign(decodeResolvedPeriod(fields.slice(8)), decodeExtendedAdd(fields));
   if (tag === COUNTER_EXPIRY_TAG) {
-    const counterExpiry = decodeExpiry(fields[8]);
-    const hold = {
-      ...decodeExtendedAdd(fields.slice(0, 8)),
+    const counterExpiry = decodeCounterExpiry(fields[8], (wire.decodeCount(fields[7]) & HOLDS) !== 0);
+    return {
       ...decodePeriodChoice(fields.slice(9)),
+      ...decodeExtendedAdd(fields.slice(0, 8)),
       counterExpiry,
     };
-    checkHold(hold);
-    return hold;
   }
   const add = decodeBasicAdd(fields);
   if (tag === SATURATING_TAG) {
@@ -332,6 +328,11 @@ function decodeExtendedAdd(fields: readonly unknown[]): Add {
   add.expiry = expiry;
   checkHold(add);
   return add;
+}
+
+function decodeCounterExpiry(value: unknown, isHold: boolean): Expiry {
+  if (!isHold) throw new MalformedBytes("only a hold has a second expiry");
+  return decodeExpiry(value);
 }
 
 function decodeResolvedPeriod(fields: readonly unknown[]): PeriodChoice {

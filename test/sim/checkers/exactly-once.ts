@@ -50,8 +50,10 @@ export function exactlyOnce(limits: Limits): Watcher {
   };
 }
 
-/** Refusals that concern the idempotency key, the session or the front end's clock, and not the operation. */
+/** Refusals that concern the idempotency key, the session or the front end's clock, and not the operation. Also limits that holds may free. */
 function isNeverRemembered(outcome: Outcome): boolean {
+  if (outcome.kind === "refused" && outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds))
+    return true;
   return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_/.test(outcome.code);
 }
 
@@ -69,10 +71,10 @@ function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | unde
   return tenant === undefined ? `key ${once.key}` : `key ${once.key} of ${tenant}`;
 }
 
-/** Without how long a refusal holds, which every replay says anew. */
+/** Without how long a refusal holds, which every replay says anew, and the required ranges, which no replay has. */
 function words(value: unknown): string {
   return JSON.stringify(value, (name, part: unknown) => {
-    if (name === "inMs") return undefined;
+    if (name === "inMs" || name === "required") return undefined;
     return typeof part === "bigint" ? `${part}n` : part;
   });
 }

@@ -176,17 +176,17 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
   const words = changes.map((change) => {
     switch (change.kind) {
       case "add":
-        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${periodText(change)}`;
+        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${endText(change.counterExpiry)} ${periodText(change)}`;
       case "set":
-        return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.expiry)} ${change.keepExpiry}`;
+        return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.expiry)} ${change.keepExpiry} ${change.refusesPast} ${periodText(change)}`;
       case "expire":
-        return `end ${change.key} ${endText(change.expiry)} ${change.ifRevision}`;
+        return `end ${change.key} ${endText(change.expiry)} ${change.ifRevision} ${periodText(change)}`;
       case "resolveHold":
         return `settle ${change.key} ${change.id} ${change.confirms} ${change.by} ${periodText(change)}`;
       case "resizeHold":
         return `resize ${change.key} ${change.id} ${change.by} ${change.min} ${change.max} ${endText(change.expiry)} ${periodText(change)}`;
       case "delete":
-        return `delete ${change.key} ${change.ifRevision}`;
+        return `delete ${change.key} ${change.ifRevision} ${periodText(change)}`;
       case "openSession":
         return "open";
       case "resetClock":
