@@ -46,6 +46,15 @@ function holdReads(): string[] {
   return bench.service.reads.map(({ query }) => query.kind).filter((kind) => /holds/i.test(kind));
 }
 
+function hangReads(): void {
+  const read = bench.service.read.bind(bench.service);
+  vi.spyOn(bench.service, "read").mockImplementation((...query) => {
+    if (query[0].kind !== "holds") return read(...query);
+    queueMicrotask(() => vi.advanceTimersByTime(1_000));
+    return new Promise(() => undefined);
+  });
+}
+
 describe("a daily budget with holds", () => {
   const DAILY = { per: "day", max: 100 };
   beforeEach(() =>
@@ -110,12 +119,7 @@ describe("a daily budget with holds", () => {
   });
 
   it("falls back to the reset if the read hangs", async () => {
-    const read = bench.service.read.bind(bench.service);
-    vi.spyOn(bench.service, "read").mockImplementation((...query) => {
-      if (query[0].kind !== "holds") return read(...query);
-      queueMicrotask(() => vi.advanceTimersByTime(1_000));
-      return new Promise(() => undefined);
-    });
+    hangReads();
     expect(await waitOf(send("increment", DAILY))).toBe(DAY_END_MS);
   });
 
@@ -192,6 +196,9 @@ describe("a flood of refusals", () => {
     await send("confirm", { once: "0" });
     bench.service.time += 1_000;
     expect(await waitOf(send("increment", { max: 2_000 }))).toBe(59_001);
+    bench.service.time += 1_000;
+    hangReads();
+    expect(await waitOf(send("increment", { max: 2_000 })), "from the last scan").toBe(58_001);
   });
 
   it("shares the reads of few holds, but uses no read from before the refusal", async () => {

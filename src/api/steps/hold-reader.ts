@@ -48,6 +48,11 @@ export class HoldReader {
     }
   }
 
+  /** The latest snapshot of a counter with many holds, whatever its age. */
+  latest(key: string): HoldSnapshot | undefined {
+    return this.#reusable.get(key);
+  }
+
   async #readAndKeep(key: string, minIndex: number): Promise<HoldSnapshot> {
     try {
       const snapshot = await this.#query(key, minIndex);

@@ -4,7 +4,7 @@ import type { Change, MetLimit, RequiredRange } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import { HoldReader, type HoldSnapshot, type RefusedAt } from "./hold-reader.ts";
 
-/** A refusal waits this long for its counters' holds, and then ignores the holds that have not been read. */
+/** A refusal waits this long for its counters' holds, and then uses earlier snapshots, if there are any. */
 const HOLDS_WAIT_MS = 1_000;
 
 const readers = new WeakMap<NodeService, HoldReader>();
@@ -50,10 +50,10 @@ async function readHolds(
   service: NodeService,
   keys: readonly string[],
   at: RefusedAt,
-): Promise<ReadonlyMap<string, HoldSnapshot>> {
+): Promise<ReadonlyMap<string, HoldSnapshot | undefined>> {
   const reader = readers.get(service) ?? new HoldReader(service);
   readers.set(service, reader);
-  const snapshots = new Map<string, HoldSnapshot>();
+  const snapshots = new Map(keys.map((key) => [key, reader.latest(key)]));
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<undefined>((resolve) => {
     timer = setTimeout(() => resolve(undefined), HOLDS_WAIT_MS);
