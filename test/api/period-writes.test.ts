@@ -29,10 +29,10 @@ async function succeed(...request: Request): Promise<unknown> {
 const refuse = async (code: ErrorCode, ...request: Request) => expectRefusal(await send(...request), code);
 const increment = (body: object) => succeed("POST", "counters/a/increment", body);
 const PAST = "2030-01-31T23:30:00Z";
-const WRITES: readonly Request[] = [
+const WRITES: readonly (readonly [method: string, path: string, body: object | undefined])[] = [
   ["PUT", "counters/a", { value: 7, per: "day" }],
   ["PUT", "counters/a/expiry", { expires: "1h", per: "day" }],
-  ["DELETE", "counters/a?per=day"],
+  ["DELETE", "counters/a?per=day", undefined],
 ];
 
 describe("set, expire and delete with `per`", () => {

@@ -282,7 +282,12 @@ describe("a batch is refused", () => {
       "a misspelt field",
       '{"operations":[{"op":"set","key":"a","val":1}]}',
       "INVALID_BODY",
-      message("unknown nested field", '"val"', "operations[0]", "op, key, value, expires, per, zone, anchor, at, ifRevision"),
+      message(
+        "unknown nested field",
+        '"val"',
+        "operations[0]",
+        "op, key, value, expires, per, zone, anchor, at, ifRevision",
+      ),
       0,
     ],
     [

@@ -204,10 +204,13 @@ describe("a flood of refusals", () => {
   it("shares the reads of few holds, but uses no read from before the refusal", async () => {
     await fill(2);
     const read = bench.service.read.bind(bench.service);
-    const gate = Promise.withResolvers<void>();
+    let open = (): void => undefined;
+    const gate = new Promise<void>((resolve) => {
+      open = resolve;
+    });
     vi.spyOn(bench.service, "read").mockImplementation(async (...query) => {
       const result = await read(...query);
-      if (query[0].kind === "holds") await gate.promise;
+      if (query[0].kind === "holds") await gate;
       return result;
     });
     const first = waitOf(send("increment", { max: 2 }));
@@ -216,7 +219,7 @@ describe("a flood of refusals", () => {
     const { index } = bench.service;
     const others = Array.from({ length: 5 }, () => waitOf(send("increment", { max: 2 })));
     await vi.waitFor(() => expect(bench.service.index).toBe(index + 5), { interval: 0 });
-    gate.resolve();
+    open();
     expect([await first, ...new Set(await Promise.all(others))]).toEqual([60_000, 60_001]);
     expect(holdReads()).toHaveLength(2);
   });

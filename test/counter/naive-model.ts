@@ -5,7 +5,6 @@
 
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
-  isListed,
   type Add,
   type Batch,
   type Change,
@@ -15,6 +14,7 @@ import {
   type ExpiryRow,
   type Item,
   type ItemOutcome,
+  isListed,
   type Limits,
   type List,
   type Operation,
