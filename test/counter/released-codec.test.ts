@@ -228,8 +228,8 @@ describe("release 0.3.0", () => {
     for (const entry of entries) {
       const other = prng.pick(entries);
       for (const bytes of [entry, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
-        // The release knows neither format 4 nor the clock reset, `[17]`.
-        const isNewer = bytes[1] === 4 || /9[1-9a-f]11/.test(hex(bytes));
+        // The release knows neither format 4 nor its operations, which have the tags 17 to 24.
+        const isNewer = bytes[1] === 4 || /9[1-9a-f]1[1-8]/.test(hex(bytes));
         if (bytes.includes(Buffer.alloc(1_000, 0x91)) || (bytes !== entry && isNewer)) continue;
         expect(decode(ours, bytes), hex(bytes)).toStrictEqual(decode(released, bytes));
       }
