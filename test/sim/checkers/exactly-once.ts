@@ -51,8 +51,10 @@ export function exactlyOnce(limits: Limits): Watcher {
   };
 }
 
-/** Refusals that concern the idempotency key, the session or the front end's clock, and not the operation. */
+/** Refusals that concern the idempotency key, the session or the front end's clock, and not the operation. Also limits that holds may free. */
 function isNeverRemembered(outcome: Outcome): boolean {
+  if (outcome.kind === "refused" && outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds))
+    return true;
   return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_/.test(outcome.code);
 }
 
@@ -77,10 +79,10 @@ function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | unde
   return tenant === undefined ? `key ${once.key}` : `key ${once.key} of ${tenant}`;
 }
 
-/** Without how long a refusal holds, which every replay says anew, and the periods that each attempt resolves anew. */
+/** Without how long a refusal holds and the resolved periods, which each attempt has anew, and the required ranges, which no replay has. */
 function words(value: unknown): string {
   return JSON.stringify(value, (name, part: unknown) => {
-    if (name === "inMs" || name === "periods") return undefined;
+    if (name === "inMs" || name === "periods" || name === "required") return undefined;
     return typeof part === "bigint" ? `${part}n` : part;
   });
 }
