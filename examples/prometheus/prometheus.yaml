@@ -13,7 +13,7 @@ scrape_configs:
     # For nodes with --tls-only:
     #scheme: https
     #tls_config: { ca_file: ca.pem }
-    # If the cluster requires API tokens, put any valid token into this file:
+    # If the cluster requires API tokens, put any valid token into this file. To see the names of policies, it must read every key.
     #authorization: { credentials_file: prometheus.token }
     static_configs:
       - targets: ["127.0.0.1:4000", "127.0.0.1:4001", "127.0.0.1:4002"]

@@ -56,6 +56,7 @@ export {
   calendarSerial,
   NO_POLICY,
   overrideConflict,
+  POLICIES_MAX,
   POLICY_NAME,
   policyConflict,
   policyProblem,

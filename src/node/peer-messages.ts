@@ -11,7 +11,7 @@ export type PeerMessage =
       readonly to: NodeId | undefined;
       readonly from: NodeId | undefined;
     }
-  | { readonly kind: "report" | "leaderReport" }
+  | { readonly kind: "report" | "leaderReport" | "limitActivity" }
   | { readonly kind: "metrics"; readonly withCounters: boolean }
   | ({ readonly kind: "follow" } & FollowOptions)
   | ScriptCacheMessage;
@@ -41,6 +41,7 @@ export function isPeerMessage(body: PeerRequest): body is PeerRequest & PeerMess
       return [body["to"], body["from"]].every((id) => id === undefined || isId(id));
     case "report":
     case "leaderReport":
+    case "limitActivity":
     case "flushScripts":
       return true;
     case "storeScripts":

@@ -53,6 +53,8 @@ export class PeerRequests {
         return respond(service.memberReport(service.id));
       case "metrics":
         return respond(service.memberMetrics(service.id, message.withCounters));
+      case "limitActivity":
+        return respond(service.memberLimitActivity(service.id));
       case "storeScripts":
       case "findScripts":
       case "flushScripts":

@@ -19,6 +19,8 @@ import type {
   FollowOptions,
   LeaderOptions,
   LeaderReportResult,
+  LimitActivity,
+  MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
   MemberReport,
@@ -79,6 +81,8 @@ export class LocalService implements NodeService, NodeView {
   readonly peers: PeerClient = new PeerClient(this.cluster);
   /** Renders this node's `/metrics` for other members. It is set by the front end, which has the HTTP metrics. */
   renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
+  /** Collects the limit checks of the front-end threads for other members. It is set by the front end. */
+  collectLimitActivity: (() => Promise<readonly LimitActivity[]>) | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;
   /** Runs Lua. It is set by the front end, which has the Redis commands. */
@@ -235,13 +239,18 @@ export class LocalService implements NodeService, NodeView {
       return await this.peers.query<MemberMetrics>(node, { kind: "metrics", withCounters });
     // Rendering fails if the front end has closed, because the node is stopping.
     const text = await this.renderMetrics?.(withCounters).catch(() => undefined);
-    if (text !== undefined) return { kind: "metrics", text };
-    return {
-      kind: "failed",
-      code: "MEMBER_UNREACHABLE",
-      detail: `${node} is not serving metrics`,
-      retryAfterMs: 1_000,
-    };
+    return text === undefined ? this.#noFrontEndRefusal() : { kind: "metrics", text };
+  }
+
+  async memberLimitActivity(node: NodeId): Promise<MemberLimitActivity | MemberRefusal> {
+    if (node !== this.id) return await this.peers.query<MemberLimitActivity>(node, { kind: "limitActivity" });
+    const threads = await this.collectLimitActivity?.().catch(() => undefined);
+    return threads === undefined ? this.#noFrontEndRefusal() : { kind: "limitActivity", threads };
+  }
+
+  #noFrontEndRefusal(): MemberRefusal {
+    const detail = `${this.id} is not serving metrics`;
+    return { kind: "failed", code: "MEMBER_UNREACHABLE", detail, retryAfterMs: 1_000 };
   }
 
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void {

@@ -62,6 +62,22 @@ const overrideFields = z.object({
 });
 const override = z.object({ subject: z.string(), ...overrideFields.shape, changed });
 
+const checked = { policy: z.string().describe("Absent for rules in requests").optional() };
+const overLimit = {
+  refused: whole,
+  exceeded: whole.describe("Calls that were allowed only because the limit is not enforced"),
+};
+const policyActivity = z.object({ ...checked, allowed: whole.describe("Calls within the limit"), ...overLimit });
+const refusedSubject = z.object({
+  ...checked,
+  subject: z.string().describe("For a rule in the request, its key"),
+  shortened: z
+    .boolean()
+    .describe("True if `subject` is only the beginning of a long subject; otherwise absent")
+    .optional(),
+  ...overLimit,
+});
+
 export const LIMIT_SCHEMAS = {
   LimitVerdict: verdict,
   LimitResult: verdict.extend({
@@ -88,6 +104,13 @@ export const LIMIT_SCHEMAS = {
     ...usage.shape,
     enforce: z.boolean(),
     override: overrideFields.describe("Absent if the subject has no override").optional(),
+  }),
+  PolicyActivity: policyActivity,
+  RefusedSubject: refusedSubject,
+  LimitActivity: z.object({
+    policies: z.array(policyActivity).describe("The policies that had calls in the last minute"),
+    subjects: z.array(refusedSubject).describe("The subject with the most calls over its limit comes first"),
+    missing: z.array(z.string()).describe("The IDs of the members that did not report their counts"),
   }),
   RuleDeleted: z.object({ changed: z.boolean().describe("False if there was nothing to delete") }),
 };

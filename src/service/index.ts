@@ -18,7 +18,7 @@ export {
   type StreamKind,
 } from "./limits.ts";
 export { type LimitCheck, Limiter } from "./limiter.ts";
-export { escapeSubject, isShortened, unescapeSubject } from "./subjects.ts";
+export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./subjects.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,
@@ -63,6 +63,10 @@ export type {
   ForwardedMethods,
   LeaderOptions,
   LeaderReportResult,
+  CheckCounts,
+  LimitActivity,
+  RefusedSubject,
+  MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
   MemberReport,

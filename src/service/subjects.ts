@@ -34,6 +34,11 @@ export function unescapeSubject(segment: string): string {
   );
 }
 
+/** The part of the subject that a shortened segment still contains. */
+export function shortenedStart(segment: string): string {
+  return unescapeSubject(segment.slice(0, -HASH_BYTES));
+}
+
 function escapeCharacter(character: string): string {
   const digits = character.charCodeAt(0).toString(16).toUpperCase();
   return digits.length > 2 ? `%u${digits}` : `%${digits.padStart(2, "0")}`;

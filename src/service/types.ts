@@ -73,6 +73,8 @@ export interface NodeService {
    * @param withCounters - whether the text may include the values of counters.
    */
   memberMetrics(node: NodeId, withCounters: boolean): Promise<MemberMetrics | MemberRefusal>;
+  /** The limit checks that any member has answered. */
+  memberLimitActivity(node: NodeId): Promise<MemberLimitActivity | MemberRefusal>;
   /** Like `telemetry.follow`, for any member. A refusal is the last update, and may come synchronously. */
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void;
   /** Takes a snapshot of this node's state. @throws {StorageFailure} (rejects) the disk failed. */
@@ -101,6 +103,7 @@ export const FORWARDED_METHODS = [
   "leaderReport",
   "memberReport",
   "memberMetrics",
+  "memberLimitActivity",
   "countRedisRefusals",
   "status",
   "members",
@@ -317,6 +320,30 @@ export type LeaderReportResult = MemberReport | Redirect | NodeRefusal;
 export interface MemberMetrics {
   readonly kind: "metrics";
   readonly text: string;
+}
+
+/** Numbers of limit checks. `exceeded` calls were allowed only because their limit is not enforced. */
+export type CheckCounts = Readonly<Record<"allowed" | "refused" | "exceeded", number>>;
+
+export interface RefusedSubject extends Omit<CheckCounts, "allowed"> {
+  readonly policy: string;
+  /** Escaped. For a rule in the request, the key. */
+  readonly subject: string;
+}
+
+/** The limit checks that one front-end thread has answered. */
+export interface LimitActivity {
+  readonly policies: readonly {
+    readonly policy: string;
+    readonly total: CheckCounts;
+    readonly lastMinute: CheckCounts;
+  }[];
+  readonly subjects: readonly RefusedSubject[];
+}
+
+export interface MemberLimitActivity {
+  readonly kind: "limitActivity";
+  readonly threads: readonly LimitActivity[];
 }
 
 /** Why a node cannot report on another member. UPGRADE_PENDING means that the member runs an older release. */

@@ -63,7 +63,7 @@ describe("GET /v1/permissions", () => {
 
 describe("the table of what routes need is what nodes do", () => {
   // The views exist only with a built dashboard. page.test.ts loads them without a token.
-  const served = OPERATIONS.filter(({ path }) => path !== "/counters" && path !== "/operations");
+  const served = OPERATIONS.filter(({ path }) => !["/counters", "/limits", "/operations"].includes(path));
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s",
     async (_name, operation) => {

@@ -29,6 +29,8 @@ import type {
   Consistency,
   FollowOptions,
   LeaderReportResult,
+  LimitActivity,
+  MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
   MemberReport,
@@ -325,6 +327,13 @@ export class MemoryService implements NodeService {
         text: `# ${node} ${withCounters ? "with" : "without"} counters\n`,
       }
     );
+  }
+
+  /** What every other member reports about its limit checks. */
+  othersActivity: readonly LimitActivity[] = [];
+
+  async memberLimitActivity(): Promise<MemberLimitActivity | MemberRefusal> {
+    return this.refuseMembers ?? { kind: "limitActivity", threads: this.othersActivity };
   }
 
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void {

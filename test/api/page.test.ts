@@ -58,7 +58,7 @@ async function fetchPage(
   };
 }
 
-describe.each(["/counters", "/counters?key=a%2Fb", "/operations"])("the view %s", (path) => {
+describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/operations"])("the view %s", (path) => {
   it("is the same page as the root, with the same policy", async () => {
     const bench = pageBench();
     const [view, root] = [await ask(bench, path), await ask(bench, "/", { accept: BROWSER })];

@@ -1,15 +1,16 @@
 /**
  * Serves `/metrics` for Prometheus. Request durations are measured here, and everything else comes from the node's
- * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export and
- * the few tokens that send the most idempotency keys.
+ * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export, the
+ * names of policies, and the few tokens that send the most idempotency keys.
  */
 
 import type { IdempotencyKeyCounts } from "../../access/index.ts";
 import { assert, Buckets, ERRORS, sumCounts } from "../../base/index.ts";
-import { type NodeService, threadUse } from "../../service/index.ts";
+import { type LimitActivity, type NodeService, threadUse } from "../../service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { backupDueMs } from "../streams/backup.ts";
+import { INLINE_RULE, LimitCounts, sumChecks } from "./limit-counts.ts";
 import {
   type HistogramSeries,
   HTTP_REQUESTS,
@@ -21,6 +22,8 @@ import type { MetricsRegistry } from "./registry.ts";
 
 const PREFIX = "raftally_";
 const EXPORTED_MAX = 1_000;
+/** Replaces the names of policies for a caller who may not see them all. */
+const HIDDEN_POLICY = "(hidden)";
 
 interface MetricsOptions {
   /** Whether to export the values of the first 1,000 counters in key order, as `raftally_counter{key=…}`. */
@@ -37,6 +40,7 @@ interface MetricsOptions {
 }
 
 export class Metrics {
+  readonly limits: LimitCounts = new LimitCounts();
   readonly #service: NodeService;
   #registry: Promise<MetricsRegistry> | undefined;
   readonly #http = new HttpTimes();
@@ -93,13 +97,20 @@ export class Metrics {
       thread: threadUse(),
       requests: [...this.#http.series()],
       recentKeys: this.#keyCounts?.recent(),
+      limits: this.limits.activity(),
     };
     return redis === undefined ? use : { ...use, redis };
   }
 
+  /** The limit checks of each of the node's front-end threads. */
+  async limitActivity(): Promise<readonly LimitActivity[]> {
+    return [...(await this.#others()).map(({ limits }) => limits), this.limits.activity()];
+  }
+
   /**
    * Renders all metrics in the Prometheus text format 0.0.4.
-   * @param withCounters - whether the caller may read every counter. If not, counter values and token names are not exported.
+   * @param withCounters - whether the caller may read every counter. If not, counter values and the names of tokens and
+   * policies are not exported.
    */
   async text(withCounters: boolean): Promise<string> {
     if (this.#elsewhere !== undefined) return await this.#elsewhere(withCounters);
@@ -114,9 +125,12 @@ export class Metrics {
     const http = [...(await this.#others()), this.use()];
     const measures = await this.#service.telemetry.measures();
     const certificateEndsMs = this.#certificateEndsMs();
+    const label = (policy: string): string => (withCounters || policy === INLINE_RULE ? policy : HIDDEN_POLICY);
+    const policies = http.flatMap(({ limits }) => limits.policies);
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
+      limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
       backupDueMs: await backupDueMs(this.#service),
     });
     return text + counters;

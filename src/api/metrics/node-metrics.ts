@@ -1,9 +1,11 @@
 import type { KeysByToken } from "../../access/index.ts";
 import { addHistograms, type Histogram } from "../../base/index.ts";
 import {
+  type CheckCounts,
   COUNTS,
   type CountMetric,
   type CountName,
+  type LimitActivity,
   type NodeMeasures,
   type NodeStatus,
   type ThreadUse,
@@ -18,10 +20,13 @@ export interface Scrape extends NodeMeasures {
   readonly http: readonly HttpUse[];
   /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
   readonly recentKeys: KeysByToken;
+  /** The limit checks of all threads, by the label of their policy. */
+  readonly limitChecks: readonly (readonly [string, CheckCounts])[];
 }
 
 export interface HttpUse {
   readonly recentKeys?: KeysByToken | undefined;
+  readonly limits: LimitActivity;
   readonly thread: ThreadUse;
   readonly requests: readonly HistogramSeries[];
   readonly redis?: RedisUse;
@@ -178,6 +183,15 @@ const COUNTERS: readonly NodeMetric[] = [
     ({ recentKeys }) =>
       [...recentKeys].slice(0, TOKENS_MAX).map(([token, value]) => ({ labels: { token }, value })),
     ["token"],
+  ),
+  counter(
+    "limit_checks",
+    "Limit checks that this node responded to, by policy and outcome: allowed, refused, or exceeded (over a limit that is not enforced).",
+    ({ limitChecks }) =>
+      limitChecks.flatMap(([policy, counts]) =>
+        Object.entries(counts).map(([outcome, value]) => ({ labels: { policy, outcome }, value })),
+      ),
+    ["policy", "outcome"],
   ),
 ];
 

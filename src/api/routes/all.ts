@@ -13,6 +13,7 @@ import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
 import { checkLimit } from "./limit.ts";
+import { readLimitActivity } from "./limit-activity.ts";
 import { POLICY_ROUTES } from "./policies.ts";
 import { SUBJECT_ROUTES } from "./subjects.ts";
 import { listHolds } from "./list-holds.ts";
@@ -35,6 +36,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   checkLimit,
   ...POLICY_ROUTES,
   ...SUBJECT_ROUTES,
+  readLimitActivity,
   ...READ_ROUTES,
   listHolds,
   ...HISTORY_ROUTES,

@@ -172,6 +172,7 @@ const readControl = route({
 export const DASHBOARD_ROUTES = [
   home,
   viewRoute("/counters", "countersView", "Show the dashboard's counters view"),
+  viewRoute("/limits", "limitsView", "Show the dashboard's limits view"),
   viewRoute("/operations", "operationsView", "Show the dashboard's operations view"),
   readAsset,
   readControl,

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { type Need, unmet } from "../../access/index.ts";
+import type { Need } from "../../access/index.ts";
 import { formatExactDuration } from "../../base/index.ts";
 import { type Policy, type PolicySettings, policyConflict, policyProblem } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
@@ -17,6 +17,7 @@ import {
   exactJson,
   INSPECTION,
   inspectionNeed,
+  mayInspect,
   RULE_ERRORS,
   readRules,
   requirePolicy,
@@ -177,13 +178,6 @@ function listingNeeds({ caller }: Call): Need[] {
   );
 }
 
-/** Whether the caller may see a policy. */
-export function mayInspect(call: Call, name: string): boolean {
-  const { caller } = call;
-  if (caller === undefined) return true;
-  return !("kind" in caller) && unmet(caller.permissions, [inspectionNeed(call, `${name}:`)]) === undefined;
-}
-
 const listPolicies = route({
   method: "GET",
   path: "/v1/policies",
@@ -201,7 +195,7 @@ const listPolicies = route({
   async handle({ call }, { service }) {
     const read = { ...LINEARIZABLE, needs: () => listingNeeds(call) };
     const { answer } = await readAsCaller(call, service, { kind: "policies" }, read);
-    const policies = answer.policies.filter(({ name }) => mayInspect(call, name)).map(describePolicy);
+    const policies = answer.policies.filter(({ name }) => mayInspect(call, `${name}:`)).map(describePolicy);
     return uncached(call, exactJson({ policies }));
   },
 });

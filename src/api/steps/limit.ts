@@ -42,11 +42,16 @@ export async function performLimit(request: LimitRequest, node: RouteServices): 
   const { service } = node;
   await requireLimiter(service);
   const command = idempotency === undefined || isDryRun ? { operation } : { operation, idempotency };
+  const done: WriteResponder["done"] = (_, outcome, at) => {
+    if (!isDryRun && operation.resets !== true && !outcome.replayed)
+      node.metrics.limits.count(operation.limits, toChecked(outcome).verdicts);
+    return responder.done(call, outcome, at);
+  };
   return await performWrite(
     {
       call,
       command,
-      responder,
+      responder: { ...responder, done },
       submit: (owned, accessVersion, forward) =>
         runCheck(service, limiterOf(node).check({ ...owned, operation }, isDryRun), accessVersion, forward),
     },

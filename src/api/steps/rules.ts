@@ -44,6 +44,13 @@ export function inspectionNeed({ caller }: Call, start: string): Need {
   return mayChange ? need : { permission: "read", start };
 }
 
+/** Whether the caller may see the rules and the usage of keys that begin with `start`. */
+export function mayInspect(call: Call, start: string): boolean {
+  const { caller } = call;
+  if (caller === undefined) return true;
+  return !("kind" in caller) && unmet(caller.permissions, [inspectionNeed(call, start)]) === undefined;
+}
+
 /** Reads a policy, and the override of an escaped subject. */
 export async function readRules(
   call: Call,
