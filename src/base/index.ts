@@ -44,6 +44,7 @@ export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";
 export { countOf, formatBytes } from "./quantities.ts";
 export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";
+export { rateLimitHeaders } from "./rate-limit-headers.ts";
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";

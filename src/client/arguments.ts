@@ -15,10 +15,18 @@ import {
 } from "./hold-changes.ts";
 import { INCREMENT, type Increment } from "./increment.ts";
 import { PERIOD } from "./period.ts";
+import type {
+  OverrideSettings,
+  OverridesOptions,
+  PolicyChangeOptions,
+  PolicySettings,
+  PutPolicyOptions,
+} from "./policies.ts";
 import {
   BOOLEAN,
   CALLBACK,
   CHECKED_LATER,
+  DURATION,
   EXPIRY,
   type Fields,
   type FieldType,
@@ -129,7 +137,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
-  | ("holds" | "history" | "top")
+  | ("holds" | "history" | "top" | "putPolicy" | "changePolicy" | "overrides")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
@@ -167,6 +175,13 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ifExists: orNull(BOOLEAN),
   }),
   allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER, ...PERIOD }),
+  putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
+  changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
+  overrides: readOptions<OverridesOptions>("policies.overrides()", {
+    ...CALL,
+    limit: CHECKED_LATER,
+    cursor: STRING,
+  }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
   list: readOptions<ListOptions>("list()", {
     ...READ,
@@ -226,10 +241,33 @@ const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Arr
 export const PERMISSIONS: Shape = body<Rights>("the permissions", {
   read: PREFIXES,
   increment: PREFIXES,
+  limit: PREFIXES,
   count: PREFIXES,
   write: PREFIXES,
+  policies: PREFIXES,
   operate: PREFIXES,
 });
+
+const OVERRIDE: Fields<OverrideSettings> = {
+  max: CHECKED_LATER,
+  burst: CHECKED_LATER,
+  zone: PERIOD.zone,
+  anchor: PERIOD.anchor,
+  enforce: BOOLEAN,
+};
+
+/* The ignored fields let a program read a policy or an override, change a field, and pass the object back. */
+export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", OVERRIDE, {
+  ignored: ["subject", "changed"],
+});
+export const POLICY_SETTINGS: Shape = body<PolicySettings>(
+  "the policy",
+  { ...OVERRIDE, window: DURATION, algorithm: STRING, per: PERIOD.per, expires: DURATION },
+  {
+    ignored: ["name", "overrides", "changed"],
+    sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
+  },
+);
 
 /** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
 const FROM_MEMBERS: Extras = {

@@ -72,6 +72,7 @@ import {
 } from "./limit.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
 import { periodFields } from "./period.ts";
+import { Policies } from "./policies.ts";
 import { randomId } from "./random-id.ts";
 import { Sessions } from "./session.ts";
 import { clusterEvents, watch } from "./stream.ts";
@@ -133,6 +134,11 @@ function selectFetch({ fetch: given, ca }: ClientOptions): typeof fetch {
 }
 
 export class RaftallyClient {
+  /** The policies for {@link limit}, their overrides, and the usage of their subjects. */
+  readonly policies: Policies = new Policies({
+    read: (request, options, decode) => this.#ask(request, options, decode),
+    write: (request, options, decode) => this.#write(request, options, decode),
+  });
   readonly #options: CallerOptions;
   readonly #caller: Caller;
   readonly #sessions: Sessions | undefined;
@@ -593,8 +599,7 @@ export class RaftallyClient {
     options: WriteOptions,
     decode: (response: HttpResponse) => T,
   ): Promise<T> {
-    const headers: Record<string, string> = { ...request.headers, accept: "application/json" };
-    if (request.body !== undefined) headers["content-type"] = "application/json";
+    const headers = jsonHeaders(request);
     const limits = callLimits(options);
     const { place } = options;
     if (this.#sessions !== undefined && options.idempotencyKey === undefined) {
@@ -616,14 +621,29 @@ export class RaftallyClient {
     return this.#caller.run({ request: { ...request, headers }, effect, decode, ...limits });
   }
 
-  async #read<T>(path: string, options: CallOptions, decode: (response: HttpResponse) => T): Promise<T> {
+  #read<T>(path: string, options: CallOptions, decode: (response: HttpResponse) => T): Promise<T> {
+    return this.#ask({ method: "GET", path, headers: {} }, options, decode);
+  }
+
+  /** Sends a request that changes nothing: a read or a dry run. */
+  async #ask<T>(
+    request: HttpRequest,
+    options: CallOptions,
+    decode: (response: HttpResponse) => T,
+  ): Promise<T> {
     return this.#caller.run({
-      request: { method: "GET", path, headers: { accept: "application/json" } },
+      request: { ...request, headers: jsonHeaders(request) },
       effect: { kind: "none" },
       decode,
       ...callLimits(options),
     });
   }
+}
+
+function jsonHeaders({ headers, body }: HttpRequest): Record<string, string> {
+  const all: Record<string, string> = { ...headers, accept: "application/json" };
+  if (body !== undefined) all["content-type"] = "application/json";
+  return all;
 }
 
 /** Query parameters that all reads share. */

@@ -73,6 +73,20 @@ export type { KeyedQuota, LimitResult, Quota } from "./limit.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type { PeriodOptions, PeriodUnit } from "./period.ts";
 export type {
+  LimitAlgorithm,
+  Override,
+  OverridePage,
+  OverrideSettings,
+  OverridesOptions,
+  Policies,
+  Policy,
+  PolicyChange,
+  PolicyChangeOptions,
+  PolicySettings,
+  PutPolicyOptions,
+  SubjectUsage,
+} from "./policies.ts";
+export type {
   Age,
   AllocateOptions,
   Allocation,

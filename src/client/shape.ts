@@ -24,6 +24,7 @@ export const STRING: FieldType = ofType("string");
 export const NUMBER: FieldType = ofType("number");
 export const BOOLEAN: FieldType = ofType("boolean");
 export const CALLBACK: FieldType = orNull(ofType("function"));
+export const DURATION: FieldType = { ...STRING, expected: 'a duration such as "1m"' };
 export const EXPIRY: FieldType = {
   expected: 'a duration such as "60s", a timestamp or a Date',
   accepts: (value) => typeof value === "string" || value instanceof Date,

@@ -311,8 +311,10 @@ export interface MembershipPlan extends Pick<wire.MembershipPlan, "before" | "af
 
 /**
  * A permission. `read` allows reading values, sums and lists, and watching. `increment` allows adding a total of 1 to
- * 100 per request, with no option except `per` and `zone`. `count` allows all increments (including temporary ones),
- * decrements and sessions. `write` allows every change to counters. `operate` allows managing members, backups and tokens.
+ * 100 per request, with no option except `per` and `zone`. `limit` allows checks against policies, without a negative cost
+ * or `at`. `count` allows all increments (including temporary ones), decrements and limit checks. `write` allows every
+ * change to counters. `policies` allows changing policies and overrides, and resetting subjects. `operate` allows managing
+ * members, backups and tokens.
  */
 export type Right = keyof wire.Permissions;
 

@@ -379,6 +379,197 @@ export const Top: Readers<Top> = {
   ageMs: optional(number),
 };
 
+export interface LimitVerdict {
+  /** If false, nothing was counted */
+  readonly allowed: boolean;
+  /** True if the call was allowed only because a limit is not enforced; otherwise absent */
+  readonly exceeded?: boolean;
+  /** The most that can be used at once: `max`, or the `burst` of a bucket */
+  readonly limit: bigint;
+  /** How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced */
+  readonly used: bigint;
+  /** How much is left; never negative */
+  readonly remaining: bigint;
+  /** When the whole limit is available again if nothing more is counted; absent for never */
+  readonly resetAt?: string;
+  /** The time until `resetAt`, by the cluster's clock */
+  readonly resetAfterMs?: number;
+  /** The length of the window or period, or the time that a full bucket takes to drain */
+  readonly windowMs?: number;
+  /** The key of the counter. Sliding windows and buckets have none */
+  readonly key?: string;
+  /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
+  readonly retryAfterMs?: number;
+}
+export const LimitVerdict: Readers<LimitVerdict> = {
+  allowed: boolean,
+  exceeded: optional(boolean),
+  limit: int64,
+  used: int64,
+  remaining: int64,
+  resetAt: optional(string),
+  resetAfterMs: optional(number),
+  windowMs: optional(number),
+  key: optional(string),
+  retryAfterMs: optional(number),
+};
+
+export interface LimitResult {
+  /** If false, nothing was counted */
+  readonly allowed: boolean;
+  /** True if the call was allowed only because a limit is not enforced; otherwise absent */
+  readonly exceeded?: boolean;
+  /** The most that can be used at once: `max`, or the `burst` of a bucket */
+  readonly limit: bigint;
+  /** How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced */
+  readonly used: bigint;
+  /** How much is left; never negative */
+  readonly remaining: bigint;
+  /** When the whole limit is available again if nothing more is counted; absent for never */
+  readonly resetAt?: string;
+  /** The time until `resetAt`, by the cluster's clock */
+  readonly resetAfterMs?: number;
+  /** The length of the window or period, or the time that a full bucket takes to drain */
+  readonly windowMs?: number;
+  /** The key of the counter. Sliding windows and buckets have none */
+  readonly key?: string;
+  /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
+  readonly retryAfterMs?: number;
+  /** Only with `limits`: the index of the limit that the other fields describe. That is the limit with the longest wait if the call is refused, and otherwise the enforced limit with the least left */
+  readonly position?: number;
+  /** Only with `limits`: the result of each. Here, `allowed` says whether that limit had room */
+  readonly limits?: readonly LimitVerdict[];
+}
+export const LimitResult: Readers<LimitResult> = {
+  allowed: boolean,
+  exceeded: optional(boolean),
+  limit: int64,
+  used: int64,
+  remaining: int64,
+  resetAt: optional(string),
+  resetAfterMs: optional(number),
+  windowMs: optional(number),
+  key: optional(string),
+  retryAfterMs: optional(number),
+  position: optional(number),
+  limits: optional(list(object(LimitVerdict))),
+};
+
+export interface Policy {
+  readonly name: string;
+  readonly max: bigint;
+  readonly algorithm: "fixed" | "sliding" | "bucket";
+  readonly window?: string;
+  readonly burst?: bigint;
+  readonly per?: string;
+  readonly zone?: string;
+  readonly anchor?: string;
+  readonly expires?: string;
+  readonly enforce: boolean;
+  /** The number of subjects that have an override */
+  readonly overrides: number;
+  /** Only in the response to a change: false if everything was as requested already */
+  readonly changed?: boolean;
+}
+export const Policy: Readers<Policy> = {
+  name: string,
+  max: int64,
+  algorithm: oneOf("fixed", "sliding", "bucket"),
+  window: optional(string),
+  burst: optional(int64),
+  per: optional(string),
+  zone: optional(string),
+  anchor: optional(string),
+  expires: optional(string),
+  enforce: boolean,
+  overrides: number,
+  changed: optional(boolean),
+};
+
+export interface Policies {
+  readonly policies: readonly Policy[];
+}
+export const Policies: Readers<Policies> = {
+  policies: list(object(Policy)),
+};
+
+export interface Override {
+  readonly subject: string;
+  readonly max?: bigint;
+  readonly burst?: bigint;
+  readonly zone?: string;
+  readonly anchor?: string;
+  readonly enforce?: boolean;
+  /** Only in the response to a change: false if everything was as requested already */
+  readonly changed?: boolean;
+}
+export const Override: Readers<Override> = {
+  subject: string,
+  max: optional(int64),
+  burst: optional(int64),
+  zone: optional(string),
+  anchor: optional(string),
+  enforce: optional(boolean),
+  changed: optional(boolean),
+};
+
+export interface Overrides {
+  readonly overrides: readonly Override[];
+  /** The `cursor` for the next page. Absent on the last page */
+  readonly next?: string;
+}
+export const Overrides: Readers<Overrides> = {
+  overrides: list(object(Override)),
+  next: optional(string),
+};
+
+export interface OverrideFields {
+  readonly max?: bigint;
+  readonly burst?: bigint;
+  readonly zone?: string;
+  readonly anchor?: string;
+  readonly enforce?: boolean;
+}
+export const OverrideFields: Readers<OverrideFields> = {
+  max: optional(int64),
+  burst: optional(int64),
+  zone: optional(string),
+  anchor: optional(string),
+  enforce: optional(boolean),
+};
+
+export interface SubjectUsage {
+  readonly subject: string;
+  /** The most that can be used at once: `max`, or the `burst` of a bucket */
+  readonly limit: bigint;
+  /** How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced */
+  readonly used: bigint;
+  /** How much is left; never negative */
+  readonly remaining: bigint;
+  /** When the whole limit is available again if nothing more is counted; absent for never */
+  readonly resetAt?: string;
+  /** The time until `resetAt`, by the cluster's clock */
+  readonly resetAfterMs?: number;
+  /** The length of the window or period, or the time that a full bucket takes to drain */
+  readonly windowMs?: number;
+  /** The key of the counter. Sliding windows and buckets have none */
+  readonly key?: string;
+  readonly enforce: boolean;
+  readonly override?: OverrideFields;
+}
+export const SubjectUsage: Readers<SubjectUsage> = {
+  subject: string,
+  limit: int64,
+  used: int64,
+  remaining: int64,
+  resetAt: optional(string),
+  resetAfterMs: optional(number),
+  windowMs: optional(number),
+  key: optional(string),
+  enforce: boolean,
+  override: optional(object(OverrideFields)),
+};
+
 export interface Leader {
   readonly id: string;
   /** The leader's URL for clients */

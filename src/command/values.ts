@@ -129,7 +129,7 @@ export interface Grant {
   readonly prefix: string | undefined;
 }
 
-const PERMISSIONS: readonly Right[] = ["read", "increment", "count", "write", "operate"];
+const PERMISSIONS: readonly Right[] = ["read", "increment", "limit", "count", "write", "policies", "operate"];
 
 /**
  * Parses a list of permissions such as `read,count=stock:`. Spaces do not separate items, because a key prefix that was
@@ -146,7 +146,7 @@ export function grants(given: string): ValueResult<readonly Grant[]> {
   if (all.length === found.length) return valid(all);
   const right = suggest(given.toLowerCase(), PERMISSIONS);
   return invalid(
-    "read, increment, count, write or operate, separated by commas, or PERMISSION=PREFIX such as count=stock:",
+    "read, increment, limit, count, write, policies or operate, separated by commas, or PERMISSION=PREFIX such as count=stock:",
     right,
   );
 }

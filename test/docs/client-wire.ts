@@ -30,6 +30,14 @@ const DECODED = {
   History: RESPONSES.History,
   KeyTotal: RESPONSES.Top.shape.keys.element,
   Top: RESPONSES.Top,
+  LimitVerdict: RESPONSES.LimitVerdict,
+  LimitResult: RESPONSES.LimitResult,
+  Policy: RESPONSES.Policy,
+  Policies: RESPONSES.Policies,
+  Override: RESPONSES.Override,
+  Overrides: RESPONSES.Overrides,
+  OverrideFields: RESPONSES.SubjectUsage.shape.override.unwrap(),
+  SubjectUsage: RESPONSES.SubjectUsage,
   Leader: RESPONSES.Leader,
   Member: RESPONSES.Member,
   RemovedMember: RESPONSES.Configuration.shape.removed.element,
@@ -72,6 +80,8 @@ interface JsonSchema {
   readonly enum?: readonly string[];
   readonly minimum?: number;
   readonly items?: JsonSchema;
+  /** A nullable value: its schema, and then that of null. */
+  readonly anyOf?: readonly JsonSchema[];
   readonly properties?: Readonly<Record<string, JsonSchema>>;
   readonly required?: readonly string[];
 }
@@ -107,9 +117,11 @@ function translateFields({ properties = {}, required = [] }: JsonSchema, indent:
   let types = "";
   let readers = "";
   for (const [name, field] of Object.entries(properties)) {
-    const { type, reader } = translate(field, inner);
-    const isRequired = required.includes(name);
-    if (field.description !== undefined) types += `${inner}/** ${field.description} */\n`;
+    const { type, reader } = translate(field.anyOf?.[0] ?? field, inner);
+    // The reader `optional` drops a field that is null.
+    const isRequired = required.includes(name) && field.anyOf === undefined;
+    const description = field.anyOf ? field.description?.replace(/\bnull\b/, "absent") : field.description;
+    if (description !== undefined) types += `${inner}/** ${description} */\n`;
     types += `${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`;
     readers += `${inner}${name}: ${isRequired ? reader : `optional(${reader})`},\n`;
   }

@@ -1,0 +1,232 @@
+/** `client.policies`: the policies of the rate limiter, their overrides, and the usage of their subjects. */
+
+import { OPTIONS, OVERRIDE_SETTINGS, POLICY_SETTINGS } from "./arguments.ts";
+import type { HttpRequest, HttpResponse } from "./attempt.ts";
+import {
+  checkText,
+  formatCount,
+  formatQuery,
+  formatTime,
+  type Int64,
+  int64,
+  optionalInt64,
+} from "./checks.ts";
+import { BODY } from "./decode.ts";
+import { Refused } from "./errors.ts";
+import { printExact } from "./json.ts";
+import type { PeriodOptions, PeriodUnit } from "./period.ts";
+import { boolean, object, type Readers } from "./readers.ts";
+import type { CallOptions, WriteOptions } from "./types.ts";
+import * as wire from "./wire.ts";
+
+/**
+ * `fixed` counts in a window that starts with its first call. `sliding` adds a falling share of the previous window.
+ * `bucket` allows `burst` at once, and then `max` per window at an even rate.
+ */
+export type LimitAlgorithm = wire.Policy["algorithm"];
+
+/** A field that an override lacks comes from the policy. */
+export interface OverrideSettings extends Pick<PeriodOptions, "zone" | "anchor"> {
+  /** The total cost that is allowed in one window or period. */
+  readonly max?: Int64;
+  /** The most that a bucket allows at once; `max` by default. */
+  readonly burst?: Int64;
+  /** If false, every call is allowed and counted, and a call over the limit has `exceeded: true`. */
+  readonly enforce?: boolean;
+}
+
+/** Give `window` or `per`. These two and `algorithm` cannot be changed later. */
+export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "per"> {
+  readonly max: Int64;
+  /** The length of the window, such as `1m`. */
+  readonly window?: string;
+  /** `fixed` by default. The other algorithms need `window`. */
+  readonly algorithm?: LimitAlgorithm;
+  /** With `per`: how long a period's counter is kept after the period, such as `400d`. By default it is kept forever. */
+  readonly expires?: string;
+}
+
+export interface PolicyChangeOptions extends WriteOptions {
+  /** Returns the usual result or error, but changes nothing. */
+  readonly dryRun?: boolean;
+}
+
+export interface PutPolicyOptions extends PolicyChangeOptions {
+  /** Creates the policy even if counters have the prefix `NAME:`, and counts in them. */
+  readonly adopt?: boolean;
+}
+
+export interface OverridesOptions extends CallOptions {
+  /** The page size: 1 to 1,000, 100 by default. */
+  readonly limit?: number;
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string;
+}
+
+export interface Policy extends Omit<wire.Policy, "per" | "changed"> {
+  readonly per?: PeriodUnit;
+}
+
+export type Override = Omit<wire.Override, "changed">;
+export type SubjectUsage = wire.SubjectUsage;
+
+export interface PolicyChange {
+  /** False if everything was as requested already. */
+  readonly changed: boolean;
+}
+
+export interface OverridePage {
+  readonly overrides: readonly Override[];
+  /** Pass this as the option `cursor` to get the next page. Undefined on the last page. An earlier page can be empty. */
+  readonly cursor: string | undefined;
+}
+
+type Decode<T> = (response: HttpResponse) => T;
+
+/** Sends a request with retries. A write gets an idempotency token, and a read needs none. */
+export interface Requests {
+  read<T>(request: HttpRequest, options: CallOptions, decode: Decode<T>): Promise<T>;
+  write<T>(request: HttpRequest, options: WriteOptions, decode: Decode<T>): Promise<T>;
+}
+
+function decoder<T>(readers: Readers<T>): Decode<T> {
+  const read = object(readers);
+  return ({ json }) => read(json, BODY);
+}
+
+const CHANGE = { changed: boolean };
+// The schema has `per` as a plain string.
+const decodePolicy = decoder(wire.Policy) as Decode<Policy>;
+const decodePolicies = decoder(wire.Policies) as Decode<{ readonly policies: readonly Policy[] }>;
+const decodeStored = decoder({ ...wire.Policy, ...CHANGE }) as Decode<Policy & PolicyChange>;
+const decodeOverride = decoder<Override & PolicyChange>({ ...wire.Override, ...CHANGE });
+const decodeOverrides = decoder(wire.Overrides);
+const decodeUsage = decoder(wire.SubjectUsage);
+const decodeChange = decoder<PolicyChange>(CHANGE);
+
+/**
+ * Changes need the `policies` permission for the prefix `NAME:`, and reads need `read` or `policies`. Every method throws
+ * {@link Refused} or `Unavailable`, and a change can also throw `OutcomeUnknown`.
+ */
+export class Policies {
+  readonly #requests: Requests;
+
+  constructor(requests: Requests) {
+    this.#requests = requests;
+  }
+
+  /**
+   * Creates or replaces a policy. Each subject keeps what it has used.
+   * @throws {Refused} POLICY_CONFLICT if `per`, `window` or `algorithm` would change, or if a new policy needs `adopt`.
+   */
+  async put(
+    name: string,
+    settings: PolicySettings,
+    options: PutPolicyOptions = {},
+  ): Promise<Policy & PolicyChange> {
+    POLICY_SETTINGS.check(settings);
+    OPTIONS.putPolicy.check(options);
+    const { max, window, algorithm, per, expires } = settings;
+    const rule = { ...overrideBody(settings), max: int64("max", max), window, algorithm, per, expires };
+    const body = printExact({ ...rule, adopt: options.adopt });
+    return this.#change({ method: "PUT", path: policyPath(name), headers: {}, body }, options, decodeStored);
+  }
+
+  /** Returns undefined if the policy does not exist. */
+  async get(name: string, options: CallOptions = {}): Promise<Policy | undefined> {
+    OPTIONS.call.check(options);
+    try {
+      return await this.#get(policyPath(name), options, decodePolicy);
+    } catch (error) {
+      if (error instanceof Refused && error.code === "POLICY_NOT_FOUND") return undefined;
+      throw error;
+    }
+  }
+
+  /** Lists the policies that the caller may read, by name. */
+  async list(options: CallOptions = {}): Promise<readonly Policy[]> {
+    OPTIONS.call.check(options);
+    return (await this.#get("/v1/policies", options, decodePolicies)).policies;
+  }
+
+  /** Deletes a policy and its overrides. Its counters stay. */
+  async delete(name: string, options: PolicyChangeOptions = {}): Promise<PolicyChange> {
+    OPTIONS.changePolicy.check(options);
+    return this.#change({ method: "DELETE", path: policyPath(name), headers: {} }, options, decodeChange);
+  }
+
+  /** Creates or replaces the override of one subject. The subject keeps what it has used. */
+  async override(
+    name: string,
+    subject: string,
+    settings: OverrideSettings,
+    options: PolicyChangeOptions = {},
+  ): Promise<Override & PolicyChange> {
+    OVERRIDE_SETTINGS.check(settings);
+    OPTIONS.changePolicy.check(options);
+    const [path, body] = [subjectPath(name, subject), printExact(overrideBody(settings))];
+    return this.#change({ method: "PUT", path, headers: {}, body }, options, decodeOverride);
+  }
+
+  /** Makes a subject follow the policy again. */
+  async deleteOverride(
+    name: string,
+    subject: string,
+    options: PolicyChangeOptions = {},
+  ): Promise<PolicyChange> {
+    OPTIONS.changePolicy.check(options);
+    const path = subjectPath(name, subject);
+    return this.#change({ method: "DELETE", path, headers: {} }, options, decodeChange);
+  }
+
+  /** Lists one page of a policy's overrides. */
+  async overrides(name: string, options: OverridesOptions = {}): Promise<OverridePage> {
+    OPTIONS.overrides.check(options);
+    const query = formatQuery({ limit: formatCount("limit", options.limit), cursor: options.cursor });
+    const page = await this.#get(`${policyPath(name)}/subjects${query}`, options, decodeOverrides);
+    return { overrides: page.overrides, cursor: page.next };
+  }
+
+  /** Reads the usage and the override of a subject. A subject that has never called has used 0. */
+  async subject(name: string, subject: string, options: CallOptions = {}): Promise<SubjectUsage> {
+    OPTIONS.call.check(options);
+    return this.#get(subjectPath(name, subject), options, decodeUsage);
+  }
+
+  /** Makes a subject's whole limit available again. The counter of a period or a fixed window keeps its value. */
+  async reset(name: string, subject: string, options: WriteOptions = {}): Promise<SubjectUsage> {
+    OPTIONS.write.check(options);
+    const path = `${subjectPath(name, subject)}/reset`;
+    return this.#requests.write({ method: "POST", path, headers: {} }, options, decodeUsage);
+  }
+
+  #get<T>(path: string, options: CallOptions, decode: Decode<T>): Promise<T> {
+    return this.#requests.read({ method: "GET", path, headers: {} }, options, decode);
+  }
+
+  #change<T>(request: HttpRequest, options: PolicyChangeOptions, decode: Decode<T>): Promise<T> {
+    if (options.dryRun !== true) return this.#requests.write(request, options, decode);
+    return this.#requests.read({ ...request, path: `${request.path}?dryRun=true` }, options, decode);
+  }
+}
+
+function overrideBody({ max, burst, zone, anchor, enforce }: OverrideSettings) {
+  const amounts = { max: optionalInt64("max", max), burst: optionalInt64("burst", burst) };
+  return { ...amounts, zone, anchor: formatTime(anchor, "anchor"), enforce };
+}
+
+function policyPath(name: string): string {
+  return `/v1/policies/${pathSegment("the name of a policy", name)}`;
+}
+
+function subjectPath(name: string, subject: string): string {
+  return `${policyPath(name)}/subjects/${pathSegment("the subject", subject)}`;
+}
+
+/** @throws {Refused} INVALID_KEY, INVALID_QUERY. */
+function pathSegment(name: string, text: string): string {
+  checkText(name, text);
+  // `fetch` resolves dot segments, so deleting the override of ".." would address the policy.
+  if (text !== "" && text !== "." && text !== "..") return encodeURIComponent(text);
+  throw new Refused("INVALID_KEY", `${name} cannot be empty, "." or "..", because it is part of a URL`, []);
+}
