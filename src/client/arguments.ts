@@ -16,6 +16,7 @@ import {
 import { INCREMENT, type Increment } from "./increment.ts";
 import { PERIOD } from "./period.ts";
 import type {
+  ActivityOptions,
   OverrideSettings,
   OverridesOptions,
   PolicyChangeOptions,
@@ -137,7 +138,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
-  | ("holds" | "history" | "top" | "putPolicy" | "changePolicy" | "overrides")
+  | ("holds" | "history" | "top" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
@@ -182,6 +183,7 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     limit: CHECKED_LATER,
     cursor: STRING,
   }),
+  activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
   list: readOptions<ListOptions>("list()", {
     ...READ,

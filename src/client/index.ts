@@ -73,6 +73,8 @@ export type { KeyedQuota, LimitResult, Quota } from "./limit.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type { PeriodOptions, PeriodUnit } from "./period.ts";
 export type {
+  ActivityOptions,
+  LimitActivity,
   LimitAlgorithm,
   Override,
   OverridePage,

@@ -63,12 +63,18 @@ export interface OverridesOptions extends CallOptions {
   readonly cursor?: string;
 }
 
+export interface ActivityOptions extends CallOptions {
+  /** Lists only the subjects of this policy. */
+  readonly policy?: string;
+}
+
 export interface Policy extends Omit<wire.Policy, "per" | "changed"> {
   readonly per?: PeriodUnit;
 }
 
 export type Override = Omit<wire.Override, "changed">;
 export type SubjectUsage = wire.SubjectUsage;
+export type LimitActivity = wire.LimitActivity;
 
 export interface PolicyChange {
   /** False if everything was as requested already. */
@@ -102,6 +108,7 @@ const decodeStored = decoder({ ...wire.Policy, ...CHANGE }) as Decode<Policy & P
 const decodeOverride = decoder<Override & PolicyChange>({ ...wire.Override, ...CHANGE });
 const decodeOverrides = decoder(wire.Overrides);
 const decodeUsage = decoder(wire.SubjectUsage);
+const decodeActivity = decoder(wire.LimitActivity);
 const decodeChange = decoder<PolicyChange>(CHANGE);
 
 /**
@@ -198,6 +205,12 @@ export class Policies {
     OPTIONS.write.check(options);
     const path = `${subjectPath(name, subject)}/reset`;
     return this.#requests.write({ method: "POST", path, headers: {} }, options, decodeUsage);
+  }
+
+  /** Reads each policy's calls in the last minute, and the most refused subjects of the last 5 minutes. */
+  async activity(options: ActivityOptions = {}): Promise<LimitActivity> {
+    OPTIONS.activity.check(options);
+    return this.#get(`/v1/limit/activity${formatQuery({ policy: options.policy })}`, options, decodeActivity);
   }
 
   #get<T>(path: string, options: CallOptions, decode: Decode<T>): Promise<T> {

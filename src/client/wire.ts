@@ -570,6 +570,55 @@ export const SubjectUsage: Readers<SubjectUsage> = {
   override: optional(object(OverrideFields)),
 };
 
+export interface PolicyActivity {
+  /** Absent for rules in requests */
+  readonly policy?: string;
+  /** Calls within the limit */
+  readonly allowed: number;
+  readonly refused: number;
+  /** Calls that were allowed only because the limit is not enforced */
+  readonly exceeded: number;
+}
+export const PolicyActivity: Readers<PolicyActivity> = {
+  policy: optional(string),
+  allowed: number,
+  refused: number,
+  exceeded: number,
+};
+
+export interface RefusedSubject {
+  /** Absent for rules in requests */
+  readonly policy?: string;
+  /** For a rule in the request, its key */
+  readonly subject: string;
+  /** True if `subject` is only the beginning of a long subject; otherwise absent */
+  readonly shortened?: boolean;
+  readonly refused: number;
+  /** Calls that were allowed only because the limit is not enforced */
+  readonly exceeded: number;
+}
+export const RefusedSubject: Readers<RefusedSubject> = {
+  policy: optional(string),
+  subject: string,
+  shortened: optional(boolean),
+  refused: number,
+  exceeded: number,
+};
+
+export interface LimitActivity {
+  /** The policies that had calls in the last minute */
+  readonly policies: readonly PolicyActivity[];
+  /** The subject with the most calls over its limit comes first */
+  readonly subjects: readonly RefusedSubject[];
+  /** The IDs of the members that did not report their counts */
+  readonly missing: readonly string[];
+}
+export const LimitActivity: Readers<LimitActivity> = {
+  policies: list(object(PolicyActivity)),
+  subjects: list(object(RefusedSubject)),
+  missing: list(string),
+};
+
 export interface Leader {
   readonly id: string;
   /** The leader's URL for clients */

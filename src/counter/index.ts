@@ -77,8 +77,6 @@ export {
   type Rule,
 } from "./limiter/types.ts";
 export { isRefusal, type Verdict } from "./limiter/verdict.ts";
-export type { CheckLimits } from "./operations/limit.ts";
-export type { PutOverride, PutPolicy } from "./operations/policy.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
 export { changesOf, definitionOf, isListed, type Operation } from "./operations/all.ts";
 export type { Batch } from "./operations/batch.ts";
@@ -86,6 +84,7 @@ export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";
 export type { SetExpiry } from "./operations/expire.ts";
 export { EXPIRY_MS_MAX } from "./operations/fields.ts";
+export type { CheckLimits } from "./operations/limit.ts";
 export {
   LIST_BYTES_MAX,
   LIST_MAX,
@@ -95,6 +94,7 @@ export {
   listLength,
   type Watched,
 } from "./operations/list.ts";
+export type { PutOverride, PutPolicy } from "./operations/policy.ts";
 export type { Read } from "./operations/read.ts";
 export type { ResizeHold } from "./operations/resize-hold.ts";
 export type { ResolveHold } from "./operations/resolve-hold.ts";

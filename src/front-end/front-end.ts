@@ -71,7 +71,10 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
     ? { ...options.server, port: await unusedPort(options.server), reusePort: true }
     : options.server;
   const redis = options.redis && { ...options.redis, reusePort: hasSeveralThreads };
-  const shared: SharedState = { limits: new OwnLimits(hasSeveralThreads ? api.rateLimit : undefined), links: [] };
+  const shared: SharedState = {
+    limits: new OwnLimits(hasSeveralThreads ? api.rateLimit : undefined),
+    links: [],
+  };
   service.collectLimitActivity = () =>
     Promise.all(shared.links.map(async (link) => (await link.call("use")).limits));
   const opening = Array.from({ length: threads }, (_, threadIndex) => {

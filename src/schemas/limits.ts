@@ -67,7 +67,11 @@ const overLimit = {
   refused: whole,
   exceeded: whole.describe("Calls that were allowed only because the limit is not enforced"),
 };
-const policyActivity = z.object({ ...checked, allowed: whole.describe("Calls within the limit"), ...overLimit });
+const policyActivity = z.object({
+  ...checked,
+  allowed: whole.describe("Calls within the limit"),
+  ...overLimit,
+});
 const refusedSubject = z.object({
   ...checked,
   subject: z.string().describe("For a rule in the request, its key"),

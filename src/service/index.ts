@@ -10,6 +10,7 @@ export { formatAnchor, type PeriodAt, periodAt, periodsAround } from "./calendar
 export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
+export { type LimitCheck, Limiter } from "./limiter.ts";
 export {
   type Charge,
   type NodeLimits,
@@ -17,8 +18,6 @@ export {
   OwnLimits,
   type StreamKind,
 } from "./limits.ts";
-export { type LimitCheck, Limiter } from "./limiter.ts";
-export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./subjects.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,
@@ -31,6 +30,7 @@ export {
   type ScriptSources,
 } from "./scripts.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
+export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./subjects.ts";
 export {
   type ClusterEvent,
   COUNTS,
@@ -57,15 +57,14 @@ export type {
   BackupResult,
   BundleResult,
   Check,
+  CheckCounts,
   Consistency,
   FaultTolerance,
   FollowOptions,
   ForwardedMethods,
   LeaderOptions,
   LeaderReportResult,
-  CheckCounts,
   LimitActivity,
-  RefusedSubject,
   MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
@@ -85,6 +84,7 @@ export type {
   ReadResult,
   Redirect,
   RedisRefusal,
+  RefusedSubject,
   ScriptResult,
   StatusSnapshot,
   TelemetrySource,

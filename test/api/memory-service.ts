@@ -2,8 +2,6 @@
 
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import {
-  isLimiterQuery,
-  runLimiterQuery,
   applyPayload,
   type Combined,
   Combiner,
@@ -14,11 +12,13 @@ import {
   entryPeriods,
   findResolved,
   type ItemOutcome,
+  isLimiterQuery,
   keyInPeriod,
   LIMITS,
   type Outcome,
   outcomeOf,
   payloadFormat,
+  runLimiterQuery,
 } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
 import { ScriptCache } from "../../src/node/scripts/cache.ts";

@@ -58,6 +58,8 @@ export interface HiddenOptions {
   readonly writes: "redirect" | "forward";
   /** Whether the nodes open their Redis ports. */
   readonly redis?: boolean;
+  /** The number of front-end threads of each node. */
+  readonly threads?: number;
   /** With a certificate, the nodes advertise https URLs and accept both http and https. */
   readonly certificate?: Pair;
 }
@@ -78,6 +80,7 @@ export async function startHiddenNodes({
   advertised,
   writes,
   redis = false,
+  threads,
   certificate,
 }: HiddenOptions): Promise<readonly HiddenNode[]> {
   const directory = mkdtempSync(join(tmpdir(), "raftally-one-address-"));
@@ -102,6 +105,7 @@ export async function startHiddenNodes({
       // The long election timeout keeps the leader in place on a busy machine.
       ...{ "founding-wait": "0s", "election-timeout": "1500ms" },
       ...tls,
+      ...(threads !== undefined && { "http-threads": `${threads}` }),
     };
     const argv = ["serve", ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])];
     const process = startProgram(argv, { env: { RAFTALLY_SECRET: SECRET } });

@@ -55,7 +55,7 @@ export const LONG: readonly string[] = [
   "test/sim/tool/{broken-product,ladder,shrink}.test.ts",
   // Tests with other programs or with older releases.
   "test/dashboard/access.test.ts",
-  "test/dashboard/operations.test.ts",
+  "test/dashboard/{limits,operations}.test.ts",
   "test/e2e/{billing-upgrade,forwarding-upgrade,full-disk,mixed-versions,oldest-node,upgrade}.test.ts",
   "test/examples/{kubernetes-life,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/e2e/{clock-reset,restored-revisions}.test.ts",

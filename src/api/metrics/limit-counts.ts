@@ -128,7 +128,11 @@ function countSubject(table: HeavyHitters, name: string, outcome: "refused" | "e
 }
 
 function addCounts(a: CheckCounts, b: CheckCounts): CheckCounts {
-  return { allowed: a.allowed + b.allowed, refused: a.refused + b.refused, exceeded: a.exceeded + b.exceeded };
+  return {
+    allowed: a.allowed + b.allowed,
+    refused: a.refused + b.refused,
+    exceeded: a.exceeded + b.exceeded,
+  };
 }
 
 /** Adds up the counts that have the same name. */

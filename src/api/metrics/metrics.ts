@@ -125,7 +125,8 @@ export class Metrics {
     const http = [...(await this.#others()), this.use()];
     const measures = await this.#service.telemetry.measures();
     const certificateEndsMs = this.#certificateEndsMs();
-    const label = (policy: string): string => (withCounters || policy === INLINE_RULE ? policy : HIDDEN_POLICY);
+    const label = (policy: string): string =>
+      withCounters || policy === INLINE_RULE ? policy : HIDDEN_POLICY;
     const policies = http.flatMap(({ limits }) => limits.policies);
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },

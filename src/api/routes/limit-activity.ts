@@ -1,6 +1,12 @@
 import { z } from "zod";
 import type { ResponseBody } from "../../schemas/index.ts";
-import { isShortened, nodeId, type RefusedSubject, shortenedStart, unescapeSubject } from "../../service/index.ts";
+import {
+  isShortened,
+  nodeId,
+  type RefusedSubject,
+  shortenedStart,
+  unescapeSubject,
+} from "../../service/index.ts";
 import { INLINE_RULE, rankSubjects, SUBJECT_MINUTES, sumChecks } from "../metrics/limit-counts.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
@@ -42,7 +48,10 @@ export const readLimitActivity = route({
     "has the `read` or the `policies` permission.",
   help: false,
   query: query({
-    policy: z.string().optional().meta({ example: "api", description: "List only the subjects of this policy." }),
+    policy: z
+      .string()
+      .optional()
+      .meta({ example: "api", description: "List only the subjects of this policy." }),
   }),
   responses: {
     200: { description: "The recent activity.", content: jsonContent("LimitActivity", { busy: EXAMPLE }) },
@@ -55,7 +64,10 @@ export const readLimitActivity = route({
       metrics.limitActivity(),
       Promise.all(others.map(({ id }) => service.memberLimitActivity(nodeId(id)))),
     ]);
-    const threads = [...own, ...reports.flatMap((report) => (report.kind === "failed" ? [] : report.threads))];
+    const threads = [
+      ...own,
+      ...reports.flatMap((report) => (report.kind === "failed" ? [] : report.threads)),
+    ];
     const policies = threads
       .flatMap((thread) => thread.policies)
       .filter(({ lastMinute: { allowed, refused, exceeded } }) => allowed + refused + exceeded > 0)
@@ -63,7 +75,9 @@ export const readLimitActivity = route({
     const subjects = threads
       .flatMap((thread) => thread.subjects)
       .filter(({ policy }) => wanted === undefined || policy === wanted)
-      .filter(({ policy, subject }) => mayInspect(call, policy === INLINE_RULE ? subject : `${policy}:${subject}:`));
+      .filter(({ policy, subject }) =>
+        mayInspect(call, policy === INLINE_RULE ? subject : `${policy}:${subject}:`),
+      );
     const activity: Activity = {
       policies: sumChecks(policies.map(({ policy, lastMinute }) => [policy, lastMinute])).map(
         ([policy, counts]) => (policy === INLINE_RULE ? counts : { policy, ...counts }),

@@ -3,6 +3,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { ClusterPage } from "../views/cluster.tsx";
 import { CounterPage } from "../views/counter.tsx";
 import { CountersPage } from "../views/counters.tsx";
+import { LimitsPage } from "../views/limits.tsx";
 import { OperationsPage } from "../views/operations.tsx";
 import { Footer } from "./footer.tsx";
 import { Header } from "./header.tsx";
@@ -73,11 +74,14 @@ function View({ route }: { readonly route: Route }): VNode {
   if (route.view === "counter")
     return <CounterPage key={route.key} counterKey={route.key} query={route.query} />;
   if (route.view === "counters") return <CountersPage query={route.query} />;
+  if (route.view === "limits") return <LimitsPage query={route.query} />;
   return route.view === "operations" ? <OperationsPage /> : <ClusterPage />;
 }
+
+const TITLES = { counters: "Counters", operations: "Operations", limits: "Limits" } as const;
 
 function pageTitle(route: Route): string {
   if (route.view === "cluster") return "Raftally";
   if (route.view === "counter") return `${route.key} · Raftally`;
-  return `${route.view === "counters" ? "Counters" : "Operations"} · Raftally`;
+  return `${TITLES[route.view]} · Raftally`;
 }

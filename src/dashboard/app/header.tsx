@@ -45,12 +45,14 @@ const VIEWS = [
   { view: "cluster", address: "/", label: "Cluster", key: "1" },
   { view: "counters", address: "/counters", label: "Counters", key: "2" },
   { view: "operations", address: "/operations", label: "Operations", key: "3" },
+  { view: "limits", address: "/limits", label: "Limits", key: "4" },
 ] as const;
 
 function Navigation({ route }: { readonly route: Route }): VNode {
-  const isOperator = usePermissions()?.isOperator === true;
+  const { isOperator = false, seesLimits = false } = usePermissions() ?? {};
+  const isOffered = { cluster: true, counters: true, operations: isOperator, limits: seesLimits };
   const current = route.view === "counter" ? "counters" : route.view;
-  const views = VIEWS.filter(({ view }) => view !== "operations" || isOperator || view === current);
+  const views = VIEWS.filter(({ view }) => isOffered[view] || view === current);
   useShortcuts(
     views.map(({ key, label, address }) => ({
       key,

@@ -14,20 +14,24 @@ export interface Permissions {
   readonly isOperator: boolean;
   /** Whether the page may list, create and revoke tokens. That always needs an operator's token. */
   readonly managesTokens: boolean;
+  /** Whether the page may see any policy or subject. If tokens are required, that needs a token. */
+  readonly seesLimits: boolean;
 }
 
 /** The permissions that include each permission. */
 const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
   read: ["read"],
   increment: ["increment", "count", "write"],
+  limit: ["limit", "count", "write"],
   count: ["count", "write"],
   write: ["write"],
+  policies: ["policies"],
   operate: ["operate"],
 };
 
 /** Undefined until a node has responded. */
 export function usePermissions(): Permissions | undefined {
-  const { caller } = useAccess();
+  const { caller, state } = useAccess();
   return useMemo(() => {
     if (caller === undefined) return undefined;
     const prefixes = (permission: Permission): string[] => [
@@ -38,6 +42,7 @@ export function usePermissions(): Permissions | undefined {
       prefixes,
       isOperator: prefixes("operate").length > 0,
       managesTokens: caller.operator,
+      seesLimits: state !== "required" && prefixes("read").length + prefixes("policies").length > 0,
     };
-  }, [caller]);
+  }, [caller, state]);
 }

@@ -67,7 +67,7 @@ function findRedisNode({ nodes }: ClusterView): RedisNode | undefined {
   return { redisAddress, apiUrl, hasDatabases: configuration.databases === true };
 }
 
-function Code({
+export function Code({
   tool,
   snippet: { code, note },
 }: {

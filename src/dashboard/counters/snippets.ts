@@ -38,9 +38,13 @@ function quote(word: string): string {
   return /^[\w:./@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
+export function curlCommand(hasToken: boolean): string {
+  return hasToken ? 'curl -H "Authorization: Bearer $RAFTALLY_TOKEN"' : "curl";
+}
+
 export function curlSnippet(request: SnippetRequest, { url, hasToken }: SnippetTarget): Snippet {
   const counter = `${url}/v1/counters/${encodeURIComponent(request.key).replaceAll("%3A", ":")}`;
-  const words = ["curl", ...(hasToken ? ['-H "Authorization: Bearer $RAFTALLY_TOKEN"'] : [])];
+  const words = [curlCommand(hasToken)];
   if (request.kind === "history") {
     const query = new URLSearchParams(
       Object.entries(request.range).map(([name, value]) => [name, `${value}`]),

@@ -1,15 +1,18 @@
-import type { ComponentProps, VNode } from "preact";
+import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { Dialog } from "./dialog.tsx";
+import { Field, readField } from "./field.tsx";
 import { type RequestCallbacks, RequestForm } from "./request-form.tsx";
 
 const PERMISSIONS: Readonly<Record<Right, string>> = {
   read: "Read, list and watch counters.",
   increment: "Add 1 to 100 per request, as for page views.",
+  limit: "Check calls against policies. A policy's keys start with its name and a colon.",
   count: "Add and subtract any amount, with holds and TTLs.",
-  write: "Make any change, including set and delete.",
+  write: "Make any change to counters, including set and delete.",
+  policies: "Change policies and overrides, and reset subjects.",
   operate: "Manage members, backups and tokens.",
 };
 
@@ -84,10 +87,6 @@ export function CreateToken({
   );
 }
 
-function readField(fields: FormData, name: string): string {
-  return String(fields.get(name) ?? "").trim();
-}
-
 function readOptions(fields: FormData): CreateTokenOptions {
   const [expires, tenant, requests, seconds] = ["expires", "tenant", "requests", "seconds"].map((name) =>
     readField(fields, name),
@@ -106,37 +105,6 @@ function toRights(grants: readonly Grant[]): Rights {
   for (const { permission, prefix } of grants)
     rights[permission] = [...new Set([...(rights[permission] ?? []), prefix])];
   return rights;
-}
-
-type FieldProps = Pick<ComponentProps<"input">, "required" | "maxLength" | "min" | "placeholder"> & {
-  readonly label: string;
-  readonly name: string;
-  readonly hint: string;
-  readonly type?: "number";
-};
-
-function Field({ label, name, hint, type, ...rest }: FieldProps): VNode {
-  const id = `token-${name}`;
-  const kind = type === undefined ? ({ type: "text" } as const) : { type };
-  return (
-    <div class="ops-field">
-      <label for={id}>{label}</label>
-      <input
-        class="field"
-        id={id}
-        name={name}
-        autocomplete="off"
-        autocapitalize="off"
-        spellcheck={false}
-        aria-describedby={`${id}-hint`}
-        {...kind}
-        {...rest}
-      />
-      <p class="faint small" id={`${id}-hint`}>
-        {hint}
-      </p>
-    </div>
-  );
 }
 
 function GrantFields({

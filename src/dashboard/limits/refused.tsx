@@ -1,0 +1,89 @@
+import type { VNode } from "preact";
+import { visible } from "../../base/index.ts";
+import type { LimitActivity } from "../../client/index.ts";
+import { Card } from "../app/card.tsx";
+import { limitsAddress } from "../app/route.ts";
+import { Link } from "../app/router.tsx";
+import type { Read } from "../counters/use-read.ts";
+import { formatInteger } from "../format.ts";
+
+/** The subjects that cannot be a segment of a URL: dot segments, and text with a lone surrogate. */
+const UNADDRESSABLE = /^\.{0,2}$|\p{Cs}/u;
+/** A row shows this many characters of a shortened subject. */
+const START_LENGTH = 80;
+
+interface RefusedProps {
+  readonly activity: Read<LimitActivity>;
+  /** The only policy whose subjects are listed. */
+  readonly policy: string | undefined;
+}
+
+export function RefusedCard({ activity: { data, error }, policy }: RefusedProps): VNode {
+  const subjects = data?.subjects ?? [];
+  const scope = (
+    <p>
+      In the last 5 minutes
+      {policy !== undefined && (
+        <>
+          , by {visible(policy)}. <Link href="/limits">Show all policies</Link>
+        </>
+      )}
+    </p>
+  );
+  return (
+    <Card name="refused" title="Most refused subjects" span={7} actions={scope}>
+      {error !== undefined && (
+        <p class="ops-problem" role="alert">
+          {error}
+        </p>
+      )}
+      {data === undefined && error === undefined && <p class="faint">Loading…</p>}
+      {data?.subjects.length === 0 && <p class="list-status">No subject has been refused.</p>}
+      {subjects.length > 0 && (
+        <table class="ops-table" aria-labelledby="refused-heading">
+          <thead>
+            <tr>
+              {["Subject", "Policy", "Refused", "Exceeded"].map((name) => (
+                <th key={name} scope="col">
+                  {name}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {subjects.map((row, at) => (
+              // Two shortened subjects can have the same beginning.
+              <tr key={`${row.policy}:${row.shortened ? at : `:${row.subject}`}`}>
+                <th scope="row">
+                  <SubjectName {...row} />
+                </th>
+                <td data-label="Policy">{row.policy ?? "rule in the request"}</td>
+                <td data-label="Refused">{formatInteger(row.refused)}</td>
+                <td data-label="Exceeded">{formatInteger(row.exceeded)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+      {subjects.some(({ shortened }) => shortened) && (
+        <p class="faint small">
+          The nodes keep only the beginning of a long subject. To see its usage, look up the whole subject.
+        </p>
+      )}
+    </Card>
+  );
+}
+
+function SubjectName({ policy, subject, shortened }: LimitActivity["subjects"][number]): VNode {
+  if (shortened) {
+    return (
+      <>
+        <bdi>{visible([...subject].slice(0, START_LENGTH).join(""))}</bdi>… <span class="tag">shortened</span>
+      </>
+    );
+  }
+  if (subject === "") return <span class="tag">empty</span>;
+  const name = <bdi>{visible(subject)}</bdi>;
+  if (policy === undefined || UNADDRESSABLE.test(subject)) return name;
+  return <Link href={limitsAddress(policy, subject)}>{name}</Link>;
+}
