@@ -2,17 +2,20 @@ import type { ComponentProps, VNode } from "preact";
 
 type FieldProps = Pick<
   ComponentProps<"input">,
-  "required" | "maxLength" | "min" | "placeholder" | "defaultValue" | "list"
+  "required" | "maxLength" | "min" | "placeholder" | "defaultValue"
 > & {
   readonly label: string;
   readonly name: string;
   readonly hint?: string;
   readonly type?: "number";
+  /** The ID of a `datalist` with suggestions. */
+  readonly list?: string;
 };
 
-export function Field({ label, name, hint, type, ...rest }: FieldProps): VNode {
+export function Field({ label, name, hint, type, list, ...rest }: FieldProps): VNode {
   const id = `field-${name}`;
-  const kind = type === undefined ? ({ type: "text" } as const) : { type };
+  const text = list === undefined ? ({ type: "text" } as const) : ({ type: "text", list } as const);
+  const kind = type === undefined ? text : { type };
   return (
     <div class="ops-field">
       <label for={id}>{label}</label>
