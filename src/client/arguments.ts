@@ -14,6 +14,7 @@ import {
   type SettleOperation,
 } from "./hold-changes.ts";
 import { INCREMENT, type Increment } from "./increment.ts";
+import type { LimitOptions } from "./limit.ts";
 import { PERIOD } from "./period.ts";
 import type {
   OverrideSettings,
@@ -137,7 +138,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
-  | ("holds" | "history" | "top" | "putPolicy" | "changePolicy" | "overrides")
+  | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
@@ -165,16 +166,19 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ifRevision: CHECKED_LATER,
     ifAbsent: orNull(BOOLEAN),
     ifExists: orNull(BOOLEAN),
+    ...PERIOD,
   }),
-  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER }),
+  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER, ...PERIOD }),
   confirm: writeOptions<ConfirmOptions>("confirm()", { ...WRITE, ...CONFIRMATION }),
   release: writeOptions<ReleaseOptions>("release()", { ...WRITE, ...PERIOD }),
   delete: writeOptions<DeleteOptions>("delete()", {
     ...WRITE,
     ifRevision: CHECKED_LATER,
     ifExists: orNull(BOOLEAN),
+    ...PERIOD,
   }),
   allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER, ...PERIOD }),
+  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, dryRun: BOOLEAN }),
   putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
   changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
   overrides: readOptions<OverridesOptions>("policies.overrides()", {
@@ -220,7 +224,7 @@ export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
 const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
 const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
-const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER };
+const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER, ...PERIOD };
 const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING };
 
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([

@@ -63,13 +63,17 @@ import {
 import { type Increment, incrementBody } from "./increment.ts";
 import { type Json, printExact } from "./json.ts";
 import {
-  chargeForQuota,
-  chargesForQuotas,
-  type KeyedQuota,
+  decodeLimitResult,
+  isDryRun,
+  isPlainQuota,
+  type Limit,
+  type LimitOptions,
   type LimitResult,
-  limitResult,
+  limitRequest,
+  parseLimits,
   type Quota,
 } from "./limit.ts";
+import { limitByIncrement } from "./limit-by-increment.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
 import { periodFields } from "./period.ts";
 import { Policies } from "./policies.ts";
@@ -142,6 +146,8 @@ export class RaftallyClient {
   readonly #options: CallerOptions;
   readonly #caller: Caller;
   readonly #sessions: Sessions | undefined;
+  /** For `POST /v1/limit`. Checks are so frequent that their idempotency keys would displace those of other writes. */
+  readonly #checkSessions: Sessions | undefined;
 
   /** @throws {RangeError} with a message that names the invalid option. */
   constructor(options: ClientOptions) {
@@ -159,8 +165,9 @@ export class RaftallyClient {
       discoverMs: discoverMs === 0 ? 0 : milliseconds("discoverMs", discoverMs),
     };
     this.#caller = new Caller(this.#options);
-    const inSessions = options.exactlyOnce === "sessions";
-    this.#sessions = inSessions ? new Sessions(this.#caller, this.#options.timeoutMs) : undefined;
+    const sessions = new Sessions(this.#caller, this.#options.timeoutMs);
+    this.#sessions = options.exactlyOnce === "sessions" ? sessions : undefined;
+    this.#checkSessions = options.exactlyOnce === "keys" ? undefined : sessions;
   }
 
   /**
@@ -178,30 +185,32 @@ export class RaftallyClient {
   }
 
   /**
-   * Counts a call against a rate limit or a quota, such as `{ max: 100, window: "1m" }` or `{ max: 1000, per: "day" }`.
-   * If the call does not fit, nothing is counted and the result has `allowed: false`.
-   * @throws {Refused} except for a reached limit | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   * Counts a call against a policy, as in `{ policy: "api", subject: "acme" }`, or against several limits atomically. If
+   * the call does not fit, nothing is counted and the result has `allowed: false`.
+   * @throws {Refused} POLICY_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
-  limit(key: string, quota: Quota, options?: WriteOptions): Promise<LimitResult>;
-  /** Counts a call against several quotas atomically: against all of them, or none if it does not fit one. */
-  limit(quotas: readonly KeyedQuota[], options?: WriteOptions): Promise<LimitResult>;
+  limit(limits: Limit | readonly Limit[], options?: LimitOptions): Promise<LimitResult>;
+  /** Counts a call against a rule, such as `{ max: 100, window: "1m" }` or `{ max: 1000, per: "day" }`. */
+  limit(key: string, quota: Quota, options?: LimitOptions): Promise<LimitResult>;
   async limit(
-    target: string | readonly KeyedQuota[],
-    second?: Quota | WriteOptions,
-    options?: WriteOptions,
+    target: string | Limit | readonly Limit[],
+    second?: Quota | LimitOptions,
+    third?: LimitOptions,
   ): Promise<LimitResult> {
-    if (Array.isArray(target)) {
-      const charges = chargesForQuotas(target);
-      const done = this.batch(charges, second as WriteOptions | undefined);
-      return limitResult(
-        charges,
-        done.then(({ results }) => results),
-      );
-    }
-    const charge = chargeForQuota(target as string, second as Quota);
-    const { key, ...change } = charge;
-    if (options !== undefined) OPTIONS.write.check(options);
-    return limitResult([charge], Promise.all([this.increment(key, change, options)]));
+    const limits = parseLimits(target, second);
+    const options = typeof target === "string" ? third : (second as LimitOptions | undefined);
+    const given = options === undefined ? {} : options;
+    OPTIONS.limit.check(given);
+    const isList = Array.isArray(target);
+    if (isDryRun(limits, given))
+      return this.#ask(limitRequest(limits, isList, true), given, decodeLimitResult);
+    if (!limits.every(isPlainQuota))
+      return this.#write(limitRequest(limits, isList, false), given, decodeLimitResult, this.#checkSessions);
+    return limitByIncrement(limits, async (charges) => {
+      if (isList) return (await this.#write(batchRequest(charges), given, decodeBatchDone)).results;
+      const requests = charges.map(({ key, ...change }) => incrementRequest(key, change));
+      return Promise.all(requests.map((request) => this.#write(request, given, decodeIncremented)));
+    });
   }
 
   /**
@@ -598,12 +607,16 @@ export class RaftallyClient {
     request: HttpRequest,
     options: WriteOptions,
     decode: (response: HttpResponse) => T,
+    sessions: Sessions | undefined = this.#sessions,
   ): Promise<T> {
     const headers = jsonHeaders(request);
     const limits = callLimits(options);
     const { place } = options;
-    if (this.#sessions !== undefined && options.idempotencyKey === undefined) {
-      return this.#sessions.write({ request: { ...request, headers }, decode, limits, place });
+    if (sessions !== undefined && options.idempotencyKey === undefined) {
+      const write = { request: { ...request, headers }, decode, limits, place };
+      // A program that has asked for sessions gets the error if none can be opened.
+      if (sessions === this.#sessions || place !== undefined) return sessions.write(write);
+      return sessions.write(write, (timeoutMs) => this.#write(request, { ...options, timeoutMs }, decode));
     }
     if (place !== undefined)
       throw new Refused("INVALID_HEADER", "the option place needs a client that uses sessions", []);
@@ -691,15 +704,17 @@ function setRequest(key: string, value: Int64, options: SetOptions): HttpRequest
   if (ifAbsent === true || ifRevision === 0) headers["if-none-match"] = "*";
   else if (ifExists === true) headers["if-match"] = "*";
   else if (ifRevision !== undefined) headers["if-match"] = formatETag(ifRevision);
-  const body = printExact({ value: int64("value", value), expires: formatTime(options.expires) });
+  const expires = formatTime(options.expires);
+  const body = printExact({ value: int64("value", value), expires, ...periodFields(options) });
   return { method: "PUT", path: counterPath(key), headers, body };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY, INVALID_HEADER. */
-function expireRequest(key: string, expires: string | Date, { ifRevision }: ExpireOptions): HttpRequest {
+function expireRequest(key: string, expires: string | Date, options: ExpireOptions): HttpRequest {
+  const { ifRevision } = options;
   const headers: Record<string, string> =
     ifRevision === undefined ? {} : { "if-match": formatETag(ifRevision) };
-  const body = printExact({ expires: formatTime(expires) });
+  const body = printExact({ expires: formatTime(expires), ...periodFields(options) });
   return { method: "PUT", path: `${counterPath(key)}/expiry`, headers, body };
 }
 
@@ -710,14 +725,15 @@ function holdRequest(key: string, action: string, once: string, change: Partial<
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_HEADER. */
-function deleteRequest(key: string, { ifRevision, ifExists }: DeleteOptions): HttpRequest {
+function deleteRequest(key: string, options: DeleteOptions): HttpRequest {
+  const { ifRevision, ifExists } = options;
   if (ifRevision !== undefined && ifExists === true) {
     throw new Refused("INVALID_HEADER", "specify either ifRevision or ifExists, not both", []);
   }
   const headers: Record<string, string> = {};
   if (ifExists === true) headers["if-match"] = "*";
   else if (ifRevision !== undefined) headers["if-match"] = formatETag(ifRevision);
-  return { method: "DELETE", path: counterPath(key), headers };
+  return { method: "DELETE", path: counterPath(key) + formatQuery(periodFields(options)), headers };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY. */
@@ -745,16 +761,19 @@ function operationBody(operation: BatchOperation): Json {
   switch (op) {
     case "set": {
       const { value, expires, ifRevision } = operation;
-      return { op, key, value: int64("value", value), expires: formatTime(expires), ifRevision };
+      const period = periodFields(operation);
+      return { op, key, value: int64("value", value), expires: formatTime(expires), ifRevision, ...period };
     }
     case "confirm":
     case "release":
     case "resize":
       return { op, key, ...holdBody(operation.once, operation) };
-    case "expire":
-      return { op, key, expires: formatTime(operation.expires), ifRevision: operation.ifRevision };
+    case "expire": {
+      const { expires, ifRevision } = operation;
+      return { op, key, expires: formatTime(expires), ifRevision, ...periodFields(operation) };
+    }
     case "delete":
-      return { op, key, ifRevision: operation.ifRevision };
+      return { op, key, ifRevision: operation.ifRevision, ...periodFields(operation) };
     default:
       return { key, ...incrementBody(operation) };
   }

@@ -7,7 +7,7 @@
  *     await client.increment("stock", { by: -1, min: 0 });           // throws Refused: LIMIT_REACHED
  *     const visits = await client.get("visits");                     // undefined if never written
  *     await client.set("price", 499n, { ifRevision: 12 });           // throws Refused: REVISION_MISMATCH
- *     const { allowed } = await client.limit("calls:ann", { max: 100, window: "1m" });
+ *     const { allowed } = await client.limit({ policy: "api", subject: "ann" });
  *     const { from, to } = await client.allocate("orders", 100);     // reserves a unique range
  *     const { sum, groups } = await client.sum({ prefix: "visits:", depth: 1 });
  *     for await (const event of client.watch({ prefix: "stock:", signal })) show(event);
@@ -69,7 +69,16 @@ export type {
 } from "./hold-changes.ts";
 export type { Increment } from "./increment.ts";
 export { type Json, parseExact, printExact } from "./json.ts";
-export type { KeyedQuota, LimitResult, Quota } from "./limit.ts";
+export type {
+  KeyedQuota,
+  Limit,
+  LimitOptions,
+  LimitResult,
+  LimitVerdict,
+  PolicyLimit,
+  Quota,
+} from "./limit.ts";
+export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./middleware.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type { PeriodOptions, PeriodUnit } from "./period.ts";
 export type {
@@ -86,6 +95,7 @@ export type {
   PutPolicyOptions,
   SubjectUsage,
 } from "./policies.ts";
+export type { RateLimitOptions } from "./request-limiter.ts";
 export type {
   Age,
   AllocateOptions,

@@ -1,126 +1,162 @@
-/** Rate limits and quotas: increments with a maximum, for which a reached limit is a result and not an error. */
+/** The arguments and the result of `limit()`, and its requests to `POST /v1/limit`. */
 
-import { checkKey, type Int64, int64 } from "./checks.ts";
+import type { HttpRequest, HttpResponse } from "./attempt.ts";
+import { checkKey, describeType, type Int64, int64, optionalInt64 } from "./checks.ts";
+import { BODY } from "./decode.ts";
 import { Refused } from "./errors.ts";
 import type { Increment } from "./increment.ts";
-import { PERIOD, type PeriodOptions } from "./period.ts";
-import { CHECKED_LATER, type Fields, Shape, STRING } from "./shape.ts";
+import { type Json, printExact } from "./json.ts";
+import { PERIOD, type PeriodOptions, periodFields } from "./period.ts";
+import type { PolicySettings } from "./policies.ts";
+import { object } from "./readers.ts";
+import { BOOLEAN, CHECKED_LATER, DURATION, type Fields, Shape, STRING } from "./shape.ts";
+import type { WriteOptions } from "./types.ts";
+import * as wire from "./wire.ts";
 
-/** Give `window` or `per`. A quota with neither never resets. */
-export interface Quota extends PeriodOptions, Pick<Increment, "once"> {
-  /** The total cost that is allowed in one window or period. */
-  readonly max: Int64;
-  /** How much of the quota this call uses: 0 or more, 1 by default. */
-  readonly cost?: Int64;
-  /** The length of a fixed window that starts with its first call, such as `1m`. */
-  readonly window?: string;
-  /** With `per`: how long a period's counter is kept after the period, such as `60d`. By default it is kept forever. */
-  readonly expires?: string;
+interface DryRun {
+  /** Returns the usual result, but counts nothing. */
+  readonly dryRun?: boolean;
 }
 
-/** One of several quotas that a call must fit. */
+export interface LimitOptions extends WriteOptions, DryRun {}
+
+/** A check against a stored policy. */
+export interface PolicyLimit extends DryRun, Pick<PeriodOptions, "at"> {
+  readonly policy: string;
+  /** Whom the policy limits: any text, such as a customer's ID or an IP address. */
+  readonly subject: string;
+  /** How much the call uses, 1 by default. A negative cost is a refund. */
+  readonly cost?: Int64;
+}
+
+/**
+ * A rule that the call itself carries. Give `window` or `per`; a quota with neither never resets. Without `algorithm`,
+ * `burst` and `dryRun`, the call is an increment with a maximum, which every release of the server accepts.
+ */
+export interface Quota
+  extends PeriodOptions,
+    DryRun,
+    Pick<Increment, "once">,
+    Pick<PolicySettings, "max" | "window" | "algorithm" | "burst" | "expires"> {
+  /** How much of the quota this call uses, 1 by default. With `algorithm`, a negative cost is a refund. */
+  readonly cost?: Int64;
+}
+
+/** A quota together with the key that it limits. */
 export interface KeyedQuota extends Quota {
   readonly key: string;
 }
 
-export interface LimitResult {
-  /** If true, the cost was counted in every quota. If false, nothing was counted. */
-  readonly allowed: boolean;
-  /** How much of the quota is left after this call. Never negative. */
-  readonly remaining: bigint;
+export type Limit = PolicyLimit | KeyedQuota;
+
+/** The result for one limit. The optional times are absent if the limit never resets. */
+export interface LimitVerdict extends Omit<wire.LimitVerdict, "exceeded" | "retryAfterMs"> {
+  /** True if the call was allowed only because a policy is not enforced. */
+  readonly exceeded: boolean;
   /**
-   * The time until the quota resets, in ms, or 0 if the call is allowed. `Infinity` if waiting does not help, because
-   * the cost exceeds `max`, the counter never resets, or `at` selects the period.
+   * 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, in ms. `Infinity`
+   * if waiting does not help, because the cost exceeds the limit, the limit never resets, or `at` selects the period.
    */
   readonly retryAfterMs: number;
-  /**
-   * The zero-based position of the quota that the result describes: the quota with the least left if the call is
-   * allowed, and otherwise the used-up quota with the longest wait.
-   */
-  readonly position: number;
 }
 
-export interface Charge extends Increment {
-  readonly key: string;
-  readonly by: bigint;
-  readonly max: bigint;
+/** A call that is sent as an increment has only the optional fields that the increment's response allows. */
+export interface LimitResult extends LimitVerdict {
+  /**
+   * The zero-based position of the limit that the result describes: the limit with the least left if the call is
+   * allowed, and otherwise the used-up limit with the longest wait.
+   */
+  readonly position: number;
+  /** For a list: the result of each limit. Here, `allowed` says whether that limit had room. */
+  readonly limits?: readonly LimitVerdict[];
 }
 
 const QUOTA: Fields<Quota> = {
   max: CHECKED_LATER,
   cost: CHECKED_LATER,
-  window: { ...STRING, expected: 'a duration such as "1m"' },
+  window: DURATION,
+  algorithm: STRING,
+  burst: CHECKED_LATER,
   expires: { ...STRING, expected: 'a duration such as "60d"' },
   once: STRING,
+  dryRun: BOOLEAN,
   ...PERIOD,
 };
+const POLICY_LIMIT: Fields<PolicyLimit> = {
+  policy: STRING,
+  subject: CHECKED_LATER,
+  cost: CHECKED_LATER,
+  at: PERIOD.at,
+  dryRun: BOOLEAN,
+};
 
-const invalid = (message: string): Error => new Refused("INVALID_BODY", message, []);
+export const invalid = (message: string): Error => new Refused("INVALID_BODY", message, []);
 const SINGLE = new Shape(QUOTA, { subject: "the quota", toError: invalid });
 const KEYED = new Shape({ key: CHECKED_LATER, ...QUOTA }, { subject: "a quota", toError: invalid });
+const BY_POLICY = new Shape(POLICY_LIMIT, { subject: "a check against a policy", toError: invalid });
 
-/** @throws {Refused} INVALID_KEY, INVALID_BODY. */
-export function chargeForQuota(key: string, quota: Quota): Charge {
-  SINGLE.check(quota);
-  return toCharge({ ...quota, key });
-}
-
-/** @throws {Refused} INVALID_KEY, INVALID_BODY. */
-export function chargesForQuotas(quotas: readonly KeyedQuota[]): readonly Charge[] {
-  if (quotas.length === 0) throw invalid("limit() needs at least one quota");
-  const counters = new Set<string>();
-  return quotas.map((quota) => {
-    KEYED.check(quota);
-    const charge = toCharge(quota);
-    const counter = JSON.stringify([quota.key, quota.per, quota.anchor, quota.at]);
-    if (counters.has(counter)) {
-      throw invalid(`two quotas would share the counter ${JSON.stringify(quota.key)}; give each its own key`);
+/** Checks the first arguments of `limit()`, and returns them as a list. @throws {Refused} INVALID_KEY, INVALID_BODY. */
+export function parseLimits(target: string | Limit | readonly Limit[], quota: unknown): readonly Limit[] {
+  if (typeof target !== "object") {
+    SINGLE.check(quota);
+    checkKey(target);
+    return [{ ...(quota as Quota), key: target }];
+  }
+  const limits = (Array.isArray(target) ? target : [target]) as readonly Limit[];
+  if (limits.length === 0) throw invalid("limit() needs at least one quota");
+  for (const limit of limits) {
+    if (isPolicyLimit(limit)) {
+      BY_POLICY.check(limit);
+      if (typeof limit.subject !== "string")
+        throw invalid(`subject must be a string, not ${describeType(limit.subject)}`);
+    } else {
+      KEYED.check(limit);
+      checkKey(limit.key);
     }
-    counters.add(counter);
-    return charge;
-  });
-}
-
-function toCharge({ max, cost = 1, window, ...rest }: KeyedQuota): Charge {
-  checkKey(rest.key);
-  if (window !== undefined && rest.per !== undefined) throw invalid("specify either window or per, not both");
-  if (rest.expires !== undefined && rest.per === undefined) {
-    throw invalid('expires needs per; for a window that starts with its first call, use "window"');
   }
-  const charge = { ...rest, by: nonNegative("cost", cost), max: nonNegative("max", max) };
-  return window === undefined ? charge : { ...charge, expires: window };
+  return limits;
 }
 
-function nonNegative(name: string, value: Int64): bigint {
-  const exact = int64(name, value);
-  if (exact < 0n) throw invalid(`${name} must not be negative`);
-  return exact;
+function isPolicyLimit(limit: Limit): limit is PolicyLimit {
+  const { policy, subject } = (limit ?? {}) as Partial<PolicyLimit>;
+  return policy !== undefined || subject !== undefined;
 }
 
-/**
- * Converts the outcome of a write to the result of `limit()`.
- * @param write - applies `charges`, and resolves with their counters in the same order.
- * @throws any error of `write` except LIMIT_REACHED.
- */
-export async function limitResult(
-  charges: readonly Charge[],
-  write: Promise<readonly { readonly value: bigint }[]>,
-): Promise<LimitResult> {
-  try {
-    const counters = await write;
-    const left = charges.map(({ max }, position) => max - (counters[position]?.value ?? max));
-    const least = left.reduce((a, b) => (b < a ? b : a));
-    return {
-      allowed: true,
-      remaining: least > 0n ? least : 0n,
-      retryAfterMs: 0,
-      position: left.indexOf(least),
-    };
-  } catch (error) {
-    if (!(error instanceof Refused) || error.code !== "LIMIT_REACHED") throw error;
-    const { limit, position = 0 } = error;
-    const neverFits = charges.some(({ by, max }) => by > max);
-    const retryAfterMs = neverFits ? Infinity : (limit?.retryAfterMs ?? Infinity);
-    return { allowed: false, remaining: limit?.remaining ?? 0n, retryAfterMs, position };
-  }
+/** Whether an increment with a maximum can check the limit. */
+export function isPlainQuota(limit: Limit): limit is KeyedQuota {
+  return !isPolicyLimit(limit) && limit.algorithm === undefined && limit.burst === undefined;
+}
+
+/** @throws {Refused} INVALID_BODY if only a part of a list is a dry run. */
+export function isDryRun(limits: readonly Limit[], options: LimitOptions): boolean {
+  if (options.dryRun === true || limits.every(({ dryRun }) => dryRun === true)) return true;
+  if (limits.every(({ dryRun }) => dryRun !== true)) return false;
+  throw invalid("dryRun applies to the whole list, so pass it in the options, the second argument");
+}
+
+/** @throws {Refused} INVALID_BODY. */
+export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: boolean): HttpRequest {
+  const items = limits.map(limitBody);
+  const body = printExact({ ...(isList ? { limits: items } : items[0]), dryRun: dryRun || undefined });
+  return { method: "POST", path: "/v1/limit", headers: {}, body };
+}
+
+function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
+  const shared = { cost: optionalInt64("cost", limit.cost), ...periodFields(limit) };
+  if (isPolicyLimit(limit)) return { policy: limit.policy, subject: limit.subject, ...shared };
+  const { key, max, window, algorithm, burst, expires, once } = limit;
+  if (once !== undefined) throw invalid("once cannot be combined with algorithm, burst, dryRun or a policy");
+  const amounts = { max: int64("max", max), burst: optionalInt64("burst", burst) };
+  return { key, ...amounts, window, algorithm, expires, ...shared };
+}
+
+const readResult = object(wire.LimitResult);
+
+export function decodeLimitResult({ json }: HttpResponse): LimitResult {
+  const { position = 0, limits, ...verdict } = readResult(json, BODY);
+  return { ...toVerdict(verdict), position, ...(limits && { limits: limits.map(toVerdict) }) };
+}
+
+function toVerdict({ exceeded = false, retryAfterMs = Infinity, ...rest }: wire.LimitVerdict): LimitVerdict {
+  return { ...rest, exceeded, retryAfterMs };
 }

@@ -20,6 +20,9 @@ import { randomId } from "./random-id.ts";
 /** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/counter). */
 export const SESSION_PENDING_MAX = 256;
 
+/** After the cluster has denied a session, writes that have a fallback do not ask again for this many ms. */
+const DENIED_MS = 10_000;
+
 interface SessionWrite<T> {
   readonly request: HttpRequest;
   readonly decode: (response: HttpResponse) => T;
@@ -39,6 +42,7 @@ export class Sessions {
   readonly #caller: Caller;
   readonly #timeoutMs: number;
   #current: Opening | undefined;
+  #deniedUntilMs = 0;
 
   /** @param timeoutMs - the default timeout of a call. */
   constructor(caller: Caller, timeoutMs: number) {
@@ -48,13 +52,23 @@ export class Sessions {
 
   /**
    * Sends a write in the current session, with retries.
+   * @param fallback - sends the write in another way, within the given time, if the cluster denies a session.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
-  async write<T>(write: SessionWrite<T>): Promise<T> {
+  async write<T>(write: SessionWrite<T>, fallback?: (timeoutMs: number) => Promise<T>): Promise<T> {
     const { timeoutMs = this.#timeoutMs, signal } = write.limits;
     const wait: Wait = { deadline: performance.now() + timeoutMs, signal };
+    if (fallback !== undefined && performance.now() < this.#deniedUntilMs) return fallback(timeoutMs);
     for (let fresh = false; ; fresh = true) {
-      const [opening, session] = await this.#session(wait);
+      let opening: Opening;
+      let session: Session;
+      try {
+        [opening, session] = await this.#session(wait);
+      } catch (error) {
+        if (fallback === undefined || !isDenial(error)) throw error;
+        this.#deniedUntilMs = performance.now() + DENIED_MS;
+        return fallback(Math.max(1, wait.deadline - performance.now()));
+      }
       const repeated = write.place === undefined ? undefined : session.retake(write.place);
       const seq = repeated ?? (await session.take(wait));
       try {
@@ -150,6 +164,12 @@ async function openSession(caller: Caller, timeoutMs: number): Promise<Session> 
     timeoutMs,
   });
   return new Session(id);
+}
+
+/** Whether the cluster may accept a write although it has not opened a session. It accepts none with an invalid token. */
+function isDenial(error: unknown): boolean {
+  if (error instanceof Refused) return error.code !== "TOKEN_REQUIRED";
+  return error instanceof Unavailable && error.code === "IDEMPOTENCY_CAPACITY";
 }
 
 interface Wait {

@@ -52,9 +52,10 @@ export interface ClientOptions {
    */
   readonly discoverMs?: number;
   /**
-   * How retried writes are deduplicated.
+   * How retried writes are deduplicated. By default, limit checks with a policy or an algorithm use `sessions`, and all
+   * other writes use `keys`.
    *
-   * `keys` (the default): each write carries an idempotency key. The cluster remembers it, and any process can use it
+   * `keys`: each write carries an idempotency key. The cluster remembers it, and any process can use it
    * to learn the outcome.
    *
    * `sessions`, for programs that write a lot: the client opens a session and numbers its writes, so the cluster
@@ -86,7 +87,7 @@ export interface WriteOptions extends CallOptions {
 }
 
 /** Give at most one of `ifRevision`, `ifAbsent` and `ifExists`. Without a condition, the counter is always set. */
-export interface SetOptions extends WriteOptions {
+export interface SetOptions extends WriteOptions, PeriodOptions {
   /**
    * The counter's expiry, as in {@link Increment}, or `keep` to retain the current one. By default the expiry is
    * removed.
@@ -100,13 +101,13 @@ export interface SetOptions extends WriteOptions {
   readonly ifExists?: boolean;
 }
 
-export interface ExpireOptions extends WriteOptions {
+export interface ExpireOptions extends WriteOptions, PeriodOptions {
   /** Refused with REVISION_MISMATCH unless the counter's revision is this one. */
   readonly ifRevision?: number;
 }
 
 /** Give at most one of `ifRevision` and `ifExists`. */
-export interface DeleteOptions extends WriteOptions {
+export interface DeleteOptions extends WriteOptions, PeriodOptions {
   /** Refused with REVISION_MISMATCH unless the counter's revision is this one. */
   readonly ifRevision?: number;
   /** Refused with REVISION_MISMATCH unless the counter exists. */
@@ -214,17 +215,17 @@ export type Operation =
    * Refused with REVISION_MISMATCH unless the revision is `ifRevision`. 0 requires an absent counter, "any" an
    * existing one.
    */
-  | {
+  | ({
       readonly op: "set";
       readonly key: string;
       readonly value: Int64;
       readonly expires?: string | Date;
       readonly ifRevision?: number | "any";
-    }
-  | { readonly op: "delete"; readonly key: string; readonly ifRevision?: number | "any" };
+    } & PeriodOptions)
+  | ({ readonly op: "delete"; readonly key: string; readonly ifRevision?: number | "any" } & PeriodOptions);
 
 /** A batch operation that sets a counter's expiry. */
-export interface ExpireOperation {
+export interface ExpireOperation extends PeriodOptions {
   readonly op: "expire";
   readonly key: string;
   readonly expires: string | Date;
