@@ -41,6 +41,11 @@ const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
     check: "doctor",
     diagnose: "doctor",
     members: "member list",
+    ratelimit: "limit",
+    "rate-limit": "limit",
+    throttle: "limit",
+    policies: "policy list",
+    apply: "policy apply",
     grant: "token create",
     revoke: "token revoke",
     tokens: "token list",
@@ -112,6 +117,8 @@ const FLAG_ALIASES: Readonly<Record<string, readonly string[]>> = {
   match: ["filter", "glob", "pattern"],
   order: ["sort", "sort-by"],
   limit: ["count", "head", "max", "n"],
+  cost: ["by", "points", "weight"],
+  max: ["limit"],
 };
 
 /** A single letter also matches the only known flag that starts with it. */

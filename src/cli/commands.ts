@@ -7,9 +7,11 @@ import { COUNTER_COMMANDS } from "./commands/counters.ts";
 import { DATA_COMMANDS } from "./commands/data.ts";
 import { DATABASES_COMMANDS, DATABASES_GROUP } from "./commands/databases.ts";
 import { DIAGNOSTIC_COMMANDS } from "./commands/diagnostics.ts";
+import { limitCommand } from "./commands/limit.ts";
 import { LOCAL_COMMANDS, LOCAL_GROUP } from "./commands/local.ts";
 import { MEMBER_COMMANDS, MEMBER_GROUP } from "./commands/members.ts";
 import { NODE_COMMANDS } from "./commands/nodes.ts";
+import { POLICY_COMMANDS, POLICY_GROUP } from "./commands/policies.ts";
 import { REPORT_COMMANDS } from "./commands/reports.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./commands/tokens.ts";
 
@@ -17,6 +19,8 @@ export const COMMANDS: readonly Command[] = [
   ...NODE_COMMANDS,
   ...COUNTER_COMMANDS,
   ...REPORT_COMMANDS,
+  limitCommand,
+  ...POLICY_COMMANDS,
   ...DIAGNOSTIC_COMMANDS,
   ...TOKEN_COMMANDS,
   ...MEMBER_COMMANDS,
@@ -27,6 +31,7 @@ export const COMMANDS: readonly Command[] = [
 ];
 
 export const GROUPS: readonly CommandGroup[] = [
+  POLICY_GROUP,
   TOKEN_GROUP,
   ACCESS_GROUP,
   LOCAL_GROUP,

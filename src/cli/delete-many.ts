@@ -14,6 +14,7 @@ import {
   UsageError,
 } from "../command/index.ts";
 import type { DELETE_OPTIONS } from "./commands/lazy-options.ts";
+import { periodOptions } from "./period-options.ts";
 
 /** The number of keys per request, both when listing counters and when deleting them. */
 const BATCH_SIZE = 1_000;
@@ -31,6 +32,8 @@ export async function deleteMany(
       "--if-revision, --if-exists and --idempotency-key can be used only with a single KEY",
       "delete",
     );
+  if (periodOptions(parsed.values, "delete").per !== undefined)
+    throw new UsageError("--per can be used only with a single KEY", "delete");
   return explainingErrors(parsed, terminal, "delete these counters", async () => {
     const client = createClient(parsed.values);
     const wanted = { ...(prefix === "" ? {} : { prefix }), ...omitUndefined({ match }), limit: BATCH_SIZE };

@@ -59,6 +59,7 @@ export type ExitName =
   | "failed"
   | "refused"
   | "unknown"
+  | "limited"
   /** The exit codes of `raftally doctor`. */
   | "healthy"
   | "unhealthy"
@@ -117,6 +118,7 @@ export const EXIT: Readonly<Record<ExitName, number>> = {
   failed: 1,
   refused: 2,
   unknown: 3,
+  limited: 4,
   healthy: 0,
   unhealthy: 1,
   unchecked: 2,
@@ -127,6 +129,7 @@ export const EXIT_MEANINGS: Readonly<Record<ExitName, string>> = {
   failed: "the command failed, or the cluster refused the request",
   refused: "invalid command line, configuration or data directory; nothing was started",
   unknown: "the outcome is unknown because a response was lost; the output explains what to do",
+  limited: "the call does not fit the limit; nothing was counted",
   healthy: "no problems were found",
   unhealthy: "problems were found; the output explains how to fix them",
   unchecked:

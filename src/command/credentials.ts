@@ -98,7 +98,9 @@ export function accessAdvice(parsed: ClientArguments, error: RaftallyError): str
   if (error instanceof OutcomeUnknown) {
     if (name === "token create")
       return `raftally token revoke ${parsed.positionals[0]}, then the same command again`;
-    return /^(?:token|access) /.test(name) ? "the same command again; it is safe to repeat" : undefined;
+    return /^(?:token|access|policy) /.test(name)
+      ? "the same command again; it is safe to repeat"
+      : undefined;
   }
   if (error.code !== "TOKEN_REQUIRED" && error.code !== "NOT_ALLOWED") return undefined;
   const { from, token, problem } = findCredentials(parsed) ?? {};

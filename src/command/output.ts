@@ -209,6 +209,9 @@ const ADVICE: Readonly<Record<string, string>> = {
   READ_TIMEOUT: `${SEE_STATUS}; --consistency stale reads without a majority`,
   OVERLOADED: "again in a moment, or with a longer --timeout",
   PREFIX_IN_USE: "raftally list --prefix __db: shows the counters to rename or delete first",
+  POLICY_NOT_FOUND: "raftally policy list shows the policies, and raftally policy set creates one",
+  POLICY_CONFLICT:
+    "raftally policy show NAME shows the settings; a new policy over existing counters needs --adopt",
   TOKEN_EXISTS: "another name, or revoke the existing token first with raftally token revoke",
   TOKEN_NOT_FOUND: "raftally token list shows the existing tokens",
   MEMBER_NOT_FOUND: SEE_MEMBERS,

@@ -25,7 +25,8 @@ export function createClient({
 }: ClientValues): RaftallyClient {
   // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
   const urls = consistency === "stale" ? url : withLocalNodes(url, data);
-  return new RaftallyClient({ urls, timeoutMs: timeout, ...omitUndefined({ token }) });
+  // A session would outlive the command, and the user could not repeat a write of it.
+  return new RaftallyClient({ urls, timeoutMs: timeout, exactlyOnce: "keys", ...omitUndefined({ token }) });
 }
 
 /** If `action` throws, prints an explanation (as JSON with --json) and returns the error's exit code. */

@@ -278,11 +278,13 @@ const set = command({
     ifRevision: SHARED.ifRevision,
     ifAbsent: toggle("if-absent", "Write only if the counter does not exist."),
     ifExists: SHARED.ifExists,
+    ...PERIOD_OPTIONS,
     idempotencyKey: SHARED.idempotencyKey,
     ...CLIENT_OPTIONS,
   },
   examples: [
     { description: "reset a counter", line: "raftally set visits 0" },
+    { description: "correct today's count", line: "raftally set visits 120 --per day" },
     {
       description: "set the price only if it is still at revision 12",
       line: "raftally set price 499 --if-revision 12",
@@ -300,9 +302,10 @@ const set = command({
     if ([ifRevision !== undefined, ifAbsent, ifExists].filter((is) => is).length > 1) {
       throw new UsageError("specify only one of --if-revision, --if-absent and --if-exists", "set");
     }
+    const period = periodOptions(parsed.values, "set");
     return explainingErrors(parsed, terminal, `set "${key}" to ${value}`, async () => {
       const condition = ifAbsent ? { ifAbsent } : ifExists ? { ifExists } : omitUndefined({ ifRevision });
-      const options = { ...condition, ...omitUndefined({ expires, idempotencyKey }) };
+      const options = { ...condition, ...omitUndefined({ expires, idempotencyKey }), ...period };
       const result = await createClient(parsed.values).set(key, value, options);
       return printChanged(parsed, terminal, result);
     });
@@ -319,7 +322,12 @@ const expire = command({
       "one.",
   ],
   positionals: ["KEY", "WHEN"],
-  options: { ifRevision: SHARED.ifRevision, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
+  options: {
+    ifRevision: SHARED.ifRevision,
+    ...PERIOD_OPTIONS,
+    idempotencyKey: SHARED.idempotencyKey,
+    ...CLIENT_OPTIONS,
+  },
   examples: [
     { description: "expire the counter in one hour", line: "raftally expire visits 1h" },
     { description: "remove the expiry", line: "raftally expire visits never" },
@@ -328,12 +336,12 @@ const expire = command({
   async run(parsed, terminal) {
     const [key = "", when = ""] = parsed.positionals;
     const { ifRevision, idempotencyKey, json } = parsed.values;
+    const options = {
+      ...omitUndefined({ ifRevision, idempotencyKey }),
+      ...periodOptions(parsed.values, "expire"),
+    };
     return explainingErrors(parsed, terminal, `set the expiry of "${key}" to ${when}`, async () => {
-      const result = await createClient(parsed.values).expire(
-        key,
-        when,
-        omitUndefined({ ifRevision, idempotencyKey }),
-      );
+      const result = await createClient(parsed.values).expire(key, when, options);
       terminal.out(json ? printExact({ ...result }) : (result.expiresAt ?? "never"));
       return EXIT.done;
     });
@@ -385,9 +393,10 @@ async function deleteOne(parsed: ParsedBy<typeof DELETE_OPTIONS>, terminal: Term
       "delete",
     );
   }
+  const period = periodOptions(parsed.values, "delete");
   return explainingErrors(parsed, terminal, `delete "${key}"`, async () => {
     const options = { ...(ifExists ? { ifExists } : {}), ...omitUndefined({ ifRevision, idempotencyKey }) };
-    const result = await createClient(parsed.values).delete(key, options);
+    const result = await createClient(parsed.values).delete(key, { ...options, ...period });
     return printChanged(parsed, terminal, result);
   });
 }

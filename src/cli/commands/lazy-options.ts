@@ -16,6 +16,7 @@ import {
   toggle,
   wholeNumber,
 } from "../../command/index.ts";
+import { PERIOD_OPTIONS } from "../period-options.ts";
 
 export const DELETE_OPTIONS = {
   prefix: SHARED.prefix,
@@ -24,6 +25,7 @@ export const DELETE_OPTIONS = {
   yes: SHARED.yes,
   ifRevision: SHARED.ifRevision,
   ifExists: SHARED.ifExists,
+  ...PERIOD_OPTIONS,
   idempotencyKey: SHARED.idempotencyKey,
   ...CLIENT_OPTIONS,
 };
@@ -120,3 +122,13 @@ export const SKIP_ENTRY_OPTIONS = {
 };
 
 export const DOCTOR_OPTIONS = { data: SHARED.data, ...CLIENT_OPTIONS };
+
+export const APPLY_OPTIONS = {
+  dryRun: SHARED.dryRun,
+  prune: toggle(
+    "prune",
+    'Delete the policies that FILE lacks. For each policy that has "overrides" in FILE, also delete the other overrides.',
+  ),
+  adopt: toggle("adopt", "Create a policy even if counters already have its prefix, and count in them."),
+  ...CLIENT_OPTIONS,
+};

@@ -1,0 +1,99 @@
+/** `raftally limit`: checks a policy or a rule. */
+
+import { formatExactDuration } from "../../base/index.ts";
+import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
+import {
+  CLIENT_OPTIONS,
+  command,
+  createClient,
+  defaulted,
+  EXIT,
+  explainingErrors,
+  int64,
+  omitUndefined,
+  type ParsedBy,
+  SHARED,
+  toggle,
+  UsageError,
+  WRITE_EXITS,
+} from "../../command/index.ts";
+import { PERIOD_OPTIONS } from "../period-options.ts";
+import { RULE_OPTIONS } from "../rule-options.ts";
+
+const OPTIONS = {
+  cost: defaulted("cost", 1n, {
+    placeholder: "N",
+    fallbackLabel: "1",
+    help: "How much the call uses. A negative cost is a refund.",
+    read: int64,
+  }),
+  dryRun: toggle("dry-run", "Print the usual result, but count nothing."),
+  ...RULE_OPTIONS,
+  at: {
+    ...PERIOD_OPTIONS.at,
+    help: "Count in the period that contains TIMESTAMP, instead of the current one.",
+  },
+  idempotencyKey: SHARED.idempotencyKey,
+  ...CLIENT_OPTIONS,
+};
+
+export const limitCommand = command({
+  name: "limit",
+  summary: "check a rate limit or a quota, and count the call",
+  about: [
+    "Counts one call if it fits the limit, and prints how much is left. Exits with 4 if the call does not fit.",
+    "With a SUBJECT, NAME is a policy (see raftally policy). Without one, NAME is a key, and --max with " +
+      "--window or --per is the rule.",
+  ],
+  positionals: ["NAME", "[SUBJECT]"],
+  options: OPTIONS,
+  examples: [
+    { description: "count a call of acme against the policy api", line: "raftally limit api acme" },
+    {
+      description: "ask whether 500 tokens would fit",
+      line: "raftally limit tokens acme --cost 500 --dry-run",
+    },
+    {
+      description: "allow 5 alerts in any hour, without a policy",
+      line: "raftally limit alerts:disk --max 5 --window 1h --algorithm sliding",
+    },
+  ],
+  exits: [...WRITE_EXITS, "limited"],
+  async run(parsed, terminal) {
+    const limit = toLimit(parsed);
+    const { dryRun, idempotencyKey, json } = parsed.values;
+    return explainingErrors(parsed, terminal, `check the limit "${parsed.positionals[0]}"`, async () => {
+      const options = { dryRun, ...omitUndefined({ idempotencyKey }) };
+      const { position, limits, ...result } = await createClient(parsed.values).limit(limit, options);
+      terminal.out(json ? printExact(result) : formatResult(result));
+      if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
+      return result.allowed ? EXIT.done : EXIT.limited;
+    });
+  },
+});
+
+function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof OPTIONS>): Limit {
+  const { cost, at, max, window, algorithm, burst, per, zone, anchor, expires } = values;
+  const rule = omitUndefined({ max, window, algorithm, burst, per, zone, anchor, expires });
+  const call = { cost, ...omitUndefined({ at }) };
+  if (subject === undefined) {
+    if (max === undefined)
+      throw new UsageError("specify a SUBJECT for a policy, or --max for a key", "limit");
+    return { key: name, max, algorithm: "fixed", ...rule, ...call };
+  }
+  const [flag] = Object.keys(rule);
+  if (flag === undefined) return { policy: name, subject, ...call };
+  throw new UsageError(
+    `--${flag} cannot be combined with a SUBJECT, because the policy has the rule`,
+    "limit",
+  );
+}
+
+function formatResult(result: Omit<LimitResult, "position">): string {
+  const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
+  const left = `${remaining} of ${limit} left`;
+  if (exceeded) return `allowed, because the limit is not enforced: ${result.used} of ${limit} used`;
+  if (allowed) return `allowed: ${left}${resetAt === undefined ? "" : `, resets at ${resetAt}`}`;
+  if (retryAfterMs === Infinity) return `refused: ${left}, and waiting does not help`;
+  return `refused: ${left}, retry in ${formatExactDuration(Math.ceil(retryAfterMs / 1_000) * 1_000)}`;
+}
