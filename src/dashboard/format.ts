@@ -1,12 +1,19 @@
-import { formatTimeSpan } from "../base/index.ts";
+import { formatTimeSpan, visible } from "../base/index.ts";
 
 const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const SUBJECT_CHARACTERS_MAX = 100;
 
 /** Joins names as in a sentence: "n1", "n1 and n2", "n1, n2 and n3". */
 export function formatList(names: readonly string[]): string {
   if (names.length < 2) return names.join("");
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+}
+
+/** Formats the subject of a policy, which is any text: escapes invisible characters, and cuts off a long subject. */
+export function formatSubject(subject: string): string {
+  const start = [...subject].slice(0, SUBJECT_CHARACTERS_MAX).join("");
+  return start === subject ? visible(subject) : `${visible(start)}…`;
 }
 
 /** Formats a number with all digits and thousands separators: "12,345". */

@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it } from "vitest";
 import { operatorToken } from "../../src/access/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
-import { SECRET, startBalancer, startHiddenNodes } from "../support/one-address.ts";
+import { SECRET, startHiddenNodes } from "../support/one-address.ts";
 import { violations } from "./axe.ts";
 import { Stage } from "./stage.ts";
 
@@ -65,7 +65,20 @@ it("adds up all nodes and threads through one address, and names a node that is 
 }, async (context) => {
   await stage.begin(context, ["patience"]);
   const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "forward", threads: 2 });
-  const { url } = await startBalancer(nodes.slice(0, 1).map((node) => node.url));
+  const url = nodes[0]?.url ?? "";
+  await operator(url).policies.put("api", { max: 0, window: "1h" });
+  const { page } = await stage.open(`${url}/limits`);
+  for (const node of nodes) await check(node.url, { policy: "api", subject: "acme" }, 10);
+  await expect.poll(() => readRows(page, "refused"), WAIT).toEqual([["acme", "api", "30", "0"]]);
+  nodes[2]?.process.child.kill("SIGKILL");
+  await page.locator("#policies-card .notice", { hasText: "raftally-2" }).waitFor(WAIT);
+  await expect.poll(() => readRows(page, "refused"), WAIT).toEqual([["acme", "api", "20", "0"]]);
+});
+
+it("explains the first policy, and then shows rates and subjects as text", { timeout: 300_000 }, async (context) => {
+  await stage.begin(context, ["patience"]);
+  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
+  const url = node?.url ?? "";
   const { page, complaints } = await stage.open(`${url}/counters`);
   await page.getByRole("link", { name: "Limits" }).waitFor();
   await page.keyboard.press("4");
@@ -73,17 +86,22 @@ it("adds up all nodes and threads through one address, and names a node that is 
   expect(await page.title()).toBe("Limits · Raftally");
   expect(await violations(page)).toEqual([]);
 
-  await operator(url).policies.put("api", { max: 6, window: "1h" });
-  for (const node of nodes) await check(node.url, { policy: "api", subject: MARKUP }, 10);
+  const { policies } = operator(url);
+  await policies.put("api", { max: 6, window: "1h" });
+  await policies.put("trial", { max: 10, window: "1s", algorithm: "bucket", burst: 50, enforce: false });
+  await check(url, { policy: "api", subject: MARKUP }, 10);
   await expect
     .poll(() => readRows(page, "policies"), WAIT)
-    .toEqual([["api", expect.stringContaining("6 per 1h"), "0", "6", "24", "0"]]);
+    .toEqual([
+      ["api", expect.stringContaining("6 per 1h"), "0", "6", "4", "0"],
+      [expect.stringMatching(/^trial ./), expect.stringMatching(/10 per 1s.*50/), "0", "0", "0", "0"],
+    ]);
   await check(url, { policy: "api", subject: LONG, cost: 7 }, 2);
   await check(url, { key: "logins:ada", max: 0, window: "1h" });
   await expect
     .poll(() => readRows(page, "refused"), WAIT)
     .toEqual([
-      ["<b>../a:b%<U+202E>?&#", "api", "24", "0"],
+      ["<b>../a:b%<U+202E>?&#", "api", "4", "0"],
       [expect.stringMatching(/^long-long-.*…/), "api", "2", "0"],
       ["logins:ada", expect.any(String), "1", "0"],
     ]);
@@ -99,9 +117,6 @@ it("adds up all nodes and threads through one address, and names a node that is 
     expect(await other.evaluate("document.documentElement.scrollWidth - window.innerWidth")).toBe(0);
     await browser.close();
   }
-
-  nodes[2]?.process.child.kill("SIGKILL");
-  await page.locator("#policies-card .notice", { hasText: "raftally-2" }).waitFor(WAIT);
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 

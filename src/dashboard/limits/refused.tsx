@@ -5,12 +5,10 @@ import { Card } from "../app/card.tsx";
 import { limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import type { Read } from "../counters/use-read.ts";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatSubject } from "../format.ts";
 
 /** The subjects that cannot be a segment of a URL: dot segments, and text with a lone surrogate. */
 const UNADDRESSABLE = /^\.{0,2}$|\p{Cs}/u;
-/** A row shows this many characters of a shortened subject. */
-const START_LENGTH = 80;
 
 interface RefusedProps {
   readonly activity: Read<LimitActivity>;
@@ -25,7 +23,7 @@ export function RefusedCard({ activity: { data, error }, policy }: RefusedProps)
       In the last 5 minutes
       {policy !== undefined && (
         <>
-          , by {visible(policy)}. <Link href="/limits">Show all policies</Link>
+          , for {visible(policy)}. <Link href="/limits">Show all policies</Link>
         </>
       )}
     </p>
@@ -75,15 +73,13 @@ export function RefusedCard({ activity: { data, error }, policy }: RefusedProps)
 }
 
 function SubjectName({ policy, subject, shortened }: LimitActivity["subjects"][number]): VNode {
-  if (shortened) {
-    return (
-      <>
-        <bdi>{visible([...subject].slice(0, START_LENGTH).join(""))}</bdi>… <span class="tag">shortened</span>
-      </>
-    );
-  }
-  if (subject === "") return <span class="tag">empty</span>;
-  const name = <bdi>{visible(subject)}</bdi>;
-  if (policy === undefined || UNADDRESSABLE.test(subject)) return name;
-  return <Link href={limitsAddress(policy, subject)}>{name}</Link>;
+  const name = <bdi>{formatSubject(subject)}</bdi>;
+  if (policy !== undefined && !shortened && !UNADDRESSABLE.test(subject))
+    return <Link href={limitsAddress(policy, subject)}>{name}</Link>;
+  return (
+    <>
+      {name} {shortened && <span class="tag">shortened</span>}
+      {subject === "" && <span class="tag">empty</span>}
+    </>
+  );
 }

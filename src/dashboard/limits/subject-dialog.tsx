@@ -1,8 +1,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { visible } from "../../base/index.ts";
 import type { OverrideSettings, Policy, SubjectUsage } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
+import { formatSubject } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
@@ -57,7 +57,7 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
     onDone(done);
   };
   return (
-    <Dialog title={`${title} ${visible(subject)} in ${policy}`} onClose={callbacks.onClose}>
+    <Dialog title={`${title} ${formatSubject(subject)} in ${policy}`} onClose={callbacks.onClose}>
       <RequestForm
         send={send}
         action={action}

@@ -1,13 +1,13 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { formatTimeSpan, visible } from "../../base/index.ts";
+import { formatTimeSpan } from "../../base/index.ts";
 import type { Policy, SubjectUsage } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
 import { counterAddress, limitsAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { useShortcuts } from "../app/shortcuts.tsx";
-import { formatInteger } from "../format.ts";
+import { formatInteger, formatSubject } from "../format.ts";
 import { Field, readField } from "../operations/field.tsx";
 import { type SubjectChange, SubjectDialog, type Target } from "./subject-dialog.tsx";
 import { useLimits } from "./use-limits.ts";
@@ -80,7 +80,7 @@ function Subject(target: Target): VNode {
   );
   return (
     <div class="limits-subject">
-      <h3 class="mono">{visible(subject)}</h3>
+      <h3 class="mono">{formatSubject(subject)}</h3>
       {error !== undefined && (
         <p class="ops-problem" role="alert">
           {error}
