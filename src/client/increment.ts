@@ -26,7 +26,8 @@ export interface Increment extends PeriodOptions {
   readonly expires?: string | Date;
   /**
    * Makes the increment temporary, and requires `once`. At this time (in the format of `expires`) the increment is
-   * undone and its ID forgotten, unless {@link RaftallyClient.confirm} was called.
+   * undone and its ID forgotten, unless {@link RaftallyClient.confirm} was called. If the counter expires first,
+   * the hold is deleted with it.
    */
   readonly hold?: string | Date;
   /** Makes `expires` and `hold` replace an existing expiry. */

@@ -1,34 +1,24 @@
 /** `limit()` against the real API and state machine, with a clock that the tests set. */
 
 import { describe, expect, it } from "vitest";
-import { type KeyedQuota, type Quota, RaftallyClient, Refused } from "../../src/client/index.ts";
-import { makeBench } from "../api/kit.ts";
-import type { MemoryService } from "../api/memory-service.ts";
-import { fakeNode, problem } from "./fake-node.ts";
+import { type KeyedQuota, type Quota, type RaftallyClient, Refused } from "../../src/client/index.ts";
+import { fakeNode } from "./fake-node.ts";
 import { clientOf, failure } from "./kit.ts";
+import { memoryCluster } from "./memory-cluster.ts";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
-function start(): { readonly client: RaftallyClient; readonly service: MemoryService } {
-  const { api, service } = makeBench();
-  service.time = Date.parse("2030-03-10T12:15:00Z");
-  const client = new RaftallyClient({
-    urls: ["http://localhost"],
-    discoverMs: 0,
-    fetch: async (input, init) => api.request(String(input), init),
-  });
-  return { client, service };
-}
-
 const allowed = (remaining: bigint, position = 0): object => ({
   allowed: true,
+  exceeded: false,
   remaining,
   retryAfterMs: 0,
   position,
 });
 const denied = (remaining: bigint, retryAfterMs: number, position = 0): object => ({
   allowed: false,
+  exceeded: false,
   remaining,
   retryAfterMs,
   position,
@@ -36,21 +26,63 @@ const denied = (remaining: bigint, retryAfterMs: number, position = 0): object =
 
 describe("one quota", () => {
   it("allows calls up to the maximum, and again after the reported wait", async () => {
-    const { client, service } = start();
+    const { client, service } = memoryCluster();
     const call = (): Promise<unknown> => client.limit("k", { max: 2, window: "1m" });
-    expect(await call()).toEqual(allowed(1n));
+    expect(await call()).toMatchObject(allowed(1n));
     service.time += 20_000;
-    expect(await call()).toEqual(allowed(0n));
-    expect(await call()).toEqual(denied(0n, 40_000));
+    expect(await call()).toMatchObject(allowed(0n));
+    expect(await call()).toMatchObject(denied(0n, 40_000));
     service.time += 40_000;
-    expect(await call()).toEqual(allowed(1n));
+    expect(await call()).toMatchObject(allowed(1n));
+  });
+
+  it("is an increment, and has the fields that the increment's response allows", async () => {
+    const { client, sent } = memoryCluster();
+    const window = { limit: 3n, used: 2n, resetAt: "2030-03-10T12:16:00.000Z", windowMs: MINUTE_MS };
+    const call = (): Promise<unknown> => client.limit("k", { max: 3, window: "1m", cost: 2, dryRun: false });
+    expect(await call()).toStrictEqual({ ...allowed(1n), ...window });
+    expect(await call()).toStrictEqual({ ...denied(1n, MINUTE_MS), ...window });
+    const daily = [{ key: "d", max: 1, per: "day", expires: "2d" }] as const;
+    expect(await client.limit(daily)).toStrictEqual({ ...allowed(0n), limit: 1n, used: 1n });
+    expect(await client.limit(daily)).toStrictEqual({
+      ...denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS),
+      limit: 1n,
+      used: 1n,
+      resetAt: "2030-03-11T00:00:00.000Z",
+    });
+    const [increment, batch] = ["POST /v1/counters/k/increment", "POST /v1/batch"];
+    expect(sent.map(({ line }) => line)).toEqual([increment, increment, batch, batch]);
+    expect(sent.every(({ headers }) => headers.has("idempotency-key"))).toBe(true);
+  });
+
+  it("shares its counter with a dry run, and with a call that names the fixed algorithm", async () => {
+    const { client } = memoryCluster();
+    const quota = { max: 2, window: "1m" };
+    await client.limit("k", quota);
+    expect(await client.limit("k", { ...quota, dryRun: true })).toMatchObject(allowed(0n));
+    expect(await client.limit("k", quota, { dryRun: true })).toMatchObject(allowed(0n));
+    expect(await client.limit("k", { ...quota, algorithm: "fixed" })).toMatchObject({
+      ...allowed(0n),
+      key: "k",
+    });
+    expect(await client.limit("k", quota)).toMatchObject(denied(0n, MINUTE_MS));
+  });
+
+  it("can be a bucket with a burst", async () => {
+    const { client } = memoryCluster();
+    const call = (cost: number): Promise<unknown> =>
+      client.limit("k", { max: 6, window: "1m", algorithm: "bucket", burst: 2, cost });
+    expect(await call(2)).toMatchObject({ ...allowed(0n), limit: 2n });
+    expect(await call(1)).toMatchObject(denied(0n, 10_000));
+    expect(await call(3)).toMatchObject(denied(0n, Infinity));
+    expect(await call(-1)).toMatchObject(allowed(1n));
   });
 
   it("resets at the end of the period in its time zone, and keeps the counter for longer", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     const quota = { max: 1, per: "day", zone: "Asia/Tokyo", expires: "2d" } as const;
-    expect(await client.limit("k", quota)).toEqual(allowed(0n));
-    expect(await client.limit("k", quota)).toEqual(denied(0n, 2 * HOUR_MS + 45 * MINUTE_MS));
+    expect(await client.limit("k", quota)).toMatchObject(allowed(0n));
+    expect(await client.limit("k", quota)).toMatchObject(denied(0n, 2 * HOUR_MS + 45 * MINUTE_MS));
     expect(await client.get("k:2030-03-10")).toMatchObject({
       value: 1n,
       expiresAt: "2030-03-12T15:00:00.000Z",
@@ -58,98 +90,148 @@ describe("one quota", () => {
   });
 
   it("counts nothing for a cost that does not fit, and then allows a smaller cost", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     const call = (cost: number): Promise<unknown> => client.limit("k", { max: 10, window: "1m", cost });
-    expect(await call(7)).toEqual(allowed(3n));
-    expect(await call(4)).toEqual(denied(3n, MINUTE_MS));
-    expect(await call(3)).toEqual(allowed(0n));
-    expect(await call(0)).toEqual(allowed(0n));
+    expect(await call(7)).toMatchObject(allowed(3n));
+    expect(await call(4)).toMatchObject(denied(3n, MINUTE_MS));
+    expect(await call(3)).toMatchObject(allowed(0n));
+    expect(await call(0)).toMatchObject(allowed(0n));
   });
 
   it("reports an infinite wait if the cost exceeds the maximum or the counter never resets", async () => {
-    const { client } = start();
-    expect(await client.limit("a", { max: 10, per: "hour", cost: 11 })).toEqual(denied(10n, Infinity));
-    expect(await client.limit("b", { max: 1 })).toEqual(allowed(0n));
-    expect(await client.limit("b", { max: 1 })).toEqual(denied(0n, Infinity));
+    const { client } = memoryCluster();
+    expect(await client.limit("a", { max: 10, per: "hour", cost: 11 })).toMatchObject(denied(10n, Infinity));
+    expect(await client.limit("b", { max: 1 })).toMatchObject(allowed(0n));
+    expect(await client.limit("b", { max: 1 })).toMatchObject(denied(0n, Infinity));
   });
 
   it("reports nothing left after the maximum was lowered below the count", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     await client.limit("k", { max: 10, window: "1m", cost: 8, once: "a" });
-    expect(await client.limit("k", { max: 5, window: "1m" })).toEqual(denied(0n, MINUTE_MS));
-    expect(await client.limit("k", { max: 5, window: "1m", once: "a" })).toEqual(allowed(0n));
+    expect(await client.limit("k", { max: 5, window: "1m" })).toMatchObject(denied(0n, MINUTE_MS));
+    expect(await client.limit("k", { max: 5, window: "1m", once: "a" })).toMatchObject(allowed(0n));
   });
 
   it("counts a call that is repeated with its idempotency key once", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     const call = (): Promise<unknown> => client.limit("k", { max: 1, window: "1m" }, { idempotencyKey: "a" });
-    expect([await call(), await call()]).toEqual([allowed(0n), allowed(0n)]);
+    expect([await call(), await call()]).toMatchObject([allowed(0n), allowed(0n)]);
   });
 
   it("throws for every failure other than a reached limit", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     expect(await failure(client.limit("k", { max: 1, window: "soon" }))).toMatchObject({
       code: "INVALID_BODY",
     });
-    const leaderless = clientOf(await fakeNode(problem("NO_LEADER", {}, { "retry-after": "60" })));
-    expect(await failure(leaderless.limit("k", { max: 1 }))).toMatchObject({ name: "Unavailable" });
+    const leaderless = memoryCluster();
+    leaderless.intercept = async () =>
+      Response.json({ code: "NO_LEADER" }, { status: 503, headers: { "retry-after": "600" } });
+    expect(await failure(leaderless.client.limit("k", { max: 1 }))).toMatchObject({ name: "Unavailable" });
   });
 });
 
 describe("several quotas", () => {
   it("are charged together or not at all, and the result describes the tightest", async () => {
-    const { client, service } = start();
+    const { client, service } = memoryCluster();
     const call = (cost: number): Promise<unknown> =>
       client.limit([
         { key: "k", max: 3, per: "hour" },
         { key: "k", max: 10, per: "day", cost },
       ]);
-    expect(await call(1)).toEqual(allowed(2n, 0));
-    expect(await call(9)).toEqual(allowed(0n, 1));
-    expect(await call(1)).toEqual(denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS, 1));
+    expect(await call(1)).toMatchObject(allowed(2n, 0));
+    expect(await call(9)).toMatchObject(allowed(0n, 1));
+    expect(await call(1)).toMatchObject(denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS, 1));
     expect(await client.get("k", { per: "hour" })).toMatchObject({ value: 2n });
     service.time += 12 * HOUR_MS;
-    expect(await call(1)).toEqual(allowed(2n, 0));
+    expect(await call(1)).toMatchObject(allowed(2n, 0));
   });
 
   it("report the longest wait if more than one is used up", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     const quotas = [
       { key: "k", max: 1, per: "hour" },
       { key: "k", max: 1, per: "day" },
       { key: "burst", max: 1, window: "1s" },
     ] as const;
     await client.limit(quotas);
-    expect(await client.limit(quotas)).toEqual(denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS, 1));
+    expect(await client.limit(quotas)).toMatchObject(denied(0n, 11 * HOUR_MS + 45 * MINUTE_MS, 1));
   });
 
   it("report an infinite wait if a used-up quota never resets", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     const quotas = [
       { key: "k", max: 1, per: "hour" },
       { key: "trial", max: 1 },
     ] as const;
     await client.limit(quotas);
-    expect(await client.limit(quotas)).toEqual(denied(0n, Infinity, 1));
+    expect(await client.limit(quotas)).toMatchObject(denied(0n, Infinity, 1));
   });
 
   it("may limit the calendar month and the billing month of one key", async () => {
-    const { client, service } = start();
+    const { client, service } = memoryCluster();
     // The API resolves billing months with the real clock.
     service.time = Date.now();
     const quotas = [
       { key: "k", max: 5, per: "month" },
       { key: "k", max: 1, per: "month", anchor: new Date("2020-01-15T09:30:00Z") },
     ] as const;
-    expect(await client.limit(quotas)).toEqual(allowed(0n, 1));
+    expect(await client.limit(quotas)).toMatchObject(allowed(0n, 1));
     const { retryAfterMs } = await client.limit(quotas);
     expect(new Date(service.time + retryAfterMs).toISOString()).toMatch(/-15T09:30:00.000Z$/);
   });
 
   it("take the options as the second argument", async () => {
-    const { client } = start();
+    const { client } = memoryCluster();
     const call = (): Promise<unknown> => client.limit([{ key: "k", max: 1 }], { idempotencyKey: "a" });
-    expect([await call(), await call()]).toEqual([allowed(0n), allowed(0n)]);
+    expect([await call(), await call()]).toMatchObject([allowed(0n), allowed(0n)]);
+  });
+});
+
+describe("a policy", () => {
+  const API = { policy: "api", subject: "a:b/ü" };
+
+  it("allows and refuses calls, and describes the subject's usage", async () => {
+    const { client, service } = memoryCluster();
+    await client.policies.put("api", { max: 3, window: "1m" });
+    const usage = { limit: 3n, used: 2n, resetAt: "2030-03-10T12:16:00.000Z", windowMs: MINUTE_MS };
+    const fields = { ...usage, key: "api:a%3Ab/ü:window" };
+    const call = (): Promise<unknown> => client.limit({ ...API, cost: 2 });
+    expect(await call()).toStrictEqual({ ...allowed(1n), ...fields, resetAfterMs: MINUTE_MS });
+    service.time += 20_000;
+    expect(await call()).toStrictEqual({ ...denied(1n, 40_000), ...fields, resetAfterMs: 40_000 });
+  });
+
+  it("reports an exceeded limit that is not enforced", async () => {
+    const { client } = memoryCluster();
+    await client.policies.put("api", { max: 0, window: "1m", enforce: false });
+    expect(await client.limit(API)).toMatchObject({ ...allowed(0n), exceeded: true, used: 1n });
+  });
+
+  it("counts in the period of a timestamp", async () => {
+    const { client } = memoryCluster();
+    await client.policies.put("api", { max: 1, per: "day" });
+    const event = { policy: "api", subject: "a", at: new Date("2030-03-08T10:00:00Z") };
+    expect(await client.limit(event)).toMatchObject({ allowed: true, key: "api:a:2030-03-08" });
+    expect(await client.limit(event)).toMatchObject(denied(0n, Infinity));
+  });
+
+  it("counts atomically with quotas in one list", async () => {
+    const { client } = memoryCluster();
+    await client.policies.put("api", { max: 5, window: "1m" });
+    const limits = [API, { key: "trial", max: 1 }];
+    expect(await client.limit(limits, { dryRun: true })).toMatchObject(allowed(0n, 1));
+    expect(await client.limit(limits)).toMatchObject(allowed(0n, 1));
+    expect(await client.limit(limits)).toMatchObject({
+      ...denied(0n, Infinity, 1),
+      limits: [
+        { allowed: true, used: 1n, retryAfterMs: 0 },
+        { allowed: false, retryAfterMs: Infinity },
+      ],
+    });
+  });
+
+  it("is refused if it does not exist", async () => {
+    expect(await failure(memoryCluster().client.limit(API))).toMatchObject({ code: "POLICY_NOT_FOUND" });
   });
 });
 
@@ -174,6 +256,7 @@ describe("invalid quotas are refused before anything is sent", () => {
     [{ max: 1, window: 60 }, "number as window"],
     [{ max: 1, window: "1m", per: "day" }, "window and per"],
     [{ max: 1, expires: "1m" }, "expires without per"],
+    [{ max: 1, window: "1m", algorithm: "sliding", once: "a" }, "once with an algorithm"],
     [{ max: 1, by: 2 }, "by for cost"],
     [{ max: 1, windowMs: 5 }, "windowMs for window"],
   ])("%o", (quota, message) => expectRefusal((client) => client.limit("k", quota as Quota), message));
@@ -182,6 +265,15 @@ describe("invalid quotas are refused before anything is sent", () => {
     [[], "empty list"],
     [[null], "null in the list"],
     [[{ max: 1 }], "no key"],
+    [[{ policy: "api" }], "no subject"],
+    [[{ policy: "api", subject: "a", max: 1 }], "a policy and a rule"],
+    [
+      [
+        { policy: "api", subject: "a", dryRun: true },
+        { key: "k", max: 1 },
+      ],
+      "partly a dry run",
+    ],
     [
       [
         { key: "k", max: 1, window: "1s" },

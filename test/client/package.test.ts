@@ -70,7 +70,7 @@ afterAll(async () => {
 });
 
 /** The source of a function that uses the client with keys that start with `p`. It returns {@link EXPECTED}. */
-const USE = `async function use({ RaftallyClient, Refused }, urls, p) {
+const USE = `async function use({ RaftallyClient, Refused, fetchRateLimit }, urls, p) {
   const client = new RaftallyClient({ urls, timeoutMs: 60_000 });
   // This key resembles a long number in JSON, which needs the general parser.
   const large = await client.increment(p + ":1234567890123456,", 2n ** 63n - 1n);
@@ -85,9 +85,13 @@ const USE = `async function use({ RaftallyClient, Refused }, urls, p) {
     if (event.kind === "open") await client.increment(p + ":likes", 5);
     else { watched = event.value; break; }
   }
-  return [large.value, limits[0].allowed, limits[1].allowed, error instanceof Refused, combined.value, watched].join(" ");
+  await client.policies.put("web", { max: 1, window: "1h", algorithm: "sliding" });
+  const handle = fetchRateLimit(client, { policy: "web", subject: () => p, timeoutMs: 60_000 }, () => new Response());
+  const [served, refused] = [await handle(new Request(urls[0])), await handle(new Request(urls[0]))];
+  const web = [served.status, refused.status, refused.headers.get("RateLimit-Policy")];
+  return [large.value, limits[0].allowed, limits[1].allowed, error instanceof Refused, combined.value, watched, ...web].join(" ");
 }`;
-const EXPECTED = "9223372036854775807 true false true 3 5";
+const EXPECTED = '9223372036854775807 true false true 3 5 200 429 "web";q=1;w=3600';
 
 it("installs no other package", () => {
   const names = readdirSync(join(project, "node_modules")).filter((name) => !name.startsWith("."));
@@ -104,6 +108,29 @@ describe.each(RUNTIMES)("with %s", (node) => {
     const program = `${load}\n${USE}\nconsole.log(Object.keys(library).sort().join());\n${call}.then(console.log);`;
     const printed = await run(project, node, write(project, name, program));
     expect(printed).toBe(`${Object.keys(source).sort().join()}\n${EXPECTED}\n`);
+  });
+
+  it("limits the requests of Express and of Hono", async () => {
+    const copy = mkdtempSync(join(directory, "frameworks-"));
+    cpSync(project, copy, { recursive: true });
+    for (const name of ["express", "hono"])
+      symlinkSync(join(ROOT, "node_modules", name), join(copy, "node_modules", name));
+    const program = `import { once } from "node:events";
+      import express from "express";
+      import { Hono } from "hono";
+      import { honoRateLimit, nodeRateLimit, RaftallyClient } from "raftally-client";
+      const client = new RaftallyClient({ urls: ${JSON.stringify(cluster.urls)}, timeoutMs: 60_000 });
+      await client.policies.put("frameworks", { max: 2, window: "1h" });
+      const options = { policy: "frameworks", subject: () => process.execPath, timeoutMs: 60_000 };
+      const hono = new Hono().use(honoRateLimit(client, options)).get("/", (c) => c.text("ok"));
+      const app = express().use(nodeRateLimit(client, options), (_, response) => response.send("ok"));
+      const server = app.listen(0, "127.0.0.1");
+      await once(server, "listening");
+      for (let round = 0; round < 2; round++)
+        console.log([await fetch("http://127.0.0.1:" + server.address().port), await hono.request("/")].map((r) => r.status).join());
+      server.close();
+      server.closeAllConnections();`;
+    expect(await run(copy, node, write(copy, "frameworks.mjs", program))).toBe("200,200\n429,429\n");
   });
 
   it("trusts a private certificate authority if undici is installed, and otherwise says to install it", async () => {

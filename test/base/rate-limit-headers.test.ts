@@ -1,0 +1,44 @@
+import { expect, it } from "vitest";
+import { rateLimitHeaders } from "../../src/base/index.ts";
+
+const ALLOWED = {
+  allowed: true,
+  limit: 100n,
+  remaining: 37n,
+  windowMs: 60_000,
+  resetAfterMs: 3_001,
+  retryAfterMs: 0,
+};
+const REFUSED = { ...ALLOWED, allowed: false, remaining: 0n };
+const MINUTE = '"api";q=100;w=60';
+
+it.each([
+  ["rounds the time until the reset up", {}, MINUTE, '"api";r=37;t=4'],
+  ["caps the reset at the window", { resetAfterMs: 119_000 }, MINUTE, '"api";r=37;t=60'],
+  ["gives a short window one second", { windowMs: 10 }, '"api";q=100;w=1', '"api";r=37;t=1'],
+  ["omits the times that never come", { windowMs: null, resetAfterMs: null }, '"api";q=100', '"api";r=37'],
+  ["names no wait if the cost never fits", { ...REFUSED, retryAfterMs: null }, MINUTE, '"api";r=0'],
+  [
+    "keeps amounts in the range of structured fields",
+    { limit: 2n ** 63n - 1n, remaining: 10n ** 15n },
+    '"api";q=999999999999999;w=60',
+    '"api";r=999999999999999;t=4',
+  ],
+])("%s", (_, fields, policy, state) => {
+  expect(rateLimitHeaders("api", { ...ALLOWED, ...fields })).toEqual({
+    "RateLimit-Policy": policy,
+    RateLimit: state,
+  });
+});
+
+it("gives a refusal its whole wait, even beyond the window", () => {
+  expect(rateLimitHeaders("api", { ...REFUSED, retryAfterMs: 70_001 })).toEqual({
+    "RateLimit-Policy": MINUTE,
+    RateLimit: '"api";r=0;t=71',
+    "Retry-After": "71",
+  });
+});
+
+it("keeps the name inside its string", () => {
+  expect(rateLimitHeaders('a"\\\n😀', ALLOWED)["RateLimit"]).toBe('"a\\"\\\\??";r=37;t=4');
+});

@@ -1,0 +1,206 @@
+/** `raftally limit` and `raftally policy`, against the real API and state machine in this process. */
+
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
+import { type Ran, raftally } from "./terminal.ts";
+
+let cluster: MemoryCluster;
+
+beforeEach(() => {
+  cluster = memoryCluster();
+  vi.stubGlobal("fetch", cluster.fetch);
+  return () => void vi.unstubAllGlobals();
+});
+
+function run(line: string): Promise<Ran> {
+  return raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" });
+}
+
+async function json(line: string): Promise<readonly unknown[]> {
+  const { out, error, exitCode } = await run(`${line} --json`);
+  expect([exitCode, error]).toEqual([0, ""]);
+  return out === "" ? [] : out.split("\n").map((each) => JSON.parse(each));
+}
+
+describe("limit", () => {
+  it("exits with 0 if the call is allowed, with 4 if it is refused, and with 1 after an error", async () => {
+    expect(await run("limit api acme")).toMatchObject({ exitCode: 1, out: "" });
+    await run("policy set api --max 2 --window 1m");
+    expect(await json("limit api acme --cost 2 --dry-run")).toMatchObject([{ allowed: true, remaining: 0 }]);
+    expect(await run("limit api acme --cost 2")).toMatchObject({
+      exitCode: 0,
+      out: expect.toBeMessage("limit: allowed", "0 of 2", "2030-03-10T12:16:00.000Z"),
+    });
+    cluster.service.time += 20_500;
+    const refused = { exitCode: 4, out: expect.toBeMessage("limit: refused", "0 of 2", "40s") };
+    expect(await run("limit api acme")).toMatchObject(refused);
+    expect(JSON.parse((await run("limit api acme --cost 3 --json")).out)).toMatchObject({
+      retryAfterMs: null,
+    });
+    expect(cluster.sent.map(({ line }) => line)).not.toContain("POST /v1/sessions");
+  });
+
+  it("checks a rule for a key", async () => {
+    const bucket = "limit k --max 6 --window 1m --algorithm bucket --burst 2";
+    expect(await json(bucket)).toMatchObject([{ limit: 2, remaining: 1 }]);
+    const daily = "limit k --max 6 --per day --zone Asia/Tokyo --at 2030-03-08T20:00:00Z";
+    expect(await json(daily)).toMatchObject([{ key: "k:2030-03-09", windowMs: 86_400_000 }]);
+  });
+});
+
+it.each([
+  "limit api",
+  "limit api acme --max 5",
+  "policy set api --max 5",
+  "policy override api acme",
+  "policy override api acme --max 5 --delete",
+  "delete --prefix k --per day --yes",
+  "set k 1 --zone UTC",
+])("refuses `%s` without a request", async (line) => {
+  expect(await run(line)).toMatchObject({ exitCode: 2, error: expect.toBeMessage(`usage: ${line}`) });
+  expect(cluster.sent).toEqual([]);
+});
+
+it("sets, expires and deletes the counter of a period", async () => {
+  for (const line of ["set k 5", "expire k 1d", "delete k"])
+    expect(await json(`${line} --per day`)).toMatchObject([{ key: "k:2030-03-10", changed: true }]);
+});
+
+describe("policy", () => {
+  it("sets, lists and deletes a policy, and prints the differences", async () => {
+    const out = async (line: string): Promise<string> => (await run(line)).out;
+    const rule = "max 5, window 1m, algorithm fixed, enforce true";
+    expect(await out("policy set api --max 5 --window 60s")).toBe(`+ policy api: ${rule}`);
+    const change = "policy set api --max 9 --window 1m --enforce false --dry-run";
+    expect(await out(change)).toBe("~ policy api: max 5 -> 9, enforce true -> false");
+    expect(await out("policy set api --max 5 --window 1m")).toBe(`= policy api: ${rule}`);
+    expect(await out("policy delete api --dry-run")).toBe(`- policy api: ${rule}`);
+    expect(await out("policy list")).toMatch(new RegExp(`^api +0 +${rule}$`, "m"));
+    await run("policy delete api");
+    expect(await json("policy list")).toEqual([]);
+    expect(JSON.parse((await run("policy show api --json")).error)).toMatchObject({
+      code: "POLICY_NOT_FOUND",
+    });
+  });
+
+  it("overrides, shows and resets a subject", async () => {
+    await run("policy set api --max 5 --window 1m");
+    await run("policy override api acme --max 100");
+    await run("policy override api \u001b[2J --enforce false");
+    await run("limit api acme --cost 73");
+    expect((await run("policy show api acme")).out).toBeMessage(
+      "policy: usage",
+      "73 of 100",
+      /2030\S+/,
+      "max 100",
+    );
+    expect((await run("policy show api")).out).toContain('override api "\\u{1b}[2J": enforce false');
+    expect(await json("policy show api --limit 1")).toMatchObject([
+      { name: "api", overrides: 2 },
+      { enforce: false },
+    ]);
+    expect(await json("policy reset api acme")).toMatchObject([{ used: 0, override: { max: 100 } }]);
+    const deleted = { policy: "api", subject: "acme", changed: true, before: { max: 100 } };
+    expect(await json("policy override api acme --delete --dry-run")).toEqual([deleted]);
+    expect(await json("policy override api acme --delete")).toEqual([deleted]);
+    expect(await json("policy show api acme")).toMatchObject([{ limit: 5 }]);
+  });
+});
+
+describe("policy apply", () => {
+  const API = { max: 100, window: "60s" };
+
+  function file(content: object | string | Buffer): string {
+    const folder = mkdtempSync(join(tmpdir(), "raftally-policies-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const isRaw = typeof content === "string" || Buffer.isBuffer(content);
+    writeFileSync(join(folder, "policies.json"), isRaw ? content : JSON.stringify({ policies: content }));
+    return join(folder, "policies.json");
+  }
+
+  it("prints the same changes with and without --dry-run, and none when it is repeated", async () => {
+    const path = file({ api: { ...API, overrides: { acme: { max: 500 } } } });
+    const changes = [
+      { policy: "api", changed: true, after: { max: 100, window: "1m", algorithm: "fixed", enforce: true } },
+      { policy: "api", subject: "acme", changed: true, after: { max: 500 } },
+    ];
+    expect(await json(`policy apply ${path} --dry-run`)).toEqual(changes);
+    expect(cluster.service.index).toBe(0);
+    expect(await json(`policy apply ${path}`)).toEqual(changes);
+    expect(await json(`policy apply ${path} --prune`)).toEqual([]);
+    const raised = file({ api: { ...API, overrides: { acme: { max: 600 } } } });
+    expect((await run(`policy apply ${raised}`)).out).toBe('~ override api "acme": max 500 -> 600');
+  });
+
+  it("deletes only with --prune, and keeps the overrides that the file does not manage", async () => {
+    const overrides = { a: { max: 1 }, b: { max: 2 } };
+    await json(
+      `policy apply ${file({ api: { ...API, overrides }, other: { ...API, overrides }, old: API })}`,
+    );
+    const path = file({ api: { ...API, overrides: { a: { max: 1 } } }, other: API });
+    expect(await json(`policy apply ${path}`)).toEqual([]);
+    await json(`policy apply ${path} --prune`);
+    expect(await cluster.client.policies.list()).toMatchObject([
+      { name: "api", overrides: 1 },
+      { name: "other", overrides: 2 },
+    ]);
+  });
+
+  it.each([
+    [{ bad: { max: 1 } }, "INVALID_BODY"],
+    [{ bad: { ...API, max: "1" } }, "INVALID_BODY"],
+    [{ bad: { ...API, limit: 1 } }, "INVALID_BODY"],
+    [{ "bad name": API }, "INVALID_KEY"],
+    [{ bad: { ...API, overrides: { a: { burst: 5 } } } }, "INVALID_BODY"],
+    [{ bad: { ...API, overrides: { a: { window: "1m" } } } }, "INVALID_BODY"],
+    [{ bad: { ...API, overrides: { a: null } } }, "INVALID_BODY"],
+    [{ badly: { ...API, window: "1h" } }, "POLICY_CONFLICT"],
+    [{ badly: { ...API, overrides: { a: { zone: "UTC" } } } }, "POLICY_CONFLICT"],
+    [{ badge: API }, "POLICY_CONFLICT"],
+  ])("changes nothing if the file ends with %j", async (bad, code) => {
+    await cluster.client.policies.put("badly", API);
+    await cluster.client.increment("badge:1");
+    const { index } = cluster.service;
+    const { exitCode, error } = await run(`policy apply ${file({ api: API, ...bad })} --prune --json`);
+    expect(JSON.parse(error)).toMatchObject({
+      code,
+      detail: expect.stringMatching(/^(?:policy|override) bad/),
+    });
+    expect([exitCode, cluster.service.index]).toEqual([1, index]);
+  });
+
+  it.each([
+    "",
+    "{",
+    "[]",
+    "{}",
+    '{"api":{"max":1}}',
+    '{"policies":[]}',
+    '{"policies":{"a":{"overrides":[]}}}',
+  ])("refuses the file %j without a request", async (text) => {
+    const path = file(text);
+    const error = expect.toBeMessage(`policy apply: ${text}`, path);
+    expect(await run(`policy apply ${path} --prune`)).toMatchObject({ exitCode: 2, error });
+    expect(cluster.sent).toEqual([]);
+  });
+
+  it.each(["utf8", "utf16le"] as const)(
+    "reads 64-bit amounts from %s with a byte order mark",
+    async (encoding) => {
+      const text = '\ufeff{"policies":{"api":{"max":9223372036854775807,\r\n"per":"day"}}}';
+      await json(`policy apply ${file(Buffer.from(text, encoding))}`);
+      expect(await cluster.client.policies.get("api")).toMatchObject({ max: 2n ** 63n - 1n });
+    },
+  );
+
+  it("reports the changes that it made before a failure", async () => {
+    cluster.intercept = async (line, send) =>
+      line === "PUT /v1/policies/b" ? Response.json({ code: "DISK_FULL" }, { status: 507 }) : send();
+    const { exitCode, out, error } = await run(`policy apply ${file({ a: API, b: API })}`);
+    expect([exitCode, out]).toEqual([1, expect.stringMatching(/^\+ policy a: .*$/)]);
+    expect(error).toBeMessage("policy apply: stopped", "1 of 2", "policy b");
+  });
+});

@@ -1,0 +1,112 @@
+/** How the retries of limit checks are deduplicated. */
+
+import { expect, it, onTestFinished, vi } from "vitest";
+import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
+import { OutcomeUnknown } from "../../src/client/index.ts";
+import { failure } from "./kit.ts";
+import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
+
+const API = { policy: "api", subject: "acme" };
+const OPEN = "POST /v1/sessions";
+
+async function start(max = 100): Promise<MemoryCluster> {
+  const cluster = memoryCluster();
+  await cluster.client.policies.put("api", { max, window: "1m" });
+  cluster.sent.length = 0;
+  return cluster;
+}
+
+/** For each request: `open`, or how it can be recognized as a retry. */
+function tokens({ sent }: MemoryCluster): readonly string[] {
+  return sent.map(({ line, headers }) => {
+    if (line === OPEN) return "open";
+    return headers.has("raftally-session") ? "session" : headers.has("idempotency-key") ? "key" : "none";
+  });
+}
+
+function problem(code: ErrorCode, retryAfterMs?: number): Response {
+  return Response.json({ code, retryAfterMs }, { status: ERRORS[code].status });
+}
+
+it("uses one session for checks, keys for other writes, and neither for a dry run", async () => {
+  const cluster = await start();
+  const { client } = cluster;
+  await client.limit({ ...API, dryRun: true });
+  await Promise.all([client.limit(API), client.limit("k", { max: 1, window: "1s", algorithm: "sliding" })]);
+  await client.increment("other");
+  await client.limit(API, { idempotencyKey: "mine" });
+  await cluster.connect({ exactlyOnce: "keys" }).limit(API);
+  expect(tokens(cluster)).toEqual(["none", "open", "session", "session", "key", "key", "key"]);
+});
+
+it("works with a token that may only check limits", async () => {
+  const cluster = await start();
+  const { token } = await cluster.client.createToken("web", { limit: ["api:"] });
+  await cluster.client.setAccess({});
+  cluster.sent.length = 0;
+  const web = cluster.connect({ token });
+  expect(await web.limit(API)).toMatchObject({ allowed: true });
+  expect(tokens(cluster)).toEqual(["open", "session"]);
+  expect(await failure(web.limit({ ...API, cost: -1 }))).toMatchObject({ code: "NOT_ALLOWED" });
+});
+
+it("counts a check once if its response is lost", async () => {
+  const cluster = await start(1);
+  cluster.intercept = async (line, send) => {
+    const response = await send();
+    if (line === OPEN) return response;
+    cluster.intercept = undefined;
+    throw new TypeError("lost");
+  };
+  expect(await cluster.client.limit(API)).toMatchObject({ allowed: true, used: 1n });
+  expect(tokens(cluster)).toEqual(["open", "session", "session"]);
+});
+
+it("repeats a check with an unknown outcome by its place", async () => {
+  const cluster = await start();
+  cluster.intercept = async (line, send) => {
+    const response = await send();
+    return line === OPEN ? response : problem("INTERNAL");
+  };
+  const error = await failure(cluster.client.limit(API));
+  if (!(error instanceof OutcomeUnknown) || error.place === undefined) throw error;
+  cluster.intercept = undefined;
+  expect(await cluster.client.limit(API, { place: error.place })).toMatchObject({ used: 1n });
+});
+
+it("continues its session after more refusals than the session has numbers", async () => {
+  const cluster = await start(1);
+  await cluster.client.limit(API);
+  await cluster.client.limit(API);
+  const { index } = cluster.service;
+  const results = await Promise.all(Array.from({ length: 300 }, () => cluster.client.limit(API)));
+  expect(results.some(({ allowed }) => allowed)).toBe(false);
+  expect(cluster.service.index).toBe(index);
+  cluster.service.time += 60_000;
+  expect(await cluster.client.limit(API)).toMatchObject({ allowed: true });
+  expect(tokens(cluster).filter((token) => token !== "session")).toEqual(["open"]);
+});
+
+it.each(["NOT_ALLOWED", "IDEMPOTENCY_CAPACITY"] as const)(
+  "uses keys for a while after a session is denied with %s",
+  async (code) => {
+    const cluster = await start();
+    cluster.intercept = async (line, send) => (line === OPEN ? problem(code, 120_000) : send());
+    // The clock of the client stands still, so that a busy machine does not end the pause.
+    const clock = vi.spyOn(performance, "now").mockReturnValue(1_000);
+    onTestFinished(() => clock.mockRestore());
+    await cluster.client.limit(API);
+    await cluster.client.limit(API);
+    cluster.intercept = undefined;
+    clock.mockReturnValue(11_000);
+    expect(await cluster.client.limit(API)).toMatchObject({ used: 3n });
+    expect(tokens(cluster)).toEqual(["open", "key", "key", "open", "session"]);
+  },
+);
+
+it("does not fall back to keys if the program has asked for sessions", async () => {
+  const cluster = await start();
+  cluster.intercept = async (line, send) => (line === OPEN ? problem("NOT_ALLOWED") : send());
+  const client = cluster.connect({ exactlyOnce: "sessions" });
+  expect(await failure(client.limit(API))).toMatchObject({ code: "NOT_ALLOWED" });
+});

@@ -1,0 +1,277 @@
+/** The middleware in the real frameworks, against the real API and state machine. */
+
+import { once } from "node:events";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import express from "express";
+import { type Context, Hono } from "hono";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import {
+  fetchRateLimit,
+  honoRateLimit,
+  nodeRateLimit,
+  type RaftallyClient,
+  type RateLimitOptions,
+} from "../../src/client/index.ts";
+import { fakeNode, silence } from "./fake-node.ts";
+import { clientOf, failure } from "./kit.ts";
+import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
+
+type Options = Omit<RateLimitOptions<unknown[], never>, "subject" | "refuse">;
+type Call = (customer?: string) => Promise<Response>;
+
+const API = { policy: "api", timeoutMs: 60_000 };
+const URL = "http://localhost/";
+
+function headersOf(customer: string | undefined): RequestInit {
+  return { headers: customer === undefined ? {} : { customer } };
+}
+
+async function listen(listener: RequestListener): Promise<Call> {
+  const server = createServer(listener).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  onTestFinished(() => void server.close().closeAllConnections());
+  return (customer) =>
+    fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, headersOf(customer));
+}
+
+/** Each application responds with `ok`, and with 500 after an error. */
+const FRAMEWORKS: Readonly<Record<string, (client: RaftallyClient, options: Options) => Promise<Call>>> = {
+  Express(client, options) {
+    const app = express();
+    app.use(
+      nodeRateLimit(client, { ...options, subject: (request: express.Request) => request.get("customer") }),
+    );
+    app.get("/", (_, response) => void response.send("ok"));
+    return listen(app);
+  },
+  "node:http"(client, options) {
+    const limit = nodeRateLimit(client, { ...options, subject: (request) => request.headers["customer"] });
+    return listen((request, response) =>
+      limit(request, response, (error) => response.writeHead(error ? 500 : 200).end("ok")),
+    );
+  },
+  async Hono(client, options) {
+    const app = new Hono().onError((_, c) => c.text("", 500));
+    app.use(honoRateLimit(client, { ...options, subject: (c) => c.req.header("customer") }));
+    app.get("/", () => new Response("ok"));
+    return async (customer) => app.request("/", headersOf(customer));
+  },
+  async Fetch(client, options) {
+    const subject = (request: Request): string | null => request.headers.get("customer");
+    const handle = fetchRateLimit(client, { ...options, subject }, (_: Request) => new Response("ok"));
+    return (customer) =>
+      handle(new Request(URL, headersOf(customer))).catch(() => new Response("", { status: 500 }));
+  },
+};
+
+async function start(max = 1): Promise<MemoryCluster> {
+  const cluster = memoryCluster();
+  await cluster.client.policies.put("api", { max, window: "1m" });
+  return cluster;
+}
+
+/** The status, whether the handler ran, and the three headers. */
+async function summary(pending: Promise<Response> | Response): Promise<readonly unknown[]> {
+  const response = await pending;
+  const headers = ["RateLimit-Policy", "RateLimit", "Retry-After"].map((name) => response.headers.get(name));
+  return [response.status, (await response.text()) === "ok", ...headers];
+}
+
+/** An outage that ends a call at once, because the node asks for a wait that is longer than the timeout. */
+async function noLeader(): Promise<Response> {
+  return Response.json({ code: "NO_LEADER", retryAfterMs: 600_000 }, { status: 503 });
+}
+
+describe.each(Object.entries(FRAMEWORKS))("in %s", (_, serve) => {
+  it("limits each subject, and sets the headers", async () => {
+    const { client, service } = await start();
+    const call = await serve(client, API);
+    expect(await summary(call("a"))).toEqual([200, true, '"api";q=1;w=60', '"api";r=0;t=60', null]);
+    service.time += 20_500;
+    expect(await summary(call("a"))).toEqual([429, false, '"api";q=1;w=60', '"api";r=0;t=40', "40"]);
+    expect((await call("b")).status).toBe(200);
+  });
+
+  it("limits the requests without a subject together", async () => {
+    const { client } = await start();
+    const call = await serve(client, API);
+    expect([(await call()).status, (await call("")).status]).toEqual([200, 429]);
+    expect(await client.policies.subject("api", "-")).toMatchObject({ used: 1n });
+  });
+
+  it.each([
+    ["open", [200, true, null, null, null]],
+    ["closed", [503, false, null, null, "1"]],
+  ] as const)("fails %s during an outage, and reports the error", async (fail, expected) => {
+    const cluster = await start();
+    cluster.intercept = noLeader;
+    const onError = vi.fn();
+    const call = await serve(cluster.client, { ...API, fail, onError });
+    expect(await summary(call("a"))).toEqual(expected);
+    expect(onError.mock.calls.map(([error]) => error.code)).toEqual(["NO_LEADER"]);
+  });
+
+  it("does not fail open for a missing policy or a wrong token", async () => {
+    const { client, connect } = await start();
+    await client.setAccess({});
+    const onError = vi.fn();
+    const missing = await serve(client, { ...API, policy: "apii", onError });
+    const wrong = await serve(connect({ token: "raftally_wrong" }), { ...API, onError });
+    for (let call = 0; call < 5; call++) expect((await missing("a")).status).toBe(500);
+    expect((await wrong("a")).status).toBe(500);
+    const codes = onError.mock.calls.map(([error]) => error.code);
+    expect(codes).toEqual([...Array(5).fill("POLICY_NOT_FOUND"), "TOKEN_REQUIRED"]);
+  });
+
+  it("lists several policies in the headers, and waits for the slowest", async () => {
+    const { client } = await start(5);
+    await client.policies.put("words", { max: 3, window: "1h" });
+    const call = await serve(client, { ...API, policy: ["api", "words"], cost: async () => 2 });
+    const headers = ['"api";q=5;w=60, "words";q=3;w=3600', '"api";r=3;t=60, "words";r=1;t=3600'];
+    expect(await summary(call("a"))).toEqual([200, true, ...headers, null]);
+    expect(await summary(call("a"))).toEqual([429, false, ...headers, "3600"]);
+  });
+});
+
+describe("a custom refusal, and two middlewares on one route", () => {
+  const BOTH = expect.stringMatching(/^(?=.*"api";q=1;w=60)(?=.*"site";q=9;w=60)/);
+
+  async function expectCustom(call: Call, { client }: MemoryCluster): Promise<void> {
+    await client.policies.put("site", { max: 9, window: "1m" });
+    expect((await call()).headers.get("RateLimit-Policy")).toEqual(BOTH);
+    const refused = await call();
+    expect([refused.status, await refused.json()]).toEqual([429, { waitMs: 60_000 }]);
+    expect(Object.fromEntries(refused.headers)).toMatchObject({
+      "ratelimit-policy": BOTH,
+      "retry-after": "60",
+    });
+  }
+
+  it("work in Express", async () => {
+    const cluster = await start();
+    const app = express();
+    app.use(nodeRateLimit(cluster.client, { ...API, policy: "site", subject: (request) => request.ip }));
+    const limit = nodeRateLimit<express.Request, express.Response>(cluster.client, {
+      ...API,
+      subject: (request) => request.ip,
+      refuse: ({ retryAfterMs }, _, response) => response.json({ waitMs: retryAfterMs }),
+    });
+    await expectCustom(await listen(app.get("/", limit, (_, response) => void response.send("ok"))), cluster);
+  });
+
+  it("work in Hono", async () => {
+    const cluster = await start();
+    const app = new Hono().use(honoRateLimit(cluster.client, { ...API, policy: "site", subject: () => 7 }));
+    const limit = honoRateLimit<Context>(cluster.client, {
+      ...API,
+      subject: (c) => c.req.path,
+      refuse: ({ retryAfterMs }, c) => c.json({ waitMs: retryAfterMs }, 429),
+    });
+    app.get("/", limit, (c) => c.redirect("/elsewhere"));
+    await expectCustom(async () => app.request("/"), cluster);
+  });
+});
+
+describe("the options", () => {
+  const ok = (): Response => new Response("ok");
+
+  it("get every argument of a Fetch handler, whose response may be immutable", async () => {
+    const { client } = await start();
+    const used: unknown[] = [];
+    const handle = fetchRateLimit(
+      client,
+      {
+        ...API,
+        subject: (_, { ip }) => ip,
+        skip: (_, { ip }) => ip === "inside",
+        onResult: (result, _, { ip }) => used.push([ip, result.used]),
+      },
+      (_: Request, _info: { ip: string }) => Response.redirect(URL),
+    );
+    const call = (ip: string): Promise<readonly unknown[]> => summary(handle(new Request(URL), { ip }));
+    expect(await call("inside")).toEqual([302, false, null, null, null]);
+    expect(await call("outside")).toEqual([302, false, '"api";q=1;w=60', '"api";r=0;t=60', null]);
+    expect(used).toEqual([["outside", 1n]]);
+  });
+
+  it("give no Retry-After for a cost that never fits", async () => {
+    const handle = fetchRateLimit((await start()).client, { ...API, subject: () => "a", cost: 2 }, ok);
+    expect(await summary(handle(new Request(URL)))).toEqual([
+      429,
+      false,
+      '"api";q=1;w=60',
+      '"api";r=1',
+      null,
+    ]);
+  });
+
+  it.each([{ cost: () => -1 }, { cost: () => Number.NaN }, { subject: () => ({ id: 1 }) as never }])(
+    "cannot refund a request or avoid its check: %#",
+    async (options) => {
+      const { client, service } = await start();
+      const { index } = service;
+      const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
+      expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
+      expect(service.index).toBe(index);
+    },
+  );
+
+  it.each([
+    { policy: undefined },
+    { policy: [] },
+    { subject: "a" },
+    { fail: "close" },
+    { timeout: 5 },
+    { pauseMs: 0 },
+  ])("are checked when the middleware is created: %o", (wrong) => {
+    const options = { ...API, subject: () => "a", ...wrong } as never;
+    expect(() => nodeRateLimit(memoryCluster().client, options)).toThrow(RangeError);
+  });
+
+  it("log an error by default, after a timeout that is shorter than the client's", async () => {
+    const log = vi.spyOn(console, "error").mockImplementation(() => undefined);
+    onTestFinished(() => log.mockRestore());
+    const client = clientOf(await fakeNode(silence));
+    const limit = vi.spyOn(client, "limit");
+    const handle = fetchRateLimit(client, { policy: "api", subject: () => "a" }, ok);
+    expect((await handle(new Request(URL))).status).toBe(200);
+    expect(limit.mock.calls[0]?.[1]).toEqual({ timeoutMs: 250 });
+    expect(log).toHaveBeenCalledOnce();
+  });
+});
+
+it("stops waiting after three failures in a row, and then lets one request at a time probe the cluster", async () => {
+  const cluster = await start(100);
+  const clock = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => clock.mockRestore());
+  const options = { ...API, fail: "closed", subject: () => "a", onError: () => undefined } as const;
+  const handle = fetchRateLimit(cluster.client, options, () => new Response("ok"));
+  /** The status of each of `count` consecutive requests, and the number of requests that reached the cluster. */
+  const run = async (count: number, intercept?: MemoryCluster["intercept"]): Promise<readonly unknown[]> => {
+    cluster.intercept = intercept;
+    const before = cluster.sent.length;
+    const statuses = new Set<number>();
+    for (let call = 0; call < count; call++) statuses.add((await handle(new Request(URL))).status);
+    return [...statuses, cluster.sent.length - before];
+  };
+  await run(1);
+  expect(await run(2, noLeader)).toEqual([503, 2]);
+  expect(await run(1)).toEqual([200, 1]);
+  expect(await run(5, noLeader)).toEqual([503, 3]);
+  clock.mockReturnValue(999);
+  expect(await run(1)).toEqual([503, 0]);
+  clock.mockReturnValue(1_000);
+  expect(await run(3, noLeader)).toEqual([503, 1]);
+
+  clock.mockReturnValue(2_000);
+  let probe: Promise<unknown> | undefined;
+  const respond = await new Promise<() => void>((hasArrived) => {
+    probe = run(1, (_, send) => new Promise((resolve) => hasArrived(() => resolve(send()))));
+  });
+  expect(await run(3)).toEqual([503, 0]);
+  respond();
+  expect(await probe).toEqual([200, 1]);
+  const concurrent = await Promise.all([handle(new Request(URL)), handle(new Request(URL))]);
+  expect(concurrent.map(({ status }) => status)).toEqual([200, 200]);
+});
