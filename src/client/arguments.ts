@@ -22,7 +22,7 @@ import type {
   PolicyChangeOptions,
   PolicySettings,
   PutPolicyOptions,
-} from "./policies.ts";
+} from "./policy-types.ts";
 import {
   BOOLEAN,
   CALLBACK,

@@ -81,20 +81,20 @@ export type {
 export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./middleware.ts";
 export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
 export type { PeriodOptions, PeriodUnit } from "./period.ts";
+export type { Policies } from "./policies.ts";
 export type {
   LimitAlgorithm,
   Override,
   OverridePage,
   OverrideSettings,
   OverridesOptions,
-  Policies,
   Policy,
   PolicyChange,
   PolicyChangeOptions,
   PolicySettings,
   PutPolicyOptions,
   SubjectUsage,
-} from "./policies.ts";
+} from "./policy-types.ts";
 export type { RateLimitOptions } from "./request-limiter.ts";
 export type {
   Age,

@@ -7,7 +7,7 @@ import { Refused } from "./errors.ts";
 import type { Increment } from "./increment.ts";
 import { type Json, printExact } from "./json.ts";
 import { PERIOD, type PeriodOptions, periodFields } from "./period.ts";
-import type { PolicySettings } from "./policies.ts";
+import type { PolicySettings } from "./policy-types.ts";
 import { object } from "./readers.ts";
 import { BOOLEAN, CHECKED_LATER, DURATION, type Fields, Shape, STRING } from "./shape.ts";
 import type { WriteOptions } from "./types.ts";
