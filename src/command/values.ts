@@ -146,7 +146,7 @@ export function grants(given: string): ValueResult<readonly Grant[]> {
   if (all.length === found.length) return valid(all);
   const right = suggest(given.toLowerCase(), PERMISSIONS);
   return invalid(
-    "read, increment, limit, count, write, policies or operate, separated by commas, or PERMISSION=PREFIX such as count=stock:",
+    `${PERMISSIONS.slice(0, -1).join(", ")} or ${PERMISSIONS.at(-1)}, separated by commas, or PERMISSION=PREFIX such as count=stock:`,
     right,
   );
 }
