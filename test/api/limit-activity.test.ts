@@ -198,7 +198,7 @@ describe("GET /v1/limit/activity", () => {
     [{ policies: ["api:"] }, ["api"], ["acme", "acme:2"]],
     [{ read: ["api:acme:"] }, [], ["acme"]],
     [{ read: ["logins:"] }, [], ["logins:ada"]],
-    [{ limit: [""], write: [""] }, [], []],
+    [{ read: ["views:"], write: [""] }, [], []],
   ])("shows a token with %j only what it may see", async (may, policies, subjects) => {
     await putPolicy("api2", { max: 0 });
     await check({ ...ACME, cost: 3 }, 2);

@@ -10,9 +10,9 @@ import {
 import { INLINE_RULE, rankSubjects, SUBJECT_MINUTES, sumChecks } from "../metrics/limit-counts.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
-import { mayInspect } from "../steps/rules.ts";
+import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "../steps/read.ts";
+import { listingNeeds, mayInspect } from "../steps/rules.ts";
 import { jsonContent } from "./content.ts";
-import { requireIdentified } from "./other-member.ts";
 import { uncached } from "./respond.ts";
 
 const LISTED_MAX = 20;
@@ -35,7 +35,7 @@ function describeSubject({ policy, subject, ...counts }: RefusedSubject): Activi
 export const readLimitActivity = route({
   method: "GET",
   path: "/v1/limit/activity",
-  permission: "known",
+  permission: "rules",
   id: "readLimitActivity",
   tag: "Limiting",
   summary: "Read the call rates of policies, and the most refused subjects",
@@ -56,9 +56,12 @@ export const readLimitActivity = route({
   responses: {
     200: { description: "The recent activity.", content: jsonContent("LimitActivity", { busy: EXAMPLE }) },
   },
+  errors: READ_ERRORS,
   curl: { target: "/v1/limit/activity" },
   async handle({ call, query: { policy: wanted } }, { service, metrics }) {
-    requireIdentified(call);
+    // The read only confirms the caller's permissions, so that a revoked token sees no subjects.
+    const read = { ...LINEARIZABLE, needs: () => listingNeeds(call) };
+    await readAsCaller(call, service, { kind: "rules", subjects: [] }, read);
     const others = (await service.members()).filter(({ id }) => id !== service.id);
     const [own, reports] = await Promise.all([
       metrics.limitActivity(),

@@ -4,7 +4,6 @@ import { formatExactDuration } from "../../base/index.ts";
 import { type Policy, type PolicySettings, policyConflict, policyProblem } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import type { NodeService } from "../../service/index.ts";
-import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
@@ -16,6 +15,7 @@ import {
   DRY_RUN,
   exactJson,
   inspectionNeed,
+  listingNeeds,
   mayInspect,
   RULE_ERRORS,
   readRules,
@@ -168,14 +168,6 @@ const readPolicy = route({
     return uncached(call, exactJson(describePolicy(requirePolicy(policy))));
   },
 });
-
-/** The permissions by which the list is filtered. The read fails if the caller loses one of them meanwhile. */
-function listingNeeds({ caller }: Call): Need[] {
-  if (caller === undefined || "kind" in caller) return [];
-  return (["read", "policies"] as const).flatMap((permission) =>
-    (caller.permissions[permission] ?? []).map((start) => ({ permission, start })),
-  );
-}
 
 const listPolicies = route({
   method: "GET",

@@ -14,7 +14,7 @@ export interface Permissions {
   readonly isOperator: boolean;
   /** Whether the page may list, create and revoke tokens. That always needs an operator's token. */
   readonly managesTokens: boolean;
-  /** Whether the page may see any policy or subject. If tokens are required, that needs a token. */
+  /** Whether the page may see any policy or subject. */
   readonly seesLimits: boolean;
 }
 
@@ -31,7 +31,7 @@ const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
 
 /** Undefined until a node has responded. */
 export function usePermissions(): Permissions | undefined {
-  const { caller, state } = useAccess();
+  const { caller } = useAccess();
   return useMemo(() => {
     if (caller === undefined) return undefined;
     const prefixes = (permission: Permission): string[] => [
@@ -42,7 +42,7 @@ export function usePermissions(): Permissions | undefined {
       prefixes,
       isOperator: prefixes("operate").length > 0,
       managesTokens: caller.operator,
-      seesLimits: state !== "required" && prefixes("read").length + prefixes("policies").length > 0,
+      seesLimits: prefixes("read").length + prefixes("policies").length > 0,
     };
-  }, [caller, state]);
+  }, [caller]);
 }
