@@ -14,11 +14,21 @@ import {
   type SettleOperation,
 } from "./hold-changes.ts";
 import { INCREMENT, type Increment } from "./increment.ts";
+import type { LimitOptions } from "./limit.ts";
 import { PERIOD } from "./period.ts";
+import type {
+  ActivityOptions,
+  OverrideSettings,
+  OverridesOptions,
+  PolicyChangeOptions,
+  PolicySettings,
+  PutPolicyOptions,
+} from "./policy-types.ts";
 import {
   BOOLEAN,
   CALLBACK,
   CHECKED_LATER,
+  DURATION,
   EXPIRY,
   type Fields,
   type FieldType,
@@ -129,7 +139,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
-  | ("holds" | "history" | "top")
+  | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
@@ -157,16 +167,27 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ifRevision: CHECKED_LATER,
     ifAbsent: orNull(BOOLEAN),
     ifExists: orNull(BOOLEAN),
+    ...PERIOD,
   }),
-  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER }),
+  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER, ...PERIOD }),
   confirm: writeOptions<ConfirmOptions>("confirm()", { ...WRITE, ...CONFIRMATION }),
   release: writeOptions<ReleaseOptions>("release()", { ...WRITE, ...PERIOD }),
   delete: writeOptions<DeleteOptions>("delete()", {
     ...WRITE,
     ifRevision: CHECKED_LATER,
     ifExists: orNull(BOOLEAN),
+    ...PERIOD,
   }),
   allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER, ...PERIOD }),
+  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, dryRun: BOOLEAN }),
+  putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
+  changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
+  overrides: readOptions<OverridesOptions>("policies.overrides()", {
+    ...CALL,
+    limit: CHECKED_LATER,
+    cursor: STRING,
+  }),
+  activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
   list: readOptions<ListOptions>("list()", {
     ...READ,
@@ -205,7 +226,7 @@ export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
 const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
 const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
-const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER };
+const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER, ...PERIOD };
 const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING };
 
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
@@ -226,10 +247,33 @@ const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Arr
 export const PERMISSIONS: Shape = body<Rights>("the permissions", {
   read: PREFIXES,
   increment: PREFIXES,
+  limit: PREFIXES,
   count: PREFIXES,
   write: PREFIXES,
+  policies: PREFIXES,
   operate: PREFIXES,
 });
+
+const OVERRIDE: Fields<OverrideSettings> = {
+  max: CHECKED_LATER,
+  burst: CHECKED_LATER,
+  zone: PERIOD.zone,
+  anchor: PERIOD.anchor,
+  enforce: BOOLEAN,
+};
+
+/* The ignored fields let a program read a policy or an override, change a field, and pass the object back. */
+export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", OVERRIDE, {
+  ignored: ["subject", "changed"],
+});
+export const POLICY_SETTINGS: Shape = body<PolicySettings>(
+  "the policy",
+  { ...OVERRIDE, window: DURATION, algorithm: STRING, per: PERIOD.per, expires: DURATION },
+  {
+    ignored: ["name", "overrides", "changed"],
+    sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
+  },
+);
 
 /** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
 const FROM_MEMBERS: Extras = {

@@ -2,8 +2,6 @@
 
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import {
-  isLimiterQuery,
-  runLimiterQuery,
   applyPayload,
   type Combined,
   Combiner,
@@ -14,11 +12,13 @@ import {
   entryPeriods,
   findResolved,
   type ItemOutcome,
+  isLimiterQuery,
   keyInPeriod,
   LIMITS,
   type Outcome,
   outcomeOf,
   payloadFormat,
+  runLimiterQuery,
 } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
 import { ScriptCache } from "../../src/node/scripts/cache.ts";
@@ -29,6 +29,8 @@ import type {
   Consistency,
   FollowOptions,
   LeaderReportResult,
+  LimitActivity,
+  MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
   MemberReport,
@@ -325,6 +327,13 @@ export class MemoryService implements NodeService {
         text: `# ${node} ${withCounters ? "with" : "without"} counters\n`,
       }
     );
+  }
+
+  /** What every other member reports about its limit checks. */
+  othersActivity: readonly LimitActivity[] = [];
+
+  async memberLimitActivity(): Promise<MemberLimitActivity | MemberRefusal> {
+    return this.refuseMembers ?? { kind: "limitActivity", threads: this.othersActivity };
   }
 
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void {

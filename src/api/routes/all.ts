@@ -14,6 +14,7 @@ import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
 import { checkLimit } from "./limit.ts";
+import { readLimitActivity } from "./limit-activity.ts";
 import { listHolds } from "./list-holds.ts";
 import { readMetrics } from "./metrics.ts";
 import { carryOutOperation } from "./operations.ts";
@@ -37,6 +38,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   gateRequest,
   ...POLICY_ROUTES,
   ...SUBJECT_ROUTES,
+  readLimitActivity,
   ...READ_ROUTES,
   listHolds,
   ...HISTORY_ROUTES,

@@ -1,10 +1,9 @@
 import { z } from "zod";
-import { type Need, unmet } from "../../access/index.ts";
+import type { Need } from "../../access/index.ts";
 import { formatExactDuration } from "../../base/index.ts";
 import { type Policy, type PolicySettings, policyConflict, policyProblem } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import type { NodeService } from "../../service/index.ts";
-import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
@@ -16,6 +15,8 @@ import {
   DRY_RUN,
   exactJson,
   inspectionNeed,
+  listingNeeds,
+  mayInspect,
   RULE_ERRORS,
   readRules,
   requirePolicy,
@@ -168,21 +169,6 @@ const readPolicy = route({
   },
 });
 
-/** The permissions by which the list is filtered. The read fails if the caller loses one of them meanwhile. */
-function listingNeeds({ caller }: Call): Need[] {
-  if (caller === undefined || "kind" in caller) return [];
-  return (["read", "policies"] as const).flatMap((permission) =>
-    (caller.permissions[permission] ?? []).map((start) => ({ permission, start })),
-  );
-}
-
-/** Whether the caller may see a policy. */
-export function mayInspect(call: Call, name: string): boolean {
-  const { caller } = call;
-  if (caller === undefined) return true;
-  return !("kind" in caller) && unmet(caller.permissions, [inspectionNeed(call, `${name}:`)]) === undefined;
-}
-
 const listPolicies = route({
   method: "GET",
   path: "/v1/policies",
@@ -199,7 +185,7 @@ const listPolicies = route({
   async handle({ call }, { service }) {
     const read = { ...LINEARIZABLE, needs: () => listingNeeds(call) };
     const { answer } = await readAsCaller(call, service, { kind: "policies" }, read);
-    const policies = answer.policies.filter(({ name }) => mayInspect(call, name)).map(describePolicy);
+    const policies = answer.policies.filter(({ name }) => mayInspect(call, `${name}:`)).map(describePolicy);
     return uncached(call, exactJson({ policies }));
   },
 });

@@ -43,6 +43,21 @@ export function inspectionNeed({ caller }: Call, start: string): Need {
   return mayChange ? need : { permission: "read", start };
 }
 
+/** Whether the caller may see the rules and the usage of keys that begin with `start`. */
+export function mayInspect(call: Call, start: string): boolean {
+  const { caller } = call;
+  if (caller === undefined) return true;
+  return !("kind" in caller) && unmet(caller.permissions, [inspectionNeed(call, start)]) === undefined;
+}
+
+/** The permissions by which a list is filtered. The read fails if the caller loses one of them meanwhile. */
+export function listingNeeds({ caller }: Call): Need[] {
+  if (caller === undefined || "kind" in caller) return [];
+  return (["read", "policies"] as const).flatMap((permission) =>
+    (caller.permissions[permission] ?? []).map((start) => ({ permission, start })),
+  );
+}
+
 /** Reads a policy, and the override of an escaped subject. */
 export async function readRules(
   call: Call,

@@ -14,14 +14,18 @@ export interface Permissions {
   readonly isOperator: boolean;
   /** Whether the page may list, create and revoke tokens. That always needs an operator's token. */
   readonly managesTokens: boolean;
+  /** Whether the page may see any policy or subject. */
+  readonly seesLimits: boolean;
 }
 
 /** The permissions that include each permission. */
 const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
   read: ["read"],
   increment: ["increment", "count", "write"],
+  limit: ["limit", "count", "write"],
   count: ["count", "write"],
   write: ["write"],
+  policies: ["policies"],
   operate: ["operate"],
 };
 
@@ -38,6 +42,7 @@ export function usePermissions(): Permissions | undefined {
       prefixes,
       isOperator: prefixes("operate").length > 0,
       managesTokens: caller.operator,
+      seesLimits: prefixes("read").length + prefixes("policies").length > 0,
     };
   }, [caller]);
 }
