@@ -9,9 +9,9 @@ import { distrust, OutcomeUnknown, RaftallyClient, RaftallyError, Refused } from
 import {
   type Command,
   decodeOutcome,
+  isListed,
   LIST_BYTES_MAX,
   LIST_MAX,
-  isListed,
   type ListedOperation,
   listBytes,
   listLength,

@@ -21,7 +21,7 @@ import {
 import { fixedSchedule, resolvePeriods, type Schedule, subjectSchedule } from "./limit-periods.ts";
 import type { Consistency, NodeRefusal, ReadResult, WriteResult } from "./types.ts";
 
-export type LimiterStep =
+type LimiterStep =
   | { readonly kind: "read"; readonly query: LimiterQuery; readonly consistency: Consistency }
   | { readonly kind: "write"; readonly command: LimitCommand };
 

@@ -2,13 +2,13 @@
 
 import { type Bench, type Headers, makeBench } from "./kit.ts";
 
-export const START = Date.parse("2030-01-10T12:00:00Z");
+export const START: number = Date.parse("2030-01-10T12:00:00Z");
 
 export type Fields = Record<string, unknown>;
 
 export class LimitBench {
   readonly bench: Bench = makeBench();
-  readonly service = this.bench.service;
+  readonly service: Bench["service"] = this.bench.service;
 
   constructor() {
     this.service.time = START;

@@ -17,7 +17,12 @@ import {
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
-import { extremeBillingCommand, extremeCommand, extremeLimiterCommand, extremePeriodCommand } from "./extreme-commands.ts";
+import {
+  extremeBillingCommand,
+  extremeCommand,
+  extremeLimiterCommand,
+  extremePeriodCommand,
+} from "./extreme-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [

@@ -4,7 +4,6 @@ import { isDeepStrictEqual } from "node:util";
 import fc from "fast-check";
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import {
-  isListed,
   type Add,
   applyPayload,
   type Batch,
@@ -16,6 +15,7 @@ import {
   type IdempotencyToken,
   type Item,
   type ItemOutcome,
+  isListed,
   type Limits,
   type List,
   type Operation,

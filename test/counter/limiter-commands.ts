@@ -25,7 +25,7 @@ import { add, command, ending, keyed, OPEN, place, remove, set, WIDE } from "./c
 import { MemoryTable } from "./memory-table.ts";
 
 export const HOUR_MS = 3_600_000;
-export const DAY_MS = 24 * HOUR_MS;
+export const DAY_MS: number = 24 * HOUR_MS;
 /** 2026-01-10T10:00:00Z. */
 export const START_MS = 1_768_039_200_000;
 
@@ -53,7 +53,7 @@ export function resetSubject(policy: string, subject: string): CheckLimits {
 }
 
 /** Adds the periods that a front end resolves if it knows the current rules, and its clock shows `time`. */
-export function withPeriods(table: WorkingSet, operation: CheckLimits, time: number): CheckLimits {
+function withPeriods(table: WorkingSet, operation: CheckLimits, time: number): CheckLimits {
   const limits = operation.limits.map((limit) => {
     const subjects = "policy" in limit ? [limit] : [];
     const answer = runLimiterQuery(table, { kind: "rules", subjects });

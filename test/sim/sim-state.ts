@@ -6,13 +6,13 @@
 
 import { defined, type Prng } from "../../src/base/index.ts";
 import {
-  isLimiterQuery,
-  runLimiterQuery,
   applyPayload,
   decodePayload,
   type Flush,
   type ItemOutcome,
+  isLimiterQuery,
   type Limits,
+  runLimiterQuery,
   type StoredRows,
   type Totals,
   WorkingSet,

@@ -8,7 +8,6 @@
  */
 
 import { DURATION_MS_MAX } from "../../base/index.ts";
-import { encodeAmount } from "../operations/fields.ts";
 import { PERIOD_UNITS } from "../periods.ts";
 import * as wire from "../wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../wire.ts";
@@ -53,7 +52,13 @@ function decodeChoice<Word>(value: unknown, words: readonly Word[]): Word {
 }
 
 export function encodeRule({ max, algorithm, windowMs, burst, keepMs }: Rule): Wire[] {
-  return [wire.wireInt64(max), ALGORITHMS.indexOf(algorithm), windowMs, encodeAmount(burst), keepMs];
+  return [
+    wire.wireInt64(max),
+    ALGORITHMS.indexOf(algorithm),
+    windowMs,
+    burst && wire.wireInt64(burst),
+    keepMs,
+  ];
 }
 
 export function decodeRule([max, algorithm, windowMs, burst, keepMs]: readonly unknown[]): Rule {
@@ -94,7 +99,14 @@ export function encodeOverrideSettings({
   fullSubject,
 }: OverrideSettings): Wire {
   const text = fullSubject && wire.wireString(fullSubject);
-  return wire.wireTuple([encodeAmount(max), encodeAmount(burst), enforce, zone, anchor, text]);
+  return wire.wireTuple([
+    max === undefined ? undefined : wire.wireInt64(max),
+    burst && wire.wireInt64(burst),
+    enforce,
+    zone,
+    anchor,
+    text,
+  ]);
 }
 
 export function decodeOverrideSettings(value: unknown): OverrideSettings {

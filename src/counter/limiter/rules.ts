@@ -1,6 +1,6 @@
 /** Which rules, policies and changes to them are valid. */
 
-import type { CommandRefusal } from "../transaction.ts";
+import type { RefusalCode } from "../types.ts";
 import type {
   Calendar,
   CalendarChange,
@@ -21,7 +21,13 @@ export const CALENDARS_MAX = 32;
 /** A calendar is forgotten once it has been replaced for 800 days, ms. Every period that it began has ended long before. */
 const CALENDAR_KEPT_MS = 69_120_000_000;
 
-export const NO_POLICY: CommandRefusal = { code: "POLICY_NOT_FOUND", detail: "There is no such policy." };
+/** `detail` is remembered for retries, so it must not change. */
+interface RuleRefusal {
+  readonly code: RefusalCode;
+  readonly detail: string;
+}
+
+export const NO_POLICY: RuleRefusal = { code: "POLICY_NOT_FOUND", detail: "There is no such policy." };
 
 /** Why the fields of a rule do not fit together. The names are those of the HTTP API. */
 export function ruleProblem(
@@ -45,7 +51,7 @@ function calendarProblem({ unit }: PolicySettings, { zone, anchor }: Calendar): 
   return zone !== undefined && unit === undefined ? "zone needs a policy with per" : undefined;
 }
 
-function conflict(detail: string): CommandRefusal {
+function conflict(detail: string): RuleRefusal {
   return { code: "POLICY_CONFLICT", detail };
 }
 
@@ -56,7 +62,7 @@ function conflict(detail: string): CommandRefusal {
 export function policyConflict(
   { before, policies }: { readonly before: Policy | undefined; readonly policies: number },
   { settings, mayCreate }: { readonly settings: PolicySettings; readonly mayCreate: boolean },
-): CommandRefusal | undefined {
+): RuleRefusal | undefined {
   if (before === undefined) {
     if (policies >= POLICIES_MAX) return conflict(`There are ${POLICIES_MAX} policies, the most possible.`);
     return mayCreate
@@ -71,10 +77,7 @@ export function policyConflict(
   );
 }
 
-export function overrideConflict(
-  { settings }: Policy,
-  override: OverrideSettings,
-): CommandRefusal | undefined {
+export function overrideConflict({ settings }: Policy, override: OverrideSettings): RuleRefusal | undefined {
   const problem =
     ruleProblem({ ...settings, burst: override.burst }, settings.unit !== undefined) ??
     calendarProblem(settings, override);
@@ -85,7 +88,7 @@ export function overrideConflict(
 export function withCalendar(
   calendars: readonly CalendarChange[],
   change: CalendarChange,
-): readonly CalendarChange[] | CommandRefusal {
+): readonly CalendarChange[] | RuleRefusal {
   const last = calendars.at(-1);
   if (last?.zone === change.zone && last?.anchor === change.anchor) return calendars;
   const kept = calendars.filter(

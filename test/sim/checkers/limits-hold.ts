@@ -19,12 +19,15 @@ import { type Bare, bare, NaiveModel } from "../../counter/naive-model.ts";
 import { Violation } from "../violation.ts";
 import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
 
-export const LIMITER_EVENTS = [
-  ...LIMITER_CASES,
+const CHECK_EVENTS = [
   "dry runs of a limit check",
   "limit checks refused by a read",
   "limit checks replayed",
 ] as const;
+export const LIMITER_EVENTS: readonly [...typeof LIMITER_CASES, ...typeof CHECK_EVENTS] = [
+  ...LIMITER_CASES,
+  ...CHECK_EVENTS,
+];
 
 /** The cluster time runs at half speed while it is ahead, on a clock that may be slow. */
 const SLOWEST_RATE = 0.4;
