@@ -75,7 +75,9 @@ it("adds up all nodes and threads through one address, and names a node that is 
   await expect.poll(() => readRows(page, "refused"), WAIT).toEqual([["acme", "api", "20", "0"]]);
 });
 
-it("explains the first policy, and then shows rates and subjects as text", { timeout: 300_000 }, async (context) => {
+it("explains the first policy, and then shows rates and subjects as text", {
+  timeout: 300_000,
+}, async (context) => {
   await stage.begin(context, ["patience"]);
   const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
   const url = node?.url ?? "";
