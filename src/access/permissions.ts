@@ -122,8 +122,6 @@ function keysText(prefixes: readonly string[]): string {
 }
 
 export const COUNT_ANY_KEY: Need = { permission: "count", start: undefined };
-/** The `count` permission includes `limit`, so this is the least that a client needs for a session. */
-const LIMIT_ANY_KEY: Need = { permission: "limit", start: undefined };
 const READ_ANY_KEY: Need = { permission: "read", start: undefined };
 
 /**
@@ -132,7 +130,6 @@ const READ_ANY_KEY: Need = { permission: "read", start: undefined };
  * counter.
  */
 export function needsOfOperation(operation: Operation): readonly Need[] {
-  if (operation.kind === "openSession") return [LIMIT_ANY_KEY];
   const needs = definitionOf(operation).needs(operation);
   return needs.some(isChange) ? needs : [...needs, COUNT_ANY_KEY];
 }

@@ -3,7 +3,7 @@
  */
 
 import { createInterface } from "node:readline/promises";
-import { certificateReason, visible } from "../base/index.ts";
+import { certificateReason, formatTimeSpan, visible } from "../base/index.ts";
 import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../client/index.ts";
 import { EXIT, KEY_RULE } from "./command.ts";
 import { LogWriter } from "./log-writer.ts";
@@ -163,9 +163,9 @@ function explainByType(operation: string, error: RaftallyError): Explanation {
 }
 
 function waitAdvice({ limit }: Refused): string | undefined {
-  if (limit?.expiresAt === undefined) return undefined;
+  if (limit?.retryAfterMs === undefined) return undefined;
   const rest = limit.remaining === 0n ? "" : `; until then, ${limit.remaining} would still fit`;
-  return `again at ${limit.expiresAt}, when the counter expires${rest}`;
+  return `again in ${formatTimeSpan(limit.retryAfterMs + 999)}${rest}`;
 }
 
 /** Returns true if a node accepted a connection but did not respond. Such a node is busy or paused. */

@@ -74,6 +74,7 @@ export const gateRequest = route({
     ...READ_ERRORS,
     "GATEWAY_MISCONFIGURED",
     "POLICY_CHANGED",
+    "CLOCK_SKEW",
     "UPGRADE_PENDING",
     "OUTCOME_UNKNOWN",
     "DISK_FULL",

@@ -76,8 +76,9 @@ export function performWrite(
 function authorizeWrite({ command: { operation, idempotency }, responder }: Write, caller: Caller): void {
   if (operation.kind === "setting" || operation.kind === "resetClock")
     checkRoutePermission(caller, "operator");
+  if (operation.kind === "openSession") return requireSessionToken({ caller });
   requirePermissions({ caller }, () => needsOfOperation(operation), responder.positions);
-  if (idempotency?.kind === "session" || operation.kind === "openSession") requireSessionToken({ caller });
+  if (idempotency?.kind === "session") requireSessionToken({ caller });
 }
 
 export function toCommand(operation: Operation, idempotency: IdempotencyToken | undefined): Command {
