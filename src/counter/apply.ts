@@ -29,12 +29,22 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
   removeExpired(transaction, budget);
-  removeExpiredStates(transaction, budget);
+  if (transaction.totals.limitStates)
+    removeExpiredStates(transaction, Math.max(budget, 2 * countLimits(payload)));
   let outcomes = payload.items.map((item) => applyItem(transaction, item));
   transaction.writeSet.finish();
   if (payload.resetTo !== undefined) outcomes = resetClock(transaction, payload.resetTo, outcomes);
   finish(transaction);
   return outcomes;
+}
+
+/** Each limit of an entry can add a row of limiter state. */
+function countLimits({ items }: DecodedPayload): number {
+  let limits = 0;
+  for (const item of items)
+    if (item.kind === "command" && item.command.operation.kind === "limit")
+      limits += item.command.operation.limits.length;
+  return limits;
 }
 
 function applyItem(transaction: Transaction, item: Item | InvalidItem): ItemOutcome {

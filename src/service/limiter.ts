@@ -123,7 +123,7 @@ export class Limiter {
 
   #expectsRefusal(limit: Limit): boolean {
     if ("policy" in limit && !this.#policies.has(limit.policy)) return true;
-    return limit.cost >= 0n && this.#blocked.get(limitKey(limit)) === true;
+    return limit.cost >= 0n && this.#blocked.get(blockedKey(limit)) === true;
   }
 
   #remember(limits: readonly Limit[], outcome: Outcome): void {
@@ -137,9 +137,9 @@ export class Limiter {
       if (verdict === undefined) continue;
       // A subject stays blocked until a call leaves room for another. Otherwise a client that keeps trying would cause
       // refused writes after each call that it is allowed.
-      if (isRefusal(verdict)) this.#blocked.set(limitKey(limit), true);
-      else if (!verdict.isEnforced || verdict.used + limit.cost <= verdict.capacity)
-        this.#blocked.delete(limitKey(limit));
+      if (isRefusal(verdict)) this.#blocked.set(blockedKey(limit), true);
+      else if (limit.cost !== 0n && (!verdict.isEnforced || verdict.used + limit.cost <= verdict.capacity))
+        this.#blocked.delete(blockedKey(limit));
     }
   }
 
@@ -189,6 +189,13 @@ const NO_SCHEDULE: CachedSchedule = { schedule: undefined };
 /** The key has the serial of the policy's calendar, so that one reload outdates the schedules of all subjects. */
 function scheduleKey({ name, calendars, hasSubjectCalendars }: Policy, limit: Limit): string {
   return `${calendars.at(-1)?.serial} ${hasSubjectCalendars ? limitKey(limit) : name}`;
+}
+
+/** One key can have several rules, such as one for each minute and one for each day. */
+function blockedKey(limit: Limit): string {
+  return "policy" in limit
+    ? limitKey(limit)
+    : `${limit.key}\n${limit.per ?? limit.rule.windowMs} ${limit.rule.algorithm}`;
 }
 
 function changesNothing(outcome: Outcome): boolean {

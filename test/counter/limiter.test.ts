@@ -97,13 +97,11 @@ describe("a limit check", () => {
   });
 
   it("keeps the usage and the running period through every change of the rules", () => {
-    explore((node, _cost, change, { algorithm }) => {
-      // A bucket drains at its new rate from its last counted call on.
-      if (algorithm === "bucket") node.count(-1n);
+    explore((node, _cost, change) => {
       const { used, resetAt, counter } = node.preview();
       if (used === 0n) return;
       change();
-      expect(node.preview()).toMatchObject(algorithm === "bucket" ? { used } : { used, resetAt, counter });
+      expect(node.preview()).toMatchObject({ used, resetAt, counter });
     });
   });
 
@@ -153,6 +151,25 @@ describe("a limit check", () => {
       retryAfterMs: HOUR_MS / 2,
       resetAt: START_MS + HOUR_MS / 2,
     });
+  });
+
+  it("keeps the level of a bucket when its rate is raised, and drains faster from the next call on", () => {
+    const node = nodeWith({ max: 10n, algorithm: "bucket", windowMs: HOUR_MS });
+    node.count(10n);
+    node.time += HOUR_MS / 10;
+    node.apply(putOverride("p", "x", { max: 100n }));
+    expect(node.count()).toMatchObject({ used: 10n, resetAt: node.time + HOUR_MS / 10 });
+  });
+
+  it("writes nothing for a blocked key that has several limits, or that is also checked at no cost", () => {
+    const node = new LimiterNode();
+    const limit = (max: bigint, windowMs: number, cost = 1n) =>
+      ({ key: "k", rule: { max, algorithm: "sliding", windowMs }, cost }) as const;
+    const both = check(limit(1n, HOUR_MS), limit(100n, DAY_MS));
+    for (const operation of [both, both, check(limit(1n, HOUR_MS, 0n))]) node.run(operation);
+    const { entries } = node;
+    expect(firstVerdict(node.run(both)).isExceeded).toBe(true);
+    expect(node.entries).toBe(entries);
   });
 
   it("never throws for a command that may enter the log, and replays and packs every outcome", () => {

@@ -89,6 +89,7 @@ interface Note {
   readonly since: number;
   /** The level of a bucket, the offset of a reset, or the serial of the calendar that owns a counter. */
   readonly amount?: bigint;
+  readonly rate?: bigint;
   /** The counts of a sliding window, by the number of the window. */
   readonly counts?: ReadonlyMap<number, bigint>;
 }
@@ -388,22 +389,18 @@ export class NaiveLimiter {
     };
   }
 
-  /**
-   * The level falls at the current rate since the last counted call. It is 0 at the latest when the rate of that call
-   * would have emptied the bucket.
-   */
+  /** The level falls at the rate of the last counted call. */
   #bucket(name: string, rule: Rule & { windowMs: number }, note: Note | undefined): Account {
     const { max, burst = max, windowMs } = rule;
     const now = this.#now;
-    const { since = now, until = now, amount = 0n } = note !== undefined && note.since <= now ? note : {};
+    const { since = now, rate = max, amount = 0n } = note !== undefined && note.since <= now ? note : {};
     const denominator = BigInt(windowMs);
     const capacity = max === 0n ? 0n : burst;
     const full = capacity * denominator;
-    const usedAt = (time: number): bigint =>
-      time >= until ? 0n : most(0n, amount - BigInt(time - since) * max);
+    const usedAt = (time: number): bigint => most(0n, amount - BigInt(time - since) * rate);
     const resetAt = firstTime(now, (time) => usedAt(time) === 0n) ?? NEVER;
     const withLevel = (level: bigint): Account =>
-      this.#bucket(name, rule, { since: now, until: max === 0n ? now + windowMs : NEVER, amount: level });
+      this.#bucket(name, rule, { since: now, until: NEVER, amount: level, rate: max === 0n ? rate : max });
     return {
       kind: "a bucket",
       name,
@@ -415,7 +412,7 @@ export class NaiveLimiter {
       // A bucket that is not enforced overflows.
       charge: (cost) => withLevel(least(usedAt(now) + cost * denominator, most(full, usedAt(now)))),
       clear: () => withLevel(0n),
-      save: () => this.#write(name, resetAt, { amount: usedAt(now) }),
+      save: () => this.#write(name, resetAt, { amount: usedAt(now), rate }),
     };
   }
 

@@ -46,7 +46,7 @@ export const readLimitActivity = route({
     "of subjects may be too low, and subjects with few refusals may be missing.\n\n" +
     "The response has only the policies and subjects for whose prefix, `POLICY:` or `POLICY:SUBJECT:`, the caller " +
     "has the `read` or the `policies` permission.",
-  help: false,
+  help: "?policy=: the most refused subjects",
   query: query({
     policy: z
       .string()

@@ -108,37 +108,35 @@ export class SlidingWindow implements Meter {
 }
 
 /**
- * GCRA. The usual form stores the time at which the bucket is empty. This one stores the level instead, so that a new rate
- * keeps what was used. The row has the time of the level, its whole part, and its fraction in units of 1 / `windowMs`.
+ * GCRA. The usual form stores the time at which the bucket is empty. This one stores the level and its rate, so that a change
+ * of `max` keeps what was used. A new rate applies from the next counted call on. The row has the time of the level, its
+ * whole part, and its fraction in units of 1 / `windowMs`.
  */
 export class Bucket implements Meter {
   readonly key: string;
   readonly capacity: bigint;
+  readonly windowMs: number;
   readonly #time: number;
-  /** The level falls by `#rate` each ms, and a cost of 1 raises it by `#unit`. */
-  readonly #rate: bigint;
+  readonly #max: bigint;
+  /** A cost of 1 raises the level by `#unit`, and the level falls by `#rate` each ms. The rate is 0 only if the level is. */
   readonly #unit: bigint;
+  #rate: bigint;
   #level: bigint;
-  /** When the stored row expires. After the rate was lowered, this is earlier than the level would reach 0. */
-  #expiry: number;
 
   constructor(view: LimitView, key: string, { max, burst = max }: Rule, windowMs: number) {
     this.key = stateKey(key, `bucket ${windowMs}`);
     this.capacity = max === 0n ? 0n : burst;
     this.#time = view.time;
-    this.#rate = max;
+    this.#max = max;
     this.#unit = BigInt(windowMs);
+    this.windowMs = max === 0n ? windowMs : toMs(divideUp(burst * this.#unit, max));
     const row = view.state(this.key);
+    this.#rate = row?.rate ?? max;
     // A row from before a clock reset would not drain until the cluster time has caught up with it.
     this.#level =
       row === undefined || row.since > view.time
         ? 0n
-        : greater(0n, row.used * this.#unit + row.rest - BigInt(view.time - row.since) * max);
-    this.#expiry = row?.at ?? view.time;
-  }
-
-  get windowMs(): number {
-    return this.#rate === 0n ? Number(this.#unit) : this.#drainMs(this.capacity * this.#unit);
+        : greater(0n, row.used * this.#unit + row.rest - BigInt(view.time - row.since) * this.#rate);
   }
 
   get used(): bigint {
@@ -146,20 +144,18 @@ export class Bucket implements Meter {
   }
 
   get resetAt(): number {
-    return Math.min(this.#expiry, this.#time + this.#drainMs(this.#level));
+    return this.#time + this.#drainMs(this.#level);
   }
 
   fitsAt(cost: bigint): number {
-    const excess = this.#level + (cost - this.capacity) * this.#unit;
-    return Math.min(this.#expiry, this.#time + this.#drainMs(excess));
+    return this.#time + this.#drainMs(this.#level + (cost - this.capacity) * this.#unit);
   }
 
   /** A bucket that is not enforced overflows, so that enforcing it later blocks no subject for long. */
   add(cost: bigint): void {
     const highest = greater(this.#level, this.capacity * this.#unit);
     this.#level = lesser(highest, greater(0n, this.#level + cost * this.#unit));
-    // With a rate of 0, the level is kept for one window.
-    if (cost !== 0n) this.#expiry = this.#rate === 0n ? this.#time + this.windowMs : Number.POSITIVE_INFINITY;
+    if (cost !== 0n && this.#max > 0n) this.#rate = this.#max;
   }
 
   reset(): void {
@@ -168,11 +164,11 @@ export class Bucket implements Meter {
 
   store(writer: LimitWriter): void {
     const [used, rest] = [this.#level / this.#unit, this.#level % this.#unit];
-    writer.putState({ key: this.key, since: this.#time, used, rest, at: this.resetAt });
+    writer.putState({ key: this.key, since: this.#time, used, rest, rate: this.#rate, at: this.resetAt });
   }
 
   #drainMs(level: bigint): number {
-    if (this.#rate === 0n) return level === 0n ? 0 : EXPIRY_MS_MAX;
+    if (level === 0n) return 0;
     return toMs(divideUp(level, this.#rate));
   }
 }

@@ -68,7 +68,10 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     return { kind: "overrides", page: policy && rules.overrides(policy, query.after, query.limit) };
   }
   const time = Math.max(workingSet.totals().time, query.time ?? 0);
-  if (query.kind === "limit") return preview(workingSet, query.command, time);
+  if (query.kind === "limit") {
+    const answer = preview(workingSet, query.command, time);
+    return query.time === undefined ? { ...answer, isCertain: false } : answer;
+  }
   const found = query.subjects.map(({ policy: name, subject }) => {
     const policy = rules.policy(name);
     return {
@@ -79,7 +82,11 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
   return { kind: "rules", rules: found, policies: rules.policyCount, time };
 }
 
-function preview(workingSet: WorkingSet, command: LimitCommand, time: number): LimiterAnswer {
+function preview(
+  workingSet: WorkingSet,
+  command: LimitCommand,
+  time: number,
+): LimiterAnswer & { readonly kind: "limit" } {
   let isCertain = !mayBeRetry(workingSet, command);
   const view: LimitView = {
     time,

@@ -43,7 +43,6 @@ export function scheduleCleanup(transaction: Transaction, policy: Policy): void 
 /** Removes at most `budget` expired rows and as many overrides. Expired rows are invisible, so no entry is written for them. */
 export function removeExpiredStates(transaction: Transaction, budget: number): void {
   const { workingSet, totals } = transaction;
-  if (!totals.limitStates) return;
   let overrides = budget;
   for (const row of workingSet.rows(LIMIT_STATES).upTo(totals.time, budget)) {
     if (row.key.startsWith(CLEANUP)) {

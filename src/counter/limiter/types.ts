@@ -118,6 +118,8 @@ export interface LimitState {
   readonly since: number;
   readonly used: bigint;
   readonly rest: bigint;
+  /** Only for a bucket. */
+  readonly rate?: bigint;
   /** When the row expires, ms since 1970. */
   readonly at: number;
 }

@@ -10,18 +10,24 @@ export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
   name: "limit_states",
   format: 4,
   schema: `CREATE TABLE limit_states (
-    key TEXT PRIMARY KEY, since INTEGER NOT NULL, used INTEGER NOT NULL, rest INTEGER NOT NULL, at INTEGER NOT NULL,
-    hash INTEGER NOT NULL
+    key TEXT PRIMARY KEY, since INTEGER NOT NULL, used INTEGER NOT NULL, rest INTEGER NOT NULL, rate INTEGER NOT NULL,
+    at INTEGER NOT NULL, hash INTEGER NOT NULL
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX limit_states_by_time ON limit_states (at);`,
-  columns: ["key", "since", "used", "rest", "at"],
+  columns: ["key", "since", "used", "rest", "rate", "at"],
   keyColumns: 1,
   hasBigints: true,
   count: ({ limitStates = 0 }) => limitStates,
-  decode([key, start, used, rest, time]) {
+  decode([key, start, used, rest, rate, time]) {
     const [since, at] = [decodeInteger(start), decodeInteger(time)];
-    const isValid = typeof key === "string" && typeof used === "bigint" && typeof rest === "bigint";
-    return isValid && since !== undefined && at !== undefined ? { key, since, used, rest, at } : undefined;
+    const isValid =
+      typeof key === "string" &&
+      typeof used === "bigint" &&
+      typeof rest === "bigint" &&
+      typeof rate === "bigint";
+    return isValid && since !== undefined && at !== undefined
+      ? { key, since, used, rest, rate, at }
+      : undefined;
   },
   hash: stateHash,
   open: (stored) => new LimitStateRows(stored),
@@ -29,15 +35,15 @@ export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
     for (const key of deleted) writer.delete(key);
     writer.put(sortedPositions(keys), (at, to) => {
       const [since, due, hash] = numbers.subarray(3 * at, 3 * at + 3);
-      to.push(keys[at], since, amounts[2 * at], amounts[2 * at + 1], due, hash);
+      to.push(keys[at], since, ...amounts.subarray(3 * at, 3 * at + 3), due, hash);
     });
   },
 };
 
 const BY_TIME: Range<LimitState> = { table: LIMIT_STATES, equal: [], order: ["at", "key"] };
 
-function stateHash({ key, since, used, rest, at }: LimitState): Hash52 {
-  return hash52(["limit_states", key, since, used.toString(), rest.toString(), at]);
+function stateHash({ key, since, used, rest, rate = 0n, at }: LimitState): Hash52 {
+  return hash52(["limit_states", key, since, `${used} ${rest} ${rate}`, at]);
 }
 
 /** The memory for an unflushed row, apart from its key. */
@@ -46,7 +52,7 @@ const ROW_BYTES = 280;
 interface StateChanges {
   readonly deleted: readonly string[];
   readonly keys: readonly string[];
-  /** `used` and `rest` of each row. */
+  /** `used`, `rest` and `rate` of each row. */
   readonly amounts: BigInt64Array;
   /** `since`, `at` and the hash of each row. */
   readonly numbers: Float64Array;
@@ -103,7 +109,7 @@ export class LimitStateRows {
   beginFlush(): StateChanges {
     const changes = this.#rows.beginFlush();
     const kept = changes.filter(({ isDeleted }) => !isDeleted).map(({ row }) => row);
-    const amounts = BigInt64Array.from(kept.flatMap(({ used, rest }) => [used, rest]));
+    const amounts = BigInt64Array.from(kept.flatMap(({ used, rest, rate = 0n }) => [used, rest, rate]));
     const numbers = Float64Array.from(kept.flatMap((row) => [row.since, row.at, stateHash(row)]));
     const deleted = changes.filter(({ isDeleted }) => isDeleted).map(({ row }) => row.key);
     return { deleted, keys: kept.map(({ key }) => key), amounts, numbers };
