@@ -14,6 +14,7 @@ import {
   UsageError,
 } from "../command/index.ts";
 import type { DELETE_OPTIONS } from "./commands/lazy-options.ts";
+import { confirmDeletion } from "./confirm.ts";
 import { periodOptions } from "./period-options.ts";
 
 /** The number of keys per request, both when listing counters and when deleting them. */
@@ -49,17 +50,7 @@ export async function deleteMany(
       terminal.out(json ? JSON.stringify({ matching: keys.length, deleted: 0 }) : none);
       return EXIT.done;
     }
-    const answer = yes
-      ? "yes"
-      : await terminal.ask?.(`Type "yes" to delete ${keys.length === 1 ? "it" : "them"}: `);
-    if (answer?.trim() !== "yes") {
-      terminal.error(
-        answer === undefined
-          ? "Nothing was deleted. Specify --yes to delete without confirmation."
-          : "Nothing was deleted.",
-      );
-      return EXIT.refused;
-    }
+    if (!yes && !(await confirmDeletion(terminal, keys.length === 1 ? "it" : "them"))) return EXIT.refused;
     for (let at = 0; at < keys.length; at += BATCH_SIZE) {
       const operations = keys.slice(at, at + BATCH_SIZE).map((key): Operation => ({ op: "delete", key }));
       await client.batch(operations).catch((error: unknown) => {

@@ -1,7 +1,9 @@
 /** Prints the settings of policies and overrides, and the differences that a change makes. */
 
+import { countOf } from "../base/index.ts";
 import { type Json, type Override, type Policy, printExact } from "../client/index.ts";
 import { printable, type Terminal } from "../command/index.ts";
+import { confirmDeletion } from "./confirm.ts";
 
 const FIELDS = [
   "max",
@@ -26,8 +28,9 @@ export interface Change {
   readonly after: Settings | undefined;
 }
 
+/** The result is not escaped for a terminal. */
 export function formatTarget({ policy, subject }: Pick<Change, "policy" | "subject">): string {
-  return printable(subject === undefined ? `policy ${policy}` : `override ${policy} "${subject}"`);
+  return subject === undefined ? `policy ${policy}` : `override ${policy} "${subject}"`;
 }
 
 export function formatSettings(settings: Settings | Override): string {
@@ -40,7 +43,7 @@ export function printChange(terminal: Terminal, change: Change, json: boolean): 
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
   const fields = FIELDS.filter((name) => before?.[name] !== after?.[name]);
   const isSame = (before === undefined) === (after === undefined) && fields.length === 0;
-  const target = formatTarget(change);
+  const target = printable(formatTarget(change));
   if (json) terminal.out(printExact({ policy, subject, changed: !isSame, before: old, after: wanted }));
   else if (isSame)
     terminal.out(`= ${target}: ${after === undefined ? "does not exist" : formatSettings(after)}`);
@@ -52,6 +55,16 @@ export function printChange(terminal: Terminal, change: Change, json: boolean): 
     const parts = fields.map((name) => `${name} ${before[name] ?? "none"} -> ${after[name] ?? "none"}`);
     terminal.out(`~ ${target}: ${parts.join(", ")}`);
   }
+}
+
+/** Asks for confirmation if the changes delete a policy that has overrides, which no file may be able to restore. */
+export async function confirmLostOverrides(terminal: Terminal, changes: readonly Change[]): Promise<boolean> {
+  const losses = changes.filter(({ before, after }) => after === undefined && before?.overrides);
+  for (const { policy, before } of losses)
+    terminal.error(
+      `Deleting the policy ${policy} also deletes ${countOf(before?.overrides ?? 0, "override")}.`,
+    );
+  return losses.length === 0 || confirmDeletion(terminal, "the overrides", "Nothing was changed.");
 }
 
 function settingsJson(settings: Settings): Readonly<Record<string, Json>> {

@@ -67,6 +67,7 @@ const REDIRECTS_MAX = 4;
 /**
  * A write that was definitely not applied is retried only if at least this many ms remain before its deadline. With
  * less time, the response would probably come too late, and the outcome would change from "not applied" to "unknown".
+ * A call with a short timeout needs only a quarter of that timeout, or it could never follow a redirect.
  */
 const LAST_ATTEMPT_MS_MIN = 100;
 
@@ -105,6 +106,8 @@ type Retry = Extract<Verdict<never>, { kind: "retry" }>;
 
 interface CallProgress {
   readonly deadline: number;
+  /** See {@link LAST_ATTEMPT_MS_MIN}. */
+  readonly lastAttemptMsMin: number;
   readonly attempts: Attempt[];
   /**
    * The time of the first unanswered attempt at each node, by URL. Error messages use it to report how long a node has
@@ -138,9 +141,11 @@ export class Caller {
    */
   async run<T>(call: Call<T>): Promise<T> {
     const { backoffMsMin, backoffMsMax } = this.#options;
-    const deadline = performance.now() + (call.timeoutMs ?? this.#options.timeoutMs);
+    const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
+    const deadline = performance.now() + timeoutMs;
     const progress: CallProgress = {
       deadline,
+      lastAttemptMsMin: Math.min(LAST_ATTEMPT_MS_MIN, timeoutMs / 4),
       attempts: [],
       silentSinceMs: new Map(),
       unknownSinceMs: undefined,
@@ -257,7 +262,7 @@ function mayAttempt(call: Call<unknown>, progress: CallProgress, leftMs: number)
   if (leftMs <= 0 || isAborted(call.signal)) return false;
   const { attempts, unknownSinceMs, last } = progress;
   if (unknownSinceMs === undefined) {
-    return call.effect.kind === "none" || attempts.length === 0 || leftMs >= LAST_ATTEMPT_MS_MIN;
+    return call.effect.kind === "none" || attempts.length === 0 || leftMs >= progress.lastAttemptMsMin;
   }
   if (isKeyed(call) && performance.now() - unknownSinceMs > KEY_MS_MAX) {
     throw unknown(call, `${summary(attempts, last)}; another retry could count twice`, progress);
@@ -314,7 +319,11 @@ function failed(response: HttpResponse): Verdict<never> {
   const problem = readProblem(response.json);
   if (problem === undefined) {
     const transient = response.status >= 500 || [408, 425, 429].includes(response.status);
-    return unexpected(`status ${response.status} without a Raftally problem document`, transient);
+    return unexpected(
+      `status ${response.status} without a Raftally problem document`,
+      transient,
+      response.status,
+    );
   }
   const { code, detail, position, limit, prefixes, retryAfterMs } = problem;
   const info = ERRORS[code];
@@ -334,8 +343,18 @@ function failed(response: HttpResponse): Verdict<never> {
 }
 
 /** Classifies a response that came from a proxy or another kind of server. The outcome of a write is then unknown. */
-function unexpected(detail: string, retryable: boolean): Verdict<never> {
-  return { kind: "retry", code: "UNEXPECTED_ANSWER", detail, unknown: true, retryable, retryAfterMs: 0 };
+function unexpected(detail: string, retryable: boolean, status?: number): Verdict<never> {
+  // A proxy such as Traefik responds with 404 while no node is running, so that is no sign of a wrong URL.
+  const cause = retryable || status === 404 ? undefined : new Malformed(detail);
+  return {
+    kind: "retry",
+    code: "UNEXPECTED_ANSWER",
+    detail,
+    unknown: true,
+    retryable,
+    retryAfterMs: 0,
+    cause,
+  };
 }
 
 interface ProblemFields {

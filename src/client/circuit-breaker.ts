@@ -7,6 +7,8 @@ export class CircuitBreaker {
   readonly #pauseMs: number;
   readonly #isOutage: (error: unknown) => boolean;
   #failures = 0;
+  /** The number of failures ever counted. Calls that overlap a counted failure belong to the same stall. */
+  #counted = 0;
   #probeAtMs = 0;
   #isProbing = false;
 
@@ -24,12 +26,17 @@ export class CircuitBreaker {
     const isProbe = this.#failures >= FAILURES_MAX;
     if (isProbe && (this.#isProbing || performance.now() < this.#probeAtMs)) return undefined;
     if (isProbe) this.#isProbing = true;
+    const countedAtStart = this.#counted;
     try {
       const result = await call();
       this.#failures = 0;
       return result;
     } catch (error) {
-      this.#failures = this.#isOutage(error) ? this.#failures + 1 : 0;
+      if (!this.#isOutage(error)) this.#failures = 0;
+      else if (countedAtStart === this.#counted) {
+        this.#failures += 1;
+        this.#counted += 1;
+      }
       this.#probeAtMs = performance.now() + this.#pauseMs;
       throw error;
     } finally {

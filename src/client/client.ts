@@ -73,7 +73,7 @@ import {
   parseLimits,
   type Quota,
 } from "./limit.ts";
-import { limitByIncrement } from "./limit-by-increment.ts";
+import { limitByIncrement, toCharges } from "./limit-by-increment.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
 import { periodFields } from "./period.ts";
 import { Policies } from "./policies.ts";
@@ -202,8 +202,11 @@ export class RaftallyClient {
     const given = options === undefined ? {} : options;
     OPTIONS.limit.check(given);
     const isList = Array.isArray(target);
-    if (isDryRun(limits, given))
+    if (isDryRun(limits, given)) {
+      // The route of a dry run accepts more than the increment of the real call does.
+      if (limits.every(isPlainQuota)) toCharges(limits);
       return this.#ask(limitRequest(limits, isList, true), given, decodeLimitResult);
+    }
     if (!limits.every(isPlainQuota))
       return this.#write(limitRequest(limits, isList, false), given, decodeLimitResult, this.#checkSessions);
     return limitByIncrement(limits, async (charges) => {

@@ -52,7 +52,8 @@ function knownTimes(
   return { ...(resetAt !== undefined && { resetAt }), ...(windowMs > 0 && { windowMs }) };
 }
 
-function toCharges(quotas: readonly KeyedQuota[]): readonly Charge[] {
+/** @throws {Refused} INVALID_BODY. */
+export function toCharges(quotas: readonly KeyedQuota[]): readonly Charge[] {
   const counters = new Set<string>();
   return quotas.map((quota) => {
     const charge = toCharge(quota);

@@ -22,6 +22,7 @@ interface NodeResponse {
 
 interface HonoContext {
   readonly req: { readonly raw: Request; header(name: string): string | undefined };
+  readonly res: { readonly status: number };
   header(name: string, value: string, options: { append: boolean }): void;
 }
 
@@ -76,6 +77,7 @@ export function honoRateLimit<Context extends HonoContext = HonoContext>(
     if (refusal !== undefined)
       return withHeaders(await refusalResponse(refusal, options, [context]), headers);
     await next();
+    if (!canCopy(context.res)) return undefined;
     // Hono drops headers that were set earlier if the handler returns its own `Response`.
     for (const [name, value] of Object.entries(headers)) context.header(name, value, { append: true });
     return undefined;
@@ -111,9 +113,13 @@ async function refusalResponse<Args extends unknown[]>(
 
 /** Returns a copy, because the headers of a redirect or of a fetched response are immutable. */
 function withHeaders(response: Response, headers: Decision["headers"]): Response {
-  // A WebSocket upgrade and a network error cannot be copied. Bun's handlers return nothing after an upgrade.
-  if (!(response?.status >= 200)) return response;
+  if (!canCopy(response)) return response;
   const copy = new Response(response.body, response);
   for (const [name, value] of Object.entries(headers)) copy.headers.append(name, value);
   return copy;
+}
+
+/** A WebSocket upgrade and a network error cannot be copied. Bun's handlers return nothing after an upgrade. */
+function canCopy(response: Pick<Response, "status">): boolean {
+  return response?.status >= 200;
 }

@@ -1,12 +1,15 @@
 /** The part of the middleware that is the same in every framework: it decides whether to serve a request. */
 
 import { rateLimitHeaders } from "../base/index.ts";
+import { CannotSend, distrust } from "./attempt.ts";
 import { describeType, type Int64, int64, milliseconds } from "./checks.ts";
 import { CircuitBreaker } from "./circuit-breaker.ts";
 import type { RaftallyClient } from "./client.ts";
 import { RaftallyError, Refused } from "./errors.ts";
 import type { LimitResult, LimitVerdict, PolicyLimit } from "./limit.ts";
+import { Malformed } from "./readers.ts";
 import { CALLBACK, CHECKED_LATER, type Fields, Shape } from "./shape.ts";
+import { TokenFailure } from "./token.ts";
 
 type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
 type Subject = string | number | bigint | readonly string[] | null | undefined;
@@ -61,8 +64,9 @@ const OPTIONS = new Shape(FIELDS, {
 const SERVE: Decision = { headers: {} };
 
 /**
- * The returned function rejects if a callback throws, or if the cluster refuses the check itself. Such a refusal never fails
- * open, because a wrong token would then turn the limit off, and so could a visitor who provokes the refusal.
+ * The returned function rejects if a callback throws, if the client is misconfigured, or if the cluster refuses the check
+ * itself. These errors never fail open, because a wrong token would then turn the limit off, and so could a visitor who
+ * provokes the refusal.
  * @throws {RangeError} with a message that names the invalid option.
  */
 export function requestLimiter<Args extends unknown[]>(
@@ -89,11 +93,11 @@ export function requestLimiter<Args extends unknown[]>(
     const result = await breaker
       .run(() => client.limit(limits, { timeoutMs }))
       .catch((error: unknown) => {
-        if (error instanceof RaftallyError) (options.onError ?? logError)(error, ...args);
+        if (error instanceof RaftallyError) detach((options.onError ?? logError)(error, ...args));
         if (!isOutage(error)) throw error;
       });
     if (result === undefined) return unchecked;
-    options.onResult?.(result, ...args);
+    detach(options.onResult?.(result, ...args));
     const headers = resultHeaders(limits, result);
     return result.allowed
       ? { headers }
@@ -103,7 +107,20 @@ export function requestLimiter<Args extends unknown[]>(
 
 function isOutage(error: unknown): boolean {
   if (error instanceof Refused) return error.code === "DISK_FULL" || error.code === "SESSION_EXPIRED";
-  return error instanceof RaftallyError;
+  return error instanceof RaftallyError && !isMisconfiguration(error);
+}
+
+function isMisconfiguration({ cause }: Error): boolean {
+  if (cause instanceof RaftallyError) return isMisconfiguration(cause);
+  const isKnown = cause instanceof TokenFailure || cause instanceof CannotSend || cause instanceof Malformed;
+  return isKnown || distrust(cause) !== undefined;
+}
+
+/** Requests do not wait for an async listener. Its rejection would end the process if it stayed unhandled. */
+function detach(returned: unknown): void {
+  Promise.resolve(returned).catch((error: unknown) =>
+    console.error("raftally: onResult or onError of the rate limit middleware failed:", error),
+  );
 }
 
 function logError({ code, message }: RaftallyError, ..._: unknown[]): void {
@@ -124,10 +141,18 @@ async function requestLimits<Args extends unknown[]>(
   const amount = int64("cost", typeof cost === "function" ? await cost(...args) : cost);
   // A cost often comes from the request, and a visitor must not be able to refund earlier requests.
   if (amount < 0n) throw new RangeError("cost must not be negative");
-  const who = (await subject(...args)) ?? "";
-  if (typeof who === "object" && !Array.isArray(who))
+  const who = formatSubject(await subject(...args)) || "-";
+  return names.map((name) => ({ policy: name, subject: who, cost: amount }));
+}
+
+/** Escapes the commas in the parts of a list, so that different lists get different counters. */
+function formatSubject(subject: Subject): string {
+  const format = (part: unknown): string => {
+    if (typeof part !== "object" || part === null) return String(part ?? "");
     throw new RangeError("subject must not return an object");
-  return names.map((name) => ({ policy: name, subject: String(who) || "-", cost: amount }));
+  };
+  if (!Array.isArray(subject)) return format(subject);
+  return subject.map((part) => format(part).replace(/[\\,]/g, "\\$&")).join(",");
 }
 
 /** `RateLimit` and `RateLimit-Policy` list every policy, and `Retry-After` is the longest wait. */

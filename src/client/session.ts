@@ -15,7 +15,6 @@ import type { Caller } from "./call.ts";
 import type { CallLimits } from "./checks.ts";
 import { decodeSession } from "./decode.ts";
 import { OutcomeUnknown, type Place, type RaftallyError, Refused, Unavailable } from "./errors.ts";
-import { randomId } from "./random-id.ts";
 
 /** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/counter). */
 export const SESSION_PENDING_MAX = 256;
@@ -153,12 +152,12 @@ export class Sessions {
 }
 
 async function openSession(caller: Caller, timeoutMs: number): Promise<Session> {
-  // The idempotency key makes a retry after a lost response return the same session instead of opening another.
-  const idempotencyKey = randomId();
-  const headers = { accept: "application/json", "idempotency-key": `"${idempotencyKey}"` };
+  // Without an idempotency key, a session opens even while the cluster has no room for keys. A retry after a lost
+  // response leaves an unused session, which expires.
+  const headers = { accept: "application/json" };
   const id = await caller.run({
     request: { method: "POST", path: "/v1/sessions", headers },
-    effect: { kind: "once", idempotencyKey },
+    effect: { kind: "once", idempotencyKey: undefined },
     decode: decodeSession,
     signal: undefined,
     timeoutMs,

@@ -68,6 +68,9 @@ class TokenSource {
   }
 }
 
+/** The program's token function threw, or returned an invalid token. */
+export class TokenFailure extends NotSent {}
+
 /** @throws {NotSent} if the provider fails, or if the signal aborts first. */
 async function awaitToken(token: Promise<string>, signal: AbortSignal | null | undefined): Promise<string> {
   const aborted = new Promise<never>((_, reject) => {
@@ -77,6 +80,7 @@ async function awaitToken(token: Promise<string>, signal: AbortSignal | null | u
     return await Promise.race([token, aborted]);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    throw new NotSent(`the token function failed: ${why}`, { cause });
+    const Failure = signal?.aborted === true ? NotSent : TokenFailure;
+    throw new Failure(`the token function failed: ${why}`, { cause });
   }
 }

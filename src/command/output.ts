@@ -127,7 +127,7 @@ export function explain(
 ): Explanation {
   if (!(error instanceof RaftallyError)) throw error;
   const advice = advise(error);
-  const explained = explainByType(operation, error);
+  const explained = explainByType(printable(operation), error);
   return advice === undefined ? explained : { ...explained, try: advice };
 }
 

@@ -16,17 +16,14 @@ import { type ClientValues, DEFAULT_DATA } from "./options.ts";
 import { explain, printExplanation } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
 
-export function createClient({
-  url,
-  timeout,
-  token,
-  data = DEFAULT_DATA,
-  consistency,
-}: ClientValues): RaftallyClient {
+/** @param exactlyOnce - `keys` by default, because the user cannot repeat a write of a session. */
+export function createClient(
+  { url, timeout, token, data = DEFAULT_DATA, consistency }: ClientValues,
+  exactlyOnce: "keys" | "sessions" = "keys",
+): RaftallyClient {
   // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
   const urls = consistency === "stale" ? url : withLocalNodes(url, data);
-  // A session would outlive the command, and the user could not repeat a write of it.
-  return new RaftallyClient({ urls, timeoutMs: timeout, exactlyOnce: "keys", ...omitUndefined({ token }) });
+  return new RaftallyClient({ urls, timeoutMs: timeout, exactlyOnce, ...omitUndefined({ token }) });
 }
 
 /** If `action` throws, prints an explanation (as JSON with --json) and returns the error's exit code. */
@@ -47,11 +44,21 @@ export async function explainingErrors(
       return error.explanation.exitCode;
     }
     if (!(error instanceof RaftallyError)) throw error;
-    const explanation = explain(operation, error, (failure) => accessAdvice(parsed, failure));
+    const explanation = explain(
+      operation,
+      error,
+      () => accessAdvice(parsed, error) ?? rerunAdvice(parsed, error),
+    );
     if (parsed.values.json) terminal.error(printExact(errorAsJson(error)));
     else printExplanation(terminal, explanation);
     return explanation.exitCode;
   }
+}
+
+/** A command that writes without the option --idempotency-key is safe to repeat. */
+function rerunAdvice({ command }: Parsed<ClientValues>, error: RaftallyError): string | undefined {
+  const isWrite = error instanceof OutcomeUnknown && (error.idempotencyKey ?? error.place) !== undefined;
+  return isWrite && !("idempotencyKey" in command.options) ? "the same command again" : undefined;
 }
 
 function errorAsJson(error: RaftallyError): Json {

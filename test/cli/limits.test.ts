@@ -15,8 +15,14 @@ beforeEach(() => {
   return () => void vi.unstubAllGlobals();
 });
 
-function run(line: string): Promise<Ran> {
-  return raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" });
+function run(line: string, answer?: string): Promise<Ran> {
+  return raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" }, answer);
+}
+
+/** Makes the outcome of the request `lost` unknown. */
+function loseResponse(lost: string): void {
+  cluster.intercept = async (line, send) =>
+    line === lost ? Response.json({ code: "INTERNAL" }, { status: 500 }) : send();
 }
 
 async function json(line: string): Promise<readonly unknown[]> {
@@ -41,6 +47,16 @@ describe("limit", () => {
       retryAfterMs: null,
     });
     expect(cluster.sent.map(({ line }) => line)).not.toContain("POST /v1/sessions");
+  });
+
+  it.each(["--help", "-h", "--dry-run"])("takes %s after -- as the subject", async (subject) => {
+    await run("policy set api --max 0 --window 1m");
+    expect(await run(`limit -- api ${subject}`)).toMatchObject({ exitCode: 4 });
+  });
+
+  it("escapes the key in an error", async () => {
+    const { exitCode, error } = await run("limit \u001b[2J --max 1 --window 1m");
+    expect([exitCode, error.includes("\u001b")]).toEqual([1, false]);
   });
 
   it("checks a rule for a key", async () => {
@@ -84,6 +100,23 @@ describe("policy", () => {
     expect(JSON.parse((await run("policy show api --json")).error)).toMatchObject({
       code: "POLICY_NOT_FOUND",
     });
+  });
+
+  it("deletes a policy that has overrides only after a confirmation", async () => {
+    await run("policy set api --max 5 --window 1m");
+    await run("policy override api acme --max 100");
+    expect(await run("policy delete api --dry-run")).toMatchObject({ exitCode: 0 });
+    expect(await run("policy delete api")).toMatchObject({ exitCode: 2, out: "" });
+    expect(await run("policy delete api", "no")).toMatchObject({ exitCode: 2, out: "" });
+    expect(await json("policy list")).toHaveLength(1);
+    expect(await run("policy delete api", "yes")).toMatchObject({ exitCode: 0 });
+    expect(await json("policy list")).toEqual([]);
+  });
+
+  it("does not advise an option that it lacks after a lost response", async () => {
+    loseResponse("PUT /v1/policies/api");
+    const { exitCode, error } = await run("policy set api --max 5 --window 1m");
+    expect([exitCode, error.includes("--idempotency-key")]).toEqual([3, false]);
   });
 
   it("overrides, shows and resets a subject", async () => {
@@ -179,6 +212,7 @@ describe("policy apply", () => {
     "{}",
     '{"api":{"max":1}}',
     '{"policies":[]}',
+    '{"policies":{"a":{"overrides":{"b":{}},"overrides":{}}}}',
     '{"policies":{"a":{"overrides":[]}}}',
   ])("refuses the file %j without a request", async (text) => {
     const path = file(text);
@@ -195,6 +229,77 @@ describe("policy apply", () => {
       expect(await cluster.client.policies.get("api")).toMatchObject({ max: 2n ** 63n - 1n });
     },
   );
+
+  it("prunes a policy that has overrides only with --yes", async () => {
+    await json(`policy apply ${file({ old: { ...API, overrides: { a: { max: 1 } } } })}`);
+    const path = file({ api: API });
+    expect(await run(`policy apply ${path} --prune`)).toMatchObject({ exitCode: 2, out: "" });
+    expect(await json("policy list")).toMatchObject([{ name: "old" }]);
+    await json(`policy apply ${path} --prune --yes`);
+    expect(await json("policy list")).toMatchObject([{ name: "api" }]);
+  });
+
+  it("writes new overrides before their policy changes, and deletes old overrides after it", async () => {
+    await json(`policy apply ${file({ api: { ...API, overrides: { old: { max: 1 } } } })}`);
+    cluster.sent.length = 0;
+    await json(`policy apply ${file({ api: { ...API, max: 5, overrides: { a: { max: 100 } } } })} --prune`);
+    expect(cluster.sent.map(({ line }) => line).filter((line) => !/^GET|dryRun/.test(line))).toEqual([
+      "POST /v1/sessions",
+      "PUT /v1/policies/api/subjects/a",
+      "PUT /v1/policies/api",
+      "DELETE /v1/policies/api/subjects/old",
+    ]);
+  });
+
+  it("writes concurrently in a session, and sends no request for an unchanged override", async () => {
+    const overrides = Object.fromEntries(
+      Array.from({ length: 40 }, (_, at) => [`s${at}`, { enforce: true, max: at }]),
+    );
+    const { token } = await cluster.client.createToken("ci", { policies: ["api:"], limit: ["api:"] });
+    await cluster.client.setAccess({});
+    cluster.sent.length = 0;
+    let [open, most] = [0, 0];
+    cluster.intercept = async (line, send) => {
+      if (line.includes("dryRun")) return send();
+      most = Math.max(most, ++open);
+      return send().finally(() => open--);
+    };
+    expect(await json(`policy apply ${file({ api: { ...API, overrides } })} --token ${token}`)).toHaveLength(
+      41,
+    );
+    expect(most).toBeGreaterThan(1);
+    expect(most).toBeLessThan(40);
+    expect(cluster.sent.filter(({ headers }) => headers.has("idempotency-key"))).toEqual([]);
+    cluster.sent.length = 0;
+    await json(
+      `policy apply ${file({ api: { ...API, overrides: { ...overrides, s7: {} } } })} --token ${token}`,
+    );
+    expect(cluster.sent.map(({ line }) => line).filter((line) => line.includes("/subjects/"))).toEqual([
+      "PUT /v1/policies/api/subjects/s7?dryRun=true",
+      "PUT /v1/policies/api/subjects/s7",
+    ]);
+  });
+
+  it("works with a token that may not open a session", async () => {
+    const { token } = await cluster.client.createToken("ci", { policies: ["api:"] });
+    await cluster.client.setAccess({});
+    const path = file({ api: { ...API, overrides: { a: { max: 1 } } } });
+    expect(await json(`policy apply ${path} --token ${token}`)).toHaveLength(2);
+    expect(await cluster.client.policies.get("api")).toMatchObject({ overrides: 1 });
+  });
+
+  it("escapes a subject once in an error", async () => {
+    const { error } = await run(
+      `policy apply ${file({ api: { ...API, overrides: { "\u001b": { burst: 1 } } } })}`,
+    );
+    expect(error).toContain('"\\u{1b}"');
+  });
+
+  it.each(["a", "b"])("exits with 3 if the response for the policy %s is lost", async (name) => {
+    loseResponse(`PUT /v1/policies/${name}`);
+    const { exitCode, error } = await run(`policy apply ${file({ a: API, b: API })}`);
+    expect([exitCode, /--idempotency-key|member list/.test(error)]).toEqual([3, false]);
+  });
 
   it("reports the changes that it made before a failure", async () => {
     cluster.intercept = async (line, send) =>

@@ -110,3 +110,30 @@ it("does not fall back to keys if the program has asked for sessions", async () 
   const client = cluster.connect({ exactlyOnce: "sessions" });
   expect(await failure(client.limit(API))).toMatchObject({ code: "NOT_ALLOWED" });
 });
+
+it("opens its session without an idempotency key, for which the cluster may have no room", async () => {
+  const cluster = await start();
+  await cluster.client.limit(API);
+  expect(cluster.sent.map(({ headers }) => headers.has("idempotency-key"))).toEqual([false, false]);
+});
+
+it("tries a second node within a timeout of 50 ms", async () => {
+  const cluster = await start();
+  vi.useFakeTimers({ toFake: ["performance", "setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const client = cluster.connect({
+    urls: ["http://127.0.0.1:4000", "http://127.0.0.1:4001"],
+    exactlyOnce: "keys",
+    timeoutMs: 50,
+  });
+  cluster.intercept = async (_, send) => (cluster.sent.length === 1 ? problem("NO_LEADER") : send());
+  expect(await client.limit(API)).toMatchObject({ used: 1n });
+});
+
+it("validates the dry run of a plain quota like the real call", async () => {
+  const { client, sent } = await start();
+  const refund = { max: 5, window: "1m", cost: -1, dryRun: true };
+  expect(await failure(client.limit("k", refund))).toMatchObject({ code: "INVALID_BODY" });
+  expect(sent).toEqual([]);
+  expect(await client.limit("k", { ...refund, algorithm: "fixed" })).toMatchObject({ allowed: true });
+});

@@ -6,7 +6,9 @@ import type { AddressInfo } from "node:net";
 import express from "express";
 import { type Context, Hono } from "hono";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { CannotSend } from "../../src/client/attempt.ts";
 import {
+  type ClientOptions,
   fetchRateLimit,
   honoRateLimit,
   nodeRateLimit,
@@ -195,6 +197,33 @@ describe("the options", () => {
     expect(used).toEqual([["outside", 1n]]);
   });
 
+  it("give different lists different counters", async () => {
+    const subjects = [
+      ["a,b", "c"],
+      ["a", "b,c"],
+      ["a\\", "b", "c"],
+      ["a", "b,c"],
+    ];
+    const handle = fetchRateLimit((await start()).client, { ...API, subject: () => subjects.shift() }, ok);
+    const statuses: number[] = [];
+    while (subjects.length > 0) statuses.push((await handle(new Request(URL))).status);
+    expect(statuses).toEqual([200, 200, 200, 429]);
+  });
+
+  it.each(["onResult", "onError"])(
+    "log the rejection of an async %s, and serve the request",
+    async (name) => {
+      const log = vi.spyOn(console, "error").mockImplementation(() => undefined);
+      onTestFinished(() => log.mockRestore());
+      const cluster = await start();
+      if (name === "onError") cluster.intercept = noLeader;
+      const error = new Error("the listener failed");
+      const options = { ...API, subject: () => "a", [name]: () => Promise.reject(error) };
+      expect((await fetchRateLimit(cluster.client, options, ok)(new Request(URL))).status).toBe(200);
+      expect(log.mock.calls.map((call) => call[1])).toEqual([error]);
+    },
+  );
+
   it("give no Retry-After for a cost that never fits", async () => {
     const handle = fetchRateLimit((await start()).client, { ...API, subject: () => "a", cost: 2 }, ok);
     expect(await summary(handle(new Request(URL)))).toEqual([
@@ -206,16 +235,18 @@ describe("the options", () => {
     ]);
   });
 
-  it.each([{ cost: () => -1 }, { cost: () => Number.NaN }, { subject: () => ({ id: 1 }) as never }])(
-    "cannot refund a request or avoid its check: %#",
-    async (options) => {
-      const { client, service } = await start();
-      const { index } = service;
-      const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
-      expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
-      expect(service.index).toBe(index);
-    },
-  );
+  it.each([
+    { cost: () => -1 },
+    { cost: () => Number.NaN },
+    { subject: () => ({ id: 1 }) as never },
+    { subject: () => [{ id: 1 }] as never },
+  ])("cannot refund a request or avoid its check: %#", async (options) => {
+    const { client, service } = await start();
+    const { index } = service;
+    const handle = fetchRateLimit(client, { ...API, subject: () => "a", ...options }, ok);
+    expect(await failure(handle(new Request(URL)))).toBeInstanceOf(Error);
+    expect(service.index).toBe(index);
+  });
 
   it.each([
     { policy: undefined },
@@ -274,4 +305,68 @@ it("stops waiting after three failures in a row, and then lets one request at a 
   expect(await probe).toEqual([200, 1]);
   const concurrent = await Promise.all([handle(new Request(URL)), handle(new Request(URL))]);
   expect(concurrent.map(({ status }) => status)).toEqual([200, 200]);
+});
+
+describe("a client that fails open", () => {
+  const responding = (status: number) => ({ fetch: async () => new Response("<html>", { status }) });
+  const failing = (error: Error) => ({ fetch: () => Promise.reject(error) });
+  const withCode = (code: string) => failing(new TypeError("fetch failed", { cause: { code } }));
+
+  /** The pause before a retry exceeds the timeout, so the call ends after one attempt. */
+  async function check(options: Partial<ClientOptions>): Promise<unknown> {
+    const client = (await start()).connect({ backoffMsMin: 600_000, backoffMsMax: 600_000, ...options });
+    const limit = { ...API, subject: () => "a", onError: () => undefined };
+    return fetchRateLimit(
+      client,
+      limit,
+      () => new Response("ok"),
+    )(new Request(URL)).then(
+      ({ status }) => status,
+      (error: Error) => error.name,
+    );
+  }
+
+  it.each<[string, Partial<ClientOptions>]>([
+    ["a malformed token", { token: () => "not a token\n" }],
+    ["a token function that throws", { token: () => Promise.reject(new Error("ENOENT")) }],
+    ["a missing package", failing(new CannotSend("no undici"))],
+    ["an untrusted certificate", withCode("DEPTH_ZERO_SELF_SIGNED_CERT")],
+    ["a proxy's 401", responding(401)],
+    ["a web page", responding(200)],
+  ])("rejects after %s", async (_, options) => {
+    expect(await check(options)).toBe("Unavailable");
+    expect(await check({ ...options, exactlyOnce: "keys" })).toMatch(/^(?:Unavailable|OutcomeUnknown)$/);
+  });
+
+  it.each<[string, Partial<ClientOptions>]>([
+    ["a proxy's 502", responding(502)],
+    ["a proxy's 404", responding(404)],
+    ["a refused connection", withCode("ECONNREFUSED")],
+    ["a slow token function", { token: () => new Promise(() => undefined), attemptTimeoutMs: 1 }],
+  ])("serves the request after %s", async (_, options) => {
+    expect(await check(options)).toBe(200);
+  });
+});
+
+it("counts concurrent failures as one", async () => {
+  const cluster = await start(100);
+  const options = {
+    ...API,
+    fail: "closed",
+    pauseMs: 600_000,
+    subject: () => "a",
+    onError: () => undefined,
+  } as const;
+  const handle = fetchRateLimit(cluster.client, options, () => new Response("ok"));
+  const status = async (): Promise<number> => (await handle(new Request(URL))).status;
+  cluster.intercept = noLeader;
+  expect(await Promise.all([status(), status(), status(), status()])).toEqual([503, 503, 503, 503]);
+  cluster.intercept = undefined;
+  expect(await status()).toBe(200);
+});
+
+it("passes on a response of Hono that cannot be copied", async () => {
+  const response = Response.error();
+  const app = new Hono().use(honoRateLimit((await start()).client, { ...API, subject: () => "a" }));
+  expect(await app.get("/", () => response).request("/")).toBe(response);
 });

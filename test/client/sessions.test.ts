@@ -77,7 +77,7 @@ describe.concurrent("a client with sessions", { timeout: 180_000 }, () => {
     expect(places.map(({ seq }) => seq).toSorted((a, b) => a - b)).toEqual([1, 2, 3, 4]);
     expect(places.at(-1)).toEqual({ id: 1, seq: 4, first: 4 });
     expect(writesOf(node).every(({ idempotencyKey }) => idempotencyKey === undefined)).toBe(true);
-    expect(node.asked[0]?.idempotencyKey).toMatch(/^"[0-9a-f-]{36}"$/);
+    expect(node.asked[0]).toMatchObject({ path: "/v1/sessions", idempotencyKey: undefined });
   });
 
   it("acknowledges the latest answers in each retry, so that a full session gets room", async () => {

@@ -129,6 +129,7 @@ export const APPLY_OPTIONS = {
     "prune",
     'Delete the policies that FILE lacks. For each policy that has "overrides" in FILE, also delete the other overrides.',
   ),
+  yes: SHARED.yes,
   adopt: toggle("adopt", "Create a policy even if counters already have its prefix, and count in them."),
   ...CLIENT_OPTIONS,
 };

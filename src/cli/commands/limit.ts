@@ -44,11 +44,13 @@ export const limitCommand = command({
     "Counts one call if it fits the limit, and prints how much is left. Exits with 4 if the call does not fit.",
     "With a SUBJECT, NAME is a policy (see raftally policy). Without one, NAME is a key, and --max with " +
       "--window or --per is the rule.",
+    "In a script, put the options first and -- before NAME. Otherwise a SUBJECT such as --help is read as an " +
+      "option, and the command exits with 0.",
   ],
   positionals: ["NAME", "[SUBJECT]"],
   options: OPTIONS,
   examples: [
-    { description: "count a call of acme against the policy api", line: "raftally limit api acme" },
+    { description: "count a call of acme against the policy api", line: "raftally limit -- api acme" },
     {
       description: "ask whether 500 tokens would fit",
       line: "raftally limit tokens acme --cost 500 --dry-run",

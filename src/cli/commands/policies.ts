@@ -15,6 +15,7 @@ import {
   type Option,
   omitUndefined,
   type Parsed,
+  printable,
   SHARED,
   type Terminal,
   table,
@@ -23,7 +24,13 @@ import {
   UsageError,
   WRITE_EXITS,
 } from "../../command/index.ts";
-import { type Change, formatSettings, formatTarget, printChange } from "../policy-changes.ts";
+import {
+  type Change,
+  confirmLostOverrides,
+  formatSettings,
+  formatTarget,
+  printChange,
+} from "../policy-changes.ts";
 import { RULE_OPTIONS } from "../rule-options.ts";
 import { APPLY_OPTIONS } from "./lazy-options.ts";
 
@@ -93,7 +100,7 @@ const show = command({
       const policy = await policies.get(name);
       const print = (settings: Override | typeof policy, target: Pick<Change, "subject">): void => {
         const text = `${formatTarget({ policy: name, ...target })}: ${formatSettings(settings ?? {})}`;
-        terminal.out(json ? printExact({ ...settings }) : text);
+        terminal.out(json ? printExact({ ...settings }) : printable(text));
       };
       print(policy, {});
       for (let left = limit; ; ) {
@@ -115,16 +122,18 @@ function printUsage(terminal: Terminal, usage: SubjectUsage, json: boolean): num
   return EXIT.done;
 }
 
-/** Makes a change, or its dry run, and prints the differences. */
+/** Makes a change, or its dry run, and prints the differences. `change` returns undefined if the user declines. */
 function runChange(
   parsed: Parsed<ClientValues & { readonly dryRun: boolean }>,
   terminal: Terminal,
   operation: string,
-  change: (policies: Policies) => Promise<Change>,
+  change: (policies: Policies) => Promise<Change | undefined>,
 ): Promise<number> {
   const { json, dryRun } = parsed.values;
   return explainingErrors(parsed, terminal, operation, async () => {
-    printChange(terminal, await change(createClient(parsed.values).policies), json);
+    const made = await change(createClient(parsed.values).policies);
+    if (made === undefined) return EXIT.refused;
+    printChange(terminal, made, json);
     if (dryRun && !json) terminal.error("(dry run: nothing was changed)");
     return EXIT.done;
   });
@@ -178,17 +187,22 @@ const deleteCommand = command({
   name: "policy delete",
   aliases: ["policy rm", "policy remove"],
   summary: "delete a policy and its overrides",
-  about: ["The policy's counters stay. Later checks against the policy fail with POLICY_NOT_FOUND."],
+  about: [
+    "The policy's counters stay. Later checks against the policy fail with POLICY_NOT_FOUND.",
+    "If the policy has overrides, the command asks for confirmation.",
+  ],
   positionals: ["NAME"],
-  options: { dryRun: SHARED.dryRun, ...CLIENT_OPTIONS },
+  options: { dryRun: SHARED.dryRun, yes: SHARED.yes, ...CLIENT_OPTIONS },
   examples: [{ description: "delete the policy api", line: "raftally policy delete api" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = ""] = parsed.positionals;
+    const { dryRun, yes } = parsed.values;
     return runChange(parsed, terminal, `delete the policy ${policy}`, async (policies) => {
-      const before = await policies.get(policy);
-      await policies.delete(policy, { dryRun: parsed.values.dryRun });
-      return { policy, before, after: undefined };
+      const change = { policy, before: await policies.get(policy), after: undefined };
+      if (!dryRun && !yes && !(await confirmLostOverrides(terminal, [change]))) return undefined;
+      await policies.delete(policy, { dryRun });
+      return change;
     });
   },
 });
@@ -255,8 +269,9 @@ const apply = command({
   name: "policy apply",
   summary: "create and update policies from a JSON file",
   about: [
-    "Validates the whole file, then makes the changes one by one and prints each. Rerun the command to " +
-      "resume if it is interrupted. Nothing is deleted without --prune.",
+    "Validates the whole file, then makes the changes and prints each. Rerun the command to " +
+      "resume if it is interrupted. Nothing is deleted without --prune, which asks for confirmation before it " +
+      "deletes a policy that has overrides.",
     'FILE has the form {"policies": {"api": {"max": 100, "window": "1m", "overrides": {"acme": {"max": 500}}}}}. ' +
       "The fields have the names of the options of raftally policy set and raftally policy override.",
   ],
