@@ -29,7 +29,11 @@ export const extremeValues: Target = {
   inputs: 10_000,
   sample: 60,
   msMax: 5_000,
-  open: async (): Promise<Subject> => ({ draw, feed, close: async () => undefined }),
+  async open(): Promise<Subject> {
+    // The first script loads the Lua engine, whose 64 MiB would otherwise count as a leak.
+    await runSteps([[["EVAL", "return 1", "0"]]]);
+    return { draw, feed, close: async () => undefined };
+  },
 };
 
 function drawSteps(prng: Prng): readonly Step[] {

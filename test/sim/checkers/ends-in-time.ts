@@ -109,6 +109,11 @@ export function endsInTime({ profile, views, log, reference, virtualMs }: World)
 
   return {
     idled: pass,
+    // Unlike a real link, the simulated network can deliver a report minutes late, when its clock has been set back.
+    clockReported(_, { from, clockMs }) {
+      const last = clocks.get(from)?.at(-1);
+      if (last !== undefined) last.most = Math.max(last.most, clockMs - START_MS - virtualMs());
+    },
     drained(node, { trace, write }) {
       pass(node);
       if (!trace.some(({ kind }) => kind === "entry")) return;
