@@ -153,6 +153,7 @@ function queryPrefixes(query: Query): readonly string[] {
     case "get":
     case "holds":
     case "scanHolds":
+    case "statement":
       return [query.key];
     case "getMany":
       return query.keys;

@@ -12,6 +12,7 @@ import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
 import { refuseParameters } from "./http/target.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import type { PageOptions } from "./pages/page.ts";
+import type { CounterAudit } from "./steps/audit.ts";
 import type { ToLeader } from "./steps/forward.ts";
 import type { BackupWriter } from "./streams/backup.ts";
 import { refuseHead } from "./streams/sse.ts";
@@ -21,6 +22,7 @@ import type { WatchLimits } from "./streams/watch.ts";
 export type Tag =
   | "Counting"
   | "Limiting"
+  | "Metering"
   | "Reading"
   | "Watching"
   | "Cluster"
@@ -106,6 +108,7 @@ export interface RouteServices {
   readonly forward: ToLeader;
   readonly limits: NodeLimits;
   readonly authenticator: Authenticator;
+  readonly audit: CounterAudit;
   readonly metrics: Metrics;
   readonly writeBackup: BackupWriter;
   readonly onError: (error: unknown, requestId: string) => void;

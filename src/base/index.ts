@@ -35,6 +35,7 @@ export {
   TIMER_MS_MAX,
   TIMESTAMP_MS_MAX,
   TOKEN_NAME,
+  USAGE_MAX,
 } from "./limits.ts";
 export { ListenError } from "./listening.ts";
 export { parseLongIntegers } from "./long-integers.ts";
@@ -47,7 +48,7 @@ export { countOf, formatBytes } from "./quantities.ts";
 export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";
 export { rateLimitHeaders } from "./rate-limit-headers.ts";
 export { suggest } from "./suggest.ts";
-export { TABLE_HEAD, tableRow } from "./table.ts";
+export { TABLE_HEAD, tableRow, textCell } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";
 export {
   ELECTION_TIMEOUT_MS,
@@ -61,6 +62,7 @@ export {
   COUNTER_EXPIRY_VERSION,
   DATABASES_VERSION,
   DISK_FULL_VERSION,
+  EVENTS_VERSION,
   FIRST_VERSION,
   FORWARDING_VERSION,
   type IdentityFormat,

@@ -7,6 +7,8 @@ export interface CounterRow {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** When the counter expires. Absent if the counter has no expiry */
@@ -15,6 +17,7 @@ export interface CounterRow {
 export const CounterRow: Readers<CounterRow> = {
   key: string,
   value: int64,
+  held: optional(int64),
   revision: number,
   expiresAt: optional(string),
 };
@@ -24,6 +27,8 @@ export interface Counter {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** When the counter expires. Absent if the counter has no expiry */
@@ -38,6 +43,7 @@ export interface Counter {
 export const Counter: Readers<Counter> = {
   key: string,
   value: int64,
+  held: optional(int64),
   revision: number,
   expiresAt: optional(string),
   index: number,
@@ -61,24 +67,39 @@ export interface BatchResult {
   readonly key: string;
   /** The counter's value */
   readonly value: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
   /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
   /** False if nothing changed, for example because the `once` ID was already counted */
   readonly changed: boolean;
-  /** Only with `"onLimit":"saturate"`: the amount that was added */
+  /** Only with `"onLimit":"saturate"`, and if a `once` ID makes its hold permanent: the amount that was counted */
   readonly applied?: bigint;
   readonly hold?: HeldAmount;
+  /** Only with `event`: the state of its ID */
+  readonly state?: "held" | "recorded";
+  /** Only with `event`: true if the ID had this state before, so that nothing was counted */
+  readonly duplicate?: boolean;
+  /** Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID */
+  readonly by?: bigint;
+  /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
+  readonly at?: string;
 }
 export const BatchResult: Readers<BatchResult> = {
   key: string,
   value: int64,
+  held: optional(int64),
   revision: number,
   expiresAt: optional(string),
   changed: boolean,
   applied: optional(int64),
   hold: optional(object(HeldAmount)),
+  state: optional(oneOf("held", "recorded")),
+  duplicate: optional(boolean),
+  by: optional(int64),
+  at: optional(string),
 };
 
 export interface BatchDone {
@@ -133,8 +154,12 @@ export interface Allocated {
   readonly count: number;
   /** The counter's value, which is the last allocated number */
   readonly value: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The revision of the counter's latest change. If the response has an `ETag` header, it contains the same number */
   readonly revision: number;
+  /** Only with `event`: true if the numbers were allocated before */
+  readonly duplicate?: boolean;
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
   /** The Raft term of the log entry at `index` */
@@ -146,7 +171,9 @@ export const Allocated: Readers<Allocated> = {
   to: int64,
   count: number,
   value: int64,
+  held: optional(int64),
   revision: number,
+  duplicate: optional(boolean),
   index: number,
   term: number,
 };
@@ -178,6 +205,8 @@ export interface GroupSum {
   readonly prefix: string;
   /** The exact sum of the group's counters, which may exceed 64 bits */
   readonly sum: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The number of counters */
   readonly counters: number;
   /** When the counter expires. Absent if the counter has no expiry */
@@ -186,6 +215,7 @@ export interface GroupSum {
 export const GroupSum: Readers<GroupSum> = {
   prefix: string,
   sum: int64,
+  held: optional(int64),
   counters: number,
   expiresAt: optional(string),
 };
@@ -194,6 +224,8 @@ export interface Sum {
   readonly prefix: string;
   /** The exact sum of all counters with the prefix, which may exceed 64 bits */
   readonly sum: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The number of counters */
   readonly counters: number;
   readonly groups: readonly GroupSum[];
@@ -211,6 +243,7 @@ export interface Sum {
 export const Sum: Readers<Sum> = {
   prefix: string,
   sum: int64,
+  held: optional(int64),
   counters: number,
   groups: list(object(GroupSum)),
   more: boolean,
@@ -296,6 +329,81 @@ export const Holds: Readers<Holds> = {
   ageMs: optional(number),
 };
 
+export interface RecordedEvent {
+  /** The event's ID */
+  readonly event: string;
+  /** The amount that was counted */
+  readonly by: bigint;
+  /** Only if a limit changed the amount: the amount in the request */
+  readonly requested?: bigint;
+  /** Only if the event settled a hold: the amount that was held */
+  readonly reserved?: bigint;
+  /** When the event happened */
+  readonly at: string;
+  /** When the cluster recorded the event */
+  readonly recordedAt: string;
+  /** The counter's value right after the event, including its holds at that time */
+  readonly value: bigint;
+  /** The counter's revision right after the event */
+  readonly revision: number;
+}
+export const RecordedEvent: Readers<RecordedEvent> = {
+  event: string,
+  by: int64,
+  requested: optional(int64),
+  reserved: optional(int64),
+  at: string,
+  recordedAt: string,
+  value: int64,
+  revision: number,
+};
+
+export interface Statement {
+  /** The counter's key */
+  readonly key: string;
+  /** The counter's value including the holds, or 0 if the counter does not exist */
+  readonly value: bigint;
+  /** The counter's revision, or 0 if the counter does not exist */
+  readonly revision: number;
+  /** When the counter expires. Absent if the counter has no expiry */
+  readonly expiresAt?: string;
+  /** The exact total of the events on all pages */
+  readonly recorded: bigint;
+  /** The exact total of the holds */
+  readonly held: bigint;
+  /** The part of `value` that is neither recorded nor held */
+  readonly unexplained: bigint;
+  /** The number of events on all pages */
+  readonly count: number;
+  /** Only with `event`: the state of that ID. An ID that `once` has recorded is not in `events` */
+  readonly state?: "free" | "held" | "recorded";
+  readonly events: readonly RecordedEvent[];
+  /** The `cursor` for the next page. Absent on the last page */
+  readonly next?: string;
+  /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
+  readonly index: number;
+  /** The Raft term of the log entry at `index` */
+  readonly term: number;
+  /** Only for stale reads: the time in ms since this node last heard from a leader. Absent if the node has never heard from a leader */
+  readonly ageMs?: number;
+}
+export const Statement: Readers<Statement> = {
+  key: string,
+  value: int64,
+  revision: number,
+  expiresAt: optional(string),
+  recorded: int64,
+  held: int64,
+  unexplained: int64,
+  count: number,
+  state: optional(oneOf("free", "held", "recorded")),
+  events: list(object(RecordedEvent)),
+  next: optional(string),
+  index: number,
+  term: number,
+  ageMs: optional(number),
+};
+
 export interface PeriodValue {
   /** The period's name. The key of the period's counter is the requested key, followed by a colon and this name */
   readonly period: string;
@@ -303,11 +411,14 @@ export interface PeriodValue {
   readonly start: string;
   /** The period's value, or 0 if the period has no counter */
   readonly value: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
 }
 export const PeriodValue: Readers<PeriodValue> = {
   period: string,
   start: string,
   value: int64,
+  held: optional(int64),
 };
 
 export interface History {
@@ -319,6 +430,8 @@ export interface History {
   readonly to: string;
   /** The exact sum of all periods, which may exceed 64 bits */
   readonly total: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   readonly periods: readonly PeriodValue[];
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
@@ -332,6 +445,7 @@ export const History: Readers<History> = {
   from: string,
   to: string,
   total: int64,
+  held: optional(int64),
   periods: list(object(PeriodValue)),
   index: number,
   term: number,
@@ -343,10 +457,13 @@ export interface KeyTotal {
   readonly key: string;
   /** The exact sum of the key's periods, which may exceed 64 bits */
   readonly total: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
 }
 export const KeyTotal: Readers<KeyTotal> = {
   key: string,
   total: int64,
+  held: optional(int64),
 };
 
 export interface Top {
@@ -357,8 +474,12 @@ export interface Top {
   readonly to: string;
   /** The exact sum over all keys, including the keys that were omitted because of `limit`. The sum may exceed 64 bits */
   readonly total: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The number of keys that have a counter in the range */
   readonly count: number;
+  /** The number of counters that overlap the range, but are left out because they have another anchor. `GET /v1/usage` lists a policy's subjects whatever their anchors. Absent if there are none */
+  readonly leftOut?: number;
   readonly keys: readonly KeyTotal[];
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
@@ -372,7 +493,9 @@ export const Top: Readers<Top> = {
   from: string,
   to: string,
   total: int64,
+  held: optional(int64),
   count: number,
+  leftOut: optional(number),
   keys: list(object(KeyTotal)),
   index: number,
   term: number,
@@ -386,8 +509,10 @@ export interface LimitVerdict {
   readonly exceeded?: boolean;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
+  /** How much is reserved. Absent if nothing is held */
+  readonly held?: bigint;
   /** How much is left; never negative */
   readonly remaining: bigint;
   /** When the whole limit is available again if nothing more is counted; absent for never */
@@ -400,18 +525,31 @@ export interface LimitVerdict {
   readonly key?: string;
   /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
   readonly retryAfterMs?: number;
+  /** Only with `event`: the state of its ID */
+  readonly state?: "held" | "recorded";
+  /** Only with `event`: true if the ID had this state before, so that nothing was counted */
+  readonly duplicate?: boolean;
+  /** Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID */
+  readonly by?: bigint;
+  /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
+  readonly at?: string;
 }
 export const LimitVerdict: Readers<LimitVerdict> = {
   allowed: boolean,
   exceeded: optional(boolean),
   limit: int64,
   used: int64,
+  held: optional(int64),
   remaining: int64,
   resetAt: optional(string),
   resetAfterMs: optional(number),
   windowMs: optional(number),
   key: optional(string),
   retryAfterMs: optional(number),
+  state: optional(oneOf("held", "recorded")),
+  duplicate: optional(boolean),
+  by: optional(int64),
+  at: optional(string),
 };
 
 export interface LimitResult {
@@ -421,8 +559,10 @@ export interface LimitResult {
   readonly exceeded?: boolean;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
+  /** How much is reserved. Absent if nothing is held */
+  readonly held?: bigint;
   /** How much is left; never negative */
   readonly remaining: bigint;
   /** When the whole limit is available again if nothing more is counted; absent for never */
@@ -435,6 +575,14 @@ export interface LimitResult {
   readonly key?: string;
   /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
   readonly retryAfterMs?: number;
+  /** Only with `event`: the state of its ID */
+  readonly state?: "held" | "recorded";
+  /** Only with `event`: true if the ID had this state before, so that nothing was counted */
+  readonly duplicate?: boolean;
+  /** Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID */
+  readonly by?: bigint;
+  /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
+  readonly at?: string;
   /** Only with `limits`: the index of the limit that the other fields describe. That is the limit with the longest wait if the call is refused, and otherwise the enforced limit with the least left */
   readonly position?: number;
   /** Only with `limits`: the result of each. Here, `allowed` says whether that limit had room */
@@ -445,12 +593,17 @@ export const LimitResult: Readers<LimitResult> = {
   exceeded: optional(boolean),
   limit: int64,
   used: int64,
+  held: optional(int64),
   remaining: int64,
   resetAt: optional(string),
   resetAfterMs: optional(number),
   windowMs: optional(number),
   key: optional(string),
   retryAfterMs: optional(number),
+  state: optional(oneOf("held", "recorded")),
+  duplicate: optional(boolean),
+  by: optional(int64),
+  at: optional(string),
   position: optional(number),
   limits: optional(list(object(LimitVerdict))),
 };
@@ -465,6 +618,7 @@ export interface Policy {
   readonly zone?: string;
   readonly anchor?: string;
   readonly expires?: string;
+  readonly lateEvents?: string;
   readonly enforce: boolean;
   /** The number of subjects that have an override */
   readonly overrides: number;
@@ -481,6 +635,7 @@ export const Policy: Readers<Policy> = {
   zone: optional(string),
   anchor: optional(string),
   expires: optional(string),
+  lateEvents: optional(string),
   enforce: boolean,
   overrides: number,
   changed: optional(boolean),
@@ -542,8 +697,10 @@ export interface SubjectUsage {
   readonly subject: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
+  /** How much is reserved. Absent if nothing is held */
+  readonly held?: bigint;
   /** How much is left; never negative */
   readonly remaining: bigint;
   /** When the whole limit is available again if nothing more is counted; absent for never */
@@ -561,6 +718,7 @@ export const SubjectUsage: Readers<SubjectUsage> = {
   subject: string,
   limit: int64,
   used: int64,
+  held: optional(int64),
   remaining: int64,
   resetAt: optional(string),
   resetAfterMs: optional(number),
@@ -617,6 +775,87 @@ export const LimitActivity: Readers<LimitActivity> = {
   policies: list(object(PolicyActivity)),
   subjects: list(object(RefusedSubject)),
   missing: list(string),
+};
+
+export interface UsageResult {
+  /** `duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired */
+  readonly status: "counted" | "duplicate" | "conflict" | "tooLate";
+  /** For `conflict` and `tooLate`: the error code */
+  readonly code?: string;
+  /** For `conflict` and `tooLate`: the reason */
+  readonly detail?: string;
+  /** For `counted` and `duplicate`: the counter that has the event */
+  readonly key?: string;
+  /** The event's timestamp */
+  readonly at?: string;
+  /** How much of the limit was used right after the event, without holds */
+  readonly used?: bigint;
+  /** How much was reserved right after the event */
+  readonly held?: bigint;
+  readonly limit?: bigint;
+  readonly remaining?: bigint;
+}
+export const UsageResult: Readers<UsageResult> = {
+  status: oneOf("counted", "duplicate", "conflict", "tooLate"),
+  code: optional(string),
+  detail: optional(string),
+  key: optional(string),
+  at: optional(string),
+  used: optional(int64),
+  held: optional(int64),
+  limit: optional(int64),
+  remaining: optional(int64),
+};
+
+export interface UsageRow {
+  readonly subject: string;
+  /** True if `subject` is only the beginning of a long subject; otherwise absent */
+  readonly shortened?: boolean;
+  /** The key of the period's counter. It identifies the period of this subject */
+  readonly key: string;
+  readonly start: string;
+  /** The start of the next period */
+  readonly end: string;
+  /** The amount that was counted, without holds */
+  readonly used: bigint;
+  /** The amount that is reserved; 0 for a closed period */
+  readonly held: bigint;
+  /** The subject's current `max` */
+  readonly limit: bigint;
+  /** If true, `used` no longer changes through the policy */
+  readonly closed: boolean;
+  /** When the period closes or closed; absent for never */
+  readonly closesAt?: string;
+}
+export const UsageRow: Readers<UsageRow> = {
+  subject: string,
+  shortened: optional(boolean),
+  key: string,
+  start: string,
+  end: string,
+  used: int64,
+  held: int64,
+  limit: int64,
+  closed: boolean,
+  closesAt: optional(string),
+};
+
+export interface UsagePage {
+  readonly policy: string;
+  readonly usage: readonly UsageRow[];
+  /** The number of counters that this page skipped, because their names fit no period of their subject. Increments with another `per` or `anchor` create such counters */
+  readonly leftOut: number;
+  /** Only for a selection by closing time: its end, which is the `closedFrom` of the next run */
+  readonly closedTo?: string;
+  /** The `cursor` for the next page. Absent on the last page */
+  readonly next?: string;
+}
+export const UsagePage: Readers<UsagePage> = {
+  policy: string,
+  usage: list(object(UsageRow)),
+  leftOut: number,
+  closedTo: optional(string),
+  next: optional(string),
 };
 
 export interface Leader {
@@ -1095,6 +1334,8 @@ export interface Problem {
   readonly prefixes?: readonly string[];
   /** Only with `LIMIT_REACHED`: the counter's value */
   readonly value?: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** Only with `LIMIT_REACHED`: how much can still be added within the limit */
   readonly remaining?: bigint;
   /** When the counter expires. Absent if the counter has no expiry */
@@ -1113,6 +1354,7 @@ export const Problem: Readers<Problem> = {
   leader: optional(object(Leader)),
   prefixes: optional(list(string)),
   value: optional(int64),
+  held: optional(int64),
   remaining: optional(int64),
   expiresAt: optional(string),
 };
@@ -1125,6 +1367,8 @@ export interface WatchOpened {
   readonly term: number;
   /** Only with `key`: the counter's current value, or 0 if the counter does not exist */
   readonly value?: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** Only with `key`: whether the counter exists */
   readonly exists?: boolean;
 }
@@ -1133,6 +1377,7 @@ export const WatchOpened: Readers<WatchOpened> = {
   index: number,
   term: number,
   value: optional(int64),
+  held: optional(int64),
   exists: optional(boolean),
 };
 
@@ -1140,6 +1385,8 @@ export interface WatchChange {
   readonly key: string;
   /** The value after the latest change, or 0 if the counter was deleted */
   readonly value: bigint;
+  /** The part of the amount that is held. Absent if nothing is held */
+  readonly held?: bigint;
   /** The revision of the counter's latest change */
   readonly revision: number;
   /** The first revision that the event covers, which is the previous event's `to` plus 1 */
@@ -1154,6 +1401,7 @@ export interface WatchChange {
 export const WatchChange: Readers<WatchChange> = {
   key: string,
   value: int64,
+  held: optional(int64),
   revision: number,
   from: number,
   to: number,

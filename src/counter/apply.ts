@@ -3,12 +3,13 @@
 import { assert, INT64_MAX, INT64_MIN } from "../base/index.ts";
 import type { Command, DecodedPayload, InvalidItem, Item } from "./commands.ts";
 import { removeExpired } from "./expiry.ts";
+import { sumEarlierHolds } from "./held-sums.ts";
 import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from "./idempotency.ts";
 import { removeExpiredStates } from "./limiter/states.ts";
 import { perform } from "./operations/all.ts";
 import { loadPlainBatch } from "./operations/batch.ts";
 import { resetClock } from "./operations/reset-clock.ts";
-import { expiryField, overflow, unchanged } from "./results.ts";
+import { expiryField, overflow, unchanged, withHeld } from "./results.ts";
 import { expireSessions, storeSessions } from "./sessions.ts";
 import { storedKey } from "./tenants.ts";
 import { beginTransaction, refused, type Transaction } from "./transaction.ts";
@@ -26,6 +27,7 @@ import type { WorkingSet } from "./working-set/working-set.ts";
 export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const transaction = beginTransaction(workingSet, payload, limits);
   const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
+  sumEarlierHolds(transaction);
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
   removeExpired(transaction, budget);
@@ -91,5 +93,6 @@ function applyRun(transaction: Transaction, key: string, by: bigint, count: numb
     transaction.writeSet.write(counter, before + by * BigInt(applied), transaction.totals.revision);
   }
   const refusal = applied < count ? overflow(counter.value, by) : undefined;
-  return { kind: "run", first: applied > 0 ? first : unchanged(counter), by, applied, refusal };
+  const result = withHeld(transaction, applied > 0 ? first : unchanged(counter));
+  return { kind: "run", first: result, by, applied, refusal };
 }

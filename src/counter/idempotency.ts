@@ -227,12 +227,13 @@ function mayDiffer({ totals }: Transaction, known: Retry["known"], outcome: Outc
 /**
  * Whether to remember this outcome for retries. IDEMPOTENCY_CAPACITY is not remembered, because a retry may find room.
  * Neither is CLOCK_SKEW, because a retry at another node may succeed. A limit check is remembered only if it was
- * allowed, because a read can refuse it too. LIMIT_REACHED is not remembered if a counter with a limit has holds, because
+ * allowed, because a read can refuse it too. Usage is not, because its events make a retry safe.
+ * LIMIT_REACHED is not remembered if a counter with a limit has holds, because
  * a retry must run again when they have expired.
  */
 export function isRemembered(outcome: Outcome, operation: Operation): boolean {
   if (operation.kind === "limit")
-    return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) !== true;
+    return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) === false;
   if (outcome.kind !== "refused") return true;
   if (outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds) === true) return false;
   return outcome.code !== "IDEMPOTENCY_CAPACITY" && outcome.code !== "CLOCK_SKEW";

@@ -41,9 +41,12 @@ export { type Combined, Combiner, outcomeOf, type Ticket } from "./combiner.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
 export { entryPeriods, parsePeriodZone } from "./entry-periods.ts";
+export type { EventResult } from "./event-result.ts";
 export { idSetName } from "./id-sets.ts";
 export { isRemembered } from "./idempotency.ts";
 export { compareKeys } from "./key-order.ts";
+export { closingTime } from "./limiter/closing.ts";
+export { periodKeys } from "./limiter/period-target.ts";
 export {
   isLimiterQuery,
   type LimitCommand,
@@ -68,6 +71,7 @@ export {
   type Calendar,
   type CandidatePeriod,
   type Limit,
+  type LimitState,
   limitKey,
   type Override,
   type OverrideSettings,
@@ -110,8 +114,17 @@ export {
   unpackOutcomes,
 } from "./outcome-columns.ts";
 export { findResolved } from "./period-choice.ts";
-export { keyInPeriod, PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "./periods.ts";
+export {
+  keyInPeriod,
+  LONGEST_PERIOD_MS,
+  PERIOD_UNITS,
+  type PeriodUnit,
+  periodBytes,
+  perOf,
+  takesAnchor,
+} from "./periods.ts";
 export { ScratchView } from "./scratch.ts";
+export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./statement.ts";
 export { tenantProblem, withTenant } from "./tenants.ts";
 export {
   type Changed,
@@ -147,6 +160,7 @@ export type { CounterChange } from "./working-set/change-history.ts";
 export { COUNTERS } from "./working-set/counter-rows.ts";
 export { EXPIRIES, GENERATION } from "./working-set/expiry-rows.ts";
 export { SETTINGS } from "./working-set/setting-rows.ts";
+export { SUMS } from "./working-set/sum-rows.ts";
 export type {
   Columns,
   ColumnValue,

@@ -1,19 +1,26 @@
 /** The counters as operations see and change them, whether in a log entry or in a script. */
 
 import { assert } from "../base/index.ts";
-import type { ExpiryRow } from "./types.ts";
+import { type EventState, type ExpiryRow, NO_AMOUNTS, type Sum } from "./types.ts";
+import type { SumKind } from "./working-set/sum-rows.ts";
 
 /**
- * The state of a `once` ID. `isPresent` and `hold` include the commands applied so far. `isStored` and `storedHold` are
+ * The state of a `once` ID. `isPresent`, `hold` and `event` include the commands applied so far. The other fields are
  * what the working set contains.
  */
 export interface IdState {
   readonly isPresent: boolean;
   /** Set if the add with this ID is a hold. */
   readonly hold: ExpiryRow | undefined;
+  readonly event?: EventState | undefined;
   readonly isStored: boolean;
   readonly storedHold: ExpiryRow | undefined;
+  readonly storedEvent?: EventState | undefined;
 }
+
+type Sums = Partial<Readonly<Record<SumKind, Sum>>>;
+
+const NO_SUMS: Sums = { holds: NO_AMOUNTS, events: NO_AMOUNTS };
 
 const ABSENT: IdState = { isPresent: false, hold: undefined, isStored: false, storedHold: undefined };
 
@@ -39,6 +46,8 @@ export interface OpenCounter {
   expiry: number | undefined;
   /** The name of the counter's stored ID set, cached after the first lookup. */
   set: string | undefined;
+  /** The sums that this log entry has changed. */
+  sums: Sums | undefined;
 }
 
 type Undo =
@@ -53,12 +62,20 @@ type Undo =
 export abstract class OpenCounters {
   /** The undo log of the batch that is being applied; undefined outside a batch. */
   #undoLog: Undo[] | undefined;
+  /** Whether this log entry has changed a sum of holds. */
+  hasChangedHolds = false;
 
   /** Loads a counter, which need not exist. Each call with the same key returns the same object. */
   abstract at(key: string): OpenCounter;
 
   /** The state of an ID before the current log entry. */
   protected abstract storedId(counter: OpenCounter, name: string): IdState;
+
+  /** A sum before the current log entry. */
+  protected abstract storedSum(counter: OpenCounter, kind: SumKind): Sum;
+
+  /** False while the holds of earlier payload formats have not been added up. */
+  protected abstract readonly sumsHolds: boolean;
 
   protected get isInBatch(): boolean {
     return this.#undoLog !== undefined;
@@ -90,6 +107,7 @@ export abstract class OpenCounters {
     counter.cleared = true;
     // Drop the map of IDs instead of emptying it, because undoing a refused batch restores the same map object.
     counter.ids = undefined;
+    counter.sums = NO_SUMS;
   }
 
   /** Sets or removes the counter's expiry. The caller must also call `write`, so that the change gets a revision. */
@@ -105,17 +123,42 @@ export abstract class OpenCounters {
     );
   }
 
+  sum(counter: OpenCounter, kind: SumKind): Sum {
+    return counter.sums?.[kind] ?? (counter.existed ? this.storedSum(counter, kind) : NO_AMOUNTS);
+  }
+
+  held(counter: OpenCounter): bigint {
+    return this.sum(counter, "holds").amount;
+  }
+
   /**
-   * Records or removes a `once` ID. The caller must also call `write` for the counter, unless the only
-   * change is the expiry of a hold.
+   * Records or removes a `once` ID. An ID that stays keeps its event, unless `next` has one. The caller must also call
+   * `write` for the counter, unless the only change is the expiry of a hold.
    */
-  putId(counter: OpenCounter, name: string, { isPresent, hold }: Pick<IdState, "isPresent" | "hold">): void {
+  putId(counter: OpenCounter, name: string, next: Pick<IdState, "isPresent" | "hold" | "event">): void {
     assert(counter.exists, "counter: an ID belongs to a counter that exists");
     const before = counter.ids?.get(name);
-    const { isStored, storedHold } = this.id(counter, name);
+    const current = this.id(counter, name);
+    const { isStored, storedHold, storedEvent } = current;
+    const { isPresent, hold, event = isPresent ? current.event : undefined } = next;
     this.#undoLog?.push({ kind: "id", counter, name, before });
     if (counter.ids === undefined) counter.ids = new Map();
-    counter.ids.set(name, { isPresent, hold, isStored, storedHold });
+    counter.ids.set(name, { isPresent, hold, event, isStored, storedHold, storedEvent });
+    if (hold !== current.hold && this.sumsHolds) {
+      this.hasChangedHolds = true;
+      const count = Number(hold !== undefined) - Number(current.hold !== undefined);
+      this.#addToSum(counter, "holds", count, (hold?.hold?.by ?? 0n) - (current.hold?.hold?.by ?? 0n));
+    }
+    if (next.event?.record !== undefined) this.#addToSum(counter, "events", 1, next.event.record.by);
+  }
+
+  #addToSum(counter: OpenCounter, kind: SumKind, count: number, amount: bigint): void {
+    const before = this.sum(counter, kind);
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.sums = {
+      ...counter.sums,
+      [kind]: { count: before.count + count, amount: before.amount + amount },
+    };
   }
 
   /** Runs `act`, and undoes all its changes if it returns false. */

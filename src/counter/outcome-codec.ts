@@ -1,11 +1,13 @@
 /**
  * Encodes the outcomes that are remembered for retries, as MessagePack arrays.
  *
- *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?, [hold, ...]?]
+ *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?, [hold, ...]?,
+ *                [extra ...]?]
  *               [format, 1, code, detail, position, value?, expiry?, clockResets?]   refused
  *               [format, 2, [outcome ...], time]                       list
  *               [format, 3, [verdict ...], [[key, value, revision, expiry?] ...], time]   limit check
  *     hold      the index of a result, the held amount, and the hold's expiry
+ *     extra     [index, held?, applied?, event?]                       `applied` only for an add that does not saturate
  *
  * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
  * outcome is only returned for the operation that produced it, which has the other keys. The digest covers these bytes, so equal
@@ -13,9 +15,11 @@
  */
 
 import { defined } from "../base/index.ts";
+import { decodeEventResult, encodeEventResult } from "./event-result.ts";
 import { decodeVerdict, encodeVerdict } from "./limiter/codec.ts";
 import { changesOf, type Operation } from "./operations/all.ts";
 import type { Change } from "./operations/changes.ts";
+import { encodeAmount } from "./operations/fields.ts";
 import type { Read } from "./operations/read.ts";
 import { hasPer } from "./period-choice.ts";
 import type { Changed, Outcome, RefusalCode } from "./types.ts";
@@ -49,6 +53,7 @@ const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   POLICY_NOT_FOUND: 15,
   POLICY_CONFLICT: 16,
   POLICY_CHANGED: 17,
+  EVENT_CONFLICT: 18,
 };
 
 const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
@@ -130,15 +135,23 @@ function writeDone(
   let keys = 0;
   let holds = 0;
   let hasExpiries = false;
-  for (const { applied, expiresAt, hold } of results) {
+  const extras: wire.Wire[] = [];
+  const isAmount = (at: number): boolean => changes[at] === undefined || isSaturating(changes[at]);
+  for (let at = 0; at < results.length; at++) {
+    const { applied, expiresAt, hold, held, event } = results[at] as Changed;
+    const counted = applied === undefined || isAmount(at) ? undefined : applied;
     if (hold !== undefined) holds++;
-    if (applied !== undefined) amounts++;
+    if (applied !== counted) amounts++;
     if (expiresAt !== undefined) hasExpiries = true;
+    if ((held ?? counted ?? event) !== undefined)
+      extras.push(
+        wire.wireTuple([at, encodeAmount(held), encodeAmount(counted), event && encodeEventResult(event)]),
+      );
   }
   for (const change of changes) if (hasPer(change)) keys++;
   // Absent fields at the end are left out.
-  const length =
-    holds > 0 ? 8 : keys > 0 ? 7 : hasExpiries ? 6 : amounts > 0 ? 5 : session !== undefined ? 4 : 3;
+  const basicLength = keys > 0 ? 7 : hasExpiries ? 6 : amounts > 0 ? 5 : session !== undefined ? 4 : 3;
+  const length = extras.length > 0 ? 9 : holds > 0 ? 8 : basicLength;
   writeHead(out, DONE, length);
   out.array(3 * results.length);
   for (const { value, revision, changed } of results) {
@@ -148,14 +161,17 @@ function writeDone(
   }
   if (length > 3) out.value(session);
   if (length > 4) startOptionalArray(out, amounts);
-  if (amounts > 0) for (const { applied } of results) if (applied !== undefined) out.int64(applied);
+  if (amounts > 0)
+    for (const [at, { applied }] of results.entries())
+      if (applied !== undefined && isAmount(at)) out.int64(applied);
   if (length > 5) startOptionalArray(out, hasExpiries ? results.length : 0);
   if (hasExpiries) for (const { expiresAt } of results) out.value(expiresAt);
   if (length > 6) startOptionalArray(out, keys);
   if (keys > 0)
     for (const [at, change] of changes.entries())
       if (hasPer(change)) out.string(defined(results[at], "outcome: each change has a result").key);
-  if (holds > 0) writeHolds(out, results, holds);
+  if (length > 7) writeHolds(out, results, holds);
+  if (length > 8) out.value(extras);
 }
 
 function writeHolds(out: WireWriter, results: readonly Changed[], count: number): void {
@@ -192,7 +208,7 @@ export function decodeOutcome(bytes: Uint8Array, operation: Operation, time = 0)
 }
 
 function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, time: number): Outcome {
-  const [format, kind, first, second, third, fourth, fifth, sixth] = fields;
+  const [format, kind, first, second, third, fourth, fifth, sixth, seventh] = fields;
   if (format !== OUTCOME_FORMAT)
     throw new MalformedBytes("a remembered outcome has a format that is not known");
   if (kind === DONE_LIST && operation.kind === "list") {
@@ -217,7 +233,8 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
     const expiries = wire.decodeOptional(fourth, wire.decodeArray) ?? [];
     const keys = wire.decodeOptional(fifth, wire.decodeArray) ?? [];
     const holds = wire.decodeOptional(sixth, wire.decodeArray) ?? [];
-    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys, holds });
+    const extras = wire.decodeOptional(seventh, wire.decodeArray) ?? [];
+    return decodeDone(wire.decodeArray(first), second, { operation, amounts, expiries, keys, holds, extras });
   }
   if (kind !== REFUSED) throw new MalformedBytes("a remembered outcome is neither done nor refused");
   const code = CODES.get(first);
@@ -244,12 +261,13 @@ interface Extras {
   /** The full key, such as "visits:2026-12-24", of each change with the `per` option. */
   readonly keys: readonly unknown[];
   readonly holds: readonly unknown[];
+  readonly extras: readonly unknown[];
 }
 
 function decodeDone(
   fields: readonly unknown[],
   session: unknown,
-  { operation, amounts, expiries, keys, holds }: Extras,
+  { operation, amounts, expiries, keys, holds, extras }: Extras,
 ): Outcome {
   const changes: readonly (Change | Read)[] = operation.kind === "read" ? [operation] : changesOf(operation);
   const saturating = changes.filter(isSaturating);
@@ -274,6 +292,17 @@ function decodeDone(
     if (result === undefined) throw new OutcomeMismatch();
     const hold = { by: wire.decodeInt64(holds[at + 1]), expiresAt: wire.decodeCount(holds[at + 2]) };
     results[index] = { ...result, hold };
+  }
+  for (const [position, held, applied, event] of extras.map(wire.decodeArray)) {
+    const index = wire.decodeCount(position);
+    const result = results[index];
+    if (result === undefined) throw new OutcomeMismatch();
+    results[index] = {
+      ...result,
+      ...(wire.isSet(held) && { held: wire.decodeInt64(held) }),
+      ...(wire.isSet(applied) && { applied: wire.decodeInt64(applied) }),
+      ...(wire.isSet(event) && { event: decodeEventResult(event) }),
+    };
   }
   if (opened === undefined) return { kind: "done", results, replayed: true };
   return { kind: "done", results, session: opened, replayed: true };

@@ -12,9 +12,11 @@
  *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, verdict ...)?,
  *               (length, outcome ...)?
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?, (time, length, range ...)?
- *     range     key, value, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
- *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?
+ *     range     key, value, held, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
+ *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?, held?, event?
  *     verdict   isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter   -1 or "" if absent
+ *               and then flags, held?, event?
+ *     event     flags, at, by?
  *
  * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
  * appends the current period to some keys. A leader also sends these records to a follower that has forwarded a bundle,
@@ -44,6 +46,7 @@ export interface OutcomeCounts {
 }
 
 type RunOutcome = Extract<ItemOutcome, { readonly kind: "run" }>;
+type HeldAndEvent = Pick<Changed, "held" | "event">;
 type Done = Extract<Outcome, { readonly kind: "done" }>;
 type Refused = Extract<Outcome, { readonly kind: "refused" }>;
 
@@ -79,6 +82,9 @@ const HAS_HOLD = 2_048;
 const HAS_RESET = 4_096;
 const HAS_VERDICTS = 8_192;
 const HAS_RANGES = 16_384;
+const HAS_HELD = 32_768;
+const HAS_EVENT = 65_536;
+const IS_HELD = 131_072;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -167,7 +173,18 @@ class Packer {
       this.#number(verdict.resetAt ?? -1);
       this.#number(verdict.retryAfterMs ?? -1);
       this.#string(verdict.counter ?? "");
+      this.#number(flagIfSet(verdict.held, HAS_HELD) | flagIfSet(verdict.event, HAS_EVENT));
+      this.#heldAndEvent(verdict);
     }
+  }
+
+  #heldAndEvent({ held, event }: HeldAndEvent): void {
+    if (held !== undefined) this.#int64(held);
+    if (event === undefined) return;
+    const { isHeld, isDuplicate, by, at } = event;
+    this.#number((isHeld ? IS_HELD : 0) | (isDuplicate ? REPLAYED : 0) | flagIfSet(by, HAS_AMOUNT));
+    this.#number(at ?? -1);
+    if (by !== undefined) this.#int64(by);
   }
 
   #refused({ code, detail, position, limit }: Refused, replayed: number): void {
@@ -189,9 +206,9 @@ class Packer {
     for (const range of required.ranges) this.#range(range);
   }
 
-  #range({ key, value, min, max, resetAt, deadline, hasHolds, ownHolds }: RequiredRange): void {
+  #range({ key, value, held, min, max, resetAt, deadline, hasHolds, ownHolds }: RequiredRange): void {
     this.#string(key);
-    for (const field of [value, min, max]) this.#int64(field);
+    for (const field of [value, held, min, max]) this.#int64(field);
     for (const field of [resetAt, deadline, Number(hasHolds), ownHolds.length]) this.#number(field);
     for (const { by, expiresAt } of ownHolds) {
       this.#int64(by);
@@ -199,17 +216,20 @@ class Packer {
     }
   }
 
-  #result({ value, revision, changed, expiresAt, applied, hold }: Changed): void {
+  #result(result: Changed): void {
+    const { value, revision, changed, expiresAt, applied, hold, held, event } = result;
     const fields =
       flagIfSet(expiresAt, HAS_EXPIRY) | flagIfSet(applied, HAS_AMOUNT) | flagIfSet(hold, HAS_HOLD);
-    this.#number((changed ? CHANGED : 0) | fields);
+    this.#number((changed ? CHANGED : 0) | fields | flagIfSet(held, HAS_HELD) | flagIfSet(event, HAS_EVENT));
     this.#int64(value);
     this.#number(revision);
     if (expiresAt !== undefined) this.#number(expiresAt);
     if (applied !== undefined) this.#int64(applied);
-    if (hold === undefined) return;
-    this.#int64(hold.by);
-    this.#number(hold.expiresAt);
+    if (hold !== undefined) {
+      this.#int64(hold.by);
+      this.#number(hold.expiresAt);
+    }
+    this.#heldAndEvent(result);
   }
 
   #string(text: string): void {
@@ -308,7 +328,7 @@ class Unpacker {
   }
 
   #verdict(): Verdict {
-    return {
+    const verdict = {
       isExceeded: this.#number() === 1,
       isEnforced: this.#number() === 1,
       capacity: this.#int64(),
@@ -318,6 +338,17 @@ class Unpacker {
       retryAfterMs: this.#optionalNumber(),
       counter: this.#string() || undefined,
     };
+    return this.#withHeldAndEvent<Verdict>(verdict, this.#number());
+  }
+
+  #withHeldAndEvent<Result extends HeldAndEvent>(result: Draft<Result>, flags: number): Result {
+    const draft: Draft<HeldAndEvent> = result;
+    if ((flags & HAS_HELD) !== 0) draft.held = this.#int64();
+    if ((flags & HAS_EVENT) === 0) return result;
+    const [state, at] = [this.#number(), this.#optionalNumber()];
+    const by = (state & HAS_AMOUNT) === 0 ? undefined : this.#int64();
+    draft.event = { isHeld: (state & IS_HELD) !== 0, isDuplicate: (state & REPLAYED) !== 0, by, at };
+    return result;
   }
 
   #optionalNumber(): number | undefined {
@@ -344,6 +375,7 @@ class Unpacker {
     return {
       key: this.#string(),
       value: this.#int64(),
+      held: this.#int64(),
       min: this.#int64(),
       max: this.#int64(),
       resetAt: this.#number(),
@@ -363,7 +395,7 @@ class Unpacker {
     if ((flags & HAS_EXPIRY) !== 0) result.expiresAt = this.#number();
     if ((flags & HAS_AMOUNT) !== 0) result.applied = this.#int64();
     if ((flags & HAS_HOLD) !== 0) result.hold = { by: this.#int64(), expiresAt: this.#number() };
-    return result;
+    return this.#withHeldAndEvent<Changed>(result, flags);
   }
 
   #code(): RefusalCode {

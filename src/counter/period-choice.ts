@@ -1,6 +1,6 @@
 /** Finds the periods that a change with the `per` option may affect. */
 
-import { defined, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
+import { defined, EVENTS_VERSION, METERING_VERSION, TIMED_VERSION } from "../base/index.ts";
 import { keyInPeriod, periodBytes } from "./periods.ts";
 import type { CommandRefusal, CounterTransaction } from "./transaction.ts";
 import type { KeyedChange, Period, PeriodChoice } from "./types.ts";
@@ -25,8 +25,8 @@ export function currentPeriod(transaction: CounterTransaction, choice: PeriodCho
   return at === undefined ? findResolved(resolved, transaction.totals.time)[0] : resolved[0];
 }
 
-/** The periods in which a hold is searched: the current and the previous period, or only the period of an event. */
-function holdPeriods(transaction: CounterTransaction, choice: PeriodChoice): readonly Period[] {
+/** The periods in which an ID is searched: the current and the previous period, or those that were resolved for `at`. */
+export function holdPeriods(transaction: CounterTransaction, choice: PeriodChoice): readonly Period[] {
   const { per, at, resolved } = choice;
   if (per === undefined) return [];
   if (resolved !== undefined)
@@ -48,10 +48,10 @@ export function findResolved(resolved: readonly Period[], time: number): Period[
 export function candidateKeys(
   transaction: CounterTransaction,
   change: KeyedChange,
-  { usesPreviousPeriod }: { readonly usesPreviousPeriod?: true },
+  rules: { usesPreviousPeriod?(change: KeyedChange): boolean },
 ): string[] {
   if (!hasPer(change)) return [change.key];
-  const periods = usesPreviousPeriod
+  const periods = rules.usesPreviousPeriod?.(change)
     ? holdPeriods(transaction, change)
     : [currentPeriod(transaction, change)];
   return periods.flatMap((period) => (period === undefined ? [] : [keyInPeriod(change.key, period)]));
@@ -60,9 +60,12 @@ export function candidateKeys(
 /** The values of `per` that version 3 knows: an hour, day or month, and a time zone. */
 const TIMED_PER = /^(?:hour|day|month) [^ ]+$/;
 
+const ANCHORED_WEEK_OR_YEAR = /^(?:week|year) [^ ]+ /;
+
 /** The oldest cluster version whose leader can resolve this value of `per`. */
 export function perVersion(per: string): number {
-  return TIMED_PER.test(per) ? TIMED_VERSION : METERING_VERSION;
+  if (TIMED_PER.test(per)) return TIMED_VERSION;
+  return ANCHORED_WEEK_OR_YEAR.test(per) ? EVENTS_VERSION : METERING_VERSION;
 }
 
 /** An upper bound for the bytes of `per`, which is ASCII and is stored twice: in the change and in the table of periods. */

@@ -14,15 +14,21 @@ export function encodePeriodChoice({ per, resolved, at }: PeriodChoice): (Wire |
   return [per, resolved?.flatMap(({ name, until }) => [name, until]), at];
 }
 
-/** @throws {MalformedBytes} */
-export function decodePeriodChoice([per, periods, at]: readonly unknown[]): PeriodChoice {
+/**
+ * @param periodsAt - the number of periods that come with `at`.
+ * @throws {MalformedBytes}
+ */
+export function decodePeriodChoice(
+  [per, periods, at]: readonly unknown[],
+  periodsAt: number = 1,
+): PeriodChoice {
   if (!isSet(periods)) {
     if (isSet(at)) throw new MalformedBytes("an event timestamp lacks its period");
     return isSet(per) ? { per: wire.decodeString(per) } : {};
   }
   const choice = { per: wire.decodeString(per), resolved: decodeResolved(wire.decodeArray(periods)) };
   const { length } = choice.resolved;
-  if (isSet(at) ? length !== 1 : length < 2 || length > RESOLVED_MAX)
+  if (isSet(at) ? length !== periodsAt : length < 2 || length > RESOLVED_MAX)
     throw new MalformedBytes("a change has the wrong number of resolved periods");
   return isSet(at) ? { ...choice, at: decodeTimestamp(at) } : choice;
 }

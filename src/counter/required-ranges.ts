@@ -6,7 +6,7 @@
 import { INT64_MAX, INT64_MIN } from "../base/index.ts";
 import { NEVER } from "./expiry.ts";
 import type { OpenCounter } from "./open-counters.ts";
-import type { Add } from "./operations/add.ts";
+import { type Add, eventTargets, settlement } from "./operations/add.ts";
 import { type Change, changeDefinition } from "./operations/changes.ts";
 import { findCounter, heldAmount } from "./operations/holds.ts";
 import { findTarget, type Target } from "./operations/period-change.ts";
@@ -34,11 +34,21 @@ export function requiredRanges(
   const limited = new Set(steps.filter(({ change }) => isLimited(change)).map(({ counter }) => counter));
   const ranges = new Map<OpenCounter, Draft<RequiredRange>>();
   for (const counter of limited) {
-    const hasHolds = writeSet.hasHolds(counter);
+    const hasHolds = writeSet.sum(counter, "holds").count > 0;
     if (!hasHolds && changes.length === 1) return undefined;
     const { key, value } = counter;
+    const held = clampToInt64(writeSet.held(counter));
     const times = { resetAt: NEVER, deadline: NEVER };
-    ranges.set(counter, { key, value, min: INT64_MIN, max: INT64_MAX, hasHolds, ownHolds: [], ...times });
+    ranges.set(counter, {
+      key,
+      value,
+      held,
+      min: INT64_MIN,
+      max: INT64_MAX,
+      hasHolds,
+      ownHolds: [],
+      ...times,
+    });
   }
   addTimes(transaction, steps, ranges);
   addLimits(transaction, steps, ranges);
@@ -53,7 +63,28 @@ function findStep(transaction: Transaction, change: Change): Step | undefined {
     return counter && { change, counter, period: undefined };
   }
   const target = findTarget(transaction, change);
-  return target && { change, ...target };
+  if (target === undefined || change.kind !== "add" || change.event === undefined)
+    return target && { change, ...target };
+  for (const { counter } of eventTargets(transaction, change)) {
+    const { isPresent, hold } = transaction.writeSet.id(counter, change.once ?? "");
+    if (!isPresent || (hold !== undefined && hold.at <= transaction.totals.time)) continue;
+    if (hold === undefined || change.expiry?.holds === true) return { change, counter, period: undefined };
+    // A settlement changes the value as a resize does.
+    const { min, max } = settlement(change, heldAmount(hold));
+    const limits =
+      change.saturate === true
+        ? {}
+        : { ...(min !== undefined && { min }), ...(max !== undefined && { max }) };
+    const resize = {
+      kind: "resizeHold",
+      key: counter.key,
+      id: change.once ?? "",
+      by: change.by,
+      ...limits,
+    } as const;
+    return { change: resize, counter, period: undefined };
+  }
+  return { change, ...target };
 }
 
 function isLimited(change: Change): change is Add | ResizeHold {

@@ -6,6 +6,7 @@
 import type { OpenCounter } from "./open-counters.ts";
 import type { CommandRefusal, CounterTransaction } from "./transaction.ts";
 import type { Changed, ExpectedRevision, Period } from "./types.ts";
+import { clampToInt64 } from "./validate.ts";
 
 /**
  * The revision for a change to `counter`. A command gives each counter at most one new revision.
@@ -52,6 +53,13 @@ export function withHold(
 ): Changed {
   const row = writeSet.id(counter, id).hold;
   return row?.hold === undefined ? result : { ...result, hold: { by: row.hold.by, expiresAt: row.at } };
+}
+
+/** Adds the counter's current `held` to a result, unless that is 0. */
+export function withHeld({ format, writeSet, totals }: CounterTransaction, result: Changed): Changed {
+  if (format < 4 || (!totals.heldCounters && !writeSet.hasChangedHolds)) return result;
+  const held = writeSet.held(writeSet.at(result.key));
+  return held === 0n ? result : { ...result, held: clampToInt64(held) };
 }
 
 export const EXPIRY_PASSED: CommandRefusal = {

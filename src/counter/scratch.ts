@@ -9,13 +9,14 @@ import type { Change } from "./operations/changes.ts";
 import { EXPIRY_MS_MAX } from "./operations/fields.ts";
 import { type ListedOperation, listedDefinition } from "./operations/list.ts";
 import type { CounterTransaction } from "./transaction.ts";
-import type { CounterRow, Outcome } from "./types.ts";
+import { type CounterRow, NO_AMOUNTS, type Outcome, type Sum } from "./types.ts";
 
 export class ScratchView extends OpenCounters {
   /** The keys outside the view that were used. Their counters were taken to be absent, so all later results are guesses. */
   readonly missing: Set<string> = new Set();
   /** The keys that were used since {@link begin}. */
   readonly used: Set<string> = new Set();
+  protected readonly sumsHolds = false;
   readonly #rows: readonly CounterRow[];
   readonly #counters = new Map<string, OpenCounter>();
   /** The state of each used counter at the last {@link begin} before a key was missing. */
@@ -51,6 +52,10 @@ export class ScratchView extends OpenCounters {
 
   protected storedId(): never {
     throw new InvariantViolation("scratch: no command of a script uses a once ID");
+  }
+
+  protected storedSum(): Sum {
+    return NO_AMOUNTS;
   }
 
   perform(operation: ListedOperation): Outcome {
@@ -101,5 +106,6 @@ function openCounter({ key, value, revision, expiresAt }: CounterRow): OpenCount
     expired: false,
     expiry: expiresAt,
     set: undefined,
+    sums: undefined,
   };
 }

@@ -20,7 +20,7 @@ import { WriteSet } from "./write-set.ts";
 export interface CounterTransaction {
   readonly format: PayloadFormat;
   readonly periods: PayloadHead["periods"];
-  readonly totals: Pick<OpenTotals, "time" | "revision" | "ends" | "holdsEnded">;
+  readonly totals: Pick<OpenTotals, "time" | "revision" | "ends" | "holdsEnded" | "heldCounters">;
   readonly writeSet: OpenCounters;
 }
 
@@ -48,6 +48,7 @@ export function beginTransaction(
     workingSet,
     totals,
     format === 1 ? Number.POSITIVE_INFINITY : limits.idsRemoved,
+    format >= 4 || before.heldCounters !== undefined,
   );
   return { workingSet, limits, format, periods, now, totals, writeSet, sessions: new Map() };
 }

@@ -7,6 +7,7 @@ import {
   IDEMPOTENCY_WINDOW_MS,
   type PayloadFormat,
 } from "../base/index.ts";
+import type { EventResult } from "./event-result.ts";
 import type { Verdict } from "./limiter/verdict.ts";
 
 /**
@@ -24,7 +25,7 @@ export interface PeriodChoice {
   readonly at?: number;
   /**
    * The periods, if the front end has resolved them instead of the leader. With `at`, this is the one period that
-   * contains `at`. Otherwise these are 2 to 4 consecutive periods: every period that the entry's time may be in, and
+   * contains `at`, and for an event also the period before it. Otherwise these are 2 to 4 consecutive periods: every period that the entry's time may be in, and
    * the period before them. They are not part of the fingerprint, because they may differ when a request is retried.
    */
   readonly resolved?: readonly Period[];
@@ -52,7 +53,8 @@ export interface PayloadHead {
    * Selects the rules by which the commands are applied (see `payloadFormat`). Undefined means format 1, in which `min`
    * and `max` both apply to every add, whatever its sign. Formats from 3 on enforce `Limits.sessionBytesMax`, refuse an add
    * whose expiry has passed, report `Changed.hold`, and report the limit of a batch that resets last. Format 4 reports
-   * `MetLimit.required`, and obeys `SetValue.refusesPast`.
+   * `MetLimit.required` and `Changed.held`, obeys `SetValue.refusesPast`, and reports a change when an add makes a
+   * hold permanent.
    */
   readonly format?: Exclude<PayloadFormat, 1> | undefined;
   /** The time since the leader's previous entry, in ms of the leader's monotonic clock; 0 for a term's first entry. */
@@ -76,13 +78,48 @@ export interface Changed {
   readonly revision: number;
   /** False if nothing changed, for example because the add was a duplicate or the counter already had this value. */
   readonly changed: boolean;
-  /** For saturating adds: how much was added. */
+  /** For a saturating add, and for an add that makes a hold permanent: how much was counted. */
   readonly applied?: bigint;
   /** When the counter expires, ms since 1970; absent if it has no expiry. */
   readonly expiresAt?: number;
   /** For an add with `holds`, and for a resize: the hold that the ID has after the change, if any. */
   readonly hold?: HeldAmount;
+  /** The part of `value` that is held, clamped to 64 bits; absent if that is 0. */
+  readonly held?: bigint;
+  /** For an add with `event`. */
+  readonly event?: EventResult;
 }
+
+/** What an ID remembers if it was used as an event. A reservation has no `record` yet. */
+export interface EventState {
+  /** When the event happened, ms since 1970. It lies in the period of its counter. */
+  readonly at: number;
+  readonly record?: EventRecord;
+}
+
+/** A line of a counter's statement. `value`, `held` and `revision` are those of the counter right after the event. */
+export interface EventRecord {
+  /** The first event of a counter has the position 1. */
+  readonly position: number;
+  /** The amount that was counted. It differs from `requested` if a limit cut it short. */
+  readonly by: bigint;
+  readonly requested: bigint;
+  /** The amount of the hold that the event settled. */
+  readonly reserved: bigint | undefined;
+  /** The cluster time at which the event was recorded, ms since 1970. */
+  readonly time: number;
+  readonly value: bigint;
+  readonly held: bigint;
+  readonly revision: number;
+}
+
+/** The number of a counter's holds or events, and their exact total. */
+export interface Sum {
+  readonly count: number;
+  readonly amount: bigint;
+}
+
+export const NO_AMOUNTS: Sum = { count: 0, amount: 0n };
 
 interface HeldAmount {
   readonly by: bigint;
@@ -105,6 +142,7 @@ export type RefusalCode = Extract<
   | "HOLD_TOO_SMALL"
   | "EXPIRY_PASSED"
   | "EVENT_TOO_LATE"
+  | "EVENT_CONFLICT"
   | "CLOCK_SKEW"
   | "POLICY_NOT_FOUND"
   | "POLICY_CONFLICT"
@@ -133,6 +171,8 @@ export interface RequiredRange {
   readonly key: string;
   /** The counter's value at the refusal. */
   readonly value: bigint;
+  /** The part of `value` that is held, clamped to 64 bits. */
+  readonly held: bigint;
   /** Greater than `max` if no value is enough. */
   readonly min: bigint;
   readonly max: bigint;
@@ -158,7 +198,7 @@ export type Outcome =
       readonly results: readonly Changed[];
       /** The id of a new session. */
       readonly session?: number;
-      /** For a `List` of operations, the outcome of each operation. `results` is then empty. */
+      /** For a `List` of operations, the outcome of each operation, and for usage, of each event. `results` is then empty. */
       readonly parts?: readonly Outcome[];
       /** For a limit check, one per limit. `results` then has the counters that changed. */
       readonly verdicts?: readonly Verdict[];
@@ -205,6 +245,8 @@ export interface CounterRow {
    * own.
    */
   readonly expiresAt?: number;
+  /** The part of `value` that is held; absent if that is 0. Set only in the results of reads. */
+  readonly held?: bigint;
 }
 
 /**
@@ -310,6 +352,10 @@ export interface Totals {
   readonly ruleChanges?: number;
   /** The number of rows of limiter state; absent before the first. */
   readonly limitStates?: number;
+  /** The number of counters that have holds; absent until the holds have been added up (see `sumEarlierHolds`). */
+  readonly heldCounters?: number;
+  /** The number of policies with `lateEvents`; absent before the first. While there is one, the leader keeps `time` current. */
+  readonly closingPolicies?: number;
 }
 
 export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };

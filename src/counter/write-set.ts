@@ -3,14 +3,18 @@
 import { assert, digestAdd, digestRemove } from "../base/index.ts";
 import { idSetName, NOTHING_LEFT } from "./id-sets.ts";
 import { type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
-import type { ExpiryRow, OpenTotals } from "./types.ts";
+import { type ExpiryRow, NO_AMOUNTS, type OpenTotals, type Sum } from "./types.ts";
 import type { CounterRows } from "./working-set/counter-rows.ts";
 import { expiryRowHash } from "./working-set/expiry-rows.ts";
 import { idRowHash } from "./working-set/id-rows.ts";
+import type { SumKind } from "./working-set/sum-rows.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
+
+const NO_CHANGES: NonNullable<OpenCounter["sums"]> = {};
 
 /** A log entry looks each counter up once per command, and updates the counter's row once, however many commands change it. */
 export class WriteSet extends OpenCounters {
+  protected readonly sumsHolds: boolean;
   readonly #workingSet: WorkingSet;
   readonly #rows: CounterRows;
   readonly #totals: OpenTotals;
@@ -22,15 +26,16 @@ export class WriteSet extends OpenCounters {
   /** How many more `once` IDs of deleted counters this log entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
-  /** For {@link hasHolds}: the ID of a counter's stored hold that this entry had not changed, or undefined if none is left. */
-  #foundHolds: Map<OpenCounter, string | undefined> | undefined;
+  /** Saves reading a counter's sum of holds for each of its commands. */
+  #storedHolds: Map<OpenCounter, Sum> | undefined;
 
   /**
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
    * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
    */
-  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number) {
+  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number, sumsHolds: boolean) {
     super();
+    this.sumsHolds = sumsHolds;
     this.#workingSet = workingSet;
     this.#rows = workingSet.counterRows;
     this.#totals = totals;
@@ -61,6 +66,7 @@ export class WriteSet extends OpenCounters {
       expired: false,
       expiry,
       set: undefined,
+      sums: undefined,
     };
     rows.setJournalPosition(slot, this.#journal.length);
     this.#journal.push(counter);
@@ -73,25 +79,22 @@ export class WriteSet extends OpenCounters {
   }
 
   protected storedId(counter: OpenCounter, name: string): IdState {
-    const { idRows, expiryRows } = this.#workingSet;
+    const { idRows, expiryRows, eventRows } = this.#workingSet;
     const isStored = idRows.has(this.#setOf(counter), name);
     const storedHold =
       isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
-    return { isPresent: isStored, hold: storedHold, isStored, storedHold };
+    const storedEvent = isStored ? eventRows.event(this.#setOf(counter), name) : undefined;
+    return { isPresent: isStored, hold: storedHold, event: storedEvent, isStored, storedHold, storedEvent };
   }
 
-  /** Whether the counter has a hold, even one that has expired and is not undone yet. Call it only outside a batch. */
-  hasHolds(counter: OpenCounter): boolean {
-    for (const { hold } of counter.ids?.values() ?? []) if (hold !== undefined) return true;
-    if (!counter.existed || counter.cleared || this.#totals.ends === 0) return false;
-    const isUnchanged = (id: string): boolean => counter.ids?.has(id) !== true;
-    this.#foundHolds ??= new Map();
-    let id = this.#foundHolds.get(counter);
-    if (id === undefined ? !this.#foundHolds.has(counter) : !isUnchanged(id)) {
-      id = this.#workingSet.expiryRows.findHold(this.#setOf(counter), isUnchanged);
-      this.#foundHolds.set(counter, id);
-    }
-    return id !== undefined;
+  protected storedSum(counter: OpenCounter, kind: SumKind): Sum {
+    const { sumRows } = this.#workingSet;
+    if (kind === "events") return sumRows.sum(kind, counter.key);
+    if (!this.#totals.heldCounters) return NO_AMOUNTS;
+    this.#storedHolds ??= new Map();
+    const sum = this.#storedHolds.get(counter) ?? sumRows.sum(kind, counter.key);
+    this.#storedHolds.set(counter, sum);
+    return sum;
   }
 
   /**
@@ -132,6 +135,7 @@ export class WriteSet extends OpenCounters {
 
   /** Puts all changes into the working set and the watch history, and updates the digest and the numbers of rows. */
   finish(): void {
+    const { sumRows } = this.#workingSet;
     const changed: OpenCounter[] = [];
     let isSorted = true;
     let latest = 0;
@@ -139,6 +143,9 @@ export class WriteSet extends OpenCounters {
       if (counter.cleared && counter.existed) this.#clear(counter);
       if (counter.ids !== undefined)
         for (const [name, state] of counter.ids) this.#storeId(this.#setOf(counter), name, state);
+      const { holds, events } = counter.sums ?? NO_CHANGES;
+      if (holds !== undefined) sumRows.put(this.#totals, "holds", counter.key, holds);
+      if (events !== undefined) sumRows.put(this.#totals, "events", counter.key, events);
       if (!this.#storeRow(counter)) continue;
       changed.push(counter);
       isSorted &&= counter.revision > latest;
@@ -188,6 +195,7 @@ export class WriteSet extends OpenCounters {
       totals.digest = digestRemove(totals.digest, idRowHash(set, id));
       const hold = totals.ends === 0 ? undefined : this.#workingSet.expiryRows.hold(set, id);
       if (hold !== undefined) this.#replaceExpiry(hold, undefined);
+      this.#workingSet.eventRows.remove(totals, set, id);
     });
     this.#idsRemovable -= removed;
     return removed;
@@ -202,8 +210,10 @@ export class WriteSet extends OpenCounters {
     return counter.set;
   }
 
-  #storeId(set: string, name: string, { isPresent, hold, isStored, storedHold }: IdState): void {
+  #storeId(set: string, name: string, state: IdState): void {
+    const { isPresent, hold, event, isStored, storedHold, storedEvent } = state;
     const totals = this.#totals;
+    if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, event);
     if (isPresent && !isStored) {
       this.#workingSet.idRows.add(set, name);
       totals.digest = digestAdd(totals.digest, idRowHash(set, name));

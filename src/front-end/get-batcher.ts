@@ -65,7 +65,9 @@ function resolveAll(gets: readonly PendingGet[], result: ReadResult): void {
   for (const [at, { key, resolve }] of gets.entries()) {
     const [value, revision = 0] = [answer.values[at], answer.revisions[at]];
     const expiresAt = answer.ends?.[at];
-    const found = value === undefined ? undefined : { key, value, revision };
+    const held = answer.held?.[at];
+    const plain = value === undefined ? undefined : { key, value, revision };
+    const found = plain === undefined || held === undefined ? plain : { ...plain, held };
     const row = found === undefined || expiresAt === undefined ? found : { ...found, expiresAt };
     resolve({ ...rest, answer: { kind: "get", row } });
   }

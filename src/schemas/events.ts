@@ -15,11 +15,13 @@ const opened = z.object({
   value: int64
     .meta({ description: "Only with `key`: the counter's current value, or 0 if the counter does not exist" })
     .optional(),
+  held: RESPONSE_SCHEMAS.CounterRow.shape.held,
   exists: z.boolean().meta({ description: "Only with `key`: whether the counter exists" }).optional(),
 });
 const change = z.object({
   key: z.string(),
   value: int64.meta({ description: "The value after the latest change, or 0 if the counter was deleted" }),
+  held: RESPONSE_SCHEMAS.CounterRow.shape.held,
   revision: whole.meta({ description: "The revision of the counter's latest change" }),
   from: whole.meta({
     description: "The first revision that the event covers, which is the previous event's `to` plus 1",

@@ -2,12 +2,14 @@
 
 import { z } from "zod";
 import { int64, whole } from "./fields.ts";
+import { eventFields } from "./usage.ts";
 
 const usage = z.object({
   limit: int64.describe("The most that can be used at once: `max`, or the `burst` of a bucket"),
   used: int64.describe(
-    "How much is used, rounded up. It exceeds `limit` if the limit was lowered or is not enforced",
+    "How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced",
   ),
+  held: int64.describe("How much is reserved. Absent if nothing is held").optional(),
   remaining: int64.describe("How much is left; never negative"),
   resetAt: z.iso
     .datetime()
@@ -32,6 +34,7 @@ const verdict = z.object({
     .describe(
       "0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits",
     ),
+  ...eventFields,
 });
 
 const changed = z
@@ -49,6 +52,7 @@ const policy = z.object({
   per: z.string().optional(),
   ...calendar,
   expires: z.string().optional(),
+  lateEvents: z.string().optional(),
   enforce: z.boolean(),
   overrides: whole.describe("The number of subjects that have an override"),
   changed,

@@ -8,6 +8,7 @@ import { z } from "zod";
 import { ERRORS } from "../base/index.ts";
 import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 import { LIMIT_SCHEMAS } from "./limits.ts";
+import { eventFields, statementFields, USAGE_SCHEMAS } from "./usage.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
@@ -24,7 +25,12 @@ const position = {
 const changed = z.boolean().meta({
   description: "False if nothing changed, for example because the `once` ID was already counted",
 });
-const applied = int64.describe('Only with `"onLimit":"saturate"`: the amount that was added').optional();
+const applied = int64
+  .describe(
+    'Only with `"onLimit":"saturate"`, and if a `once` ID makes its hold permanent: the amount that was counted',
+  )
+  .optional();
+const held = bigInteger.describe("The part of the amount that is held. Absent if nothing is held").optional();
 const hold = z
   .object({
     by: int64.describe("The amount that is held"),
@@ -48,13 +54,16 @@ const expiresAt = z.iso
   .datetime()
   .meta({ description: "When the counter expires. Absent if the counter has no expiry" })
   .optional();
-const counterRow = z.object({ key, value, revision, expiresAt });
+const counterRow = z.object({ key, value, held, revision, expiresAt });
 const leader = z.object({ id: nodeId, url: z.string().describe("The leader's URL for clients") });
 
 const counter = counterRow.extend({ ...position, ...age });
-const incremented = counterRow.extend({ changed, applied, hold, ...position });
+const incremented = counterRow.extend({ changed, applied, hold, ...eventFields, ...position });
 const changedCounter = counterRow.extend({ changed, ...position });
-const batchDone = z.object({ results: z.array(counterRow.extend({ changed, applied, hold })), ...position });
+const batchDone = z.object({
+  results: z.array(counterRow.extend({ changed, applied, hold, ...eventFields })),
+  ...position,
+});
 const session = z.object({
   session: whole.describe("The session's ID, to send in the `Raftally-Session` header"),
   ...position,
@@ -71,7 +80,9 @@ const allocated = z.object({
   to: int64.describe("The last number of the range"),
   count: whole.describe("How many numbers were allocated"),
   value: int64.describe("The counter's value, which is the last allocated number"),
+  held,
   revision,
+  duplicate: z.boolean().describe("Only with `event`: true if the numbers were allocated before").optional(),
   ...position,
 });
 const more = z.boolean().meta({ description: "True if there are more results than this response contains" });
@@ -97,12 +108,14 @@ const group = z.object({
       "The group's prefix, which ends with `:`. If the group is a single counter, this is the counter's key",
   }),
   sum: bigInteger.describe("The exact sum of the group's counters, which may exceed 64 bits"),
+  held,
   counters: whole.describe("The number of counters"),
   expiresAt,
 });
 const sum = z.object({
   prefix: z.string(),
   sum: bigInteger.describe("The exact sum of all counters with the prefix, which may exceed 64 bits"),
+  held,
   counters: whole.describe("The number of counters"),
   groups: z.array(group),
   more,
@@ -139,6 +152,15 @@ const holds = z.object({
   ...position,
   ...age,
 });
+const statement = z.object({
+  key,
+  value: holds.shape.value,
+  revision: holds.shape.revision,
+  expiresAt,
+  ...statementFields,
+  ...position,
+  ...age,
+});
 const range = {
   from: z.iso.datetime().describe("The start of the first period"),
   to: z.iso.datetime().describe("The end of the last period"),
@@ -147,6 +169,7 @@ const history = z.object({
   key,
   ...range,
   total: bigInteger.describe("The exact sum of all periods, which may exceed 64 bits"),
+  held,
   periods: z.array(
     z.object({
       period: z
@@ -157,6 +180,7 @@ const history = z.object({
         ),
       start: z.iso.datetime().describe("The start of the period"),
       value: int64.describe("The period's value, or 0 if the period has no counter"),
+      held,
     }),
   ),
   ...position,
@@ -169,11 +193,19 @@ const top = z.object({
     "The exact sum over all keys, including the keys that were omitted because of `limit`. The sum may " +
       "exceed 64 bits",
   ),
+  held,
   count: whole.describe("The number of keys that have a counter in the range"),
+  leftOut: whole
+    .describe(
+      "The number of counters that overlap the range, but are left out because they have another anchor. " +
+        "`GET /v1/usage` lists a policy's subjects whatever their anchors. Absent if there are none",
+    )
+    .optional(),
   keys: z.array(
     z.object({
       key: z.string().describe("The key, without the period's name"),
       total: bigInteger.describe("The exact sum of the key's periods, which may exceed 64 bits"),
+      held,
     }),
   ),
   ...position,
@@ -412,6 +444,7 @@ const problem = z
       })
       .optional(),
     value: int64.describe("Only with `LIMIT_REACHED`: the counter's value").optional(),
+    held,
     remaining: int64
       .describe("Only with `LIMIT_REACHED`: how much can still be added within the limit")
       .optional(),
@@ -554,9 +587,11 @@ export const RESPONSE_SCHEMAS = {
   Sum: sum,
   Selection: selection,
   Holds: holds,
+  Statement: statement,
   History: history,
   Top: top,
   ...LIMIT_SCHEMAS,
+  ...USAGE_SCHEMAS,
   Leader: leader,
   Member: member,
   Configuration: configuration,

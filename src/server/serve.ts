@@ -318,7 +318,13 @@ class Server {
             "not listening for Redis clients; specify another address with --listen-redis",
           );
         },
-        onOperated: (about) => log.info(about, "a request changed the cluster or its access settings"),
+        onOperated: (about) =>
+          log.info(
+            about,
+            about.counters === undefined
+              ? "a request changed the cluster or its access settings"
+              : "a request set or deleted counters",
+          ),
         onRefused: (counts) =>
           log.warn(counts, "requests were refused because of a missing token or permission"),
         droppedLogLines: this.#droppedLogLines,

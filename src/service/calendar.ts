@@ -4,9 +4,9 @@
  *
  * Each kind of period has names of its own shape, and those names sort in time order:
  *
- *     minute  2026-12-24T1504     day   2026-12-24    month          2026-12
- *     hour    2026-12-24T15       week  2026-W52      billing month  2026-12@31T093000
- *                                 year  2026
+ *     minute  2026-12-24T1504     week   2026-W52     with an anchor  2026-W52@4T093000
+ *     hour    2026-12-24T15       month  2026-12                      2026-12@31T093000
+ *     day     2026-12-24          year   2026                         2026@0131T093000
  *
  * When clocks go back, the repeated hour is `2026-10-25T02b`, and one of its minutes is `2026-10-25T02b30`. No name
  * contains a colon, so a name is always one segment of a key.
@@ -35,7 +35,27 @@ export function periodAt(per: string, time: number): CalendarPeriod {
   const zone = findZone(defined(name, "periods: `per` includes a time zone"));
   if (unit === "minute") return minuteAt(zone, time);
   if (unit === "hour") return hourAt(zone, time);
-  return datedPeriodAt(anchor === undefined ? CALENDARS[unit] : billingMonths(anchor), zone, time);
+  return datedPeriodAt(anchor === undefined ? CALENDARS[unit] : anchoredCalendar(unit, anchor), zone, time);
+}
+
+const NAME = /^([0-9]{4})(?:-W([0-9]{2})|-([0-9]{2}))?(?:-([0-9]{2}))?(?:T([0-9]{2})b?([0-9]{2})?)?(?:@|$)/;
+
+/** Returns the period of `per` that has this name, if there is one. */
+export function periodNamed(per: string, name: string): CalendarPeriod | undefined {
+  const [, year, week, month = 1, day = 1, hour = 0, minute = 0] = NAME.exec(name) ?? [];
+  if (year === undefined || Number(year) < 1970 || Number(year) > 9998) return undefined;
+  // 4 January is always in the first week. Its Monday is at most 6 days earlier.
+  const days = week === undefined ? Number(day) : 7 * Number(week) - 9;
+  const local = Date.UTC(Number(year), Number(month) - 1, days, Number(hour), Number(minute));
+  let period = periodAt(per, findZone(per.split(" ")[1] ?? "").firstReached(local));
+  if (/T[0-9]{2}b/.test(name)) {
+    // Clocks go back by up to two hours, and at any quarter of an hour.
+    const repeats = Array.from({ length: 12 }, (_, at) => periodAt(per, period.from + (at * HOUR_MS) / 4));
+    return repeats.find((one) => one.name === name);
+  }
+  // A week, or a period with an anchor, starts up to two periods after that time.
+  for (let left = 2; left > 0 && period.name < name; left--) period = periodAt(per, period.until);
+  return period.name === name ? period : undefined;
 }
 
 /**
@@ -52,9 +72,14 @@ export function periodsAround(per: string, now: number): readonly CalendarPeriod
   return periods;
 }
 
-/** The anchor for `perOf`: the day of the month and the time of day of a local time, such as "31T093000". */
-export function formatAnchor(local: number): string {
-  return isoText(local).slice(8, 19).replaceAll(":", "");
+/**
+ * The anchor for `perOf`: the day and the time of day of a local time, such as "31T093000". The day of a week is 1 for
+ * Monday to 7, and that of a year includes the month.
+ */
+export function formatAnchor(local: number, unit: PeriodUnit = "month"): string {
+  const text = isoText(local).slice(5, 19).replaceAll(/[-:]/g, "");
+  if (unit === "week") return `${new Date(local).getUTCDay() || 7}${text.slice(4)}`;
+  return unit === "year" ? text : text.slice(2);
 }
 
 function isoText(local: number): string {
@@ -132,21 +157,26 @@ function weekName(monday: number): string {
 }
 
 /**
- * Months that start on the anchor's day and time, or on the last day of a month that is too short. The name contains the
+ * Periods that start on the anchor's day and time, or on the last day of a month that is too short. The name contains the
  * anchor instead of the start, because the anchors 29, 30 and 31 can start a month together but end it on different days.
  */
-function billingMonths(anchor: string): Calendar {
-  const field = (at: number): number => Number(anchor.slice(at, at + 2));
-  const [day, hour, minute, second] = [field(0), field(3), field(5), field(7)];
+function anchoredCalendar(unit: keyof typeof CALENDARS, anchor: string): Calendar {
+  const [date = "", time = ""] = anchor.split("T");
+  const field = (at: number): number => Number(time.slice(at, at + 2));
+  const timeMs = field(0) * HOUR_MS + field(2) * MINUTE_MS + field(4) * 1_000;
+  const day = Number(date.slice(-2));
+  // Day 0 of the next month is the last day of this one.
+  const inMonth = (year: number, month: number): number =>
+    Math.min(Date.UTC(year, month, day), Date.UTC(year, month + 1, 0));
+  const { near, start, name } = CALENDARS[unit];
+  const startDay = (number: number): number => {
+    if (unit === "week") return start(number) + (day - 1) * DAY_MS;
+    return unit === "year" ? inMonth(number, Number(date.slice(0, 2)) - 1) : inMonth(1970, number);
+  };
   return {
-    near: monthsSince1970,
-    start: (month) =>
-      Math.min(
-        Date.UTC(1970, month, day, hour, minute, second),
-        // Day 0 of the next month is the last day of this one.
-        Date.UTC(1970, month + 1, 0, hour, minute, second),
-      ),
-    name: (start) => `${isoText(start).slice(0, 7)}@${anchor}`,
+    near,
+    start: (number) => startDay(number) + timeMs,
+    name: (local) => `${name(start(near(local)))}@${anchor}`,
   };
 }
 

@@ -95,4 +95,5 @@ export type {
 } from "./types.ts";
 export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
+export { type UsageRow, type UsageSelection, usagePage } from "./usage-report.ts";
 export { createWriters } from "./writers.ts";

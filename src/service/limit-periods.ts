@@ -59,7 +59,7 @@ function encodeCalendar(unit: PeriodUnit, { zone = "UTC", anchor }: Calendar): s
   return perOf(
     unit,
     zone,
-    formatAnchor(anchor.length === DATE_LENGTH ? time : findZone(zone).localTime(time)),
+    formatAnchor(anchor.length === DATE_LENGTH ? time : findZone(zone).localTime(time), unit),
   );
 }
 
@@ -89,6 +89,25 @@ export function resolvePeriods(
     if (replacedAt !== undefined) lastNames.push(periodAt(per, replacedAt).name);
   }
   return { serial, from, until, candidates };
+}
+
+/**
+ * Adds the periods in which a subject may have counted right before the candidates: those that were running when a candidate
+ * began, and those that a change of calendar has ended since.
+ */
+export function withPreviousPeriods(schedule: Schedule, periods: ResolvedPeriods): ResolvedPeriods {
+  const { from, candidates } = periods;
+  const starts = candidates.map((period) => period.from).filter((start) => start > 0);
+  const changes = schedule.calendars.slice(1).map(({ since }) => since);
+  const times = [...starts.map((start) => start - 1), ...changes.filter((since) => since < from)];
+  const earliest = Math.min(...starts);
+  const found = [...new Set(times)]
+    .flatMap((time) => resolvePeriods(schedule, time, true).candidates)
+    .filter(({ until }) => until >= earliest && until <= from);
+  const previous = [
+    ...new Map(found.map((period) => [`${period.calendar} ${period.name}`, period])).values(),
+  ];
+  return previous.length === 0 ? periods : { ...periods, previous };
 }
 
 function anchorIn(periodName: string): string | undefined {

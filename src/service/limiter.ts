@@ -11,36 +11,35 @@ import {
   isRefusal,
   type Limit,
   type LimitCommand,
-  type LimiterAnswer,
-  type LimiterQuery,
   limitKey,
   type Outcome,
   type Policy,
   type ResolvedPeriods,
 } from "../counter/index.ts";
-import { fixedSchedule, resolvePeriods, type Schedule, subjectSchedule } from "./limit-periods.ts";
+import {
+  fixedSchedule,
+  resolvePeriods,
+  type Schedule,
+  subjectSchedule,
+  withPreviousPeriods,
+} from "./limit-periods.ts";
+import { type ReadStep, readStep } from "./read-steps.ts";
 import type { Consistency, NodeRefusal, ReadResult, WriteResult } from "./types.ts";
 
-type LimiterStep =
-  | { readonly kind: "read"; readonly query: LimiterQuery; readonly consistency: Consistency }
-  | { readonly kind: "write"; readonly command: LimitCommand };
+type LimiterStep = ReadStep | { readonly kind: "write"; readonly command: LimitCommand };
 
 type Steps<Result> = Generator<LimiterStep, Result, ReadResult | WriteResult>;
 
 /** A check that a read has answered is reported as applied, at the index of the state that was read. */
 export type LimitCheck = Steps<WriteResult>;
 
-type Answered<Kind> = {
-  readonly answer: Extract<LimiterAnswer, { kind: Kind }>;
-  index: number;
-  term: number;
-};
-
 interface CachedSchedule {
   /** Undefined for a policy with a window. */
   readonly schedule: Schedule | undefined;
   /** The periods of the latest check without a timestamp. */
   periods?: ResolvedPeriods;
+  /** The periods of the latest event. */
+  eventPeriods?: ResolvedPeriods;
 }
 
 /** An attempt fails only if a calendar changes or a period ends while it is on its way. */
@@ -109,8 +108,8 @@ export class Limiter {
     const { operation } = request;
     const limits = operation.limits.map((limit) => this.#withPeriods(limit));
     const command = { ...request, operation: { ...operation, limits } };
-    if (isDryRun || limits.some((limit) => this.#expectsRefusal(limit))) {
-      const read = yield* readLimiter({ kind: "limit", command }, "linearizable");
+    if (isDryRun || limits.some((limit) => this.#expectsRefusal(limit, operation))) {
+      const read = yield* readStep({ kind: "limit", command }, "linearizable");
       if (!("answer" in read)) return read;
       const { answer, index, term } = read;
       if (isDryRun || (answer.isCertain && changesNothing(answer.outcome)))
@@ -121,9 +120,9 @@ export class Limiter {
     return result;
   }
 
-  #expectsRefusal(limit: Limit): boolean {
+  #expectsRefusal(limit: Limit, { isUsage }: LimitCommand["operation"]): boolean {
     if ("policy" in limit && !this.#policies.has(limit.policy)) return true;
-    return limit.cost >= 0n && this.#blocked.get(blockedKey(limit)) === true;
+    return isUsage !== true && limit.cost >= 0n && this.#blocked.get(blockedKey(limit)) === true;
   }
 
   #remember(limits: readonly Limit[], outcome: Outcome): void {
@@ -146,8 +145,10 @@ export class Limiter {
   #withPeriods(limit: Limit): Limit {
     const cached = this.#cached(limit);
     if (cached?.schedule === undefined) return limit;
+    const time = limit.at ?? this.#wallClock() + this.#skewMs;
+    if (limit.event !== undefined)
+      return { ...limit, periods: eventPeriods(cached, cached.schedule, limit, time) };
     if (limit.at !== undefined) return { ...limit, periods: resolvePeriods(cached.schedule, limit.at, true) };
-    const time = this.#wallClock() + this.#skewMs;
     if (cached.periods === undefined || time < cached.periods.from || time >= cached.periods.until)
       cached.periods = resolvePeriods(cached.schedule, time, false);
     return { ...limit, periods: cached.periods };
@@ -167,7 +168,7 @@ export class Limiter {
   *#load(limits: readonly Limit[], consistency: Consistency): Steps<NodeRefusal | undefined> {
     const named = limits.filter((limit) => "policy" in limit);
     const subjects = named.map(({ policy, subject }) => ({ policy, subject }));
-    const read = yield* readLimiter({ kind: "rules", subjects }, consistency);
+    const read = yield* readStep({ kind: "rules", subjects }, consistency);
     if (!("answer" in read)) return read;
     const { rules, time } = read.answer;
     if (consistency === "linearizable" && time > 0) this.#skewMs = time - this.#wallClock();
@@ -182,6 +183,20 @@ export class Limiter {
     }
     return undefined;
   }
+}
+
+/** After a change of calendar, the periods of a timestamp depend on more than `from` and `until`, so they are not cached. */
+function eventPeriods(
+  cached: CachedSchedule,
+  schedule: Schedule,
+  { at }: Limit,
+  time: number,
+): ResolvedPeriods {
+  const known = cached.eventPeriods;
+  if (known !== undefined && known.from <= time && time < known.until) return known;
+  const periods = withPreviousPeriods(schedule, resolvePeriods(schedule, time, at !== undefined));
+  if (schedule.calendars.length === 1) cached.eventPeriods = periods;
+  return periods;
 }
 
 const NO_SCHEDULE: CachedSchedule = { schedule: undefined };
@@ -200,24 +215,4 @@ function blockedKey(limit: Limit): string {
 
 function changesNothing(outcome: Outcome): boolean {
   return outcome.kind === "refused" || outcome.verdicts?.some(isRefusal) === true;
-}
-
-function* readLimiter<Kind extends LimiterQuery["kind"]>(
-  query: LimiterQuery & { readonly kind: Kind },
-  consistency: Consistency,
-): Steps<Answered<Kind> | NodeRefusal> {
-  const result = yield { kind: "read", query, consistency };
-  if (result.kind === "failed") return result;
-  assert(
-    result.kind === "answer" && hasKind(result.answer, query.kind),
-    "limiter: a read has the result of its query",
-  );
-  return { answer: result.answer, index: result.index, term: result.term };
-}
-
-function hasKind<Kind>(
-  answer: { readonly kind: unknown },
-  kind: Kind,
-): answer is Extract<LimiterAnswer, { kind: Kind }> {
-  return answer.kind === kind;
 }

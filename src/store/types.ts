@@ -10,6 +10,8 @@ import type {
   Outcome,
   PackedOutcomes,
   Period,
+  Statement,
+  StatementQuery,
   Totals,
 } from "../counter/index.ts";
 import type {
@@ -105,6 +107,7 @@ export type Query =
   | ({ readonly kind: "holds" } & HoldsRequest)
   | ScanQuery
   | LimiterQuery
+  | StatementQuery
   /**
    * Returns the latest change of each counter that was changed or deleted after revision `after`. The result is in
    * revision order, and has at most `limit` changes.
@@ -167,6 +170,17 @@ type Scan =
       readonly prefix: string;
       /** The names of the periods, such as "2026-12-24". */
       readonly periods: readonly string[];
+      /** The names of the periods right before and after `periods`, by which other anchors are matched to the range. */
+      readonly neighbors?: readonly [before: string, after: string];
+      readonly limit: number;
+    }
+  /** Examines up to `limit` counters, and returns those whose key is `prefix`, one segment, and a name between `low` and `high`. */
+  | {
+      readonly kind: "periodCounters";
+      readonly prefix: string;
+      readonly after: string | undefined;
+      readonly low: string;
+      readonly high: string;
       readonly limit: number;
     };
 
@@ -174,6 +188,8 @@ type Scan =
 export interface KeyTotal {
   readonly key: string;
   readonly value: bigint;
+  /** Absent if it is 0, like every `held`. */
+  readonly held?: bigint;
 }
 
 /** Selects at most `limit` holds of a counter, whose IDs sort after `after` in UTF-8 byte order. */
@@ -230,6 +246,8 @@ export type QueryAnswer =
       readonly hasChanged?: true;
       /** The expiry time of each counter, in ms since 1970. Absent if none of the counters expires. */
       readonly ends?: readonly (number | undefined)[];
+      /** The held part of each value. Absent if none of the counters has one. */
+      readonly held?: readonly (bigint | undefined)[];
     }
   /** `more` is true if there are further counters after the last row. */
   | { readonly kind: "list"; readonly rows: readonly CounterRow[]; readonly more: boolean }
@@ -255,7 +273,10 @@ export type QueryAnswer =
       readonly rows: readonly KeyTotal[];
       /** The sum and the number of all keys that have a counter in one of the periods, including those beyond `limit`. */
       readonly total: bigint;
+      readonly held?: bigint;
       readonly count: number;
+      /** The number of counters whose periods overlap the range, but have another anchor. Absent if it is 0. */
+      readonly leftOut?: number;
     }
   /** `page` is undefined if the counter has too many holds for this query. */
   | { readonly kind: "holds"; readonly page: HoldsPage | undefined }
@@ -274,6 +295,12 @@ export type QueryAnswer =
       readonly since: number;
     }
   | LimiterAnswer
+  | Statement
+  | {
+      readonly kind: "periodCounters";
+      readonly rows: readonly CounterRow[];
+      readonly next: string | undefined;
+    }
   /** The settings are sorted by name. */
   | { readonly kind: "settings"; readonly settings: ReadonlyMap<string, string> }
   /**
@@ -289,6 +316,7 @@ export interface GroupSum {
   /** The key prefix of the group, which ends with `:`. For a group that is a single counter, the counter's key. */
   readonly prefix: string;
   readonly sum: bigint;
+  readonly held?: bigint;
   readonly counters: number;
 }
 

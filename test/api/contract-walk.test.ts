@@ -41,7 +41,7 @@ describe.each(
       bench.service.known = [OWN, { ...OWN, id: nodeId("n4") }];
       if (EMPTY.includes(`${operation.method} ${operation.path}`)) await count(bench);
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
-      if (operation.tag === "Limiting" && operation.id !== "putPolicy") await createPolicies(bench);
+      if (needsPolicies(operation)) await createPolicies(bench);
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
@@ -75,6 +75,10 @@ function waysOf(operation: RouteOperation, sent: Sent): readonly Sent[] {
 async function count(bench: Bench): Promise<void> {
   for (const key of ["visits", "a"])
     await post(bench, `/v1/counters/${key}/increment`, { body: '{"once":"order-17","hold":"15m"}' });
+}
+
+function needsPolicies({ tag, id }: RouteOperation): boolean {
+  return tag === "Metering" || (tag === "Limiting" && id !== "putPolicy");
 }
 
 async function createPolicies({ service }: Bench): Promise<void> {
@@ -119,7 +123,7 @@ const decides =
       detail: `because of ${code}`,
       position: 0,
       // Again the outcome of a first attempt, where that is remembered.
-      replayed: /_(?:OVERFLOW|REACHED|MISMATCH|NOT_FOUND|TOO_SMALL|PASSED|TOO_LATE)$/.test(code),
+      replayed: /_(?:OVERFLOW|REACHED|MISMATCH|NOT_FOUND|TOO_SMALL|PASSED|TOO_LATE)$|^EVENT_/.test(code),
     } as never;
     bench.service.instead = { kind: "applied", outcome, index: 1, term: 3 };
     return sent;
@@ -187,9 +191,10 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     return { ...sent, headers: { ...headers, Authorization: "Bearer none" } };
   },
   POLICY_NOT_FOUND: (bench, sent) => {
-    void bench.service.write({
-      operation: { kind: "policy", name: "api", settings: undefined, mayCreate: false },
-    });
+    for (const name of ["api", "tokens"])
+      void bench.service.write({
+        operation: { kind: "policy", name, settings: undefined, mayCreate: false },
+      });
     return sent;
   },
   // Only a write can be given an outcome here.
@@ -299,6 +304,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
         "HOLD_TOO_SMALL",
         "EXPIRY_PASSED",
         "EVENT_TOO_LATE",
+        "EVENT_CONFLICT",
         "POLICY_CONFLICT",
         "SETTINGS_LIMIT",
         "REVISION_MISMATCH",
@@ -326,7 +332,7 @@ describe("a refusal that the document names", () => {
     const options: Partial<ApiOptions> = isLimit ? { rateLimit: { requests: 1, seconds: 60 } } : {};
     const bench = makeBench({ badges: true, ...options });
     if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
-    if (operation.tag === "Limiting") await createPolicies(bench);
+    if (operation.tag === "Limiting" || operation.tag === "Metering") await createPolicies(bench);
     // A forwarding node that has never read the tokens reports NO_LEADER instead.
     if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
     const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);

@@ -192,7 +192,7 @@ describe("a hold", () => {
 
   it("stays if the same member counts without one", async () => {
     const { hold: _, ...forGood } = order;
-    expect(await (await increment(forGood)).json()).toMatchObject({ value: 1, changed: false });
+    expect(await (await increment(forGood)).json()).toMatchObject({ value: 1, changed: true, applied: -2 });
     bench.service.time += 900_000;
     expect(await (await increment(forGood)).json()).toMatchObject({ value: 1, changed: false });
   });

@@ -51,7 +51,11 @@ it("lists holds in pages, each with the totals, and leaves out confirmed ones", 
   expect(await read("limit=0")).toMatchObject({ ...totals, holds: [] });
 });
 
-it("scans a counter with many holds, and marks those that have expired", async () => {
+it.each([
+  [4, "scanHolds"],
+  [5, "holds"],
+])("in version %i, reads many holds with %s, and marks those that have expired", async (version, kind) => {
+  bench.service.logVersion = version;
   for (const batch of ["a", "b", "c"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
   bench.service.time = 2 * DAY_MS;
   await bench.service.write({ operation: { kind: "add", key: "other", by: 1n } });
@@ -61,7 +65,12 @@ it("scans a counter with many holds, and marks those that have expired", async (
     count: 1_100,
     holds: [{ expired: true }],
   });
-  expect(bench.service.reads.at(-1)?.query.kind).toBe("scanHolds");
+  expect(bench.service.reads.at(-1)?.query.kind).toBe(kind);
+});
+
+it("gives up a scan of holds that takes too long", async () => {
+  bench.service.logVersion = 4;
+  for (const batch of ["a", "b"]) await hold(Array.from({ length: 700 }, (_, at) => batch + at));
   bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "too many" };
   await expectRefusal(await get(bench, "/v1/counters/seats/holds"), "QUERY_TOO_LARGE");
 });

@@ -4,6 +4,8 @@ import { compileGlob } from "../../src/base/index.ts";
 import { type CounterRow, idSetName, type WorkingSet } from "../../src/counter/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { pageOfHolds, readFewHolds } from "../../src/store/state/holds.ts";
+import { periodCounters } from "../../src/store/state/period-counters.ts";
+import { topKeys } from "../../src/store/state/top-keys.ts";
 import type { GroupSum, ScanQuery } from "../../src/store/types.ts";
 
 type ListQuery = Extract<Query, { kind: "list" }>;
@@ -48,17 +50,24 @@ export function answerMany(
         query,
       );
     case "top": {
-      const totals = new Map<string, bigint>();
-      for (const { key, value } of rows) {
-        const name = query.periods.find((period) => key.endsWith(`:${period}`));
-        const base = name === undefined ? "" : key.slice(0, -name.length - 1);
-        if (base !== "" && base.startsWith(query.prefix)) totals.set(base, (totals.get(base) ?? 0n) + value);
+      const groups = new Map<string, CounterRow[]>();
+      for (const row of rows) {
+        const name = query.periods.find((period) => row.key.endsWith(`:${period}`));
+        const base = name === undefined ? "" : row.key.slice(0, -name.length - 1);
+        if (base !== "" && base.startsWith(query.prefix))
+          groups.set(base, [...(groups.get(base) ?? []), row]);
       }
-      const all = [...totals].map(([key, value]) => ({ key, value }));
+      const all = [...groups].map(([key, own]) => ({ key, value: totalOf(own), ...heldOf(own) }));
       all.sort((a, b) => Number(b.value - a.value) || compareBytes(a.key, b.key));
-      const total = all.reduce((sum, { value }) => sum + value, 0n);
-      return { kind: "top", rows: all.slice(0, query.limit), total, count: all.length };
+      // test/store/top-anchors.test.ts checks this number.
+      const { leftOut } = topKeys(query, rows) as { leftOut?: number };
+      const totals = { total: totalOf(all), ...heldOf(all), count: all.length, ...(leftOut && { leftOut }) };
+      return { kind: "top", rows: all.slice(0, query.limit), ...totals };
     }
+    case "periodCounters":
+      return periodCounters(query, (after) =>
+        rows.filter(({ key }) => key.startsWith(query.prefix) && isAfter(key, after)),
+      );
     case "select": {
       const globs = query.globs.map(compileGlob);
       const fits = ({ key }: CounterRow): boolean =>
@@ -66,6 +75,15 @@ export function answerMany(
       return { kind: "select", ...page(rows.filter(fits), query.limit) };
     }
   }
+}
+
+function totalOf(rows: readonly { value: bigint }[]): bigint {
+  return rows.reduce((total, { value }) => total + value, 0n);
+}
+
+function heldOf(rows: readonly { held?: bigint }[]): { held?: bigint } {
+  const amounts = rows.flatMap(({ held }) => held ?? []);
+  return amounts.length === 0 ? {} : { held: amounts.reduce((total, held) => total + held) };
 }
 
 function isAfter(key: string, after: string | undefined): boolean {
@@ -96,16 +114,22 @@ function sumOf(
   { prefix, depth, limit }: Extract<ScanQuery, { kind: "sum" }>,
 ): QueryAnswer {
   const groups = new Map<string, GroupSum>();
-  for (const { key, value, expiresAt: ends } of depth === 0 ? [] : rows) {
+  for (const row of depth === 0 ? [] : rows) {
+    const { key, value, expiresAt: ends } = row;
     const segments = key.slice(prefix.length).split(":");
     const name = segments.length <= depth ? key : `${prefix}${segments.slice(0, depth).join(":")}:`;
     const { sum, counters } = groups.get(name) ?? { sum: 0n, counters: 0 };
     const own = name === key && ends !== undefined ? { ends } : {};
-    groups.set(name, { prefix: name, sum: sum + value, counters: counters + 1, ...own });
+    groups.set(name, {
+      prefix: name,
+      sum: sum + value,
+      counters: counters + 1,
+      ...own,
+      ...heldOf([groups.get(name) ?? {}, row]),
+    });
   }
   const all = [...groups.values()].sort((a, b) => compareBytes(a.prefix, b.prefix));
-  const sum = rows.reduce((total, { value }) => total + value, 0n);
-  const total = { prefix, sum, counters: rows.length };
+  const total = { prefix, sum: totalOf(rows), counters: rows.length, ...heldOf(rows) };
   return { kind: "sum", total, groups: all.slice(0, limit), more: all.length > limit };
 }
 

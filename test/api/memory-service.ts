@@ -18,6 +18,7 @@ import {
   type Outcome,
   outcomeOf,
   payloadFormat,
+  readStatement,
   runLimiterQuery,
 } from "../../src/counter/index.ts";
 import { Telemetry } from "../../src/node/index.ts";
@@ -78,6 +79,8 @@ export class MemoryService implements NodeService {
   #index = 0;
   /** The cluster's, ms since 1970. */
   time = 0;
+  /** The cluster version whose rules the log follows. */
+  logVersion: number = NEWEST_VERSION;
   /** The number of applied commands. */
   get index(): number {
     return this.#index;
@@ -184,7 +187,7 @@ export class MemoryService implements NodeService {
     this.#index += 1;
     const { time } = this;
     const data = encodePayload({
-      format: payloadFormat(NEWEST_VERSION),
+      format: payloadFormat(this.logVersion),
       elapsed: 1,
       time,
       resetTo: resetsClock && time,
@@ -200,6 +203,8 @@ export class MemoryService implements NodeService {
   async read(query: Query, consistency: Consistency, minIndex?: number): Promise<ReadResult> {
     this.reads.push({ query, consistency, ...(minIndex === undefined ? {} : { minIndex }) });
     if (this.refuseReads !== undefined) return this.refuseReads;
+    if (query.kind === "get" && query.resolved && findResolved(query.resolved, this.time).length === 0)
+      return { kind: "failed", code: "CLOCK_SKEW", detail: "the clocks differ", retryAfterMs: 1_000 };
     const ageMs = consistency === "stale" ? this.ageMs : 0;
     return { kind: "answer", answer: this.#answer(query), index: this.#index, term: TERM, ageMs };
   }
@@ -212,12 +217,9 @@ export class MemoryService implements NodeService {
       return { kind: "get", row: this.#table.read(key), key };
     }
     if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
-    if (query.kind === "changes") {
-      return {
-        kind: "changes",
-        ...this.#table.history.after(query.after, query.limit, this.#table.totals().revision),
-      };
-    }
+    if (query.kind === "changes")
+      return { kind: "changes", ...this.#table.changes(query.after, query.limit) };
+    if (query.kind === "statement") return readStatement(this.#table, query);
     if (query.kind === "getMany") {
       const rows = query.keys.map((key) => this.#table.read(key));
       const [values, ends] = [rows.map((row) => row?.value), rows.map((row) => row?.expiresAt)];
@@ -227,6 +229,7 @@ export class MemoryService implements NodeService {
         revisions: rows.map((row) => row?.revision ?? 0),
         revision: this.#table.totals().revision,
         ends,
+        held: rows.map((row) => row?.held),
       };
     }
     if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;

@@ -113,7 +113,7 @@ describe("a body of an increment is refused", () => {
       message(
         "unknown field",
         '"step"',
-        "by, min, max, onLimit, once, expires, hold, renew, per, zone, anchor, at",
+        "by, min, max, onLimit, once, event, expires, hold, renew, per, zone, anchor, at",
       ),
     ],
     [

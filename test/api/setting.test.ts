@@ -235,7 +235,7 @@ describe("handing out numbers", () => {
     ['{"count":0}', message("out of range", "count", "1", "1000000000", "0")],
     ['{"count":1000000001}', message("out of range", "count", "1", "1000000000", "1000000001")],
     ['{"count":-1}', message("out of range", "count", "1", "1000000000", "-1")],
-    ['{"count":1,"by":1}', message("unknown field", '"by"', "count, max, per, zone, anchor, at")],
+    ['{"count":1,"by":1}', message("unknown field", '"by"', "count, max, event, per, zone, anchor, at")],
   ])("refuses %s", async (body, detail) => {
     const response = await post(bench, ALLOCATE, body === undefined ? {} : { body });
     await expectRefusal(response, "INVALID_BODY", detail);

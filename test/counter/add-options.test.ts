@@ -6,8 +6,8 @@ import { isPlain } from "../../src/counter/operations/add.ts";
 import { add, apply, item, keyed, periodsAt } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
-/** Every option that there is: a new one does not compile until it is here. */
-const EVERY: Required<Omit<Add, "kind" | "key" | "by">> = {
+/** A new option does not compile until it is here. `event` excludes `strict`, and has its own tests in events.test.ts. */
+const EVERY: Required<Omit<Add, "kind" | "key" | "by" | "event">> = {
   min: -9n,
   max: 9n,
   saturate: true,

@@ -16,6 +16,7 @@ import {
 } from "../../src/counter/index.ts";
 import { SECOND_RELEASE } from "../support/released.ts";
 import { anyHistory, anyItem, keyed, OPEN, place, remove, saidOnce, set } from "./commands.ts";
+import { eventHistory } from "./event-commands.ts";
 import { record } from "./extreme-commands.ts";
 import { anyLimiterHistory } from "./limiter-commands.ts";
 
@@ -181,5 +182,8 @@ export const anyBillingHistory: typeof anyHistory = fc.oneof(...PERIOD_CHOICES.m
 export const anyHistoryOfAnyFormat: typeof anyHistory = fc.oneof(
   anyHistory,
   anyBillingHistory,
-  anyLimiterHistory,
+  fc.oneof(
+    anyLimiterHistory,
+    fc.tuple(fc.noShrink(fc.noBias(fc.nat())), fc.noBias(fc.nat(16))).map((drawn) => eventHistory(...drawn)),
+  ),
 );

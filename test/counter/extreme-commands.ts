@@ -149,6 +149,10 @@ export const extremePeriodCommand: fc.Arbitrary<Command> = record(
         { kind: kind("set"), key, value: extremeInt64 },
         { ifRevision, expiry: expiry(), refusesPast: yes, ...periodOptions },
       ),
+      record(
+        { kind: kind("add"), key, by: extremeInt64, event: record({}, { at: extremeCount, allocates: yes }) },
+        { once: extremeText, expiry: expiry({ holds: yes }), ...periodOptions },
+      ),
       record({ kind: kind("expire"), key }, { ifRevision, expiry: expiry(), ...periodOptions }),
       record({ kind: kind("delete"), key }, { ifRevision, ...periodOptions }),
     ),
@@ -202,7 +206,7 @@ const policySettings = fc
   .tuple(
     fc.oneof(
       { weight: 2, arbitrary: fc.tuple(windowRule) },
-      fc.tuple(periodRule, record({ unit: kind("month") }, calendar)),
+      fc.tuple(periodRule, record({ unit: kind("month") }, { ...calendar, lateMs: duration })),
     ),
     record({ enforce: fc.boolean() }),
   )
@@ -210,6 +214,10 @@ const policySettings = fc
 const overrideSettings = fc.oneof(
   record({}, { max: size, enforce: fc.boolean(), fullSubject: extremeText }),
   record({}, { burst: size, ...calendar }),
+);
+const eventLimit = record(
+  { policy, subject, cost: extremeInt64, event: subject },
+  { periods, at: extremeCount },
 );
 const resetLimit = record({ policy, subject, cost: fc.constant(0n) }, { periods });
 
@@ -219,6 +227,7 @@ export const extremeLimiterCommand: fc.Arbitrary<Command> = record(
     operation: fc.oneof(
       { weight: 6, arbitrary: record({ kind: kind("limit"), limits: fc.array(checked, { maxLength: 2 }) }) },
       record({ kind: kind("limit"), limits: fc.tuple(resetLimit), resets: yes }),
+      record({ kind: kind("limit"), limits: fc.tuple(eventLimit) }, { hold: expiry(), isUsage: yes }),
       record({ kind: kind("policy"), name: policy, mayCreate: yes, settings: policySettings }),
       record({ kind: kind("policy"), name: policy, mayCreate: fc.boolean() }, { settings: policySettings }),
       record({ kind: kind("override"), policy, subject }, { settings: overrideSettings }),
@@ -243,6 +252,12 @@ export const extremePayload: fc.Arbitrary<Payload> = record(
 
 const limit = record({ value: extremeInt64 }, { expiry: record({ at: extremeCount, inMs: extremeCount }) });
 
+/** Before payload format 4, only a saturating add reports `applied`. */
+function asReleased(change: Change, result: { readonly applied?: bigint }): object {
+  const { applied: _, ...rest } = result;
+  return "saturate" in change ? result : rest;
+}
+
 function outcomesWith(
   anyChange: fc.Arbitrary<Change>,
   codes: readonly RefusalCode[],
@@ -258,7 +273,7 @@ function outcomesWith(
   );
   const batchOutcome = fc.array(fc.tuple(anyChange, result), { maxLength: 7 }).chain((pairs) => {
     const done = record<Outcome>(
-      { kind: kind("done"), results: fc.constant(pairs.map(([, one]) => one)) },
+      { kind: kind("done"), results: fc.constant(pairs.map(([change, one]) => asReleased(change, one))) },
       { session: extremeCount },
     );
     return fc.tuple(

@@ -17,10 +17,16 @@ import {
   type PutPolicy,
   perOf,
   runLimiterQuery,
+  takesAnchor,
   type Verdict,
   type WorkingSet,
 } from "../../src/counter/index.ts";
-import { fixedSchedule, resolvePeriods, subjectSchedule } from "../../src/service/limit-periods.ts";
+import {
+  fixedSchedule,
+  resolvePeriods,
+  subjectSchedule,
+  withPreviousPeriods,
+} from "../../src/service/limit-periods.ts";
 import { add, command, ending, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -53,16 +59,18 @@ export function resetSubject(policy: string, subject: string): CheckLimits {
 }
 
 /** Adds the periods that a front end resolves if it knows the current rules, and its clock shows `time`. */
-function withPeriods(table: WorkingSet, operation: CheckLimits, time: number): CheckLimits {
+export function withPeriods(table: WorkingSet, operation: CheckLimits, time: number): CheckLimits {
   const limits = operation.limits.map((limit) => {
     const subjects = "policy" in limit ? [limit] : [];
     const answer = runLimiterQuery(table, { kind: "rules", subjects });
     const { policy, override } = (answer.kind === "rules" ? answer.rules[0] : undefined) ?? {};
     const per = "per" in limit ? limit.per : undefined;
     const schedule = per === undefined ? policy && subjectSchedule(policy, override) : fixedSchedule(per);
+    if (schedule === undefined) return { ...limit, periods: undefined };
+    const periods = resolvePeriods(schedule, limit.at ?? time, limit.at !== undefined);
     return {
       ...limit,
-      periods: schedule && resolvePeriods(schedule, limit.at ?? time, limit.at !== undefined),
+      periods: limit.event === undefined ? periods : withPreviousPeriods(schedule, periods),
     };
   });
   return { ...operation, limits };
@@ -81,8 +89,17 @@ export const SHAPES: readonly Shape[] = [
   { algorithm: "fixed", unit: "month" },
 ];
 
+const EVENT_SHAPES: readonly Shape[] = [
+  { algorithm: "fixed", windowMs: HOUR_MS },
+  ...(["day", "day", "day", "week", "week", "month", "year"] as const).map(
+    (unit) => ({ algorithm: "fixed", unit }) as const,
+  ),
+];
+
 const ZONES = [undefined, "UTC", "Asia/Tokyo", "America/Los_Angeles"];
 const ANCHORS = [undefined, "2025-12-31", "2025-12-11", "2025-12-10T15:30:00.000Z"];
+
+const LATE_MS = [HOUR_MS, DAY_MS, 4 * DAY_MS];
 
 /** Draws the settings of policies and overrides that fit a shape. */
 export class RuleDrawer {
@@ -116,7 +133,7 @@ export class RuleDrawer {
     const prng = this.#prng;
     return {
       zone: unit && prng.pick(ZONES),
-      anchor: unit === "month" ? prng.pick(this.#anchors) : undefined,
+      anchor: takesAnchor(unit) ? prng.pick(this.#anchors) : undefined,
     };
   }
 }
@@ -130,22 +147,24 @@ class HistoryMaker {
   readonly #commands: Command[] = [];
   #verdict: Verdict | undefined;
   #time = START_MS;
+  /** Whether the history has events and `lateEvents` instead of clock resets. */
+  readonly #hasEvents: boolean;
 
-  constructor(seed: number) {
+  constructor(seed: number, hasEvents: boolean) {
     this.#prng = new Prng(seed);
+    this.#hasEvents = hasEvents;
     this.#rules = new RuleDrawer(this.#prng);
-    this.#shapes = { a: this.#prng.pick(SHAPES), b: this.#prng.pick(SHAPES) };
+    this.#shapes = { a: this.#prng.pick(hasEvents ? EVENT_SHAPES : SHAPES), b: this.#prng.pick(SHAPES) };
   }
 
   make(entries: number): (Payload & { items: Item[] })[] {
     const prng = this.#prng;
-    const policies = Object.entries(this.#shapes).map(([name, one]) =>
-      putPolicy(name, this.#rules.policy(one)),
-    );
+    const policies = Object.entries(this.#shapes).map(([name, one]) => putPolicy(name, this.#settings(one)));
     const history = [this.#apply([OPEN, ...policies].map((operation) => command(operation)))];
     while (history.length < entries) {
       this.#time += Math.max(0, this.#pause());
-      if (prng.chance(0.02)) history.push(this.#apply([], this.#time - prng.pick([20, 200, DAY_MS])));
+      if (!this.#hasEvents && prng.chance(0.02))
+        history.push(this.#apply([], this.#time - prng.pick([20, 200, DAY_MS])));
       else history.push(this.#apply(Array.from({ length: prng.between(1, 3) }, () => this.#command())));
     }
     return history;
@@ -166,6 +185,8 @@ class HistoryMaker {
     const prng = this.#prng;
     const { retryAfterMs = 0, resetAt = 0, windowMs = 50 } = this.#verdict ?? {};
     if (prng.chance(0.5)) return prng.between(0, 3);
+    if (this.#hasEvents && prng.chance(0.15))
+      return Math.min(resetAt + prng.pick(LATE_MS) - this.#time, 400 * DAY_MS) - prng.between(0, 1);
     if (prng.chance(0.7)) return Math.floor((prng.real() * Math.min(windowMs, 31 * DAY_MS)) / 3);
     return Math.min(prng.pick([retryAfterMs, resetAt - this.#time]), 31 * DAY_MS) - prng.between(0, 1);
   }
@@ -193,15 +214,58 @@ class HistoryMaker {
     return operation.kind === "limit" ? withPeriods(this.#table, operation, time) : operation;
   }
 
+  #settings(shape: Shape): PolicySettings {
+    const settings = this.#rules.policy(shape);
+    if (!this.#hasEvents || shape.unit === undefined) return settings;
+    const lateMs = this.#prng.pick([undefined, ...LATE_MS]);
+    return {
+      ...settings,
+      lateMs,
+      keepMs: (settings.keepMs ?? 0) > (lateMs ?? 0) ? settings.keepMs : undefined,
+    };
+  }
+
+  /** There are few IDs and amounts, so that events are often repeated. */
+  #event(): Operation {
+    const prng = this.#prng;
+    const id = (): string => prng.pick(["m", "n", "o", "p"]);
+    const { counter: key = "a:x:window", event: last } = this.#verdict ?? {};
+    const times = [undefined, undefined, undefined, last?.at, this.#time - prng.between(-2, 120) * HOUR_MS];
+    const [event, at, dice] = [id(), prng.pick(times), prng.real()];
+    const limit = (policy: "a" | "b"): Limit => {
+      const drawn = this.#limit(policy);
+      return { ...drawn, cost: prng.chance(0.6) ? 1n : drawn.cost, event, at };
+    };
+    if (dice < 0.25) {
+      const limits = Array.from({ length: prng.between(1, 3) }, () => ({
+        ...limit(this.#policy()),
+        event: id(),
+      }));
+      return { ...check(...limits), isUsage: true };
+    }
+    if (dice < 0.33)
+      return prng.pick<Operation>([
+        { kind: "resolveHold", key, id: event, confirms: prng.chance(0.5) },
+        add(key, 1n, { once: event }),
+        add(key, 2n, { once: event, expiry: { afterMs: 9 * DAY_MS, holds: true } }),
+        set(key, INT64_MIN),
+      ]);
+    const limits = prng.chance(0.25) ? [limit("a"), limit("b")] : [limit(this.#policy())];
+    if (dice < 0.7 || limits.some(({ cost }) => cost < 0n)) return check(...limits);
+    const afterMs = prng.pick([0, 20, 5 * HOUR_MS, 40 * DAY_MS, 400 * DAY_MS]);
+    return { ...check(...limits), hold: prng.chance(0.8) ? { afterMs } : { at: this.#time + afterMs } };
+  }
+
   #operation(): Operation {
     const prng = this.#prng;
+    if (this.#hasEvents && prng.chance(0.65)) return this.#event();
     const dice = prng.real();
     const [name, subject] = [this.#policy(), this.#subject()];
     const shape = prng.chance(0.9) ? this.#shapes[name] : prng.pick(SHAPES);
     if (dice < 0.6) return check(this.#limit(name));
     if (dice < 0.7) return check(this.#limit(name), this.#limit(prng.pick(["a", "b", "b"])));
     if (dice < 0.74) return resetSubject(name, subject);
-    if (dice < 0.86) return putPolicy(name, this.#rules.policy(shape), prng.chance(0.9));
+    if (dice < 0.86) return putPolicy(name, this.#settings(shape), prng.chance(0.9));
     if (dice < 0.87) return putPolicy(name, undefined);
     if (dice < 0.96)
       return putOverride(name, subject, prng.chance(0.7) ? this.#rules.override(shape) : undefined);
@@ -240,10 +304,15 @@ class HistoryMaker {
 }
 
 export function limiterHistory(seed: number, entries: number = 50): readonly (Payload & { items: Item[] })[] {
-  return new HistoryMaker(seed).make(entries);
+  return new HistoryMaker(seed, false).make(entries);
+}
+
+/** Like {@link limiterHistory}, with events, holds, usage and closed periods. */
+export function usageHistory(seed: number, entries: number = 50): readonly (Payload & { items: Item[] })[] {
+  return new HistoryMaker(seed, true).make(entries);
 }
 
 /** A failure shrinks to the shortest beginning of its history. */
 export const anyLimiterHistory: fc.Arbitrary<readonly (Payload & { items: Item[] })[]> = fc
   .tuple(fc.noShrink(fc.noBias(fc.nat())), fc.noBias(fc.nat(16)))
-  .map(([seed, entries]) => limiterHistory(seed, entries));
+  .map(([seed, entries]) => (seed % 2 === 0 ? limiterHistory : usageHistory)(seed, entries));

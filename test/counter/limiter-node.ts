@@ -7,6 +7,7 @@ import {
   decodePayload,
   encodePayload,
   type IdempotencyToken,
+  isLimiterQuery,
   LIMITS,
   type Limits,
   type Operation,
@@ -51,6 +52,7 @@ export class LimiterNode {
         next = steps.next({ kind: "applied", outcome, ...position });
       } else {
         const query = Object.assign({}, step.query, { time: this.time });
+        if (!isLimiterQuery(query)) throw new Error("a check reads only the limiter");
         next = steps.next({
           kind: "answer",
           answer: runLimiterQuery(this.table, query),

@@ -84,7 +84,8 @@ export class MemoryDisk implements StoredRows {
   }
 
   range<Row>(range: Range<Row>, values: readonly ColumnValue[], limit?: number): readonly Row[] {
-    const { table, equal, order, hasEnd } = range;
+    const { table, equal, above, order, hasEnd } = range;
+    if (above !== undefined) return this.#above(range, table.columns.indexOf(above), values, limit);
     const positions = [...equal, ...order].map((name) => [...table.columns, "hash"].indexOf(name));
     let rows = this.#read(table);
     const offset = positions.every((position, at) => position === at) ? 0 : positions.length;
@@ -96,6 +97,21 @@ export class MemoryDisk implements StoredRows {
     return rows
       .slice(from, Math.min(to, from + length))
       .map((columns) => decode(table, columns.slice(offset)));
+  }
+
+  /** Only for a range in the order of the primary key, with a text column in `above`. */
+  #above<Row>(
+    { table }: Range<Row>,
+    column: number,
+    [least, ...after]: readonly ColumnValue[],
+    limit = PAGE_ROWS,
+  ): readonly Row[] {
+    const rows = this.#read(table);
+    return rows
+      .slice(search(rows, after, "after"))
+      .filter((columns) => String(columns[column]) > String(least))
+      .slice(0, limit)
+      .map((columns) => decode(table, columns));
   }
 
   all<Row>(table: Table<Row>): Iterable<Row> {

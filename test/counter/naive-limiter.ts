@@ -10,7 +10,9 @@ import {
   type Changed,
   type CheckLimits,
   EXPIRY_MS_MAX,
+  type Expiry,
   type Limit,
+  LONGEST_PERIOD_MS,
   type Operation,
   type Outcome,
   type OverrideSettings,
@@ -24,6 +26,19 @@ import {
 } from "../../src/counter/index.ts";
 import { type CalendarPeriod, formatAnchor, periodAt } from "../../src/service/calendar.ts";
 import { findZone } from "../../src/service/time-zones.ts";
+import {
+  type Counter,
+  clamped,
+  duplicate,
+  type EventCase,
+  findId,
+  heldField,
+  type Id,
+  sumHolds,
+  timestamp,
+  withLine,
+  withoutId,
+} from "./naive-events.ts";
 
 /** The rules of the limiter, which the model reports when they decide an outcome. */
 export const LIMITER_CASES = [
@@ -56,9 +71,12 @@ export function isLimiterOperation(operation: Operation): operation is LimiterOp
   return operation.kind === "limit" || operation.kind === "policy" || operation.kind === "override";
 }
 
-interface Counters {
-  get(key: string): { readonly value: bigint; readonly expiry?: number | undefined } | undefined;
-  put(key: string, value: bigint, expiry: number | undefined): Changed;
+type Edit = (counter: Counter) => Counter;
+
+export interface LimiterCounters {
+  get(key: string): Counter | undefined;
+  /** @param edit - gets the counter with its new value and revision. */
+  put(key: string, value: bigint, expiry: number | undefined, edit?: Edit): Changed;
 }
 
 interface CalendarChange extends Calendar {
@@ -72,7 +90,13 @@ interface Policy {
   settings: PolicySettings;
   readonly overrides: Map<string, OverrideSettings>;
   readonly changes: CalendarChange[];
+  /** The periods that end by this time have closed under earlier settings. This does not allow for a clock reset. */
+  closedUpTo: number;
+  /** Each earlier `keepMs`, and when the last counter that may have it expires. */
+  readonly kept: { readonly keepMs: number; readonly until: number }[];
 }
+
+type PolicyRule = Rule & Pick<PolicySettings, "lateMs"> & { readonly closedUpTo?: number };
 
 /** A calendar that a subject had from `since` until `replacedAt`. */
 interface Era {
@@ -89,6 +113,8 @@ interface Note {
   readonly since: number;
   /** The level of a bucket, the offset of a reset, or the serial of the calendar that owns a counter. */
   readonly amount?: bigint;
+  /** The end of the period of an owned counter. */
+  readonly end?: number;
   readonly rate?: bigint;
   /** The counts of a sliding window, by the number of the window. */
   readonly counts?: ReadonlyMap<number, bigint>;
@@ -103,11 +129,14 @@ interface Account {
   readonly resetAt: number | undefined;
   /** The value of the counter, if the account is one. */
   readonly value?: bigint;
+  readonly held?: bigint;
   readonly denominator: bigint;
   /** The numerator of the usage at a time from now on, if nothing more is counted. */
   usedAt(time: number): bigint;
   charge(cost: bigint): Account;
   clear(): Account;
+  /** The counter with other amounts: as it was earlier, or as it will be after `edit`. */
+  showing?(amounts: Readonly<Record<"value" | "held", bigint>>, edit?: Edit): Account;
   save(): Changed[];
 }
 
@@ -118,6 +147,37 @@ interface Target {
   readonly claim?: Pick<Note, "amount" | "since">;
 }
 
+interface Located extends Target {
+  readonly period: CalendarPeriod;
+  readonly serial: number;
+  /** Whether an earlier calendar may have had a period of this name. */
+  readonly isSecond: boolean;
+  readonly isUsed: boolean;
+  readonly enteredAt: number;
+}
+
+/** A hold that has expired or whose period is closed leaves the ID free, but is still part of the value. */
+interface OpenId extends Id {
+  readonly name: string;
+  readonly state: "free" | "held" | "recorded";
+  readonly at: number;
+}
+
+interface Opened {
+  readonly account: Account;
+  readonly closesAt: number;
+  readonly isExpired?: boolean;
+  /** Whether the period would be open if only the current `lateMs` counted. */
+  readonly isReopened?: boolean;
+  /** Set if the limit has an event and a counter. */
+  readonly id?: OpenId;
+}
+
+interface Charge extends Opened {
+  readonly limit: Limit;
+  readonly isEnforced: boolean;
+}
+
 const CALENDARS_MAX = 32;
 const DAY_MS = 86_400_000;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -125,12 +185,18 @@ const NEVER = Number.POSITIVE_INFINITY;
 export class NaiveLimiter {
   readonly notes: Map<string, Note> = new Map();
   readonly policies: Map<string, Policy> = new Map();
-  readonly #counters: Counters;
+  readonly #counters: LimiterCounters;
   readonly #reached: (name: LimiterCase) => void;
+  readonly #reachedInEvents: (name: EventCase) => void;
   #changes = 0;
   #now = 0;
 
-  constructor(counters: Counters, reached: (name: LimiterCase) => void) {
+  constructor(
+    counters: LimiterCounters,
+    reached: (name: LimiterCase) => void,
+    reachedInEvents: (name: EventCase) => void,
+  ) {
+    this.#reachedInEvents = reachedInEvents;
     this.#counters = counters;
     this.#reached = reached;
   }
@@ -163,8 +229,16 @@ export class NaiveLimiter {
       `${unit} ${windowMs} ${algorithm}`;
     if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
       return "POLICY_CONFLICT";
-    const policy: Policy = before ?? { settings, overrides: new Map(), changes: [] };
+    const policy: Policy = before ?? { settings, overrides: new Map(), changes: [], closedUpTo: 0, kept: [] };
+    const { unit = "day", keepMs = NEVER, lateMs = NEVER } = policy.settings;
+    const last = { keepMs, until: this.#now + LONGEST_PERIOD_MS[unit] + keepMs };
+    if ([...policy.kept, last].some((one) => one.keepMs <= (settings.lateMs ?? 0) && this.#now < one.until)) {
+      this.#reachedInEvents("lateEvents refused because counters would expire first");
+      return "POLICY_CONFLICT";
+    }
     if (!this.#record(policy, undefined, settings)) return "POLICY_CONFLICT";
+    if (keepMs !== NEVER) policy.kept.push(last);
+    policy.closedUpTo = Math.max(policy.closedUpTo, this.#now - lateMs);
     this.#note("policies changed", before !== undefined);
     policy.settings = settings;
     this.policies.set(name, policy);
@@ -177,7 +251,8 @@ export class NaiveLimiter {
     const { unit, algorithm } = policy.settings;
     if (settings?.burst !== undefined && algorithm !== "bucket") return "POLICY_CONFLICT";
     if (settings?.zone !== undefined && unit === undefined) return "POLICY_CONFLICT";
-    if (settings?.anchor !== undefined && unit !== "month") return "POLICY_CONFLICT";
+    if (settings?.anchor !== undefined && !["week", "month", "year"].includes(unit ?? ""))
+      return "POLICY_CONFLICT";
     if (!this.#record(policy, subject, settings ?? {})) return "POLICY_CONFLICT";
     if (settings === undefined) policy.overrides.delete(subject);
     else policy.overrides.set(subject, settings);
@@ -194,58 +269,161 @@ export class NaiveLimiter {
     return true;
   }
 
-  #check({ limits, resets }: CheckLimits, isDryRun: boolean): Outcome {
+  #check(check: CheckLimits, isDryRun: boolean): Outcome {
+    if (check.isUsage !== true) return this.#decide(check, isDryRun);
+    for (const [position, limit] of check.limits.entries()) {
+      const opened = this.#open(limit, isDryRun);
+      if (typeof opened === "string") return refusal(opened, position);
+      if (opened.account.kind !== "a period") return refusal("INVALID_BODY", position);
+    }
+    const parts = check.limits.map((limit) => this.#decide({ ...check, limits: [limit] }, isDryRun));
+    return { kind: "done", results: [], parts, time: this.#now, replayed: false };
+  }
+
+  #decide(check: CheckLimits, isDryRun: boolean): Outcome {
+    const { limits, resets, hold, isUsage } = check;
     const now = this.#now;
     if (now === 0) return refusal("CLOCK_SKEW", 0);
-    const charges: { limit: Limit; account: Account; isEnforced: boolean; wait: number | undefined }[] = [];
+    const charges: Charge[] = [];
     for (const [position, limit] of limits.entries()) {
       const opened = this.#open(limit, isDryRun);
       if (typeof opened === "string") return refusal(opened, position);
       if (charges.some(({ account }) => account.name === opened.account.name))
         return refusal("INVALID_BODY", position);
       const account = resets ? opened.account.clear() : opened.account;
-      charges.push({ limit, account, isEnforced: opened.isEnforced, wait: waitMs(account, limit, now) });
+      charges.push({ ...opened, limit, account, isEnforced: opened.isEnforced && !isUsage });
     }
-    const isAllowed = charges.every(({ isEnforced, wait }) => wait === 0 || !isEnforced);
-    const overflowing = charges.findIndex(
-      ({ account: { value }, limit }) => value !== undefined && value + limit.cost > INT64_MAX,
+    const counters = charges.filter(({ id }) => id !== undefined);
+    if (limits[0]?.event !== undefined && counters.length === 0) return refusal("INVALID_BODY", 0);
+    const periods = counters.filter(({ account }) => account.kind === "a period");
+    const deciding = periods.length > 0 ? periods : counters;
+    const other = deciding.find(
+      ({ id, limit }) => !hold && (id?.line?.requested ?? limit.cost) !== limit.cost,
     );
+    if (other !== undefined) {
+      this.#reachedInEvents("checks with another amount");
+      return refusal("EVENT_CONFLICT", charges.indexOf(other));
+    }
+    if (deciding.some(({ id }) => isRepeat(id, hold))) {
+      const verdicts = charges.map((charge) => this.#repeat(charge, hold));
+      return { kind: "done", results: [], verdicts, time: now, replayed: false };
+    }
+    for (const [position, { id, closesAt, isExpired, isReopened }] of charges.entries()) {
+      if (closesAt <= now) this.#reachedInEvents("checks refused by a closed period");
+      if (isReopened)
+        this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
+      if (closesAt <= now || isExpired) return refusal("EVENT_TOO_LATE", position);
+      if (id && hold && holdEnd(hold, now) <= now) return refusal("EXPIRY_PASSED", position);
+    }
+    const settles = deciding.some(({ id }) => id?.state === "held");
+    return this.#countAll(charges, check, { settles, isDryRun });
+  }
+
+  #repeat(charge: Charge, hold: Expiry | undefined): Verdict {
+    const { account, id, closesAt } = charge;
+    if (id === undefined || id.state === "free") return this.#verdict(charge, account, 0);
+    this.#reachedInEvents(`checks that were duplicates${closesAt <= this.#now ? " in a closed period" : ""}`);
+    const original = hold === undefined && id.line !== undefined ? account.showing?.(id.line) : undefined;
+    return { ...this.#verdict(charge, original ?? account, 0), event: duplicate(id, id.at) };
+  }
+
+  #countAll(
+    charges: readonly Charge[],
+    check: CheckLimits,
+    { settles, isDryRun }: Readonly<Record<"settles" | "isDryRun", boolean>>,
+  ): Outcome {
+    const now = this.#now;
+    const steps = charges.map((charge) => {
+      const { account, id, limit } = charge;
+      // A sliding window or a bucket has counted the reservation.
+      if (id === undefined ? settles : isRepeat(id, check.hold)) return { charge, after: account, wait: 0 };
+      const wait = waitMs(charge, now);
+      if (id !== undefined) return { charge, wait, ...this.#book(charge, id, check) };
+      return { charge, wait, after: limit.cost === 0n ? account : account.charge(limit.cost) };
+    });
+    const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
+    const overflowing = steps.findIndex(({ after: { value = 0n } }) => value !== clamped(value));
     if (isAllowed && overflowing >= 0) return refusal("COUNTER_OVERFLOW", overflowing);
     const results: Changed[] = [];
-    const verdicts = charges.map(({ limit: { cost }, account: before, isEnforced, wait }): Verdict => {
-      const account = isAllowed && cost !== 0n ? before.charge(cost) : before;
-      if (!isDryRun && (resets || account !== before)) results.push(...account.save());
-      this.#note(`calls allowed by ${account.kind}`, isAllowed && cost > 0n);
+    const verdicts = steps.map((step): Verdict => {
+      const { charge, wait } = step;
+      const { account: before, isEnforced, limit } = charge;
+      const account = isAllowed ? step.after : before;
+      if (!isDryRun && (check.resets || account !== before)) results.push(...account.save());
+      this.#note(`calls allowed by ${account.kind}`, isAllowed && limit.cost > 0n);
       this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
       this.#note("calls refused by one of several limits", !isAllowed && wait === 0);
       this.#note("calls over a limit that is not enforced", isAllowed && wait !== 0);
       this.#note("costs that can never fit", wait === undefined);
-      this.#note("refunds", isAllowed && cost < 0n && before.usedAt(now) > 0n);
-      this.#note("resets of a subject", resets === true);
+      this.#note("refunds", isAllowed && limit.cost < 0n && before.usedAt(now) > 0n);
+      this.#note("resets of a subject", check.resets === true);
+      if (check.isUsage && wait !== 0) this.#reachedInEvents("usage above the limit");
       return {
-        isExceeded: wait !== 0,
-        isEnforced,
-        capacity: account.capacity,
-        used: least(INT64_MAX, (account.usedAt(now) + account.denominator - 1n) / account.denominator),
-        windowMs: account.windowMs,
-        resetAt: account.resetAt,
-        retryAfterMs: wait,
-        counter: account.value === undefined ? undefined : account.name,
+        ...this.#verdict(charge, account, wait),
+        ...(isAllowed && "event" in step && { event: step.event }),
       };
     });
     return { kind: "done", results, verdicts, time: now, replayed: false };
   }
 
-  #open(limit: Limit, isDryRun: boolean): { account: Account; isEnforced: boolean } | RefusalCode {
+  /** Reserves or records an event, in place of the hold that its ID has. Only usage can take a counter below 0. */
+  #book(
+    { account, limit: { cost }, closesAt }: Charge,
+    { name: id, state, hold: old, at }: OpenId,
+    { hold, isUsage }: CheckLimits,
+  ): { readonly after: Account; readonly event: NonNullable<Verdict["event"]> } {
+    const time = this.#now;
+    const reserved = old?.hold?.by;
+    const value = (account.value ?? 0n) - (reserved ?? 0n);
+    const held = (account.held ?? 0n) - (reserved ?? 0n);
+    const by = isUsage ? cost : most(cost, -most(0n, value));
+    const wanted = hold && holdEnd(hold, time);
+    const edit: Edit = (counter) => {
+      if (wanted === undefined) {
+        const settled = state === "held" ? reserved : undefined;
+        this.#reachedInEvents(
+          settled === undefined ? "checks that recorded an event" : "checks that settled a hold",
+        );
+        if (settled !== undefined && (account.resetAt ?? NEVER) <= time)
+          this.#reachedInEvents("checks that settled in an earlier period");
+        return withLine(counter, { id, at, by, requested: cost, reserved: settled, time });
+      }
+      this.#reachedInEvents(
+        wanted > closesAt ? "holds cut short by the closing of their period" : "checks that reserved",
+      );
+      const { ids, holds = [] } = withoutId(counter, id);
+      const made = { key: account.name, at: Math.min(wanted, closesAt), hold: { id, by }, eventAt: at };
+      return { ...counter, ids: [...ids, id], holds: [...holds, made] };
+    };
+    const after = account.showing?.({ value: value + by, held: hold ? held + by : held }, edit) ?? account;
+    return { after, event: { isHeld: hold !== undefined, isDuplicate: false, by, at } };
+  }
+
+  #verdict({ isEnforced }: Charge, account: Account, wait: number | undefined): Verdict {
+    const { capacity, denominator, windowMs, resetAt, value, name, held = 0n } = account;
+    return {
+      isExceeded: wait !== 0,
+      isEnforced,
+      capacity,
+      used: least(INT64_MAX, (account.usedAt(this.#now) + denominator - 1n) / denominator),
+      windowMs,
+      resetAt,
+      retryAfterMs: wait,
+      counter: value === undefined ? undefined : name,
+      ...heldField(held),
+    };
+  }
+
+  #open(limit: Limit, isDryRun: boolean): Omit<Charge, "limit"> | RefusalCode {
     if (!("policy" in limit)) {
       const eras =
         limit.per === undefined ? [] : [{ per: limit.per, serial: 0, since: 0, replacedAt: NEVER }];
-      const account = this.#account(limit, limit.rule, eras);
-      return typeof account === "string" ? account : { account, isEnforced: true };
+      const opened = this.#account(limit, limit.rule, eras);
+      return typeof opened === "string" ? opened : { ...opened, isEnforced: true };
     }
     const policy = this.policies.get(limit.policy);
     if (policy === undefined) return "POLICY_NOT_FOUND";
-    const { settings, overrides } = policy;
+    const { settings, overrides, closedUpTo } = policy;
     const changes = policy.changes.filter(
       ({ subject }) => subject === undefined || subject === limit.subject,
     );
@@ -260,50 +438,97 @@ export class NaiveLimiter {
       burst = settings.burst,
       enforce = settings.enforce,
     } = overrides.get(limit.subject) ?? {};
-    const account = this.#account(limit, { ...settings, max, burst }, listEras(settings, changes));
-    return typeof account === "string" ? account : { account, isEnforced: enforce };
+    const opened = this.#account(limit, { ...settings, max, burst, closedUpTo }, listEras(settings, changes));
+    return typeof opened === "string" ? opened : { ...opened, isEnforced: enforce };
   }
 
-  #account(limit: Limit, rule: Rule, eras: readonly Era[]): Account | RefusalCode {
+  #account(limit: Limit, rule: PolicyRule, eras: readonly Era[]): Opened | RefusalCode {
     const hasPolicy = "policy" in limit;
     const key = hasPolicy ? `${limit.policy}:${limit.subject}` : limit.key;
     if (eras.length === 0) {
       const { algorithm, windowMs = 0 } = rule;
-      if (limit.at !== undefined) return "INVALID_BODY";
+      if (limit.at !== undefined && limit.event === undefined) return "INVALID_BODY";
       if (algorithm === "fixed")
-        return this.#count({ key: hasPolicy ? `${key}:window` : key }, rule, hasPolicy);
+        return this.#openCounter(limit, rule, { key: hasPolicy ? `${key}:window` : key });
       const name = `${algorithm} ${windowMs} ${key}`;
       const open = algorithm === "bucket" ? this.#bucket : this.#sliding;
-      return open.call(this, name, { ...rule, windowMs }, this.#read(name));
+      return { account: open.call(this, name, { ...rule, windowMs }, this.#read(name)), closesAt: NEVER };
     }
     const time = limit.at ?? this.#now;
     if (limit.periods !== undefined && (time < limit.periods.from || time >= limit.periods.until))
       return "POLICY_CHANGED";
     const known = eras.filter(({ since }, at) => limit.at === undefined || at === 0 || since <= time);
-    const target = this.#choosePeriod(key, known, time);
-    if (target.period.until + (rule.keepMs ?? NEVER) <= this.#now) return "EVENT_TOO_LATE";
-    return this.#count(target, rule, hasPolicy);
+    const others = limit.event === undefined ? [] : this.#recentCounters(key, known, time);
+    const chosen = this.#choosePeriod(key, known, time);
+    const owner = this.#counter(chosen.key) && this.#read(`owner ${chosen.key}`);
+    // An event from before a change may name a counter of the later calendar, which keeps its own end.
+    const isLater = hasPolicy && limit.at !== undefined && (owner?.amount ?? 0n) > chosen.serial;
+    const first = isLater
+      ? { key: chosen.key, period: { ...chosen.period, until: owner?.end ?? 0 } }
+      : chosen;
+    const targets = [first, ...others].map((one) => this.#openCounter(limit, rule, one));
+    return targets.find(({ id }) => id?.state !== "free") ?? (targets[0] as Opened);
+  }
+
+  #openCounter(limit: Limit, rule: PolicyRule, target: Target): Opened {
+    const now = this.#now;
+    const { keepMs = NEVER, lateMs = NEVER, closedUpTo = 0 } = rule;
+    const end = target.period?.until ?? NEVER;
+    const closesAt = end <= closedUpTo ? 0 : end + lateMs;
+    const opened = {
+      account: this.#count(target, rule, "policy" in limit),
+      closesAt,
+      isExpired: end + keepMs <= now,
+      isReopened: closesAt <= now && end + lateMs > now,
+    };
+    if (limit.event === undefined) return opened;
+    const known = findId(this.#counter(target.key), limit.event);
+    const hold = Math.min(known.hold?.at ?? 0, closesAt) > now ? known.hold : undefined;
+    const state = hold ? "held" : known.isKnown && known.hold === undefined ? "recorded" : "free";
+    return { ...opened, id: { ...known, name: limit.event, state, at: timestamp(now, limit.at, hold, end) } };
+  }
+
+  /** The counters of the running periods, and of those that have ended since the first running period began. */
+  #recentCounters(base: string, eras: readonly Era[], time: number): Target[] {
+    const running = this.#periodsAt(base, eras, time).reverse();
+    const start = Math.min(...running.map(({ period }) => period.from));
+    const ended = [...eras.entries()].reverse().flatMap(([at, { per, since, replacedAt }]) => {
+      const found: CalendarPeriod[] = [];
+      for (let one = findPeriod(per, start - 1); one.until <= time; one = findPeriod(per, one.until))
+        if (one.from <= replacedAt && (at === 0 || since < one.until)) found.unshift(one);
+      return found.map((period) => this.#locate(base, eras, at, period));
+    });
+    return [...running, ...ended].filter(({ isUsed }) => isUsed);
+  }
+
+  /** The periods in which a subject may be counting at a time, oldest calendar first. */
+  #periodsAt(base: string, eras: readonly Era[], time: number): Located[] {
+    return eras.flatMap(({ per, replacedAt }, at) => {
+      const period = findPeriod(per, time);
+      return at < eras.length - 1 && period.from > replacedAt ? [] : [this.#locate(base, eras, at, period)];
+    });
+  }
+
+  /** Finds the counter for a period of the calendar `eras[at]`. */
+  #locate(base: string, eras: readonly Era[], at: number, period: CalendarPeriod): Located {
+    const serial = eras[at]?.serial ?? 0;
+    const isSecond = eras.slice(0, at).some((earlier) => mayHaveHad(earlier, period.name));
+    const [plain, numbered] = [`${base}:${period.name}`, `${base}:${period.name}~${serial}`];
+    const owner = (key: string): number => Number(this.#read(`owner ${key}`)?.amount ?? 0n);
+    const used = (isSecond ? [numbered, plain] : [plain]).find(
+      (key) => this.#counter(key) !== undefined && (isSecond ? owner(key) === serial : owner(key) <= serial),
+    );
+    const key = used ?? (isSecond && this.#counter(plain) !== undefined ? numbered : plain);
+    const enteredAt = (owner(key) === serial ? this.#read(`owner ${key}`)?.since : undefined) ?? NEVER;
+    return { key, period, serial, isSecond, isUsed: used !== undefined, enteredAt };
   }
 
   /**
    * A subject stays in a period in which it has counted, even if the period's calendar has been replaced. It does not return
    * to a period that was running when it began to count in a later calendar.
    */
-  #choosePeriod(base: string, eras: readonly Era[], time: number): Target & { period: CalendarPeriod } {
-    const running = eras.flatMap(({ per, serial, replacedAt }, at) => {
-      const period = findPeriod(per, time);
-      if (at < eras.length - 1 && period.from > replacedAt) return [];
-      const isSecond = eras.slice(0, at).some((earlier) => mayHaveHad(earlier, period.name));
-      const [plain, numbered] = [`${base}:${period.name}`, `${base}:${period.name}~${serial}`];
-      const owner = (key: string): number => Number(this.#read(`owner ${key}`)?.amount ?? 0n);
-      const used = (isSecond ? [numbered, plain] : [plain]).find(
-        (key) =>
-          this.#counter(key) !== undefined && (isSecond ? owner(key) === serial : owner(key) <= serial),
-      );
-      const key = used ?? (isSecond && this.#counter(plain) !== undefined ? numbered : plain);
-      const enteredAt = (owner(key) === serial ? this.#read(`owner ${key}`)?.since : undefined) ?? NEVER;
-      return [{ key, period, serial, isSecond, isUsed: used !== undefined, enteredAt }];
-    });
+  #choosePeriod(base: string, eras: readonly Era[], time: number): Located {
+    const running = this.#periodsAt(base, eras, time);
     const latest = running.at(-1);
     if (latest === undefined) throw new Error("a limit with periods has a calendar");
     const used = running.filter(({ isUsed }) => isUsed);
@@ -319,12 +544,18 @@ export class NaiveLimiter {
 
   #count({ key, period, claim }: Target, { max, windowMs, keepMs }: Rule, hasPolicy: boolean): Account {
     const now = this.#now;
-    const stored = this.#counter(key) ?? { value: 0n };
+    const stored: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
     const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
     const newExpiry = period === undefined ? windowMs && now + windowMs : keepMs && period.until + keepMs;
-    const account = (value: bigint, wantedOffset: bigint): Account => {
+    const account = (
+      value: bigint,
+      wantedOffset: bigint,
+      shown?: { held: bigint; edit: Edit | undefined },
+    ): Account => {
+      const { held = sumHolds(stored), edit } = shown ?? {};
+      const isWritten = shown === undefined ? value !== stored.value : edit !== undefined;
       const offset = least(wantedOffset, most(0n, value));
-      const expiry = stored.expiry ?? (value === stored.value ? undefined : newExpiry);
+      const expiry = stored.expiry ?? (isWritten ? newExpiry : undefined);
       const end = Math.min(expiry ?? NEVER, period?.until ?? NEVER);
       const resetAt = end !== NEVER ? end : value === 0n && windowMs !== undefined ? now : undefined;
       return {
@@ -334,19 +565,25 @@ export class NaiveLimiter {
         windowMs: period === undefined ? windowMs : period.until - period.from,
         resetAt,
         value,
+        held,
         denominator: 1n,
         usedAt: (time) => (time === now || time < end ? value - offset : 0n),
         charge: (cost) => account(cost > 0n ? value + cost : value - least(-cost, most(0n, value)), offset),
-        clear: () => account(value, INT64_MAX),
+        // Holds stay in force.
+        clear: () => account(value, most(0n, value - held)),
+        showing: (amounts, change) => account(amounts.value, offset, { held: amounts.held, edit: change }),
         save: () => {
           if (offset !== storedOffset)
             this.#write(`offset ${key}`, offset === 0n ? now : (resetAt ?? EXPIRY_MS_MAX), {
               amount: offset,
             });
-          if (value === stored.value) return [];
+          if (!isWritten) return [];
           if (claim !== undefined && period !== undefined)
-            this.#write(`owner ${key}`, period.until + (keepMs ?? 400 * DAY_MS), claim);
-          return [this.#counters.put(key, value, expiry)];
+            this.#write(`owner ${key}`, period.until + (keepMs ?? 400 * DAY_MS), {
+              ...claim,
+              end: period.until,
+            });
+          return [this.#counters.put(key, value, expiry, edit)];
         },
       };
     };
@@ -416,7 +653,7 @@ export class NaiveLimiter {
     };
   }
 
-  #counter(key: string): ReturnType<Counters["get"]> {
+  #counter(key: string): Counter | undefined {
     const counter = this.#counters.get(key);
     return (counter?.expiry ?? NEVER) > this.#now ? counter : undefined;
   }
@@ -437,12 +674,23 @@ export class NaiveLimiter {
   }
 }
 
-function waitMs(account: Account, { cost, at }: Limit, now: number): number | undefined {
-  const fits = (time: number): boolean =>
-    account.usedAt(time) <= (account.capacity - cost) * account.denominator;
-  if (cost < 0n || fits(now)) return 0;
-  // An event stays in the period of its timestamp.
-  const time = at === undefined ? firstTime(now, fits) : undefined;
+function holdEnd(hold: Expiry, now: number): number {
+  return "at" in hold ? hold.at : now + hold.afterMs;
+}
+
+/** Whether the ID is recorded, or is held and the call would reserve it again. */
+function isRepeat(id: OpenId | undefined, hold: Expiry | undefined): boolean {
+  return id?.state === "recorded" || (id?.state === "held" && hold !== undefined);
+}
+
+function waitMs({ account, limit: { cost, at }, id }: Charge, now: number): number | undefined {
+  const fits = (time: number, amount: bigint = cost): boolean =>
+    account.usedAt(time) <= (account.capacity - amount) * account.denominator;
+  const [beyond, settles] = [cost - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
+  if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond)) return 0;
+  // An event stays in the period of its timestamp or its hold.
+  const time =
+    settles || (at !== undefined && account.kind === "a period") ? undefined : firstTime(now, fits);
   return time === undefined ? undefined : time - now;
 }
 
@@ -470,7 +718,7 @@ function listEras({ unit }: PolicySettings, changes: readonly CalendarChange[]):
     const local = anchor?.includes("T")
       ? findZone(zone).localTime(Date.parse(anchor))
       : Date.parse(anchor ?? "");
-    const per = perOf(unit, zone, anchor && formatAnchor(local));
+    const per = perOf(unit, zone, anchor && formatAnchor(local, unit));
     const last = eras.at(-1);
     if (last?.per === per) continue;
     if (last !== undefined) last.replacedAt = since;

@@ -28,17 +28,21 @@ import {
   type SetSetting,
 } from "../../src/counter/index.ts";
 import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
-import { type LimiterCase, NaiveLimiter } from "./naive-limiter.ts";
-
-interface Counter {
-  value: bigint;
-  revision: number;
-  readonly ids: string[];
-  /** In the cluster's time. */
-  readonly expiry?: number | undefined;
-  /** Members that end. */
-  readonly holds?: readonly ExpiryRow[];
-}
+import {
+  type Counter,
+  clamped,
+  confirmed,
+  duplicate,
+  type EventCase,
+  findId,
+  type Hold,
+  heldField,
+  sumHolds,
+  timestamp,
+  withLine,
+  withoutId,
+} from "./naive-events.ts";
+import { type LimiterCase, type LimiterCounters, NaiveLimiter } from "./naive-limiter.ts";
 
 /** The rules for quotas, reservations and tenants, which the model reports when they decide an outcome. */
 export const BILLING_CASES = [
@@ -137,6 +141,8 @@ export class NaiveModel {
   readonly #changedNow: Map<string, number> = new Map();
   readonly #limits: Limits;
   readonly #reached: (name: BillingCase) => void;
+  /** Reports the rules for events, like `reached` in the constructor. */
+  reachedInEvents: (name: EventCase) => void = () => undefined;
   #format: Payload["format"];
   #periods: Payload["periods"];
   /** The tenant of the current command. */
@@ -151,17 +157,14 @@ export class NaiveModel {
   ) {
     this.#limits = limits;
     this.#reached = reached;
-    const put = (key: string, value: bigint, expiry: number | undefined): Changed => {
+    const put: LimiterCounters["put"] = (key, value, expiry, edit = (counter) => counter) => {
       this.#changedNow.clear();
-      return this.#write(key, {
-        ids: [],
-        ...this.counters.get(key),
-        value,
-        expiry,
-        revision: this.#next(key),
-      });
+      const before = this.counters.get(key);
+      return this.#write(key, edit({ ids: [], ...before, value, expiry, revision: this.#next(key) }));
     };
-    this.limiter = new NaiveLimiter({ get: (key) => this.counters.get(key), put }, reachedInLimiter);
+    this.limiter = new NaiveLimiter({ get: (key) => this.counters.get(key), put }, reachedInLimiter, (name) =>
+      this.reachedInEvents(name),
+    );
   }
 
   applyPayload({ format, elapsed, time = 0, periods, resetTo, items }: Payload): Bare[] {
@@ -258,7 +261,19 @@ export class NaiveModel {
     if (changes.some((change) => "strict" in change)) return false;
     return changes
       .filter((change) => ("min" in change || "max" in change) && !("saturate" in change))
-      .some((change) => this.counters.get(this.#place(change)?.change.key ?? "")?.holds?.length);
+      .some((change) => this.counters.get(this.#limitedKey(change) ?? "")?.holds?.length);
+  }
+
+  /** The counter to which the limits of a change apply. */
+  #limitedKey(change: Change): string | undefined {
+    if (change.kind === "add" && change.event !== undefined)
+      for (const { key } of this.#searched(change)) {
+        const { isKnown, hold } = findId(this.counters.get(key), change.once ?? "");
+        if (!isKnown || (hold?.at ?? Infinity) <= this.time) continue;
+        const settles = hold?.hold !== undefined && change.expiry?.holds !== true;
+        return !settles || isBeyond(change.by, hold.hold.by) ? key : undefined;
+      }
+    return this.#place(change)?.change.key;
   }
 
   /** Whether the counter that refused the first attempt has ended. */
@@ -286,14 +301,23 @@ export class NaiveModel {
     if (operation.kind === "read")
       return { kind: "done", results: [this.#unchanged(operation.key)], replayed: false };
     if (!isListed(operation)) return this.limiter.perform(operation, this.time);
-    const before = { counters: structuredClone(this.counters), revision: this.revision };
+    const before = { counters: new Map(this.counters), revision: this.revision };
     this.#changedNow.clear();
     const results: Changed[] = [];
     const refusals: Refusal[] = [];
+    const events: { readonly id: string | undefined; readonly isDuplicate: boolean }[] = [];
     for (const [position, change] of oneByOne(operation).entries()) {
-      const result = this.#attempt(change);
+      const isEvent = change.kind === "add" && change.event !== undefined;
+      const result = isEvent ? this.#event(change) : this.#withHeld(this.#attempt(change));
       if ("code" in result) refusals.push({ ...result, position });
       else results.push(result);
+      if (!isEvent || "code" in result) continue;
+      const isDuplicate = result.event?.isDuplicate === true;
+      if (events.some((one) => one.id === change.once && one.isDuplicate !== isDuplicate)) {
+        this.reachedInEvents("batches with a new and a repeated event");
+        refusals.push({ ...refusal("EVENT_CONFLICT"), position });
+      }
+      events.push({ id: change.once, isDuplicate });
     }
     const [first] = refusals;
     if (first === undefined) return { kind: "done", results, replayed: false };
@@ -303,6 +327,94 @@ export class NaiveModel {
     const longest = refusals.reduce((best, one) => (resetTime(one) > resetTime(best) ? one : best));
     this.#note("batches that reported a later limit than their first", longest !== first);
     return longest;
+  }
+
+  #withHeld<Result extends Changed | Refusal>(result: Result): Result {
+    if ("code" in result || this.#format !== 4) return result;
+    return { ...result, ...heldField(sumHolds(this.counters.get(result.key))) };
+  }
+
+  /** The counters in which the ID of an event is searched: that of the chosen period, and that of the one before. */
+  #searched({ key, per, at, resolved }: Add): readonly { readonly key: string; readonly period?: Period }[] {
+    if (per === undefined) return [{ key }];
+    const current = resolved?.findIndex(({ until }) => until > this.time) ?? 0;
+    const named = [per, `previous ${per}`].map((name) => this.#periods?.get(name));
+    const periods =
+      resolved === undefined
+        ? named
+        : at !== undefined
+          ? resolved
+          : [resolved[current], resolved[current - 1]];
+    if (periods.some((period) => period === undefined)) return [];
+    return periods.flatMap((period) => (period ? [{ key: `${key}:${period.name}`, period }] : []));
+  }
+
+  #event(request: Add): Changed | Refusal {
+    const { event, ...add } = request;
+    const { once: id = "", by } = add;
+    const searched = this.#searched(add);
+    const found = searched.find(({ key }) => this.#hasId(key, id)) ?? searched[0];
+    if (found === undefined) return refusal("CLOCK_SKEW");
+    const { key, period } = found;
+    const known = findId(this.counters.get(key), id);
+    const { isKnown, hold, line } = known;
+    const at = timestamp(this.time, add.at ?? event?.at, hold, period?.until ?? Infinity);
+    const isEarlier = period !== undefined && found !== searched[0];
+    const placed = isEarlier ? { ...add, at, resolved: [period] } : add;
+    const reserves = add.expiry?.holds === true;
+    if (event?.allocates && isKnown) {
+      const hasNumbers = line !== undefined && line.reserved === undefined && line.by === line.requested;
+      this.reachedInEvents(hasNumbers ? "allocations repeated" : "allocations refused");
+      if (!hasNumbers) return refusal("EVENT_CONFLICT");
+    }
+    if (line !== undefined && !reserves) {
+      this.reachedInEvents(line.requested === by ? "events repeated" : "events repeated with another amount");
+      if (line.requested !== by) return refusal("EVENT_CONFLICT");
+      if (isEarlier) this.reachedInEvents("events repeated in the previous period");
+      const original = { value: line.value, revision: line.revision, ...heldField(line.held) };
+      const applied = add.saturate && { applied: line.by };
+      return { ...this.#unchanged(key), ...original, ...applied, event: duplicate(known, at) };
+    }
+    if (isKnown && (reserves || hold === undefined)) {
+      if (!reserves) this.reachedInEvents("events whose ID once had recorded");
+      else this.reachedInEvents(hold ? "reservations repeated" : "reservations of a recorded event");
+      const result = this.#withHeld(this.#attempt(placed));
+      return "code" in result ? result : { ...result, event: duplicate(known, at) };
+    }
+    if (isEarlier) this.reachedInEvents("holds settled in the previous period");
+    return this.#withHeld(this.#countEvent(placed, key, at));
+  }
+
+  /** Reserves a free ID, or records a free or held one. */
+  #countEvent(add: Add, key: string, at: number): Changed | Refusal {
+    const { once: id = "" } = add;
+    const { min: _min, max: _max, saturate, ...unlimited } = add;
+    const before = this.counters.get(key);
+    const reserved = this.#hold(key, id)?.hold?.by;
+    const isLimited = reserved === undefined || isBeyond(add.by, reserved);
+    let step = { ...(isLimited && !saturate ? add : unlimited), by: add.by - (reserved ?? 0n) };
+    if (isLimited && saturate) {
+      const fits = amountThatFits(before?.value ?? 0n, { by: step.by, ...this.#boundsOf(add) });
+      if (fits !== "COUNTER_OVERFLOW") step = { ...step, by: fits ?? 0n };
+    }
+    if (before !== undefined) this.counters.set(key, withoutId(before, id));
+    const result = this.#attempt(step);
+    if ("code" in result) {
+      if (before !== undefined) this.counters.set(key, before);
+      if (reserved !== undefined && result.limit) this.reachedInEvents("settlements refused by a limit");
+      return result;
+    }
+    const [by, isHeld] = [step.by + (reserved ?? 0n), add.expiry?.holds === true];
+    if (by !== add.by) this.reachedInEvents("events cut short by a limit");
+    if (reserved === undefined) this.reachedInEvents("events recorded");
+    else this.reachedInEvents(isLimited ? "holds settled for more" : "holds settled for less");
+    const after = this.counters.get(key);
+    if (after !== undefined && isHeld) {
+      const holds = (after.holds ?? []).map((one) => (one.hold?.id === id ? { ...one, eventAt: at } : one));
+      this.counters.set(key, { ...after, holds });
+    } else if (after !== undefined)
+      this.counters.set(key, withLine(after, { id, at, by, requested: add.by, reserved, time: this.time }));
+    return { ...result, ...(saturate && { applied: by }), event: { isHeld, isDuplicate: false, by, at } };
   }
 
   #attempt(requested: Change): Changed | Refusal {
@@ -440,15 +552,20 @@ export class NaiveModel {
       const isGiven =
         change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
       const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
-      const { ids = [], holds = [] } = counter ?? {};
-      const written = this.#write(key, { value: goal, revision: this.#next(key), ids, expiry, holds });
+      const written = this.#write(key, {
+        ids: [],
+        ...counter,
+        value: goal,
+        revision: this.#next(key),
+        expiry,
+      });
       return { ...written, ...added };
     }
     if (change.kind === "add" && change.saturate === true) {
       const { saturate: _, ...plain } = change;
       if (plain.once !== undefined && counter?.ids.includes(plain.once)) {
         const repeated = this.#change(plain);
-        return typeof repeated === "string" ? repeated : { ...repeated, applied: 0n };
+        return typeof repeated === "string" ? repeated : { applied: 0n, ...repeated };
       }
       const by = amountThatFits(value, { ...plain, ...this.#boundsOf(plain) });
       if (by === "COUNTER_OVERFLOW") return by;
@@ -470,10 +587,17 @@ export class NaiveModel {
           );
           if (movesHold) return "EXPIRY_PASSED";
         }
+        const held = this.#hold(key, change.once);
         if (counter !== undefined && expiry?.holds !== true) {
-          const others = holds.filter(({ hold }) => hold?.id !== change.once);
-          this.counters.set(key, { ...counter, holds: others });
-        } else if (counter !== undefined && expiry?.renews === true) {
+          if (held?.hold === undefined) return same;
+          const applied = held.hold.by;
+          const revision = this.#format === 4 ? this.#next(key) : counter.revision;
+          const written = this.#write(key, confirmed({ ...counter, revision }, held, applied, this.time));
+          if (this.#format !== 4) return same;
+          this.reachedInEvents("holds made permanent by once");
+          return { ...written, applied };
+        }
+        if (counter !== undefined && expiry?.renews === true) {
           const moved = holds.map((one) =>
             one.hold?.id === change.once ? { ...one, at: this.#momentOf(expiry) } : one,
           );
@@ -507,12 +631,19 @@ export class NaiveModel {
           counter?.expiry === undefined || change.expiry.renews ? change.counterExpiry : undefined;
         if (this.#hasPassed(given)) return "EXPIRY_PASSED";
         const expiry = given === undefined ? counter?.expiry : this.#momentOf(given);
-        return this.#write(key, { value: sum, revision: this.#next(key), ids, expiry, holds: more });
+        return this.#write(key, {
+          ...counter,
+          value: sum,
+          revision: this.#next(key),
+          ids,
+          expiry,
+          holds: more,
+        });
       }
       const isGiven =
         change.expiry !== undefined && (counter?.expiry === undefined || change.expiry.renews === true);
       const expiry = isGiven && change.expiry !== undefined ? this.#momentOf(change.expiry) : counter?.expiry;
-      return this.#write(key, { value: sum, revision: this.#next(key), ids, expiry, holds });
+      return this.#write(key, { ...counter, value: sum, revision: this.#next(key), ids, expiry });
     }
     if (change.ifRevision === "any" && counter === undefined) return "REVISION_MISMATCH";
     const expected = change.ifRevision ?? "any";
@@ -539,8 +670,13 @@ export class NaiveModel {
       if (change.refusesPast && this.#format === 4 && (expiry ?? Infinity) <= this.time)
         return "EXPIRY_PASSED";
       if (counter?.value === change.value && counter.expiry === expiry) return same;
-      const ids = counter?.ids ?? [];
-      return this.#write(key, { value: change.value, revision: this.#next(key), ids, expiry, holds });
+      return this.#write(key, {
+        ids: [],
+        ...counter,
+        value: change.value,
+        revision: this.#next(key),
+        expiry,
+      });
     }
     if (counter === undefined) return same;
     const revision = this.#next(key);
@@ -563,8 +699,11 @@ export class NaiveModel {
     }
     this.#note("holds confirmed in part", kept !== all);
     const value = clamped(counter.value - all + kept);
-    const holds = (counter.holds ?? []).filter((one) => one !== held);
-    return this.#write(key, { ...counter, value, holds, revision: this.#next(key) });
+    if (held.eventAt !== undefined) this.reachedInEvents("holds of events confirmed");
+    return this.#write(
+      key,
+      confirmed({ ...counter, value, revision: this.#next(key) }, held, kept, this.time),
+    );
   }
 
   #resizeHold({ key, id, by, min, max, expiry }: ResizeHold): Changed | RefusalCode {
@@ -582,11 +721,13 @@ export class NaiveModel {
     const at = expiry === undefined ? held.at : this.#momentOf(expiry);
     if (by === held.hold.by && at === held.at) return this.#unchanged(key);
     this.#note("holds resized");
-    const holds = (counter.holds ?? []).map((one) => (one === held ? { key, at, hold: { id, by } } : one));
+    const holds = (counter.holds ?? []).map((one) =>
+      one === held ? { ...held, at, hold: { id, by } } : one,
+    );
     return this.#write(key, { ...counter, value, holds, revision: this.#next(key) });
   }
 
-  #hold(key: string, id: string): ExpiryRow | undefined {
+  #hold(key: string, id: string): Hold | undefined {
     return this.counters.get(key)?.holds?.find(({ hold }) => hold?.id === id);
   }
 
@@ -660,17 +801,13 @@ export class NaiveModel {
 
 /** A counter whose member has gone, with what that had added. */
 function without(counter: Counter, held: ExpiryRow): Counter {
-  const { id, by = 0n } = held.hold ?? {};
-  return {
-    ...counter,
-    value: clamped(counter.value - by),
-    ids: counter.ids.filter((one) => one !== id),
-    holds: (counter.holds ?? []).filter((one) => one !== held),
-  };
+  const { id = "", by = 0n } = held.hold ?? {};
+  return { ...withoutId(counter, id), value: clamped(counter.value - by) };
 }
 
-function clamped(value: bigint): bigint {
-  return value > INT64_MAX ? INT64_MAX : value < INT64_MIN ? INT64_MIN : value;
+/** Whether a settlement moves the counter further in its own direction than its hold has. */
+function isBeyond(by: bigint, reserved: bigint): boolean {
+  return by > 0n ? by > reserved : by < 0n && by < reserved;
 }
 
 /**
@@ -718,8 +855,9 @@ function asText(operation: Operation): string {
   });
 }
 
-function isRemembered(outcome: Outcome, { kind }: Operation): boolean {
-  if (kind === "limit")
+function isRemembered(outcome: Outcome, operation: Operation): boolean {
+  if (operation.kind === "limit" && operation.isUsage) return false;
+  if (operation.kind === "limit")
     return outcome.kind === "done" && !outcome.verdicts?.some((one) => one.isExceeded && one.isEnforced);
   return outcome.kind === "done" || !["IDEMPOTENCY_CAPACITY", "CLOCK_SKEW"].includes(outcome.code);
 }

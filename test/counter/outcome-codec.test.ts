@@ -41,6 +41,8 @@ describe("the outcome codec", () => {
           for (const [at, { kind, ...rest }] of payload.items.entries()) {
             const outcome = outcomes[at];
             if (kind !== "command" || outcome?.kind !== "command" || !("command" in rest)) continue;
+            // The outcome of usage is never remembered.
+            if ("isUsage" in rest.command.operation) continue;
             const again = decodeOutcome(
               encodeOutcome(outcome.outcome, rest.command.operation),
               rest.command.operation,

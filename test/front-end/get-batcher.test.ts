@@ -12,6 +12,7 @@ it("asks once for all counters that are read within a turn, and tells each reade
       values,
       revisions: keys.map((_, at) => at + 1),
       revision: keys.length,
+      held: keys.map((key) => (key === "abc" ? 2n : undefined)),
     } as const;
     return { kind: "answer", answer, index: 7, term: 2, ageMs: 0 };
   }, setImmediate);
@@ -21,7 +22,7 @@ it("asks once for all counters that are read within a turn, and tells each reade
   expect(results).toEqual([
     { ...rest, answer: { kind: "get", row: { key: "a", value: 1n, revision: 1 } } },
     { ...rest, answer: { kind: "get", row: undefined } },
-    { ...rest, answer: { kind: "get", row: { key: "abc", value: 3n, revision: 3 } } },
+    { ...rest, answer: { kind: "get", row: { key: "abc", value: 3n, revision: 3, held: 2n } } },
   ]);
   await Promise.all(Array.from({ length: 600 }, () => gets.read("a")));
   expect(asked.slice(1).map((keys) => keys.length)).toEqual([256, 256, 88]);

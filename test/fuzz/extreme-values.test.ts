@@ -46,7 +46,7 @@ it("lets no extreme limit check, policy or override into the log that a node can
     for (const part of steps.flatMap(partsOf)) logged.add(part);
   }
   const ways = ["POST /v1/limit", "PUT /v1/policies/:policy", "PUT /v1/policies/:policy/subjects/:subject"];
-  const fields = ["policy", "key", "cost", "window", "algorithm", "per"];
+  const fields = ["policy", "key", "cost", "window", "algorithm", "per", "event", "hold", "lateEvents"];
   expect([...ways, ...fields].filter((way) => !logged.has(way))).toEqual([]);
 });
 

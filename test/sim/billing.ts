@@ -60,7 +60,12 @@ export class Billing {
   #change(): Change {
     const change = this.#drawChange();
     const turn = ++this.#changes % 24;
+    if (change.kind === "resolveHold" && change.by !== undefined && turn % 4 === 1) {
+      const { kind: _kind, id: once, confirms: _confirms, by = 0n, ...rest } = change;
+      return asEvent({ ...rest, kind: "add", by, once, max: 6n });
+    }
     if (change.kind !== "add") return change;
+    if (change.once !== undefined && turn % 6 === 1) return asEvent(change, change.key === "sale");
     if (change.expiry?.holds === true)
       return turn % 3 === 0 ? { ...change, max: 6n, counterExpiry: { afterMs: 1_500 } } : change;
     const { key, per, at, resolved, expiry = { afterMs: 200 } } = change;
@@ -153,6 +158,12 @@ export class Billing {
     const now = this.#now() + (this.#prng.chance(0.1) ? this.#prng.between(-2_000, 2_000) : 0);
     return { per, resolved: [-2, -1, 0, 1].map((offset) => periodAround(now + offset * RESOLVED_MS)) };
   }
+}
+
+function asEvent(add: Add, allocates: boolean = false): Add {
+  const { at } = add;
+  const periods = at !== undefined && { resolved: [at, at - RESOLVED_MS].map(periodAround) };
+  return { ...add, ...periods, event: allocates ? { allocates } : {} };
 }
 
 function periodAround(time: number): Period {

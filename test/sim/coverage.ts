@@ -7,6 +7,7 @@ import type { QueryAnswer } from "../../src/store/index.ts";
 import { BILLING_CASES } from "../counter/naive-model.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
+import { INVOICE_EVENTS } from "./checkers/invoices-hold.ts";
 import { LIMITER_EVENTS } from "./checkers/limits-hold.ts";
 import type { Watcher } from "./checkers/reference.ts";
 import { REVOCATION_EVENTS } from "./checkers/revocations-hold.ts";
@@ -166,6 +167,7 @@ export type Counted = (
   | typeof SCRIPT_EVENTS
   | typeof BILLING_CASES
   | typeof LIMITER_EVENTS
+  | typeof INVOICE_EVENTS
 )[number];
 
 /** Each of these must happen in a large number of seeds. */
@@ -177,6 +179,7 @@ const COUNTED: readonly Counted[] = [
   ...SCRIPT_EVENTS,
   ...BILLING_CASES,
   ...LIMITER_EVENTS,
+  ...INVOICE_EVENTS,
 ];
 
 export class Coverage {

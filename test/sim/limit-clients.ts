@@ -96,6 +96,11 @@ export class LimitClients {
     this.#isStopped = true;
   }
 
+  /** Runs a check for another kind of client, at any node. */
+  send(operation: CheckLimits, done: (outcome?: Outcome) => void): void {
+    this.#attempt({ session: undefined, node: undefined }, { operation }, false, done);
+  }
+
   #later(msMax: number, act: () => void): void {
     const { queue, prng } = this.#options;
     queue.after(prng.real() * msMax, () => {

@@ -115,6 +115,8 @@ export interface Profile {
   readonly revokeEveryMs: number;
   /** The number of clients that check limits while an operator changes the policies (limit-clients.ts). */
   readonly limiters: number;
+  /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
+  readonly billers: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -187,6 +189,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     tenants: false,
     revokeEveryMs: 0,
     limiters: 0,
+    billers: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -278,7 +281,10 @@ export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
 /** On some short runs, clients check limits. */
 export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
   if (profile.length !== "short" || !prng.chance(CHANCE_OF_LIMITERS)) return profile;
-  return { ...profile, limiters: prng.between(4, 8) };
+  const limiters = prng.between(4, 8);
+  // A clock reset reopens closed periods. On slow disks, the entries that close periods keep the log from settling.
+  const hasInvoices = profile.resetEveryMs === 0 && profile.syncMs === 0 && prng.chance(0.6);
+  return { ...profile, limiters, billers: hasInvoices ? 2 : 0 };
 }
 
 /** On some seeds that forward writes, an operator revokes tokens. */

@@ -12,6 +12,7 @@ import {
   type ItemOutcome,
   isLimiterQuery,
   type Limits,
+  readStatement,
   runLimiterQuery,
   type StoredRows,
   type Totals,
@@ -122,6 +123,7 @@ export class SimState {
     if (query.kind === "getMany") return readMany(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settingRows.all() };
     if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#table, query) };
+    if (query.kind === "statement") return readStatement(this.#table, query);
     if (isLimiterQuery(query)) return runLimiterQuery(this.#table, query);
     if (query.kind !== "list") throw new Error(`the simulator has no query of kind ${query.kind}`);
     const { prefix, after, limit } = query;

@@ -1,8 +1,9 @@
 /** The content of a simulated state.db or snapshot. The rows are in memory for speed, and on some seeds in SQLite. */
 
 import Sqlite, { type Database } from "better-sqlite3";
-import { EMPTY_TOTALS, type Flush, type StoredRows, type Totals } from "../../src/counter/index.ts";
+import { EMPTY_TOTALS, type Flush, type StoredRows, SUMS, type Totals } from "../../src/counter/index.ts";
 import type { SnapshotMeta } from "../../src/raft/index.ts";
+import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowWriter } from "../../src/store/state/row-writer.ts";
 import type { RowSource } from "../../src/store/state/scan.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
@@ -69,7 +70,10 @@ class MemoryRows implements FileRows {
   committed(): void {}
 
   visible({ time }: Totals): RowSource {
-    const rows = [...this.stored.counters("", undefined)];
+    const rows = [...this.stored.counters("", undefined)].map((row) => {
+      const held = BigInt(this.stored.get(SUMS, "holds", row.key)?.values[1] ?? 0);
+      return held === 0n ? row : { ...row, held };
+    });
     return memorySource(rows.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > time));
   }
 
@@ -119,11 +123,12 @@ export class SqliteRows implements FileRows {
   }
 
   visible(totals: Totals): RowSource {
-    const { counters } = this.#open();
-    return {
+    const { database, counters } = this.#open();
+    const source: RowSource = {
       row: (key) => counters.row(key, totals),
       rows: (prefix, after) => counters.rows(prefix, after, totals),
     };
+    return totals.heldCounters ? withHeldAmounts(source, database, new RowReader(database.name)) : source;
   }
 
   check(totals: Totals): void {

@@ -43,6 +43,7 @@ import { Roster } from "./roster.ts";
 import { ScriptClients } from "./script-clients.ts";
 import { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
+import { UsageClients } from "./usage-clients.ts";
 import { Views } from "./views.ts";
 import { Violation } from "./violation.ts";
 import { START_MS, underVirtualClocks } from "./wall-clock.ts";
@@ -106,6 +107,7 @@ export class World {
   readonly #scripts: ScriptClients;
   readonly #revocations: Revocations;
   readonly #limiters: LimitClients;
+  readonly #billers: UsageClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -165,6 +167,7 @@ export class World {
       revocations,
     });
     this.#limiters = new LimitClients({ ...known, prng: stream("limit clients") });
+    this.#billers = new UsageClients({ ...known, prng: stream("usage clients"), limiters: this.#limiters });
     const views = this.#views;
     this.#operator = new Operator({ ...known, prng: stream("operator"), views, log: this.#log });
     this.#announcer = new Announcer({
@@ -220,7 +223,10 @@ export class World {
     };
     const watchers = [exactlyOnce(limits), countingRuns(this.#coverage), noteTime];
     watchers.push((_, executions) => this.#scripts.checker.applied(executions));
-    if (this.profile.limiters > 0) watchers.push((...entry) => this.#limiters.checker.applied(...entry));
+    if (this.profile.limiters + this.profile.billers > 0) {
+      watchers.push((...entry) => this.#limiters.checker.applied(...entry));
+      watchers.push((payload, executions) => this.#billers.checker.applied(payload, executions));
+    }
     return all([
       ...extra,
       this.#standing.observer,
@@ -243,6 +249,7 @@ export class World {
         standing: this.#standing,
       }),
       { ended: () => this.#limiters.checker.ended() },
+      { ended: () => this.#billers.checker.ended() },
       { drained: (node, effects) => this.#hash(node, effects) },
     ]);
   }
@@ -324,6 +331,7 @@ export class World {
     this.#revocations.start();
     this.#scripts.start();
     this.#limiters.start();
+    this.#billers.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
@@ -337,6 +345,7 @@ export class World {
     this.#pipelines.stop();
     this.#revocations.stop();
     this.#limiters.stop();
+    this.#billers.stop();
     this.#scripts.rest();
     this.#roster.keep();
     this.#tryMajority();
@@ -367,8 +376,8 @@ export class World {
   }
 
   get #forwards(): boolean {
-    const { forward, pipelines, revokeEveryMs, scripts, limiters } = this.profile;
-    return forward > 0 || pipelines > 0 || revokeEveryMs > 0 || scripts > 0 || limiters > 0;
+    const { forward, pipelines, revokeEveryMs, scripts, limiters, billers } = this.profile;
+    return forward > 0 || pipelines > 0 || revokeEveryMs > 0 || scripts > 0 || limiters + billers > 0;
   }
 
   /** Heals only a majority, which must then serve and agree. */

@@ -52,6 +52,8 @@ describe("the queries of the working set", () => {
     expiryRows.hold("k", "id");
     expiryRows.holds("k", 1);
     expiryRows.firstTime();
+    expiryRows.holdsAfter("k", "id", 1);
+    Array.from(expiryRows.allHolds());
     idRows.has("k", "id");
     idRows.deleteLowest("k", 1, () => undefined);
     Array.from(idRows.setsBefore("k", "l"));
@@ -93,11 +95,13 @@ describe("the queries of the working set", () => {
         .map(({ detail }) => detail);
     expect([...queries].flatMap(plan).join("\n")).not.toMatch(/TEMP B-TREE|AUTOMATIC/);
     const slow = [...queries].filter((sql) => plan(sql).some((step) => !step.startsWith("SEARCH")));
-    // Two queries stop at their first row. The other two begin to read a whole table.
+    // Four queries stop at their first row. The other two begin to read a whole table.
     expect(slow).toEqual([
       "SELECT 1 FROM members LIMIT 1",
       expect.stringMatching(/FROM outcomes +ORDER BY serial LIMIT/),
       "SELECT 1 FROM rules LIMIT 1",
+      "SELECT 1 FROM events LIMIT 1",
+      "SELECT 1 FROM sums LIMIT 1",
       expect.stringMatching(/FROM settings ORDER BY name LIMIT/),
     ]);
   });

@@ -112,6 +112,21 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
       expect(answers).toMatchObject([{ outcome: { verdicts: [{ capacity: 70n, used: 13n }] } }]);
     },
   );
+
+  it("data-v0.4.0 has events, holds and a period that closed before its last event", async () => {
+    cpSync(join(FIXTURES, "data-v0.4.0", "n1"), data, { recursive: true });
+    const keys = ["orders", "billed:acme:2026-01-09", "billed:acme:2026-01-10"];
+    const store = await open("fixture");
+    const { answers } = await store.query(
+      keys.map((key) => ({ kind: "statement", key, isNewestFirst: true, limit: 1 })),
+    );
+    expect(answers).toMatchObject([
+      { row: { value: 20n, held: 4n }, recorded: { count: 4, amount: 16n }, events: [{ id: "order 80" }] },
+      { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
+      { row: { value: 5n, held: 5n }, events: [] },
+    ]);
+    expect(await store.totals()).toMatchObject({ heldCounters: 2, closingPolicies: 1 });
+  });
 });
 
 describe("what a newer version has written", { timeout: 180_000 }, () => {

@@ -1,5 +1,5 @@
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
-import { formatTimestamp } from "../steps/response-bodies.ts";
+import { formatTimestamp, heldField } from "../steps/response-bodies.ts";
 
 /** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
 interface ProblemDetails {
@@ -24,6 +24,7 @@ interface ProblemDetails {
 /** The state of a counter after an increment was refused because of its `min` or `max`. */
 interface LimitFields {
   readonly value: bigint;
+  readonly held?: bigint | undefined;
   /** The amount that could still be added before the limit is reached. */
   readonly remaining: bigint;
   /** When the counter expires, in Unix ms. */
@@ -95,8 +96,8 @@ export function problemText(
   });
   if (details.limit === undefined) return text;
   // JSON.stringify cannot serialise a bigint, so `value` and `remaining` are appended by hand.
-  const { value, remaining } = details.limit;
-  return `${text.slice(0, -1)},"value":${value},"remaining":${remaining}}`;
+  const { value, held, remaining } = details.limit;
+  return `${text.slice(0, -1)},"value":${value}${heldField(held)},"remaining":${remaining}}`;
 }
 
 export function problemResponse(code: ErrorCode, details: ProblemDetails, requestId: string): Response {

@@ -163,15 +163,21 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The expiry is in the past, so the count would be lost at once.",
   ),
   EVENT_TOO_LATE: explain(
-    "The increment's `at` selects a period whose counter has already expired: more than the duration in " +
-      "`expires` has passed since the period ended.",
-    "Handle this event separately, for example on the next invoice. For future events, choose an `expires` " +
+    "`at` selects a period that is closed, or whose counter has expired: more than the duration in `lateEvents` " +
+      "or `expires` has passed since the period ended.",
+    "Handle this event separately, for example on the next invoice. For future events, choose a duration " +
       "that is longer than the longest delay you expect.",
     "The counter of the period 2026-10 has expired.",
   ),
+  EVENT_CONFLICT: explain(
+    "The `event` was recorded with another amount, is new for only some of the operations that share it in a " +
+      "batch, or cannot name an allocation because it is held or was counted by `once`.",
+    "Give each event its own ID. To correct an amount, record the difference as a new event.",
+    "The event was recorded with the amount 1234.",
+  ),
   CLOCK_SKEW: explain(
     "The node's clock differs so much from the cluster's time that the node could not determine the current " +
-      "billing month for `anchor`.",
+      "billing period for `anchor`.",
     "Retry on another node, and correct this node's clock. `raftally doctor` compares the clocks of the " +
       "nodes.",
     "The node's clock is too far from the cluster's time to find the period.",
@@ -184,7 +190,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   POLICY_CONFLICT: explain(
     "The request would change the `per`, `window` or `algorithm` of a policy, create a policy over existing " +
       "counters, or store an override that does not fit its policy. A cluster can also have at most 1,000 " +
-      "policies, and an anchor or zone can change 32 times in 800 days.",
+      "policies, an anchor or zone can change 32 times in 800 days, and `lateEvents` and `expires` 256 times. " +
+      "`lateEvents` must stay shorter than the `expires` with which existing counters were created.",
     'Create a policy with another name. To use existing counters, send `"adopt":true`.',
     'Counters already have the prefix of this policy. Send "adopt":true to use them.',
   ),

@@ -30,7 +30,7 @@ export function listRoutes(document: OpenApiDocument, tag: string): readonly Rou
  * its routes.
  */
 const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] = [
-  ["For clients", ["Counting", "Limiting", "Reading", "Watching"]],
+  ["For clients", ["Counting", "Limiting", "Metering", "Reading", "Watching"]],
   ["For operators", ["Cluster", "Access", "Health and metrics", "Pages"]],
   ["For scripts written for other counter services", ["Forms of other services"]],
 ];

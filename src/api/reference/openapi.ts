@@ -34,6 +34,9 @@ const TAGS: Readonly<Record<Tag, string>> = {
   Limiting:
     "A policy is a named rate limit or quota. One call checks it for a subject, such as a customer or an IP " +
     "address, and counts the call if it is allowed.",
+  Metering:
+    "Usage is recorded as events in the periods of a policy. Each event counts once, and a closed period has its " +
+    "final amount.",
   Reading:
     "Every node serves reads. By default, reads are linearizable, which means that they include every " +
     "write that was acknowledged before the read began.",

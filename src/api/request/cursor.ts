@@ -43,3 +43,13 @@ function parseValuePosition(text: string): PagePosition | undefined {
   if (value < INT64_MIN || value > INT64_MAX) return undefined;
   return { key: text.slice(all.length), value };
 }
+
+/** A cursor of several texts, none of which contains a zero byte. */
+export const pageCursor = {
+  encode: (parts: readonly string[]): string => Buffer.from(parts.join("\0")).toString("base64url"),
+  /** Returns no parts unless `encode` made the cursor. */
+  decode(cursor: string): readonly string[] {
+    const parts = Buffer.from(cursor, "base64url").toString().split("\0");
+    return pageCursor.encode(parts) === cursor ? parts : [];
+  },
+};

@@ -76,6 +76,12 @@ export const onceId = checkedString(idProblem, "INVALID_BODY").meta({
     "the ID also identifies the hold",
 });
 
+export const eventId = checkedString(idProblem, "INVALID_BODY").meta({
+  description:
+    "The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its " +
+    "amount, its time and its result",
+});
+
 /**
  * An expiry, given as a duration or a timestamp.
  * @param word - a keyword that is also accepted, such as "never".

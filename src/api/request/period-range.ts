@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
-import { PERIOD_UNITS, type PeriodUnit, perOf } from "../../counter/index.ts";
+import { PERIOD_UNITS, type PeriodUnit, perOf, takesAnchor } from "../../counter/index.ts";
 import { type NodeService, periodAt } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { quote } from "../http/target.ts";
@@ -65,7 +65,8 @@ interface RangeQuery extends Omit<PeriodOptions, "at"> {
  */
 export async function findRange(service: NodeService, key: string, query: RangeQuery): Promise<PeriodRange> {
   const { zone = "UTC", last = query.from === undefined ? LAST_DEFAULT : PERIODS_MAX } = query;
-  if (query.anchor !== undefined && query.per !== "month") throw invalid('anchor needs per to be "month"');
+  if (query.anchor !== undefined && !takesAnchor(query.per))
+    throw invalid("anchor needs per to be week, month or year");
   const per = encodePeriod(key, query);
   if (query.from !== undefined && query.last !== undefined)
     throw invalid("specify either from or last, not both");
@@ -84,7 +85,8 @@ export async function findRange(service: NodeService, key: string, query: RangeQ
   }
   if (query.from !== undefined && oldest.from > start)
     throw invalid(`the range has more than ${PERIODS_MAX} periods; read it in parts`);
-  return { periods: periods.reverse(), from: oldest.from, to: newest.until };
+  const neighbors = [periodAt(per, oldest.from - 1).name, periodAt(per, newest.until).name] as const;
+  return { periods: periods.reverse(), from: oldest.from, to: newest.until, neighbors };
 }
 
 /** The time by which the cluster assigns increments to periods, ms since 1970. */

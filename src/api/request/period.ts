@@ -9,6 +9,7 @@ import {
   type PeriodUnit,
   periodBytes,
   perOf,
+  takesAnchor,
 } from "../../counter/index.ts";
 import {
   findZone,
@@ -75,8 +76,9 @@ export const periodOptions = {
     .meta({
       type: "string",
       description:
-        "The start of a subscription, as a timestamp or a date. Each monthly period then starts on that day of " +
-        "the month and at that time, in the time zone given in `zone`. Requires `per` to be `month`.",
+        "The start of a subscription, as a timestamp or a date. Each period then starts on that day of the " +
+        "week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, " +
+        "`month` or `year`.",
     }),
   at: parsedString(parseTime, TIME_FORM).optional().meta({
     type: "string",
@@ -96,7 +98,7 @@ function findConflict({
   anchor,
   at,
 }: PeriodOptions): [field: string, message: string] | undefined {
-  if (anchor !== undefined && per !== "month") return ["anchor", 'needs per to be "month"'];
+  if (anchor !== undefined && !takesAnchor(per)) return ["anchor", "needs per to be week, month or year"];
   if (per !== undefined || (zone === undefined && at === undefined)) return undefined;
   return [zone === undefined ? "at" : "zone", "needs per, which sets the period"];
 }
@@ -112,6 +114,14 @@ export function checkPeriod(options: PeriodOptions, context: z.RefinementCtx): v
   if (conflict !== undefined) context.addIssue({ code: "custom", path: [conflict[0]], message: conflict[1] });
 }
 
+/** Like {@link checkPeriod}. An event can have a timestamp without a period. */
+export function checkEventPeriod(
+  options: PeriodOptions & { readonly event?: string | undefined },
+  context: z.RefinementCtx,
+): void {
+  checkPeriod(options.event === undefined ? options : { ...options, at: undefined }, context);
+}
+
 /**
  * Returns the `per` field of a command or query, which `periodAt` takes too.
  * @param key - the counter's key, before the name of the period (such as `2026-12-24`) is appended.
@@ -123,7 +133,7 @@ export function encodePeriod(
   details: { readonly position?: number } = {},
 ): string {
   const local = anchor && ("local" in anchor ? anchor.local : findZone(zone).localTime(anchor.time));
-  const per = perOf(unit, zone, local === undefined ? undefined : formatAnchor(local));
+  const per = perOf(unit, zone, local === undefined ? undefined : formatAnchor(local, unit));
   const problem = keyProblem(key + "0".repeat(periodBytes(per)));
   if (problem !== undefined)
     throw new ProblemError("INVALID_KEY", `the key with its period ${problem}`, details);
@@ -146,6 +156,19 @@ export function toPeriodChoice(
   const periods = at === undefined ? periodsAround(per, Date.now()) : [periodAt(per, at)];
   const resolved = periods.map(({ name, until }) => ({ name, until }));
   return at === undefined ? { per, resolved } : { per, at, resolved };
+}
+
+/** Like {@link toPeriodChoice}, for an event. Its ID is also searched in the period before that of `at`. */
+export function toEventPeriods(
+  key: string,
+  options: PeriodOptions,
+  details?: { readonly position?: number },
+): PeriodChoice {
+  const choice = toPeriodChoice(key, options, details);
+  const { per, at, resolved = [] } = choice;
+  if (per === undefined || at === undefined) return choice;
+  const { name, until } = periodAt(per, periodAt(per, at).from - 1);
+  return { per, at, resolved: [...resolved, { name, until: Math.max(0, until) }] };
 }
 
 /** Like {@link toPeriodChoice}, for query parameters. @throws {ProblemError} INVALID_QUERY, INVALID_KEY. */

@@ -27,7 +27,7 @@ function amount(least: bigint, description: string): z.ZodType<bigint> {
   });
 }
 
-function duration(description: string): z.ZodType<number> {
+export function duration(description: string): z.ZodType<number> {
   const read = (text: string): number | undefined => {
     const expiry = parseExpiry(text);
     return expiry !== undefined && "afterMs" in expiry ? expiry.afterMs : undefined;

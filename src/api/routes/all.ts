@@ -16,12 +16,15 @@ import { incrementCounter } from "./increment.ts";
 import { checkLimit } from "./limit.ts";
 import { readLimitActivity } from "./limit-activity.ts";
 import { listHolds } from "./list-holds.ts";
+import { listUsage } from "./list-usage.ts";
 import { readMetrics } from "./metrics.ts";
 import { carryOutOperation } from "./operations.ts";
 import { readPermissions } from "./permissions.ts";
 import { POLICY_ROUTES } from "./policies.ts";
 import { READ_ROUTES } from "./reads.ts";
+import { recordUsage } from "./record-usage.ts";
 import { openSession } from "./sessions.ts";
+import { listEvents } from "./statement.ts";
 import { SUBJECT_ROUTES } from "./subjects.ts";
 import { TOKEN_ROUTES } from "./tokens.ts";
 import { watchCounters } from "./watch.ts";
@@ -39,8 +42,11 @@ export const ROUTES: readonly RouteDeclaration[] = [
   ...POLICY_ROUTES,
   ...SUBJECT_ROUTES,
   readLimitActivity,
+  recordUsage,
+  listUsage,
   ...READ_ROUTES,
   listHolds,
+  listEvents,
   ...HISTORY_ROUTES,
   watchCounters,
   ...CLUSTER_ROUTES,

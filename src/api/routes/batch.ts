@@ -14,6 +14,7 @@ import { batchText } from "../steps/response-bodies.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
 import {
+  checkHoldChange,
   checkResize,
   confirmOptions,
   releaseOptions,
@@ -55,10 +56,10 @@ const operationSchema = z.discriminatedUnion(
       .superRefine(checkPeriod),
     z
       .strictObject({ op: z.literal("confirm"), key: counterKey, ...confirmOptions.shape })
-      .superRefine(checkPeriod),
+      .superRefine(checkHoldChange),
     z
       .strictObject({ op: z.literal("release"), key: counterKey, ...releaseOptions.shape })
-      .superRefine(checkPeriod),
+      .superRefine(checkHoldChange),
     z
       .strictObject({ op: z.literal("resize"), key: counterKey, ...resizeOptions.shape })
       .superRefine(checkResize),
@@ -194,6 +195,8 @@ export const writeBatch = route({
     "`confirm`, `release` or `resize`. Each operation has a `key` and the fields of the corresponding " +
     "route. `set`, `delete` and `expire` also accept `ifRevision`, which is the revision that the counter " +
     'must have. Set `ifRevision` to 0 if the counter must not exist, or to `"any"` if it must exist.\n\n' +
+    "Operations that share an `event` must be all new or all repeats; otherwise the batch fails with " +
+    "`EVENT_CONFLICT`. Different events are deduplicated one by one.\n\n" +
     "If the batch exceeds several quotas, the error describes the quota that resets last. " +
     "`Retry-After` gives the earliest time at which the whole batch fits.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
@@ -236,6 +239,7 @@ export const writeBatch = route({
     "HOLD_TOO_SMALL",
     "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
+    "EVENT_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],

@@ -52,8 +52,8 @@ const readHistory = route({
     const range = await findRange(service, key, given);
     const keys = range.periods.map((period) => keyInPeriod(key, period));
     const read = await readAsCaller(call, service, { kind: "getMany", keys }, given);
-    const { values } = read.answer;
-    return readResponse(call, read.age, historyText({ key, range, values }, read, ageMsOf(read)));
+    const { values, held } = read.answer;
+    return readResponse(call, read.age, historyText({ key, range, values, held }, read, ageMsOf(read)));
   },
 });
 
@@ -68,7 +68,8 @@ const rankKeys = route({
     "Ranks the keys that start with `prefix` and are incremented with `per`. For each key, the node adds " +
     "up the values of the periods in the range. The response lists the keys with the highest totals, and " +
     "sorts equal totals by key. All values are read from one consistent snapshot. Only periods of the " +
-    "length given in `per` are included, so `per=day` ignores hourly counters. " +
+    "length given in `per` are included, so `per=day` ignores hourly counters. `leftOut` is the number of " +
+    "counters that are ignored because their `anchor` differs from that of the request. " +
     `${RANGE_RULE}\n\n` +
     "The request scans all counters with the prefix. A scan that takes too long fails with `QUERY_TOO_LARGE`.",
   help: "?prefix=&per=day&from=&to=&last=&limit=",
@@ -105,7 +106,8 @@ const rankKeys = route({
     const { prefix = "", limit } = given;
     const range = await findRange(service, "", given);
     const periods = range.periods.map(({ name }) => name);
-    const read = await readAsCaller(call, service, { kind: "top", prefix, periods, limit }, given);
+    const { neighbors } = range;
+    const read = await readAsCaller(call, service, { kind: "top", prefix, periods, neighbors, limit }, given);
     return readResponse(call, read.age, topText({ ...read.answer, prefix, range }, read, ageMsOf(read)));
   },
 });

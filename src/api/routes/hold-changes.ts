@@ -3,15 +3,16 @@
 import { z } from "zod";
 import type { ResizeHold, ResolveHold } from "../../counter/index.ts";
 import { jsonBody } from "../request/body.ts";
-import { expiry, int64, onceId } from "../request/fields.ts";
+import { eventId, expiry, int64, onceId } from "../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
-import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
+import { checkEventPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
 import { CHANGE_RESPONDER, performWrite, toCommand } from "../steps/write.ts";
 import { counterDone, POSITION, ROW } from "./content.ts";
 
 export const releaseOptions = z.strictObject({
-  once: onceId.describe("The `once` ID that the hold was created with"),
+  once: onceId.describe("The `once` ID that the hold was created with").optional(),
+  event: eventId.describe("Instead of `once`: the `event` that the hold was created with").optional(),
   ...periodOptions,
 });
 
@@ -28,8 +29,16 @@ export const resizeOptions = z.strictObject({
   hold: expiry<never>(undefined, "The new expiry of the hold").optional(),
 });
 
+export function checkHoldChange(body: z.output<typeof releaseOptions>, context: z.RefinementCtx): void {
+  checkEventPeriod(body, context);
+  if (body.once === undefined && body.event === undefined)
+    context.addIssue({ code: "custom", path: ["once"], message: "is missing" });
+  if (body.once !== undefined && body.event !== undefined)
+    context.addIssue({ code: "custom", path: ["event"], message: "does not go together with once" });
+}
+
 export function checkResize(body: z.output<typeof resizeOptions>, context: z.RefinementCtx): void {
-  checkPeriod(body, context);
+  checkHoldChange(body, context);
   if (body.min !== undefined && body.max !== undefined && body.min > body.max)
     context.addIssue({ code: "custom", path: ["min"], message: `must not be above max; got ${body.min}` });
 }
@@ -43,7 +52,7 @@ export function toResolveHold(
   return {
     kind: "resolveHold",
     key,
-    id: body.once,
+    id: body.once ?? body.event ?? "",
     confirms: action === "confirm",
     ...(body.by === undefined ? {} : { by: body.by }),
     ...toPeriodChoice(key, body, details),
@@ -55,11 +64,11 @@ export function toResizeHold(
   body: z.output<typeof resizeOptions>,
   details?: { readonly position: number },
 ): ResizeHold {
-  const { once, by, min, max, hold } = body;
+  const { once, event, by, min, max, hold } = body;
   return {
     kind: "resizeHold",
     key,
-    id: once,
+    id: once ?? event ?? "",
     by,
     ...(min === undefined ? {} : { min }),
     ...(max === undefined ? {} : { max }),
@@ -93,7 +102,7 @@ export const confirmHold = route({
   headers: IDEMPOTENT,
   body: jsonBody({
     name: "ConfirmBody",
-    schema: confirmOptions.superRefine(checkPeriod),
+    schema: confirmOptions.superRefine(checkHoldChange),
     missing: MISSING,
     examples: { order: { once: "order-17" }, part: { once: "order-17", by: 1 } },
   }),
@@ -125,7 +134,7 @@ export const releaseHold = route({
   headers: IDEMPOTENT,
   body: jsonBody({
     name: "MemberBody",
-    schema: releaseOptions.superRefine(checkPeriod),
+    schema: releaseOptions.superRefine(checkHoldChange),
     missing: MISSING,
     examples: { order: { once: "order-17" }, daily: { once: "job-9", per: "day" } },
   }),

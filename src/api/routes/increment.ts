@@ -1,10 +1,10 @@
 import { z } from "zod";
 import type { Add } from "../../counter/index.ts";
 import { check, customBody } from "../request/body.ts";
-import { expiry, int64, onceId, oneOf } from "../request/fields.ts";
+import { eventId, expiry, int64, onceId, oneOf } from "../request/fields.ts";
 import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
-import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
+import { checkEventPeriod, periodOptions, toEventPeriods, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
 import { CHANGE_RESPONDER, performWrite, toCommand } from "../steps/write.ts";
 import { counterDone, POSITION, ROW } from "./content.ts";
@@ -21,10 +21,11 @@ export const incrementOptions = z.strictObject({
     )
     .optional(),
   once: onceId.optional(),
+  event: eventId.optional(),
   expires: expiry().optional(),
   hold: expiry<never>(
     undefined,
-    "Makes the increment a hold. Requires `once`. The value sets when the hold expires",
+    "Makes the increment a hold. Requires `event` or `once`. The value sets when the hold expires",
   ).optional(),
   renew: z.boolean().describe("Reset existing expiries to the times in `expires` and `hold`").optional(),
   ...periodOptions,
@@ -42,9 +43,10 @@ export function checkCombination(body: IncrementBody, context: z.RefinementCtx):
     context.addIssue({ code: "custom", path: [field], message });
   if (body.renew === true && body.expires === undefined && body.hold === undefined)
     refuse("renew", "needs expires or hold");
-  checkPeriod(body, context);
-  if (body.hold !== undefined && body.once === undefined)
-    refuse("hold", "needs once, which gives the hold its ID");
+  checkEventPeriod(body, context);
+  if (body.once !== undefined && body.event !== undefined) refuse("event", "does not go together with once");
+  if (body.hold !== undefined && (body.once ?? body.event) === undefined)
+    refuse("hold", "needs event or once, which gives the hold its ID");
   if (body.min === undefined || body.max === undefined || body.min <= body.max) return;
   context.addIssue({ code: "custom", path: ["min"], message: `must not be above max; got ${body.min}` });
 }
@@ -70,7 +72,11 @@ export function toAdd(key: string, body: IncrementBody, details?: { readonly pos
     add.expiry = hold === undefined ? expiry : { ...expiry, holds: true };
   }
   if (hold !== undefined && body.expires !== undefined) add.counterExpiry = body.expires;
-  if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, details));
+  if (body.event !== undefined) {
+    add.once = body.event;
+    add.event = body.per === undefined && body.at !== undefined ? { at: body.at } : {};
+    Object.assign(add, toEventPeriods(key, body, details));
+  } else if (body.per !== undefined) Object.assign(add, toPeriodChoice(key, body, details));
   return add;
 }
 
@@ -94,8 +100,8 @@ function parseIncrement(text: string): IncrementBody {
   const cached = cachedBodies.get(text);
   if (cached !== undefined) return cached;
   const body = check(incrementBody, parseJson(text));
-  // A body with a `once` ID or an event timestamp is rarely repeated, and would displace the other bodies.
-  if (body.once === undefined && body.at === undefined && text.length <= CACHED_CHARACTERS_MAX) {
+  // A body with an ID or a timestamp is rarely repeated, and would displace the other bodies.
+  if ((body.once ?? body.event ?? body.at) === undefined && text.length <= CACHED_CHARACTERS_MAX) {
     if (cachedBodies.size >= CACHED_BODIES_MAX) cachedBodies.clear();
     cachedBodies.set(text, body);
   }
@@ -123,6 +129,12 @@ export const incrementCounter = route({
     "counter's reset free enough, if there are no other writes. They are absent if the amount can never fit.\n\n" +
     "**Count once.** `once` is an ID of your choice, such as a visitor ID or an order number. Each ID is " +
     "counted only once per counter, for as long as the counter exists.\n\n" +
+    "**Events.** `event` is a `once` ID that also remembers its amount, its time and its result. A repeat " +
+    'returns the original result with `"duplicate":true`, and a repeat with another amount fails with ' +
+    "`EVENT_CONFLICT`. With `hold`, the increment reserves the event. Without `hold`, it records the event, and " +
+    "replaces the event's hold by the amount in `by`; `min` and `max` then apply only to an amount beyond the " +
+    "hold. With `per`, the ID is also searched in the previous period. `GET /v1/counters/{key}/events` lists the " +
+    "recorded events.\n\n" +
     "**Expiry (TTL).** With `expires`, the counter expires after a duration or at a timestamp. The next " +
     "increment then starts a new counter at 0. By default, an increment keeps an existing expiry, so the " +
     'time window starts at the counter\'s first increment. With `"renew":true`, every increment that ' +
@@ -133,7 +145,8 @@ export const incrementCounter = route({
     "user. To create a hold, send `hold` (a duration or a timestamp) together with a `once` ID. When the " +
     "hold expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. A " +
     "second increment with the same ID does not change the held amount. If the second increment has " +
-    '`"renew":true`, it resets the hold\'s expiry. If it has no `hold` field, it makes the hold permanent. ' +
+    '`"renew":true`, it resets the hold\'s expiry. If it has no `hold` field, it makes the hold permanent, ' +
+    "and `applied` in the response is the held amount. " +
     "The `hold` field of the response shows the hold's current amount and expiry. A hold can also have " +
     "`expires`, which sets the counter's expiry; `renew` then resets both expiries. When a counter expires, " +
     "its holds are deleted with it. If `expires` or `hold` " +
@@ -168,6 +181,8 @@ export const incrementCounter = route({
         rateLimit: { max: 100, expires: "1m" },
         idle: { expires: "30m", renew: true },
         reservation: { by: 2, once: "order-17", hold: "15m" },
+        reservedEvent: { by: 4_000, event: "req-17", hold: "5m" },
+        event: { by: 1_234, event: "req-17" },
         daily: { per: "day", zone: "Europe/Berlin", expires: "90d" },
         billed: {
           per: "month",
@@ -198,6 +213,7 @@ export const incrementCounter = route({
     "LIMIT_REACHED",
     "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
+    "EVENT_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],

@@ -1,10 +1,10 @@
 import { z } from "zod";
 import { LIMITS_MAX } from "../../base/index.ts";
-import { type Limit, ruleProblem } from "../../counter/index.ts";
+import { type CheckLimits, type Limit, ruleProblem } from "../../counter/index.ts";
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody } from "../request/body.ts";
-import { counterKey, int64 } from "../request/fields.ts";
+import { counterKey, eventId, expiry, int64 } from "../request/fields.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { encodePeriod, periodOptions, periodProblem } from "../request/period.ts";
 import { policyName, ruleFields, toRule } from "../request/rules.ts";
@@ -35,9 +35,14 @@ const limitBody = limitFields.extend({
     .min(1, "must not be empty")
     .max(LIMITS_MAX, `must hold at most ${LIMITS_MAX} limits`)
     .describe(
-      "Several limits, which all count or none. `subject` and `cost` beside this list are defaults for its items",
+      "Several limits, which all count or none. `subject`, `cost` and `at` beside this list are defaults for its items",
     )
     .optional(),
+  event: eventId.optional(),
+  hold: expiry<never>(
+    undefined,
+    "Reserves `event` instead of recording it. The value sets when the hold expires",
+  ).optional(),
   dryRun: z.boolean().describe("Respond as usual, but count nothing").optional(),
 });
 
@@ -45,18 +50,35 @@ type LimitFields = z.output<typeof limitFields>;
 type Where = { readonly position?: number };
 
 /** @throws {ProblemError} INVALID_BODY, INVALID_KEY. */
-function toLimits({ limits, dryRun: _, ...fields }: z.output<typeof limitBody>): Limit[] {
-  if (limits === undefined) return [toLimit(fields, {})];
-  const { subject, cost, ...others } = fields;
+function toCheck({ dryRun: _, event, hold, ...fields }: z.output<typeof limitBody>): CheckLimits {
+  const limits = toLimits(fields, event !== undefined);
+  if (event === undefined && hold === undefined) return { kind: "limit", limits };
+  if (event === undefined)
+    throw new ProblemError("INVALID_BODY", "hold needs event, which gives the hold its ID");
+  if (hold !== undefined && limits.some(({ cost }) => cost < 0n))
+    throw new ProblemError("INVALID_BODY", "a negative cost cannot be held");
+  return { kind: "limit", limits: limits.map((limit) => ({ ...limit, event })), ...(hold && { hold }) };
+}
+
+function toLimits(
+  { limits, ...fields }: LimitFields & { readonly limits?: readonly LimitFields[] | undefined },
+  isEvent: boolean,
+): Limit[] {
+  if (limits === undefined) return [toLimit(fields, isEvent, {})];
+  const { subject, cost, at, ...others } = fields;
   const [misplaced] = Object.keys(others);
   if (misplaced !== undefined)
     throw new ProblemError("INVALID_BODY", `${misplaced} belongs in the items of limits`);
   return limits.map((item, position) =>
-    toLimit({ cost, ...(item.policy !== undefined && { subject }), ...item }, { position }),
+    toLimit({ cost, at, ...(item.policy !== undefined && { subject }), ...item }, isEvent, { position }),
   );
 }
 
-function toLimit({ policy, subject, cost = 1n, at, ...inline }: LimitFields, where: Where): Limit {
+function toLimit(
+  { policy, subject, cost = 1n, at, ...inline }: LimitFields,
+  isEvent: boolean,
+  where: Where,
+): Limit {
   const invalid = (detail: string): ProblemError => new ProblemError("INVALID_BODY", detail, where);
   if (policy !== undefined) {
     const [misplaced] = Object.keys(inline);
@@ -69,7 +91,9 @@ function toLimit({ policy, subject, cost = 1n, at, ...inline }: LimitFields, whe
   if (key === undefined || max === undefined || subject !== undefined)
     throw invalid("specify either policy and subject, or key and max");
   const rule = toRule({ ...inline, max });
-  const problem = ruleProblem(rule, unit !== undefined) ?? periodProblem({ per: unit, zone, anchor, at });
+  const problem =
+    ruleProblem(rule, unit !== undefined) ??
+    periodProblem({ per: unit, zone, anchor, at: isEvent ? undefined : at });
   if (problem !== undefined) throw invalid(problem);
   const per = unit && encodePeriod(key, { per: unit, zone, anchor }, where);
   return { key, rule, per, cost, at };
@@ -103,6 +127,10 @@ export const checkLimit = route({
     "A retry with the same idempotency key gets the response of the attempt that was counted. A refusal is not " +
     "remembered, so its retry is checked again. Once a node has refused a subject, it answers further refusals " +
     "with a linearizable read, and writes nothing to disk.\n\n" +
+    "With `event`, the call counts only once, and appears in the counter's statement. With `event` and `hold`, it " +
+    "reserves `cost`; record the amount that was used with `POST /v1/usage`. A repeat is allowed, counts nothing, " +
+    'and has `"duplicate":true`. In a list, the limits with periods decide what is a duplicate. Sliding windows ' +
+    "and buckets have no events or holds: they count a reservation like any other call.\n\n" +
     "A rule in the request, a negative cost and `at` need the `count` permission.",
   help: '{"policy":"api","subject":"acme"}, or {"key":"logins","max":5,"window":"1m"}',
   headers: IDEMPOTENT,
@@ -113,6 +141,14 @@ export const checkLimit = route({
     examples: {
       policy: { policy: "api", subject: "acme" },
       rule: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding" },
+      reservation: {
+        key: "tokens:acme",
+        max: 1_000_000,
+        per: "month",
+        cost: 4_000,
+        event: "req-17",
+        hold: "5m",
+      },
       dryRun: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding", dryRun: true },
       several: { subject: "acme", limits: [{ policy: "api" }, { policy: "tokens", cost: 1_200 }] },
     },
@@ -140,7 +176,9 @@ export const checkLimit = route({
     "POLICY_NOT_FOUND",
     "POLICY_CHANGED",
     "COUNTER_OVERFLOW",
+    "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
+    "EVENT_CONFLICT",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],
@@ -149,7 +187,7 @@ export const checkLimit = route({
     const isList = body.limits !== undefined;
     const done: WriteResponder["done"] = (_, outcome) =>
       new Response(limitText(toChecked(outcome), isList), { headers: writeHeaders(call, outcome) });
-    const operation = { kind: "limit", limits: toLimits(body) } as const;
+    const operation = toCheck(body);
     const responder = { positions: isList, done };
     return performLimit({ call, operation, idempotency, isDryRun: body.dryRun, responder }, node);
   },

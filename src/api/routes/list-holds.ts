@@ -1,11 +1,12 @@
 import { z } from "zod";
 import { PAGE_MAX } from "../../base/index.ts";
-import { idProblem, keyProblem } from "../../counter/index.ts";
-import { ProblemError } from "../http/problem.ts";
+import { idProblem } from "../../counter/index.ts";
+import { pageCursor } from "../request/cursor.ts";
 import { KEY } from "../request/parameters.ts";
-import { periodParameters, periodQuery } from "../request/period.ts";
+import { periodParameters } from "../request/period.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
+import { findPagedCounter } from "../steps/paged-counter.ts";
 import { ageMsOf, FRESHNESS, READ_ERRORS, readAsCaller, readResponse } from "../steps/read.ts";
 import { holdsText } from "../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "./content.ts";
@@ -55,15 +56,9 @@ export const listHolds = route({
   errors: [...READ_ERRORS, "QUERY_TOO_LARGE", "UPGRADE_PENDING", "CLOCK_SKEW"],
   curl: { target: "/v1/counters/seats/holds" },
   async handle({ call, param, query: given }, { service }) {
-    const counter = periodQuery(param, given);
-    const isCurrentPeriod = counter.per !== undefined;
-    const cursor =
-      given.cursor === undefined ? undefined : decodeCursor(given.cursor, counter.key, isCurrentPeriod);
-    let key = cursor?.key ?? counter.key;
-    // A read of the counter finds the current period by the cluster's time.
-    if (isCurrentPeriod && cursor === undefined)
-      key = (await readAsCaller(call, service, { kind: "get", ...counter }, given)).answer.key ?? key;
-    const request = { key, after: cursor?.id, limit: given.limit };
+    const isPosition = (id: string): boolean => idProblem(id) === undefined;
+    const { key, after } = await findPagedCounter(call, service, { key: param, given, isPosition });
+    const request = { key, after, limit: given.limit };
     const few = await readAsCaller(call, service, { kind: "holds", ...request }, given);
     const read =
       few.answer.page === undefined
@@ -71,25 +66,7 @@ export const listHolds = route({
         : { ...few, answer: { page: few.answer.page } };
     const { page } = read.answer;
     const last = page.holds.at(-1);
-    const next = page.more && last !== undefined ? encodeCursor({ key, id: last.id }) : undefined;
+    const next = page.more && last !== undefined ? pageCursor.encode([key, last.id]) : undefined;
     return readResponse(call, read.age, holdsText({ ...page, key, next }, read, ageMsOf(read)));
   },
 });
-
-/** The last hold of a page. It includes the counter's key, so that a listing stays in its period when the next begins. */
-interface Cursor {
-  readonly key: string;
-  readonly id: string;
-}
-
-function encodeCursor({ key, id }: Cursor): string {
-  return Buffer.from(`${key}\0${id}`).toString("base64url");
-}
-
-/** @throws {ProblemError} INVALID_QUERY unless the cursor belongs to `wanted` or, if `isPeriodic`, to one of its periods. */
-function decodeCursor(text: string, wanted: string, isPeriodic: boolean): Cursor {
-  const [key = "", id = ""] = Buffer.from(text, "base64url").toString().split("\0");
-  const isValid = (keyProblem(key) ?? idProblem(id)) === undefined && encodeCursor({ key, id }) === text;
-  if (isValid && (isPeriodic ? key.startsWith(`${wanted}:`) : key === wanted)) return { key, id };
-  throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of a page of this counter's holds");
-}

@@ -7,13 +7,13 @@ import type { NodeService } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
-import { POLICY, ruleFields, toCalendar, toRule } from "../request/rules.ts";
+import { duration, POLICY, ruleFields, toCalendar, toRule } from "../request/rules.ts";
 import { route } from "../route.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller, readState } from "../steps/read.ts";
+import { exactJson } from "../steps/response-bodies.ts";
 import {
   changeRule,
   DRY_RUN,
-  exactJson,
   inspectionNeed,
   listingNeeds,
   mayInspect,
@@ -31,11 +31,11 @@ function describePolicy({
   settings,
   overrides,
 }: Pick<Policy, "name" | "settings" | "overrides">): ResponseBody<"Policy"> {
-  const { max, algorithm, windowMs, burst, unit: per, zone, anchor, keepMs, enforce } = settings;
-  const [window, expires] = [windowMs, keepMs].map((ms) =>
+  const { max, algorithm, windowMs, burst, unit: per, zone, anchor, keepMs, lateMs, enforce } = settings;
+  const [window, expires, lateEvents] = [windowMs, keepMs, lateMs].map((ms) =>
     ms === undefined ? undefined : formatExactDuration(ms),
   );
-  return { name, max, algorithm, window, burst, per, zone, anchor, expires, enforce, overrides };
+  return { name, max, algorithm, window, burst, per, zone, anchor, expires, lateEvents, enforce, overrides };
 }
 
 async function hasCounters(service: NodeService, name: string): Promise<boolean> {
@@ -59,7 +59,10 @@ const putPolicy = route({
     "applies to every call that starts after this response, and keeps what each subject has used. `per`, `window` " +
     "and `algorithm` cannot be changed.\n\n" +
     "A new `anchor` or `zone` applies at once to a subject that has no usage in its running period. For any other " +
-    "subject it applies when that period ends, beginning with one short period.",
+    "subject it applies when that period ends, beginning with one short period.\n\n" +
+    "A closed period has no holds, and takes no more usage through the policy. It stays closed if `lateEvents` is " +
+    "raised or removed. If `lateEvents` is set or lowered, the periods that are overdue close at once; their " +
+    "counters keep their holds until these expire. Requests to the counters themselves ignore closing.",
   help: '{"max":100,"window":"1m","algorithm":"sliding"}; also GET and DELETE',
   param: POLICY,
   query: DRY_RUN,
@@ -68,6 +71,9 @@ const putPolicy = route({
     name: "PolicyBody",
     schema: z.strictObject({
       ...ruleFields,
+      lateEvents: duration(
+        "With `per`: how long after its end a period closes; never by default. `expires` must be longer",
+      ).optional(),
       enforce: z
         .boolean()
         .describe("If false, every call is allowed and counted, and the response says `exceeded`")
@@ -81,7 +87,7 @@ const putPolicy = route({
     examples: {
       sliding: { max: 100, window: "1m", algorithm: "sliding" },
       bucket: { max: 10, window: "1s", algorithm: "bucket", burst: 50 },
-      monthly: { max: 1_000_000, per: "month", expires: "400d" },
+      monthly: { max: 1_000_000, per: "month", expires: "400d", lateEvents: "3d" },
     },
   }),
   responses: {
@@ -97,16 +103,20 @@ const putPolicy = route({
     target: "/v1/policies/api",
   },
   async handle({ call, param: name, query: { dryRun }, headers: idempotency, body }, node) {
-    const { per: unit, enforce = true, adopt = false } = body;
-    const settings: PolicySettings = { ...toRule(body), ...toCalendar(body), unit, enforce };
+    const { per: unit, lateEvents: lateMs, enforce = true, adopt = false } = body;
+    const settings: PolicySettings = { ...toRule(body), ...toCalendar(body), unit, enforce, lateMs };
     const problem = policyProblem(settings);
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
-    const { policy: before, policies } = await readRules(call, node, { policy: name }, changeNeed(name));
+    const {
+      policy: before,
+      policies,
+      time,
+    } = await readRules(call, node, { policy: name }, changeNeed(name));
     const mayCreate = adopt || (before === undefined && !(await hasCounters(node.service, name)));
     const operation = { kind: "policy", name, settings, mayCreate } as const;
     const after = describePolicy({ name, settings, overrides: before?.overrides ?? 0 });
     const changed = before === undefined || exactJson(describePolicy(before)) !== exactJson(after);
-    const conflict = policyConflict({ before, policies }, operation);
+    const conflict = policyConflict({ before, policies, time }, operation);
     return await changeRule(
       { call, operation, idempotency, dryRun, conflict, body: { ...after, changed } },
       node,
@@ -125,7 +135,9 @@ const deletePolicy = route({
   id: "deletePolicy",
   tag: "Limiting",
   summary: "Delete a policy and its overrides",
-  description: "The policy's counters stay. Later checks against the policy fail with `POLICY_NOT_FOUND`.",
+  description:
+    "The policy's counters stay. Later checks against the policy fail with `POLICY_NOT_FOUND`. A new policy that " +
+    "adopts the counters does not know when their periods closed, so an invoice job gets those periods again.",
   help: false,
   param: POLICY,
   query: DRY_RUN,

@@ -15,11 +15,10 @@ import { type RouteServices, route } from "../route.ts";
 import { toProblemError } from "../steps/access.ts";
 import { limiterOf, performLimit, requireLimiter, runCheck, toChecked, usageFields } from "../steps/limit.ts";
 import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
-import type { DoneOutcome } from "../steps/response-bodies.ts";
+import { type DoneOutcome, exactJson } from "../steps/response-bodies.ts";
 import {
   changeRule,
   DRY_RUN,
-  exactJson,
   inspectionNeed,
   RULE_ERRORS,
   readRules,

@@ -18,6 +18,7 @@ import {
   readAsCaller,
   type StateRead,
 } from "../steps/read.ts";
+import { heldField } from "../steps/response-bodies.ts";
 import { eventText, SseStream } from "../streams/sse.ts";
 import { reserveStream } from "../streams/stream-slots.ts";
 import { WATCH_LIMITS, type WatchFilter, WatchHub } from "../streams/watch.ts";
@@ -174,7 +175,10 @@ async function openEvent(
 ): Promise<{ readonly revision: number; readonly text: string }> {
   const { read, row } = await readStart(reader, filter);
   const { revision } = read.answer;
-  const counter = filter.kind === "key" ? `,"value":${row?.value ?? 0n},"exists":${row !== undefined}` : "";
+  const counter =
+    filter.kind === "key"
+      ? `,"value":${row?.value ?? 0n}${heldField(row?.held)},"exists":${row !== undefined}`
+      : "";
   const data = `{"revision":${revision},"index":${read.index},"term":${read.term}${counter}}`;
   return { revision, text: eventText({ event: "open", id: String(revision), data }) };
 }

@@ -1,9 +1,10 @@
 import { z } from "zod";
 import type { Add, ExpectedRevision, SetExpiry, SetValue } from "../../counter/index.ts";
 import { jsonBody, noBody } from "../request/body.ts";
-import { expiry, int64, integer } from "../request/fields.ts";
+import { eventId, expiry, int64, integer } from "../request/fields.ts";
 import { conditional, IDEMPOTENT, KEY } from "../request/parameters.ts";
 import {
+  checkEventPeriod,
   checkPeriod,
   parsePeriodParameters,
   periodOptions,
@@ -24,6 +25,7 @@ import {
 } from "../steps/write.ts";
 import { counterDone, jsonContent, POSITION, ROW } from "./content.ts";
 import { confirmHold, releaseHold, resizeHold } from "./hold-changes.ts";
+import { toAdd } from "./increment.ts";
 
 export function revisionCondition(operation: { readonly ifRevision?: ExpectedRevision | undefined }): {
   readonly ifRevision?: ExpectedRevision;
@@ -203,6 +205,8 @@ const allocateNumbers = route({
     "counter is never decreased or deleted. A retry with the same idempotency key gets the same numbers. " +
     "`max` is the highest number that may be allocated. If a client crashes before it uses its numbers, " +
     "the sequence has a gap.\n\n" +
+    "With `event`, a repeat gets the same numbers for as long as the counter exists. It fails with " +
+    "`EVENT_CONFLICT` if `count` differs, or if the ID is held or was counted by `once`.\n\n" +
     "With `per`, the numbers restart at 1 in each period, and `key` in the response includes the period, " +
     "as in `invoices:2026`.",
   help: '{"count":100}: a range of unique numbers',
@@ -219,13 +223,15 @@ const allocateNumbers = route({
           description: "How many numbers to allocate",
         }),
         max: int64.describe("The highest number that may be allocated").optional(),
+        event: eventId.optional(),
         ...periodOptions,
       })
-      .superRefine(checkPeriod),
+      .superRefine(checkEventPeriod),
     missing: 'handing out numbers needs a body such as {"count":100}',
     examples: {
       hundred: { count: 100 },
       limited: { count: 1, max: 9999 },
+      invoice: { count: 1, event: "order-17" },
       yearly: { count: 1, per: "year", zone: "Europe/Berlin" },
     },
   }),
@@ -238,17 +244,13 @@ const allocateNumbers = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "EVENT_CONFLICT", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '{"count":100}'`, target: "/v1/counters/orders/allocate" },
   handle({ call, param: key, headers: idempotency, body }, node) {
-    const { count, max } = body;
-    const add: Add = {
-      kind: "add",
-      key,
-      by: count,
-      ...(max === undefined ? {} : { max }),
-      ...toPeriodChoice(key, body),
-    };
+    const { count, ...options } = body;
+    const increment = toAdd(key, { ...options, by: count });
+    const { event } = increment;
+    const add: Add = event === undefined ? increment : { ...increment, event: { ...event, allocates: true } };
     const done: WriteResponder["done"] = (_, outcome, at) =>
       new Response(allocatedText(onlyResult(outcome), count, at), { headers: counterHeaders(call, outcome) });
     return performWrite(

@@ -28,7 +28,7 @@ const STARTUP_WAIT_MS = 20_000;
 
 /**
  * A record for the audit log. It describes a request that changed the cluster, the tokens or the permissions of
- * anonymous clients.
+ * anonymous clients, or that set or deleted counters.
  */
 export interface OperatorRequest {
   /** The name of the caller's token, or undefined for an anonymous caller. */
@@ -36,6 +36,15 @@ export interface OperatorRequest {
   /** Method and path, such as `DELETE /v1/tokens/shop`. */
   readonly request: string;
   readonly requestId: string;
+  readonly counters?: readonly (
+    | { readonly set: string; readonly value: string }
+    | { readonly delete: string }
+  )[];
+  readonly replayed?: boolean;
+  /** The number of changed counters that `counters` leaves out. */
+  readonly moreCounters?: number;
+  /** The number of earlier requests that got no line because of the rate limit. */
+  readonly omitted?: number;
 }
 
 interface TokenLimiter {

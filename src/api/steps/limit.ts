@@ -18,7 +18,8 @@ import {
 import type { Call } from "../http/call.ts";
 import { perNode, type RouteServices } from "../route.ts";
 import { requireClusterVersion } from "./cluster-version.ts";
-import { type DoneOutcome, formatTimestamp } from "./response-bodies.ts";
+import { type DoneOutcome, eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
+import { waitForHolds } from "./retry-after.ts";
 import { performWrite, type WriteResponder } from "./write.ts";
 
 export const limiterOf: (node: RouteServices) => Limiter = perNode(() => new Limiter(() => Date.now()));
@@ -43,8 +44,8 @@ export async function performLimit(request: LimitRequest, node: RouteServices): 
   await requireLimiter(service);
   const command = idempotency === undefined || isDryRun ? { operation } : { operation, idempotency };
   const done: WriteResponder["done"] = (_, outcome, at) => {
-    if (!isDryRun && operation.resets !== true && !outcome.replayed)
-      node.metrics.limits.count(operation.limits, toChecked(outcome).verdicts);
+    const isCall = !isDryRun && operation.resets !== true && operation.isUsage !== true;
+    if (isCall && !outcome.replayed) node.metrics.limits.count(operation.limits, toChecked(outcome).verdicts);
     return responder.done(call, outcome, at);
   };
   return await performWrite(
@@ -52,11 +53,40 @@ export async function performLimit(request: LimitRequest, node: RouteServices): 
       call,
       command,
       responder: { ...responder, done },
-      submit: (owned, accessVersion, forward) =>
-        runCheck(service, limiterOf(node).check({ ...owned, operation }, isDryRun), accessVersion, forward),
+      async submit(owned, accessVersion, forward) {
+        const check = limiterOf(node).check({ ...owned, operation }, isDryRun);
+        const result = await runCheck(service, check, accessVersion, forward);
+        if (result.kind !== "applied" || result.outcome.kind !== "done") return result;
+        if (result.outcome.verdicts?.some(waitsForHolds) !== true) return result;
+        const verdicts = await withHoldExpiries(service, operation, toChecked(result.outcome), result.index);
+        return { ...result, outcome: { ...result.outcome, verdicts } };
+      },
     },
     node,
   );
+}
+
+function waitsForHolds(verdict: Verdict): boolean {
+  return isRefusal(verdict) && (verdict.held ?? 0n) > 0n;
+}
+
+/** Shortens the wait of a refusal if expiring holds free enough before the limit resets. */
+function withHoldExpiries(
+  service: NodeService,
+  { limits }: CheckLimits,
+  { verdicts, time }: Checked,
+  index: number,
+): Promise<Verdict[]> {
+  const shorten = async (verdict: Verdict, position: number): Promise<Verdict> => {
+    const { counter: key, used, capacity, retryAfterMs } = verdict;
+    const { cost = 0n } = limits[position] ?? {};
+    if (!waitsForHolds(verdict) || key === undefined) return verdict;
+    const waitMs = await waitForHolds(service, key, used + cost - capacity, { index, time });
+    return waitMs !== undefined && waitMs < (retryAfterMs ?? Number.POSITIVE_INFINITY)
+      ? { ...verdict, retryAfterMs: waitMs }
+      : verdict;
+  };
+  return Promise.all(verdicts.map(shorten));
 }
 
 export async function runCheck(
@@ -109,8 +139,8 @@ export function decidingVerdict(verdicts: readonly Verdict[]): Verdict {
 
 /** The JSON fields that describe a subject's usage, without braces. */
 export function usageFields(verdict: Verdict, time: number): string {
-  const { capacity, used, resetAt, windowMs = null, counter } = verdict;
-  const amounts = `"limit":${capacity},"used":${used},"remaining":${remainingAmount(verdict)}`;
+  const { capacity, used, held = 0n, resetAt, windowMs = null, counter } = verdict;
+  const amounts = `"limit":${capacity},"used":${used - held}${heldField(held)},"remaining":${remainingAmount(verdict)}`;
   const reset =
     resetAt === undefined
       ? '"resetAt":null,"resetAfterMs":null'
@@ -119,7 +149,7 @@ export function usageFields(verdict: Verdict, time: number): string {
 }
 
 function verdictFields(verdict: Verdict, time: number, isExceeded: boolean): string {
-  const usage = usageFields(verdict, time);
+  const usage = usageFields(verdict, time) + eventFields(verdict.event);
   if (isRefusal(verdict)) return `"allowed":false,${usage},"retryAfterMs":${verdict.retryAfterMs ?? null}`;
   return `"allowed":true,${isExceeded ? '"exceeded":true,' : ""}${usage},"retryAfterMs":0`;
 }
@@ -127,8 +157,11 @@ function verdictFields(verdict: Verdict, time: number, isExceeded: boolean): str
 /** The response to `POST /v1/limit`. @param isList - whether the request had `limits`. */
 export function limitText({ verdicts, time }: Checked, isList: boolean): string {
   const deciding = decidingVerdict(verdicts);
+  // The limit with the least left may be one without events.
+  const events = verdicts.flatMap(({ event }) => event ?? []);
+  const event = events.find(({ isHeld }) => !isHeld) ?? events[0];
   const fields = verdictFields(
-    deciding,
+    deciding.event !== undefined || event === undefined ? deciding : { ...deciding, event },
     time,
     verdicts.some(({ isExceeded }) => isExceeded),
   );

@@ -91,7 +91,7 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
 }
 
 /** Names the caller, so that a scan waits for the caller's turn. The frequent reads of one counter are never scans. */
-function withCaller<Query extends StateQuery>(query: Query, call: Call): Query {
+export function withCaller<Query extends StateQuery>(query: Query, call: Call): Query {
   const { caller } = call;
   if (query.kind === "get" || (caller !== undefined && "kind" in caller)) return query;
   return { ...query, caller: fairnessKey(caller, call.address) };

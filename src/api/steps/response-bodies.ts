@@ -5,7 +5,7 @@
  */
 
 import { TIMESTAMP_MS_MAX } from "../../base/index.ts";
-import type { Changed, CounterRow, Outcome } from "../../counter/index.ts";
+import type { Changed, CounterRow, EventResult, Outcome } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import type {
   MemberStatus,
@@ -34,8 +34,29 @@ function quoted(key: string): string {
   return PLAIN.test(key) ? `"${key}"` : JSON.stringify(key);
 }
 
-function counterFields({ key, value, revision, expiresAt }: CounterRow): string {
-  return `"key":${quoted(key)},"value":${value},"revision":${revision}${expiryField(expiresAt)}`;
+/** Like `JSON.stringify`, but writes a bigint as an integer. */
+export function exactJson(value: object): string {
+  // The ES2023 types lack `JSON.rawJSON`.
+  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
+  return JSON.stringify(value, (_, field: unknown) =>
+    typeof field === "bigint" ? rawJSON(`${field}`) : field,
+  );
+}
+
+function counterFields({ key, value, held, revision, expiresAt }: CounterRow): string {
+  return `"key":${quoted(key)},"value":${value}${heldField(held)},"revision":${revision}${expiryField(expiresAt)}`;
+}
+
+export function heldField(held: bigint | undefined): string {
+  return held === undefined || held === 0n ? "" : `,"held":${held}`;
+}
+
+/** The fields of a response to a request with `event`. Each starts with a comma. */
+export function eventFields(event: EventResult | undefined): string {
+  if (event === undefined) return "";
+  const { isHeld, isDuplicate, by, at } = event;
+  const known = by === undefined || at === undefined ? "" : `,"by":${by},"at":"${formatTimestamp(at)}"`;
+  return `,"state":"${isHeld ? "held" : "recorded"}","duplicate":${isDuplicate}${known}`;
 }
 
 function expiryField(expiresAtMs: number | undefined): string {
@@ -74,9 +95,9 @@ export function changedText(changed: Changed, at: Position): string {
   return `{${counterFields(changed)},"changed":${changed.changed}${optionalFields(changed)},${positionFields(at)}}`;
 }
 
-/** Formats `applied`, which only a saturating increment has, and `hold`. Each starts with a comma. */
-function optionalFields({ applied, hold }: Changed): string {
-  const text = applied === undefined ? "" : `,"applied":${applied}`;
+/** Formats `applied`, the fields of an event, and `hold`. Each starts with a comma. */
+function optionalFields({ applied, hold, event }: Changed): string {
+  const text = (applied === undefined ? "" : `,"applied":${applied}`) + eventFields(event);
   return hold === undefined ? text : `${text},"hold":{"by":${hold.by}${expiryField(hold.expiresAt)}}`;
 }
 
@@ -84,18 +105,20 @@ function optionalFields({ applied, hold }: Changed): string {
  * The response to a request that allocates unique numbers. The range has `count` numbers and ends at the counter's new
  * value.
  */
-export function allocatedText({ key, value, revision }: Changed, count: bigint, at: Position): string {
+export function allocatedText(changed: Changed, count: bigint, at: Position): string {
+  const { key, value, held, revision, event } = changed;
+  const duplicate = event === undefined ? "" : `,"duplicate":${event.isDuplicate}`;
   const range = `"from":${value - count + 1n},"to":${value},"count":${count}`;
-  return `{"key":${JSON.stringify(key)},${range},"value":${value},"revision":${revision},${positionFields(at)}}`;
+  return `{"key":${JSON.stringify(key)},${range},"value":${value}${heldField(held)},"revision":${revision}${duplicate},${positionFields(at)}}`;
 }
 
 /** For 1,000 results, appending piece by piece is faster than nested templates or `join`. */
 export function batchText({ results }: Pick<DoneOutcome, "results">, at: Position): string {
   let list = "";
   for (const result of results) {
-    const { key, value, revision, changed, expiresAt } = result;
-    list += `,{"key":${quoted(key)},"value":${formatValue(value)},"revision":${revision}${expiryField(expiresAt)}`;
-    list += `,"changed":${changed}${optionalFields(result)}}`;
+    const { key, value, held, revision, changed, expiresAt } = result;
+    list += `,{"key":${quoted(key)},"value":${formatValue(value)}${heldField(held)},"revision":${revision}`;
+    list += `${expiryField(expiresAt)},"changed":${changed}${optionalFields(result)}}`;
   }
   return `{"results":[${list.slice(1)}],${positionFields(at)}}`;
 }
@@ -136,6 +159,7 @@ interface SumGroup {
   readonly ends?: number;
   readonly prefix: string;
   readonly sum: bigint;
+  readonly held?: bigint;
   readonly counters: number;
 }
 
@@ -145,8 +169,8 @@ export function sumText({ total, groups, more }: SumFields, at: Position, ageMs:
   return `{${groupFields(total)},"groups":[${list}],"more":${more},${positionFields(at)}${ageField(ageMs)}}`;
 }
 
-function groupFields({ prefix, sum, counters, ends }: SumGroup): string {
-  return `"prefix":${JSON.stringify(prefix)},"sum":${sum},"counters":${counters}${expiryField(ends)}`;
+function groupFields({ prefix, sum, held, counters, ends }: SumGroup): string {
+  return `"prefix":${JSON.stringify(prefix)},"sum":${sum}${heldField(held)},"counters":${counters}${expiryField(ends)}`;
 }
 
 interface SelectionFields {
@@ -172,7 +196,7 @@ interface HoldsFields extends HoldsPage {
 
 /** The response to `GET /v1/counters/:key/holds`. */
 export function holdsText(page: HoldsFields, at: Position, ageMs: number | undefined): string {
-  const counter = counterFields(page.row ?? { key: page.key, value: 0n, revision: 0 });
+  const counter = counterFields({ key: page.key, value: 0n, revision: 0, ...page.row, held: 0n });
   const list = page.holds.map(
     ({ id, by, expiresAt, isExpired }) =>
       `{"once":${quoted(id)},"by":${by}${expiryField(expiresAt)}${isExpired ? ',"expired":true' : ""}}`,
@@ -189,6 +213,8 @@ export interface PeriodRange {
   readonly from: number;
   /** The end of the last period. */
   readonly to: number;
+  /** The names of the periods right before and after the range. */
+  readonly neighbors: readonly [before: string, after: string];
 }
 
 interface HistoryFields {
@@ -196,20 +222,22 @@ interface HistoryFields {
   readonly range: PeriodRange;
   /** The value of each period; undefined if it has no counter. */
   readonly values: readonly (bigint | undefined)[];
+  readonly held?: readonly (bigint | undefined)[] | undefined;
 }
 
 /** The response to `GET /v1/counters/:key/history`. */
 export function historyText(
-  { key, range, values }: HistoryFields,
+  { key, range, values, held = [] }: HistoryFields,
   at: Position,
   ageMs: number | undefined,
 ): string {
-  const total = values.reduce<bigint>((sum, value = 0n) => sum + value, 0n);
+  const total = (amounts: typeof values): bigint =>
+    amounts.reduce<bigint>((sum, value = 0n) => sum + value, 0n);
   const list = range.periods.map(
     ({ name, from }, index) =>
-      `{"period":"${name}","start":"${formatTimestamp(from)}","value":${values[index] ?? 0}}`,
+      `{"period":"${name}","start":"${formatTimestamp(from)}","value":${values[index] ?? 0}${heldField(held[index])}}`,
   );
-  const periods = `"total":${total},"periods":[${list.join(",")}]`;
+  const periods = `"total":${total(values)}${heldField(total(held))},"periods":[${list.join(",")}]`;
   return `{"key":${quoted(key)},${rangeFields(range)},${periods},${positionFields(at)}${ageField(ageMs)}}`;
 }
 
@@ -220,8 +248,11 @@ interface TopFields extends Answer<"top"> {
 
 /** The response to `GET /v1/top`. */
 export function topText(top: TopFields, at: Position, ageMs: number | undefined): string {
-  const list = top.rows.map(({ key, value }) => `{"key":${quoted(key)},"total":${value}}`);
-  const keys = `"total":${top.total},"count":${top.count},"keys":[${list.join(",")}]`;
+  const list = top.rows.map(
+    ({ key, value, held }) => `{"key":${quoted(key)},"total":${value}${heldField(held)}}`,
+  );
+  const leftOut = top.leftOut === undefined ? "" : `,"leftOut":${top.leftOut}`;
+  const keys = `"total":${top.total}${heldField(top.held)},"count":${top.count}${leftOut},"keys":[${list.join(",")}]`;
   return `{"prefix":${quoted(top.prefix)},${rangeFields(top.range)},${keys},${positionFields(at)}${ageField(ageMs)}}`;
 }
 

@@ -45,6 +45,24 @@ export async function waitForRanges(
   }
 }
 
+/** The wait in ms until a counter's expiring holds have freed `amount`. Undefined if they never do. */
+export async function waitForHolds(
+  service: NodeService,
+  key: string,
+  amount: bigint,
+  at: RefusedAt,
+): Promise<number | undefined> {
+  const snapshot = (await readHolds(service, [key], at)).get(key);
+  const { times = [], amounts = [] } = snapshot?.page?.expiries ?? {};
+  let freed = 0n;
+  for (const [position, time] of times.entries()) {
+    // An earlier snapshot may list holds that were undone before the refusal.
+    if (time > at.time || (snapshot?.index ?? 0) >= at.index) freed += amounts[position] ?? 0n;
+    if (freed >= amount) return Math.max(1, time - at.time);
+  }
+  return undefined;
+}
+
 /** Reads one counter at a time, so that a large batch does not fill the node's queues. */
 async function readHolds(
   service: NodeService,

@@ -16,6 +16,7 @@ import { choice, query } from "../request/query.ts";
 import type { RouteServices } from "../route.ts";
 import { requireLimiter } from "./limit.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "./read.ts";
+import { exactJson } from "./response-bodies.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "./write.ts";
 
 export const RULE_ERRORS: readonly ErrorCode[] = [...READ_ERRORS, "UPGRADE_PENDING"];
@@ -25,15 +26,6 @@ export const DRY_RUN = query({
     .optional()
     .meta({ description: "With `true`, respond as usual, but change nothing." }),
 });
-
-/** Like `JSON.stringify`, but writes a bigint as an integer. */
-export function exactJson(value: object): string {
-  // The ES2023 types lack `JSON.rawJSON`.
-  const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
-  return JSON.stringify(value, (_, field: unknown) =>
-    typeof field === "bigint" ? rawJSON(`${field}`) : field,
-  );
-}
 
 /** The permission with which the caller may see the rules of keys that begin with `start`. */
 export function inspectionNeed({ caller }: Call, start: string): Need {
@@ -64,11 +56,12 @@ export async function readRules(
   { service }: RouteServices,
   wanted: { readonly policy: string; readonly subject?: string },
   need: Need,
-): Promise<SubjectRules & { readonly policies: number }> {
+): Promise<SubjectRules & { readonly policies: number; readonly time: number }> {
   await requireLimiter(service);
   const read = { ...LINEARIZABLE, needs: () => [need] };
   const { answer } = await readAsCaller(call, service, { kind: "rules", subjects: [wanted] }, read);
-  return { policy: answer.rules[0]?.policy, override: answer.rules[0]?.override, policies: answer.policies };
+  const { rules, policies, time } = answer;
+  return { policy: rules[0]?.policy, override: rules[0]?.override, policies, time };
 }
 
 /** @throws {ProblemError} POLICY_NOT_FOUND. */

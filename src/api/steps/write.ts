@@ -43,7 +43,7 @@ interface Write {
  */
 export function performWrite(
   write: Write,
-  { service, toLeader, authenticator }: NodeAccess,
+  { service, toLeader, authenticator, audit }: NodeAccess,
 ): Promise<Response> {
   const { call, command } = write;
   let authorized: Caller | undefined;
@@ -64,8 +64,11 @@ export function performWrite(
       return forward ? service.forward(owned, accessVersion) : service.write(owned, accessVersion);
     },
     respond: (result) => {
-      if (result.kind === "applied")
-        authenticator.idempotencyKeys.count(authorized?.token, command, result.outcome);
+      if (result.kind === "applied") {
+        const { outcome } = result;
+        authenticator.idempotencyKeys.count(authorized?.token, command, outcome);
+        if (outcome.kind === "done") audit.record(call, authorized?.token, command.operation, outcome);
+      }
       return respondToWrite(write, result, service);
     },
     repeatable: command.idempotency !== undefined,
@@ -126,10 +129,11 @@ function respondToRefusal(
   const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
   if (limit === undefined) return problemResponse(code, { detail, replayed, ...where }, call.requestId());
   const change = changesOf(command.operation)[position];
+  const { held } = limit.required?.ranges.find(({ key }) => isCounterOf(change, key)) ?? {};
   const fields = {
     detail,
     replayed,
-    limit: { remaining: remainingAmount(change, limit.value, detail), ...limit },
+    limit: { remaining: remainingAmount(change, limit.value, detail), ...limit, held },
     ...where,
   };
   const respond = (retryAfterMs: number | undefined): Response =>
@@ -137,6 +141,10 @@ function respondToRefusal(
   if (limit.required === undefined) return respond(waitForReset(change, limit));
   const { ranges, time } = limit.required;
   return waitForRanges(service, ranges, { index, time }).then(respond);
+}
+
+function isCounterOf(change: Change | undefined, key: string): boolean {
+  return change?.key === (change?.per === undefined ? key : key.slice(0, key.lastIndexOf(":")));
 }
 
 /** How far the counter could still move before it reaches the limit that refused the change. */

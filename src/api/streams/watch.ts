@@ -9,6 +9,7 @@
  */
 
 import type { NodeService, ReadResult } from "../../service/index.ts";
+import { heldField } from "../steps/response-bodies.ts";
 import { eventText, HEARTBEAT_MS, type SseStream } from "./sse.ts";
 
 export interface WatchLimits {
@@ -233,8 +234,8 @@ class EventCache {
 function encodeEvents(changes: readonly WatchedChange[], sentUpTo: number): EncodedEvents | undefined {
   let to = sentUpTo;
   let text = "";
-  for (const { key, value, revision, deleted, expired } of changes) {
-    const fields = `{"key":${JSON.stringify(key)},"value":${value},"revision":${revision}`;
+  for (const { key, value, held, revision, deleted, expired } of changes) {
+    const fields = `{"key":${JSON.stringify(key)},"value":${value}${heldField(held)},"revision":${revision}`;
     const range = `,"from":${to + 1},"to":${revision},"deleted":${deleted}${expired === true ? ',"expired":true' : ""}}`;
     to = revision;
     text += eventText({ event: "change", id: String(to), data: fields + range });

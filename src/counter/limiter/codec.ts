@@ -2,12 +2,13 @@
  * The encodings that the limiter's operations, rows and outcomes share. Absent fields are null.
  *
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
- *     policy    [unit?, enforce, zone?, anchor?, ...rule]
+ *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?]
- *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?]
+ *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?]
  */
 
 import { DURATION_MS_MAX } from "../../base/index.ts";
+import { decodeEventResult, encodeEventResult } from "../event-result.ts";
 import { PERIOD_UNITS } from "../periods.ts";
 import * as wire from "../wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../wire.ts";
@@ -51,6 +52,8 @@ function decodeChoice<Word>(value: unknown, words: readonly Word[]): Word {
   return word;
 }
 
+const RULE_FIELDS = 5;
+
 export function encodeRule({ max, algorithm, windowMs, burst, keepMs }: Rule): Wire[] {
   return [
     wire.wireInt64(max),
@@ -72,8 +75,9 @@ export function decodeRule([max, algorithm, windowMs, burst, keepMs]: readonly u
 }
 
 export function encodePolicySettings(settings: PolicySettings): Wire {
-  const { unit, enforce, zone, anchor } = settings;
-  return wire.wireTuple([unit && PERIOD_UNITS.indexOf(unit), enforce, zone, anchor, ...encodeRule(settings)]);
+  const { unit, enforce, zone, anchor, lateMs } = settings;
+  const rule = encodeRule(settings);
+  return wire.wireTuple([unit && PERIOD_UNITS.indexOf(unit), enforce, zone, anchor, ...rule, lateMs]);
 }
 
 export function decodePolicySettings(value: unknown): PolicySettings {
@@ -84,6 +88,7 @@ export function decodePolicySettings(value: unknown): PolicySettings {
     enforce: decodeBoolean(enforce),
     zone: decodeOptional(zone, decodeLabel),
     anchor: decodeOptional(anchor, decodeLabel),
+    lateMs: decodeOptional(rule[RULE_FIELDS], decodeDuration),
   };
   const problem = policyProblem(settings);
   if (problem !== undefined) throw new MalformedBytes(problem);
@@ -125,11 +130,13 @@ export function encodeVerdict(verdict: Verdict): Wire {
   const { isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter } = verdict;
   const amounts = [wire.wireInt64(capacity), wire.wireInt64(used)];
   const key = counter && wire.wireString(counter);
-  return wire.wireTuple([isExceeded, isEnforced, ...amounts, windowMs, resetAt, retryAfterMs, key]);
+  const { held, event } = verdict;
+  const tail = [key, held && wire.wireInt64(held), event && encodeEventResult(event)];
+  return wire.wireTuple([isExceeded, isEnforced, ...amounts, windowMs, resetAt, retryAfterMs, ...tail]);
 }
 
 export function decodeVerdict(value: unknown): Verdict {
-  const [isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter] =
+  const [isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter, held, event] =
     wire.decodeArray(value);
   return {
     isExceeded: decodeBoolean(isExceeded),
@@ -140,6 +147,8 @@ export function decodeVerdict(value: unknown): Verdict {
     resetAt: decodeOptional(resetAt, wire.decodeCount),
     retryAfterMs: decodeOptional(retryAfterMs, wire.decodeCount),
     counter: decodeOptional(counter, wire.decodeString),
+    ...(wire.isSet(held) && { held: wire.decodeInt64(held) }),
+    ...(wire.isSet(event) && { event: decodeEventResult(event) }),
   };
 }
 

@@ -4,19 +4,33 @@
  */
 
 import { INT64_MAX } from "../../base/index.ts";
+import type { IdState } from "../open-counters.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
-import type { CounterRow } from "../types.ts";
+import type { CounterRow, EventRecord } from "../types.ts";
 import type { CandidatePeriod, LimitState, Rule } from "./types.ts";
+
+export type KnownId = Pick<IdState, "isPresent" | "hold" | "event">;
+
+/** An event to record, or to hold until `heldUntil`. It replaces the hold that its ID has. */
+interface NewEvent extends Pick<KnownId, "hold"> {
+  readonly id: string;
+  readonly at: number;
+  readonly requested: bigint;
+  readonly heldUntil: number | undefined;
+}
 
 /** The state at one cluster time, without the rows that have expired by then. */
 export interface LimitView {
   readonly time: number;
-  counter(key: string): Pick<CounterRow, "value" | "expiresAt"> | undefined;
+  counter(key: string): Pick<CounterRow, "value" | "expiresAt" | "held"> | undefined;
+  id(key: string, id: string): KnownId;
   state(key: string): LimitState | undefined;
 }
 
 export interface LimitWriter {
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
+  /** Follows `putCounter`. */
+  putEvent(key: string, event: NewEvent & { readonly by: bigint }): void;
   /** A row that is already due deletes the state. */
   putState(row: LimitState): void;
 }
@@ -196,6 +210,8 @@ export class CounterMeter implements Meter {
   #expiry: number | undefined;
   #value: bigint;
   #offset: bigint;
+  #held: bigint;
+  #event: (NewEvent & { readonly by: bigint }) | undefined;
 
   constructor(view: LimitView, target: CounterTarget, { max, windowMs, keepMs }: Rule) {
     const { key, period } = target;
@@ -210,6 +226,7 @@ export class CounterMeter implements Meter {
     this.#newExpiry = ttlMs === undefined ? undefined : (period?.until ?? view.time) + ttlMs;
     this.#expiry = row?.expiresAt;
     this.#value = row?.value ?? 0n;
+    this.#held = row?.held ?? 0n;
     this.#before = { value: this.#value, offset };
     // The counter may have been lowered or deleted since the reset.
     this.#offset = lesser(offset, greater(0n, this.#value));
@@ -217,6 +234,10 @@ export class CounterMeter implements Meter {
 
   get value(): bigint {
     return this.#value;
+  }
+
+  get held(): bigint {
+    return this.#held;
   }
 
   get used(): bigint {
@@ -239,15 +260,40 @@ export class CounterMeter implements Meter {
     if (this.#value !== this.#before.value) this.#expiry ??= this.#newExpiry;
   }
 
+  /**
+   * Returns the amount that counts.
+   * @param isExact - whether a refund may take the counter below 0.
+   */
+  addEvent(event: NewEvent, isExact: boolean): bigint {
+    const reserved = event.hold?.hold?.by ?? 0n;
+    const before = this.#value - reserved;
+    this.#value = isExact ? before + event.requested : greater(before + event.requested, lesser(0n, before));
+    this.#offset = lesser(this.#offset, greater(0n, this.#value));
+    this.#expiry ??= this.#newExpiry;
+    const by = this.#value - before;
+    this.#held += (event.heldUntil === undefined ? 0n : by) - reserved;
+    this.#event = { ...event, by };
+    return by;
+  }
+
+  /** Shows the counter as it was after an earlier event. The meter must not be stored afterwards. */
+  rewind({ value, held }: EventRecord): void {
+    this.#value = value;
+    this.#held = held;
+    this.#offset = lesser(this.#offset, greater(0n, value));
+  }
+
+  /** Holds stay in force, because they are subtracted again when they end. */
   reset(): void {
-    this.#offset = greater(0n, this.#value);
+    this.#offset = greater(0n, lesser(this.#value, this.#value - this.#held));
   }
 
   store(writer: LimitWriter): void {
     const { key } = this;
     const { claim } = this.#target;
-    if (this.#value !== this.#before.value) {
+    if (this.#value !== this.#before.value || this.#event !== undefined) {
       writer.putCounter(key, this.#value, this.#expiry);
+      if (this.#event !== undefined) writer.putEvent(key, this.#event);
       if (claim !== undefined) writer.putState(claim);
     }
     if (this.#offset === this.#before.offset) return;

@@ -2,8 +2,8 @@
  * Chooses the counter of a subject whose anchor or time zone has changed. The subject counts in the period of the earliest
  * calendar in which it has usage, and otherwise in that of the latest calendar. A running period therefore ends on time.
  *
- * A counter that is created during such a change gets a *claim*: a row with the serial of its calendar in `used`, and the
- * time of its first count in `since`. The claim settles two things:
+ * A counter that is created during such a change gets a *claim*: a row with the serial of its calendar in `used`, the
+ * time of its first count in `since`, and the end of its period in `rest`. The claim settles two things:
  *
  * - The subject has left the periods that were running at that time, even if a late event gives one of them usage.
  * - The counter belongs to this calendar. Names of periods lack the time zone, so two calendars can give different periods
@@ -18,6 +18,8 @@ import type { CandidatePeriod, LimitState } from "./types.ts";
 /** How long a claim outlasts its period if the counter is kept forever: 400 days, ms. */
 const CLAIM_MS = 34_560_000_000;
 
+type PeriodTarget = Omit<CounterTarget, "mayHaveOffset"> & { readonly period: CandidatePeriod };
+
 interface Usage {
   readonly key: string;
   readonly period: CandidatePeriod;
@@ -30,7 +32,7 @@ export function periodTarget(
   { key: base, time }: { readonly key: string; readonly time: number },
   candidates: readonly CandidatePeriod[],
   keepMs: number = CLAIM_MS,
-): Omit<CounterTarget, "mayHaveOffset"> & { readonly period: CandidatePeriod } {
+): PeriodTarget {
   const latest = defined(candidates[0], "limit: there is a candidate period");
   const plain = keyInPeriod(base, latest);
   if (candidates.length === 1 && !latest.mayCollide) return { key: plain, period: latest };
@@ -42,7 +44,19 @@ export function periodTarget(
   if (chosen !== undefined) return { key: chosen.key, period: chosen.period };
   const key = latest.mayCollide && view.counter(plain) !== undefined ? numberedKey(base, latest) : plain;
   const [used, at] = [BigInt(latest.calendar), latest.until + keepMs];
-  return { key, period: latest, claim: { key: stateKey(key, "claim"), since: time, used, rest: 0n, at } };
+  const rest = BigInt(latest.until);
+  return { key, period: latest, claim: { key: stateKey(key, "claim"), since: time, used, rest, at } };
+}
+
+/**
+ * An event from before a change of time zone can select a counter that the later calendar has created. The counter keeps its
+ * claim and its end, so that it closes only once.
+ */
+export function withLaterOwner(view: LimitView, target: PeriodTarget): PeriodTarget {
+  const { key, period } = target;
+  const claim = view.counter(key) && view.state(stateKey(key, "claim"));
+  if (claim === undefined || claim.used <= period.calendar) return target;
+  return { key, period: { ...period, until: Number(claim.rest) } };
 }
 
 /** The keys of all counters that a period may use. */
@@ -56,7 +70,8 @@ function numberedKey(key: string, period: CandidatePeriod): string {
   return `${keyInPeriod(key, period)}~${period.calendar}`;
 }
 
-function findUsage(view: LimitView, base: string, period: CandidatePeriod): Usage | undefined {
+/** Finds the counter that belongs to a period, if it exists. */
+export function findUsage(view: LimitView, base: string, period: CandidatePeriod): Usage | undefined {
   for (const key of periodKeys(base, period)) {
     if (view.counter(key) === undefined) continue;
     const claim = view.state(stateKey(key, "claim"));

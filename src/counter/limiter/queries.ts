@@ -8,10 +8,11 @@ import { refused } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import { type OverridePage, RULES } from "../working-set/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
+import { usageRefusal } from "./charges.ts";
 import { decide } from "./check.ts";
-import type { LimitView } from "./meters.ts";
+import { type KnownId, type LimitView, stateKey } from "./meters.ts";
 import { liveState } from "./states.ts";
-import type { Override, Policy } from "./types.ts";
+import type { LimitState, Override, Policy } from "./types.ts";
 
 export interface LimitCommand extends Command {
   readonly operation: CheckLimits;
@@ -26,6 +27,8 @@ export type LimiterQuery =
       readonly time?: number | undefined;
     }
   | { readonly kind: "policies" }
+  /** Reads the claims of counters (see period-target.ts). */
+  | { readonly kind: "claims"; readonly keys: readonly string[] }
   | {
       readonly kind: "overrides";
       readonly policy: string;
@@ -41,13 +44,16 @@ export interface SubjectRules {
 export type LimiterAnswer =
   /** `isCertain` is false if the command could have another outcome in the log, even at the same time. */
   | { readonly kind: "limit"; readonly outcome: Outcome; readonly isCertain: boolean }
-  /** `policies` is the number of all policies. */
+  /** `policies` is the number of all policies. No later entry has a time before `appliedTime`, unless the clock is reset. */
   | {
       readonly kind: "rules";
       readonly rules: readonly SubjectRules[];
       readonly policies: number;
       readonly time: number;
+      readonly appliedTime: number;
     }
+  /** Has only the counters that exist. */
+  | { readonly kind: "claims"; readonly claims: ReadonlyMap<string, LimitState | undefined> }
   | { readonly kind: "policies"; readonly policies: readonly Policy[] }
   /** `page` is undefined if there is no such policy. */
   | { readonly kind: "overrides"; readonly page: OverridePage | undefined };
@@ -57,7 +63,9 @@ const HOLDS_READ_MAX = 100;
 
 export function isLimiterQuery(query: { readonly kind: string }): query is LimiterQuery {
   const { kind } = query;
-  return kind === "limit" || kind === "rules" || kind === "policies" || kind === "overrides";
+  return (
+    kind === "limit" || kind === "rules" || kind === "policies" || kind === "claims" || kind === "overrides"
+  );
 }
 
 export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): LimiterAnswer {
@@ -67,7 +75,14 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     const policy = rules.policy(query.policy);
     return { kind: "overrides", page: policy && rules.overrides(policy, query.after, query.limit) };
   }
-  const time = Math.max(workingSet.totals().time, query.time ?? 0);
+  const { time: appliedTime } = workingSet.totals();
+  if (query.kind === "claims") {
+    const keys = query.keys.filter((key) => workingSet.read(key) !== undefined);
+    const claim = (key: string): LimitState | undefined =>
+      liveState(workingSet, stateKey(key, "claim"), appliedTime);
+    return { kind: "claims", claims: new Map(keys.map((key) => [key, claim(key)])) };
+  }
+  const time = Math.max(appliedTime, query.time ?? 0);
   if (query.kind === "limit") {
     const answer = preview(workingSet, query.command, time);
     return query.time === undefined ? { ...answer, isCertain: false } : answer;
@@ -79,7 +94,7 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
       override: policy && subject !== undefined ? rules.override(policy, subject) : undefined,
     };
   });
-  return { kind: "rules", rules: found, policies: rules.policyCount, time };
+  return { kind: "rules", rules: found, policies: rules.policyCount, time, appliedTime };
 }
 
 function preview(
@@ -96,14 +111,28 @@ function preview(
       if (mayHaveExpiredHold(workingSet, key, time)) isCertain = false;
       return row;
     },
+    id: (key, id) => (view.counter(key) === undefined ? FREE : storedId(workingSet, key, id)),
     state: (key) => liveState(workingSet, key, time),
   };
-  const decision = decide(view, workingSet.rows(RULES), command.operation);
+  const { operation } = command;
+  const rules = workingSet.rows(RULES);
+  // A read can only refuse usage as a whole.
+  const decision = operation.isUsage
+    ? (usageRefusal(time, rules, operation.limits) ?? { verdicts: [] })
+    : decide(view, rules, operation);
   const outcome: Outcome =
     "refusal" in decision
       ? refused(decision.refusal, decision.position)
       : { kind: "done", results: [], verdicts: decision.verdicts, time, replayed: false };
   return { kind: "limit", outcome, isCertain };
+}
+
+const FREE: KnownId = { isPresent: false, hold: undefined };
+
+function storedId({ idRows, expiryRows, eventRows }: WorkingSet, key: string, id: string): KnownId {
+  const set = idSetName(key, expiryRows.generation(key));
+  if (!idRows.has(set, id)) return FREE;
+  return { isPresent: true, hold: expiryRows.hold(set, id), event: eventRows.event(set, id) };
 }
 
 /** A log entry would undo an expired hold before it checks the limit. */

@@ -1,6 +1,8 @@
 /** Which rules, policies and changes to them are valid. */
 
+import { takesAnchor } from "../periods.ts";
 import type { RefusalCode } from "../types.ts";
+import { closingProblem } from "./closing.ts";
 import type {
   Calendar,
   CalendarChange,
@@ -43,11 +45,15 @@ export function ruleProblem(
 
 export function policyProblem(settings: PolicySettings): string | undefined {
   if (settings.unit === undefined && settings.windowMs === undefined) return "a policy needs window or per";
+  const { lateMs, keepMs = Number.POSITIVE_INFINITY } = settings;
+  if (lateMs !== undefined && settings.unit === undefined) return "lateEvents needs per";
+  if (lateMs !== undefined && keepMs <= lateMs) return "expires must be longer than lateEvents";
   return ruleProblem(settings, settings.unit !== undefined) ?? calendarProblem(settings, settings);
 }
 
 function calendarProblem({ unit }: PolicySettings, { zone, anchor }: Calendar): string | undefined {
-  if (anchor !== undefined && unit !== "month") return 'anchor needs a policy whose per is "month"';
+  if (anchor !== undefined && !takesAnchor(unit))
+    return "anchor needs a policy whose per is week, month or year";
   return zone !== undefined && unit === undefined ? "zone needs a policy with per" : undefined;
 }
 
@@ -60,7 +66,11 @@ function conflict(detail: string): RuleRefusal {
  * @param mayCreate - false if counters have the policy's prefix, and the client has not asked to adopt them.
  */
 export function policyConflict(
-  { before, policies }: { readonly before: Policy | undefined; readonly policies: number },
+  {
+    before,
+    policies,
+    time,
+  }: { readonly before: Policy | undefined; readonly policies: number; readonly time: number },
   { settings, mayCreate }: { readonly settings: PolicySettings; readonly mayCreate: boolean },
 ): RuleRefusal | undefined {
   if (before === undefined) {
@@ -70,8 +80,10 @@ export function policyConflict(
       : conflict('Counters already have the prefix of this policy. Send "adopt":true to use them.');
   }
   const { unit, windowMs, algorithm } = before.settings;
-  if (unit === settings.unit && windowMs === settings.windowMs && algorithm === settings.algorithm)
-    return undefined;
+  if (unit === settings.unit && windowMs === settings.windowMs && algorithm === settings.algorithm) {
+    const problem = closingProblem(before.closings, settings, time);
+    return problem === undefined ? undefined : conflict(problem);
+  }
   return conflict(
     "Changing per, window or algorithm would give every subject a fresh quota. Create a policy with another name.",
   );

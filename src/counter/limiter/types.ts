@@ -1,7 +1,7 @@
 /** The rules of rate limits and quotas, and the limits that a call is checked against. */
 
 import type { PeriodUnit } from "../periods.ts";
-import type { Period } from "../types.ts";
+import type { Expiry, Period } from "../types.ts";
 
 export const ALGORITHMS = ["fixed", "sliding", "bucket"] as const;
 export type Algorithm = (typeof ALGORITHMS)[number];
@@ -35,6 +35,13 @@ export interface PolicySettings extends Rule, Calendar {
   readonly unit?: PeriodUnit | undefined;
   /** If false, every call is allowed and counted. */
   readonly enforce: boolean;
+  /** How long after its end a period closes; never by default. */
+  readonly lateMs?: number | undefined;
+}
+
+/** The settings that decide how long a period stays open and its counter exists, from the cluster time `since` on. */
+export interface Closing extends Pick<PolicySettings, "lateMs" | "keepMs"> {
+  readonly since: number;
 }
 
 export interface Policy {
@@ -47,6 +54,8 @@ export interface Policy {
   readonly overrides: number;
   /** Whether any subject has had a calendar of its own. */
   readonly hasSubjectCalendars: boolean;
+  /** Oldest first. */
+  readonly closings: readonly Closing[];
 }
 
 /** The settings that replace those of the policy for one subject. */
@@ -82,6 +91,8 @@ export interface ResolvedPeriods {
   readonly until: number;
   /** The latest calendar first. */
   readonly candidates: readonly CandidatePeriod[];
+  /** For an event: the periods that may have come right before the candidates. None ends after `from`. */
+  readonly previous?: readonly CandidatePeriod[];
 }
 
 interface Charge {
@@ -90,6 +101,8 @@ interface Charge {
   /** The timestamp that selects the period instead of the cluster time, ms since 1970. */
   readonly at?: number | undefined;
   readonly periods?: ResolvedPeriods | undefined;
+  /** The ID of the event. Either all limits of a check have one, or none. */
+  readonly event?: string | undefined;
 }
 
 interface PolicyLimit extends Charge {
@@ -106,6 +119,16 @@ interface InlineLimit extends Charge {
 }
 
 export type Limit = PolicyLimit | InlineLimit;
+
+export interface Check {
+  readonly limits: readonly Limit[];
+  /** Makes the whole capacity of the limits available first. The counters keep their values. */
+  readonly resets?: true;
+  /** Reserves the event until this time, instead of recording it. */
+  readonly hold?: Expiry;
+  /** Each limit is an event of its own, which is recorded whatever the limit's capacity. */
+  readonly isUsage?: true;
+}
 
 /** The key of a limit, before the name of a period or `window` is appended. */
 export function limitKey(limit: Limit): string {

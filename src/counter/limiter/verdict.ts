@@ -1,3 +1,5 @@
+import type { EventResult } from "../event-result.ts";
+
 /** The result for one limit: its state after the call, or before the call if that was refused. */
 export interface Verdict {
   /** Whether the cost did not fit. */
@@ -5,7 +7,7 @@ export interface Verdict {
   readonly isEnforced: boolean;
   /** The most that can be used at once. */
   readonly capacity: bigint;
-  /** Rounded up. It can exceed the capacity. */
+  /** Rounded up, and including `held`. It can exceed the capacity. */
   readonly used: bigint;
   /** The time in which a subject earns its whole capacity, ms; undefined if it never does. */
   readonly windowMs: number | undefined;
@@ -15,6 +17,10 @@ export interface Verdict {
   readonly retryAfterMs: number | undefined;
   /** The key of the counter; undefined for a sliding window or a bucket. */
   readonly counter: string | undefined;
+  /** Absent if it is 0. */
+  readonly held?: bigint;
+  /** Set if the counter has the call's event. */
+  readonly event?: EventResult;
 }
 
 export function isRefusal({ isExceeded, isEnforced }: Verdict): boolean {

@@ -6,21 +6,25 @@
  *     [7, key, by, min?, max?, id?, expiry?, flags, per?]         extended
  *     [14, key, by, min?, max?, id?, expiry?, flags, ...period]   the front end has resolved the period
  *     [21, key, by, min?, max?, id, expiry, flags, counterExpiry, ...period]   a hold that sets its counter's expiry
+ *     [25, key, by, min?, max?, id, expiry?, flags, [counterExpiry?, at?], ...period]   an event
  */
 
 import {
   assert,
   COUNTER_EXPIRY_VERSION,
+  EVENTS_VERSION,
   FIRST_VERSION,
   INT64_MAX,
   INT64_MIN,
   METERING_VERSION,
   TIMED_VERSION,
 } from "../../base/index.ts";
+import { eventTime, keepHold, NOT_ALLOCATED, otherAmount, recordEvent, repeatedEvent } from "../events.ts";
 import { expiryTime, NEVER, releaseHold } from "../expiry.ts";
 import type { OpenCounter } from "../open-counters.ts";
-import { CLOCK_SKEW, perBytes, perVersion, resolvedBytes } from "../period-choice.ts";
+import { CLOCK_SKEW, holdPeriods, perBytes, perVersion, resolvedBytes } from "../period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
+import { keyInPeriod } from "../periods.ts";
 import {
   changedTo,
   EXPIRY_PASSED,
@@ -28,6 +32,7 @@ import {
   nextRevision,
   overflow,
   unchanged,
+  withHeld,
   withHold,
 } from "../results.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
@@ -38,6 +43,7 @@ import { type Draft, isSet, MalformedBytes, wireInt64 } from "../wire.ts";
 import type { WireWriter } from "../wire-writer.ts";
 import { type ChangeDefinition, defineChange, type Parts } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, expiryParts, keyBytes } from "./fields.ts";
+import { heldAmount } from "./holds.ts";
 import { findTarget, type Target } from "./period-change.ts";
 
 /** An absent counter counts as 0. With `per`, a TTL starts at the end of the period. */
@@ -78,6 +84,16 @@ export interface Add extends PeriodChoice {
    * creates the counter. With `saturate`, the counter is set to the limit that the result would exceed. `once` is ignored.
    */
   readonly strict?: true;
+  /**
+   * Makes `once` the ID of an event (see ../events.ts), which is also searched in the previous period. An add without
+   * `holds` settles the event's hold; the limits then apply only to the amount beyond the hold.
+   */
+  readonly event?: {
+    /** The event's timestamp, ms since 1970, for an add without `per`. */
+    readonly at?: number;
+    /** The add allocates the numbers up to the counter's new value, so only the record of a whole add can repeat it. */
+    readonly allocates?: true;
+  };
 }
 
 const BASIC_TAG = 0;
@@ -85,21 +101,27 @@ const SATURATING_TAG = 5;
 const EXTENDED_TAG = 7;
 const RESOLVED_TAG = 14;
 const COUNTER_EXPIRY_TAG = 21;
+const EVENT_TAG = 25;
 
 /* The bits of `flags`. */
 const SATURATES = 1;
 const RENEWS = 2;
 const HOLDS = 4;
 const STRICT = 8;
+/** Only for an event. */
+const ALLOCATES = 16;
 
 /** An upper bound for an encoded expiry and the three empty fields of an absent period. */
 const EXPIRY_BYTES = 16;
+/** An upper bound for the fields of an event, including the previous period in the entry's table of periods. */
+const EVENT_BYTES = 128;
 
 export const ADD: ChangeDefinition<Add> = defineChange({
-  tags: [BASIC_TAG, SATURATING_TAG, EXTENDED_TAG, RESOLVED_TAG, COUNTER_EXPIRY_TAG],
+  tags: [BASIC_TAG, SATURATING_TAG, EXTENDED_TAG, RESOLVED_TAG, COUNTER_EXPIRY_TAG, EVENT_TAG],
   version: addVersion,
   permission: "count",
   addsData: true,
+  usesPreviousPeriod: (add) => "event" in add && add.event !== undefined,
   bytes: (add) => keyBytes(add) + optionBytes(add),
   textProblem: (add) => badKey(add) ?? badId(add.once),
   write: writeAdd,
@@ -152,6 +174,13 @@ const OPTIONS: { readonly [Name in OptionName]: Option<NonNullable<Add[Name]>> }
     version: COUNTER_EXPIRY_VERSION,
     bytes: () => EXPIRY_BYTES,
     fingerprint: { wrap: (parts, expiry) => ["in an expiring counter", ...parts, ...expiryParts(expiry)] },
+  },
+  event: {
+    version: EVENTS_VERSION,
+    bytes: () => EVENT_BYTES,
+    fingerprint: {
+      wrap: (parts, { at = "now", allocates }) => [allocates ? "allocation" : "event", ...parts, at],
+    },
   },
 };
 
@@ -222,17 +251,16 @@ function digits(value: bigint): string {
 
 /** Adds are too frequent for `tupleCodec`, so they are written and checked without an array of their fields. */
 function writeAdd(out: WireWriter, add: Add): void {
-  const { min, max, once, expiry, counterExpiry, per } = add;
-  const period = isResolved(add) ? encodePeriodChoice(add) : undefined;
-  const tail =
-    counterExpiry === undefined ? period : [encodeExpiry(counterExpiry), ...encodePeriodChoice(add)];
+  const { min, max, once, expiry, counterExpiry, per, event } = add;
+  const tail = encodeTail(add);
   const isExtended =
     expiry !== undefined || per !== undefined || tail !== undefined || add.strict !== undefined;
   // Absent fields at the end are left out.
   const basicLength = once !== undefined ? 6 : max !== undefined ? 5 : min !== undefined ? 4 : 3;
   const length = tail !== undefined ? 8 + tail.length : per !== undefined ? 9 : isExtended ? 8 : basicLength;
   const basicTag = add.saturate === true ? SATURATING_TAG : BASIC_TAG;
-  const tailTag = counterExpiry === undefined ? RESOLVED_TAG : COUNTER_EXPIRY_TAG;
+  const tailTag =
+    event !== undefined ? EVENT_TAG : counterExpiry === undefined ? RESOLVED_TAG : COUNTER_EXPIRY_TAG;
   out.array(length);
   out.number(tail !== undefined ? tailTag : isExtended ? EXTENDED_TAG : basicTag);
   out.string(add.key);
@@ -242,26 +270,43 @@ function writeAdd(out: WireWriter, add: Add): void {
   if (length > 5) out.string(once);
   if (!isExtended) return;
   out.value(encodeExpiry(expiry));
-  out.number(
-    (add.saturate === true ? SATURATES : 0) +
-      (expiry?.renews === true ? RENEWS : 0) +
-      (expiry?.holds === true ? HOLDS : 0) +
-      (add.strict === true ? STRICT : 0),
-  );
+  out.number(encodeFlags(add));
   if (tail !== undefined) for (const field of tail) out.value(field);
   else if (per !== undefined) out.value(per);
 }
 
+function encodeFlags({ saturate, expiry, strict, event }: Add): number {
+  return (
+    (saturate === true ? SATURATES : 0) +
+    (expiry?.renews === true ? RENEWS : 0) +
+    (expiry?.holds === true ? HOLDS : 0) +
+    (strict === true ? STRICT : 0) +
+    (event?.allocates === true ? ALLOCATES : 0)
+  );
+}
+
+/** The fields after `flags`, except for a `per` that stands alone. */
+function encodeTail(add: Add): readonly wire.Wire[] | undefined {
+  const { counterExpiry, event } = add;
+  if (event !== undefined)
+    return [wire.wireTuple([encodeExpiry(counterExpiry), event.at]), ...encodePeriodChoice(add)];
+  if (counterExpiry !== undefined) return [encodeExpiry(counterExpiry), ...encodePeriodChoice(add)];
+  return isResolved(add) ? encodePeriodChoice(add) : undefined;
+}
+
 function checkAdd(add: Add): void {
-  const { by, min, max, expiry, counterExpiry } = add;
-  if (counterExpiry !== undefined) decodeCounterExpiry(encodeExpiry(counterExpiry), expiry?.holds === true);
-  if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
+  const { by, min, max, expiry, counterExpiry, event } = add;
+  if (event === undefined) {
+    if (counterExpiry !== undefined) decodeCounterExpiry(encodeExpiry(counterExpiry), expiry?.holds === true);
+    if (isResolved(add)) decodeResolvedPeriod(encodePeriodChoice(add));
+  }
   wire.decodeInt64(by);
   if (min !== undefined) wire.decodeInt64(min);
   if (max !== undefined) wire.decodeInt64(max);
   checkSaturation(add);
   if (expiry !== undefined) decodeMs("at" in expiry ? expiry.at : expiry.afterMs);
   checkHold(add);
+  if (event !== undefined) decodeEvent(add, encodeFlags(add), encodeTail(add) ?? []);
 }
 
 function isResolved({ at, resolved }: Add): boolean {
@@ -282,6 +327,10 @@ function decodeAdd(fields: readonly unknown[]): Add {
   if (tag === EXTENDED_TAG) return decodeExtendedAdd(fields);
   if (tag === RESOLVED_TAG)
     return Object.assign(decodeResolvedPeriod(fields.slice(8)), decodeExtendedAdd(fields));
+  if (tag === EVENT_TAG) {
+    const add = decodeExtendedAdd(fields.slice(0, 8), true);
+    return { ...add, ...decodeEvent(add, wire.decodeCount(fields[7]), fields.slice(8)) };
+  }
   if (tag === COUNTER_EXPIRY_TAG) {
     const counterExpiry = decodeCounterExpiry(fields[8], (wire.decodeCount(fields[7]) & HOLDS) !== 0);
     return {
@@ -309,7 +358,7 @@ function decodeBasicAdd(fields: readonly unknown[]): Draft<Add> {
   return add;
 }
 
-function decodeExtendedAdd(fields: readonly unknown[]): Add {
+function decodeExtendedAdd(fields: readonly unknown[], isEvent: boolean = false): Add {
   const flags = wire.decodeCount(fields[7]);
   const add = decodeBasicAdd(fields);
   if ((flags & SATURATES) !== 0) add.saturate = true;
@@ -317,7 +366,7 @@ function decodeExtendedAdd(fields: readonly unknown[]): Add {
   checkSaturation(add);
   if (isSet(fields[8])) add.per = wire.decodeString(fields[8]);
   if (!isSet(fields[6])) {
-    const isOther = add.per !== undefined || add.strict === true;
+    const isOther = isEvent || add.per !== undefined || add.strict === true;
     if (!isOther || (flags & (RENEWS | HOLDS)) !== 0)
       throw new MalformedBytes("an extended add lacks its expiry");
     return add;
@@ -328,6 +377,20 @@ function decodeExtendedAdd(fields: readonly unknown[]): Add {
   add.expiry = expiry;
   checkHold(add);
   return add;
+}
+
+function decodeEvent(
+  { once, strict }: Add,
+  flags: number,
+  [options, ...period]: readonly unknown[],
+): PeriodChoice & Pick<Add, "event" | "counterExpiry"> {
+  if (once === undefined || strict === true) throw new MalformedBytes("an event lacks its ID");
+  const [counterExpiry, at] = wire.decodeArray(options);
+  return {
+    ...decodePeriodChoice(period, 2),
+    ...(isSet(counterExpiry) && { counterExpiry: decodeCounterExpiry(counterExpiry, (flags & HOLDS) !== 0) }),
+    event: { ...(isSet(at) && { at: decodeMs(at) }), ...((flags & ALLOCATES) !== 0 && { allocates: true }) },
+  };
 }
 
 function decodeCounterExpiry(value: unknown, isHold: boolean): Expiry {
@@ -344,6 +407,7 @@ function decodeResolvedPeriod(fields: readonly unknown[]): PeriodChoice {
 function tryAdd(transaction: CounterTransaction, add: Add, base: number): Changed | CommandRefusal {
   const target = findTarget(transaction, add);
   if (target === undefined) return CLOCK_SKEW;
+  if (add.event !== undefined) return addEvent(transaction, target, add, base);
   const result = addTo(transaction, target, add, base);
   if (add.expiry?.holds !== true || transaction.format < 3 || "code" in result) return result;
   return withHold(transaction, target.counter, add.once ?? "", result);
@@ -355,11 +419,85 @@ function addTo(
   add: Add,
   base: number,
 ): Changed | CommandRefusal {
+  const id = add.strict === true ? undefined : add.once;
+  if (id !== undefined && isCounted(transaction, target.counter, id, base))
+    return report(add, repeatAdd(transaction, target, add, base), 0n);
+  return addAmount(transaction, target, add, base);
+}
+
+/** The counters in which the ID of an event is searched. */
+export function eventTargets(transaction: CounterTransaction, add: Add): Target[] {
+  const { writeSet } = transaction;
+  if (add.per === undefined) return [{ counter: writeSet.at(add.key), period: undefined }];
+  return holdPeriods(transaction, add).map((period) => ({
+    counter: writeSet.at(keyInPeriod(add.key, period)),
+    period,
+  }));
+}
+
+function addEvent(
+  transaction: CounterTransaction,
+  chosen: Target,
+  add: Add,
+  base: number,
+): Changed | CommandRefusal {
+  const { writeSet, totals } = transaction;
+  const { once: id = "", ...unnamed } = add;
+  const isHold = add.expiry?.holds === true;
+  const target = eventTargets(transaction, add).find((one) => isCounted(transaction, one.counter, id, base));
+  const { counter, period } = target ?? chosen;
+  const known = writeSet.id(counter, id);
+  const given = add.at ?? add.event?.at;
+  const at = eventTime(totals.time, { given, reserved: known.event?.at }, period?.until);
+  const record = known.event?.record;
+  const isWhole = record !== undefined && record.reserved === undefined && record.by === record.requested;
+  if (target !== undefined && add.event?.allocates === true && !isWhole) return NOT_ALLOCATED;
+  if (record !== undefined && !isHold) {
+    if (record.requested !== add.by) return otherAmount(record);
+    const { value, revision, held } = record;
+    const original = { ...unchanged(counter), value, revision, ...(held !== 0n && { held }) };
+    return report(add, { ...original, event: repeatedEvent(known, at) }, record.by);
+  }
+  if (target !== undefined && (isHold || known.hold === undefined)) {
+    const result = report(add, repeatAdd(transaction, target, add, base), 0n);
+    if ("code" in result) return result;
+    const event = repeatedEvent(known, at);
+    return { ...withHeld(transaction, withHold(transaction, counter, id, result)), event };
+  }
+  const reserved = known.hold?.hold?.by ?? 0n;
+  const before = counter.value;
+  const step = target === undefined ? (isHold ? add : unnamed) : settlement(unnamed, reserved);
+  // A settlement stays in the period of its hold, like an add with a timestamp.
+  const timed = counter === chosen.counter ? step : { ...step, at };
+  const result = addAmount(transaction, { counter, period }, timed, base);
+  if ("code" in result) return result;
+  const by = reserved + result.value - before;
+  if (counter.exists && isHold) writeSet.putId(counter, id, { ...writeSet.id(counter, id), event: { at } });
+  else if (counter.exists) recordEvent(transaction, counter, id, { at, by, requested: add.by });
+  return {
+    ...withHeld(transaction, withHold(transaction, counter, id, result)),
+    ...(add.saturate === true && { applied: by }),
+    event: { isHeld: isHold, isDuplicate: false, by, at },
+  };
+}
+
+/** The add that turns a hold into the amount of its event. Only an amount beyond the hold is checked against the limits. */
+export function settlement(add: Add, reserved: bigint): Add {
+  const by = add.by - reserved;
+  const { min: _min, max: _max, saturate: _saturate, ...unlimited } = add;
+  return { ...(by * add.by > 0n ? add : unlimited), by };
+}
+
+/** Applies an add whose ID, if it has one, is free. */
+function addAmount(
+  transaction: CounterTransaction,
+  target: Target,
+  add: Add,
+  base: number,
+): Changed | CommandRefusal {
   const { counter, period } = target;
   const { time } = transaction.totals;
   const id = add.strict === true ? undefined : add.once;
-  if (id !== undefined && isCounted(transaction, counter, id, base))
-    return report(add, repeatAdd(transaction, target, add, base), 0n);
   const isHold = add.expiry?.holds === true;
   const expiry = isHold ? add.counterExpiry : add.expiry;
   const expiresAt = expiry === undefined ? NEVER : expiryTime(transaction, expiry, period);
@@ -398,7 +536,8 @@ function report(
   result: Changed | CommandRefusal,
   applied: bigint,
 ): Changed | CommandRefusal {
-  return saturate === true && !("code" in result) ? Object.assign(result, { applied }) : result;
+  if (saturate !== true || "code" in result) return result;
+  return Object.assign(result, { applied: result.applied ?? applied });
 }
 
 /**
@@ -439,6 +578,8 @@ export function resolve(
   // If the limits allow no change, report "unchanged". The add's `once` ID is then not recorded, so a
   // later add can still use that ID.
   const isNothing = !isWithin || isBackwards || (applied === 0n && by !== 0n);
+  // An event is recorded even then, so that its repeats get the same result.
+  if (add.event !== undefined) return isNothing ? value : goal;
   return isNothing || (by === 0n && add.once === undefined) ? "unchanged" : goal;
 }
 
@@ -481,8 +622,15 @@ function repeatAdd(
   const { once: id = "", expiry, counterExpiry } = add;
   const { hold } = writeSet.id(counter, id);
   if (hold === undefined) return unchanged(counter);
-  if (expiry?.holds !== true) writeSet.putId(counter, id, { isPresent: true, hold: undefined });
-  if (expiry?.holds !== true || expiry.renews !== true) return unchanged(counter);
+  if (expiry?.holds !== true) {
+    const isReported = transaction.format >= 4;
+    if (isReported) writeSet.write(counter, counter.value, nextRevision(transaction, counter, base));
+    keepHold(transaction, counter, id, heldAmount(hold));
+    return isReported
+      ? { ...changedTo(transaction, counter), applied: heldAmount(hold) }
+      : unchanged(counter);
+  }
+  if (expiry.renews !== true) return unchanged(counter);
   const expiresAt = counterExpiry && expiryTime(transaction, counterExpiry, period);
   if (isRefusedAsPast(transaction, add, expiry) || (expiresAt ?? NEVER) <= totals.time) return EXPIRY_PASSED;
   writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at: expiryTime(transaction, expiry) } });

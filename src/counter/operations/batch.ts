@@ -6,6 +6,7 @@
  */
 
 import { assert, BATCH_MAX, defined, FIRST_VERSION } from "../../base/index.ts";
+import { MIXED_EVENT } from "../events.ts";
 import { NEVER } from "../expiry.ts";
 import { candidateKeys } from "../period-choice.ts";
 import { type CommandRefusal, type CounterTransaction, done, refused } from "../transaction.ts";
@@ -150,6 +151,8 @@ function applyBatch(transaction: CounterTransaction, changes: readonly Change[])
   const base = transaction.totals.revision;
   const results: Changed[] = [];
   let refusal: BatchRefusal | undefined;
+  /** Whether each event so far was a duplicate. */
+  let duplicates: Map<string | undefined, boolean> | undefined;
   // Loading an expired counter removes it. Load all counters before the batch begins, so that undoing a refused batch
   // does not undo these removals.
   if (transaction.totals.ends > 0)
@@ -163,6 +166,15 @@ function applyBatch(transaction: CounterTransaction, changes: readonly Change[])
       if ("code" in result) {
         refusal = longestWait(transaction, changes, { reason: result, position: results.length }, base);
         return false;
+      }
+      if (result.event !== undefined && change.kind === "add") {
+        const { isDuplicate } = result.event;
+        duplicates ??= new Map();
+        if (duplicates.get(change.once) === !isDuplicate) {
+          refusal = { reason: MIXED_EVENT, position: results.length };
+          return false;
+        }
+        duplicates.set(change.once, isDuplicate);
       }
       results.push(result);
     }

@@ -31,5 +31,5 @@ export function changeDefinition<Kind extends Change["kind"]>(change: { readonly
 export function periodsNeeded(change: Change): string[] {
   const { per, resolved }: KeyedChange = change;
   if (per === undefined || resolved !== undefined) return [];
-  return changeDefinition(change).usesPreviousPeriod ? [per, PREVIOUS_PREFIX + per] : [per];
+  return changeDefinition(change).usesPreviousPeriod?.(change) ? [per, PREVIOUS_PREFIX + per] : [per];
 }

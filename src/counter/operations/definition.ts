@@ -1,5 +1,6 @@
 /** The definition of a kind of operation. changes.ts, list.ts and all.ts collect the definitions. */
 
+import { withHeld } from "../results.ts";
 import {
   type CommandRefusal,
   type CounterTransaction,
@@ -72,8 +73,8 @@ interface ChangeRules<Change> extends Basics<Change> {
   readonly permission: "count" | "write";
   /** Whether the change may create a counter or an ID. Only the state machine knows which counters exist already. */
   readonly addsData: boolean;
-  /** With `per`, the change may affect the previous period as well as the current one. */
-  readonly usesPreviousPeriod?: true;
+  /** Whether a change with `per` may affect the previous period as well as the current one. */
+  usesPreviousPeriod?(change: KeyedChange): boolean;
   /** @param base - the latest revision before the command. A command gives each counter at most one new revision. */
   readonly effect: (
     transaction: CounterTransaction,
@@ -95,10 +96,16 @@ export const NO_KEYS: Keys<unknown, never> = { changes: none, distinctChanges: n
 export function defineChange<Change extends KeyedChange>(
   rules: ChangeRules<Change>,
 ): ChangeDefinition<Change> {
-  const { permission, effect } = rules;
+  const { permission } = rules;
+  const effect: ChangeRules<Change>["effect"] = (transaction, change, base) => {
+    const result = rules.effect(transaction, change, base);
+    // The result of an event has its own `held`, which for a duplicate is that of the original.
+    return "code" in result || result.event !== undefined ? result : withHeld(transaction, result);
+  };
   const itself = (change: Change): readonly Change[] => [change];
   return {
     ...rules,
+    effect,
     changes: itself,
     distinctChanges: itself,
     keysRead: none,

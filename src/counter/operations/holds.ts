@@ -18,7 +18,7 @@ type SharedRule = "permission" | "addsData" | "usesPreviousPeriod" | "bytes" | "
 export const HOLD_RULES: Pick<ChangeDefinition<HoldChange>, SharedRule> = {
   permission: "count",
   addsData: false,
-  usesPreviousPeriod: true,
+  usesPreviousPeriod: () => true,
   bytes(change) {
     const { id, per, resolved = [] } = change;
     return (

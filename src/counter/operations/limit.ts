@@ -1,19 +1,28 @@
 /**
  * Checks limits, and counts their costs if all allow the call.
  *
- *     [18, [limit ...], resets?]
+ *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
- *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]
+ *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the previous periods
  */
 
-import { KEY_BYTES_MAX, LIMITER_VERSION, LIMITS_MAX } from "../../base/index.ts";
-import { counterKeys, decide } from "../limiter/check.ts";
+import { BODY_BYTES_MAX, KEY_BYTES_MAX, LIMITER_VERSION, LIMITS_MAX, USAGE_MAX } from "../../base/index.ts";
+import { recordEvent } from "../events.ts";
+import { NEVER } from "../expiry.ts";
+import { counterKeys, usageRefusal } from "../limiter/charges.ts";
+import { decide } from "../limiter/check.ts";
 import { decodeBoolean, decodeLabel, decodeRule, encodeRule, wireParts } from "../limiter/codec.ts";
 import type { LimitView, LimitWriter } from "../limiter/meters.ts";
 import { CALENDARS_MAX, POLICY_NAME, ruleProblem, SUBJECT_BYTES_MAX } from "../limiter/rules.ts";
 import { liveState, putState } from "../limiter/states.ts";
-import { type CandidatePeriod, type Limit, limitKey, type ResolvedPeriods } from "../limiter/types.ts";
-import { changedTo, nextRevision } from "../results.ts";
+import {
+  type CandidatePeriod,
+  type Check,
+  type Limit,
+  limitKey,
+  type ResolvedPeriods,
+} from "../limiter/types.ts";
+import { changedTo, expiryField, nextRevision } from "../results.ts";
 import { refused, type Transaction } from "../transaction.ts";
 import type { Changed, Outcome } from "../types.ts";
 import { utf8Bytes } from "../validate.ts";
@@ -21,54 +30,63 @@ import * as wire from "../wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../wire.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Access, type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
-import { badKey, decodeMs, ITEM_BYTES } from "./fields.ts";
+import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, ITEM_BYTES } from "./fields.ts";
 import { firstProblem, sumBytes } from "./group.ts";
 
 /** A call that a limit refuses is done, and changes nothing. Its outcome is not remembered, so a retry is checked again. */
-export interface CheckLimits {
+export interface CheckLimits extends Check {
   readonly kind: "limit";
-  readonly limits: readonly Limit[];
-  /** Makes the whole capacity of the limits available first. The counters keep their values. */
-  readonly resets?: true;
 }
 
 const TAG = 18;
-/** An upper bound for the encoded size of a rule or a candidate period. */
-const PART_BYTES = 160;
+/** An upper bound for the encoded size of a rule, and of a period apart from its name. */
+const RULE_BYTES = 160;
+const PERIOD_BYTES = 32;
 
 export const LIMIT: Definition<CheckLimits> = {
   tags: [TAG],
   version: () => LIMITER_VERSION,
-  // The outcome of a limit names its counter twice.
-  bytes: ({ limits }) =>
-    sumBytes(
+  bytes: ({ limits }) => sumBytes(limits, limitBytes),
+  sizeProblem: ({ limits, isUsage }) =>
+    isUsage === true && sumBytes(limits, limitBytes) > 2 * BODY_BYTES_MAX
+      ? "these events are too long for one request; send fewer at a time"
+      : undefined,
+  textProblem: ({ limits }) =>
+    firstProblem(
       limits,
       (limit) =>
-        ITEM_BYTES +
-        2 * utf8Bytes(limitKey(limit)) +
-        PART_BYTES * (1 + (limit.periods?.candidates.length ?? 0)),
+        firstProblem([limitKey(limit), ...counterKeys(limit)], (key) => badKey({ key })) ??
+        badId(limit.event),
     ),
-  textProblem: ({ limits }) =>
-    firstProblem(limits, (limit) =>
-      firstProblem([limitKey(limit), ...counterKeys(limit)], (key) => badKey({ key })),
-    ),
-  ...tupleCodec(({ limits, resets }) => [TAG, limits.map(encodeLimit), resets], decodeCheck),
-  fingerprint: ({ limits, resets }) => [
-    resets === true ? "reset limits" : "limits",
-    ...limits.flatMap((limit) => wireParts(encodeLimit({ ...limit, periods: undefined }))),
+  ...tupleCodec(
+    (check) => [TAG, check.limits.map(encodeLimit), check.resets, ...encodeEvents(check)],
+    decodeCheck,
+  ),
+  fingerprint: (check) => [
+    check.resets === true ? "reset limits" : "limits",
+    ...check.limits.flatMap((limit) => wireParts(encodeLimit({ ...limit, periods: undefined }))),
+    ...encodeEvents(check).flatMap(wireParts),
   ],
   ...NO_KEYS,
   keysRead: ({ limits }) => limits.flatMap(counterKeys),
   writesKeysRead: true,
-  addsRows: ({ limits }) => limits.some(({ cost }) => cost > 0n),
-  needs: ({ limits, resets }) => limits.map((limit) => neededAccess(limit, resets)),
-  apply: applyCheck,
+  addsRows: ({ limits }) => limits.some(({ cost, event }) => cost > 0n || event !== undefined),
+  needs: (check) => check.limits.map((limit) => neededAccess(limit, check)),
+  apply: applyLimits,
 };
 
-function neededAccess(limit: Limit, resets: true | undefined): Access<never> {
+/** The outcome of a limit names its counter twice. */
+function limitBytes(limit: Limit): number {
+  const { candidates = [], previous = [] } = limit.periods ?? {};
+  const periods = sumBytes([...candidates, ...previous], ({ name }) => PERIOD_BYTES + name.length);
+  return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + utf8Bytes(limit.event ?? "") + periods;
+}
+
+function neededAccess(limit: Limit, { resets, isUsage }: Check): Access<never> {
   if (!("policy" in limit)) return { permission: "count", start: limit.key };
   const start = `${limitKey(limit)}:`;
   if (resets === true) return { permission: "policies", start };
+  if (isUsage === true) return { permission: "count", start };
   return { permission: limit.cost < 0n || limit.at !== undefined ? "count" : "limit", start };
 }
 
@@ -81,20 +99,46 @@ function encodeLimit(limit: Limit): Wire {
   return wire.wireTuple([wire.wireInt64(cost), at, periods && encodePeriods(periods), ...target]);
 }
 
-function encodePeriods({ serial, from, until, candidates }: ResolvedPeriods): Wire {
-  const list = candidates.map((one) => [one.name, one.from, one.until, one.calendar, one.mayCollide]);
+function encodePeriods({ serial, from, until, candidates, previous = [] }: ResolvedPeriods): Wire {
+  const list = [...candidates, ...previous].map((one) => [
+    one.name,
+    one.from,
+    one.until,
+    one.calendar,
+    one.mayCollide,
+  ]);
   return [serial, from, until, ...list];
 }
 
-function decodeCheck([, list, resets]: readonly unknown[]): CheckLimits {
+function encodeEvents({ limits, hold, isUsage }: Check): readonly Wire[] {
+  const hasEvents = limits.some(({ event }) => event !== undefined);
+  const events = hasEvents
+    ? limits.map(({ event }) => (event === undefined ? null : wire.wireString(event)))
+    : undefined;
+  return wire.wireTuple([events, encodeExpiry(hold), isUsage]);
+}
+
+function decodeCheck([, list, resets, ids, expiry, isUsage]: readonly unknown[]): CheckLimits {
   const fields = wire.decodeArray(list);
-  if (fields.length === 0 || fields.length > LIMITS_MAX)
-    throw new MalformedBytes(`a check has 1 to ${LIMITS_MAX} limits`);
+  const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
+  if (fields.length === 0 || fields.length > most)
+    throw new MalformedBytes(`a check has 1 to ${most} limits`);
   const limits = fields.map(decodeLimit);
-  if (resets !== true) return { kind: "limit", limits };
-  if (limits.some((limit) => !("policy" in limit) || limit.cost !== 0n))
-    throw new MalformedBytes("a reset needs a policy, and has no cost");
-  return { kind: "limit", limits, resets };
+  if (resets === true) {
+    if (wire.isSet(ids) || limits.some((limit) => !("policy" in limit) || limit.cost !== 0n))
+      throw new MalformedBytes("a reset needs a policy, and has no cost");
+    return { kind: "limit", limits, resets };
+  }
+  if (!wire.isSet(ids) && !wire.isSet(expiry) && isUsage !== true) return { kind: "limit", limits };
+  const events = wire.decodeArray(ids);
+  const check = {
+    kind: "limit",
+    limits: limits.map((limit, at) => ({ ...limit, event: wire.decodeString(events[at]) })),
+  } as const;
+  if (!wire.isSet(expiry)) return isUsage === true ? { ...check, isUsage } : check;
+  if (isUsage === true || limits.some(({ cost }) => cost < 0n))
+    throw new MalformedBytes("usage and refunds cannot be held");
+  return { ...check, hold: decodeExpiry(expiry) };
 }
 
 function decodeLimit(value: unknown): Limit {
@@ -127,13 +171,18 @@ export function decodeSubject(value: unknown): string {
 
 function decodePeriods(value: unknown): ResolvedPeriods {
   const [serial, from, until, ...list] = wire.decodeArray(value);
-  if (list.length === 0 || list.length > 2 * CALENDARS_MAX)
+  if (list.length === 0 || list.length > 4 * CALENDARS_MAX)
     throw new MalformedBytes("a limit has the wrong number of periods");
   const periods = { serial: wire.decodeCount(serial), from: decodeMs(from), until: decodeMs(until) };
-  const candidates = list.map(decodeCandidate);
-  if (candidates.some((period) => period.from > periods.from || period.until < periods.until))
+  const all = list.map(decodeCandidate);
+  const candidates = all.filter((period) => period.until > periods.from);
+  const previous = all.filter((period) => period.until <= periods.from);
+  if (
+    candidates.length === 0 ||
+    candidates.some((period) => period.from > periods.from || period.until < periods.until)
+  )
     throw new MalformedBytes("a period of a limit does not cover its time");
-  return { ...periods, candidates };
+  return previous.length === 0 ? { ...periods, candidates } : { ...periods, candidates, previous };
 }
 
 function decodeCandidate(value: unknown): CandidatePeriod {
@@ -147,15 +196,26 @@ function decodeCandidate(value: unknown): CandidatePeriod {
   };
 }
 
-function applyCheck(transaction: Transaction, operation: CheckLimits): Outcome {
+function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
+  if (check.isUsage !== true) return applyCheck(transaction, check);
+  const { time } = transaction.totals;
+  const found = usageRefusal(time, transaction.workingSet.rows(RULES), check.limits);
+  if (found !== undefined) return refused(found.refusal, found.position);
+  const parts = check.limits.map((limit) => applyCheck(transaction, { limits: [limit], isUsage: true }));
+  return { kind: "done", results: [], parts, time, replayed: false };
+}
+
+function applyCheck(transaction: Transaction, operation: Check): Outcome {
   const { workingSet, writeSet, totals } = transaction;
   const { time } = totals;
   const view: LimitView = {
     time,
     counter(key) {
-      const { exists, value, expiry } = writeSet.at(key);
-      return !exists ? undefined : expiry === undefined ? { value } : { value, expiresAt: expiry };
+      const counter = writeSet.at(key);
+      if (!counter.exists) return undefined;
+      return { value: counter.value, held: writeSet.held(counter), ...expiryField(counter) };
     },
+    id: (key, id) => writeSet.id(writeSet.at(key), id),
     state: (key) => liveState(workingSet, key, time),
   };
   const decision = decide(view, workingSet.rows(RULES), operation);
@@ -168,6 +228,16 @@ function applyCheck(transaction: Transaction, operation: CheckLimits): Outcome {
       writeSet.write(counter, value, nextRevision(transaction, counter, base));
       if (counter.expiry !== expiresAt) writeSet.setExpiry(counter, expiresAt);
       results.push(changedTo(transaction, counter));
+    },
+    putEvent(key, { id, at, by, requested, heldUntil }) {
+      const counter = writeSet.at(key);
+      if (!counter.exists) return;
+      // An expired hold that is not undone yet is replaced, and not settled.
+      if ((writeSet.id(counter, id).hold?.at ?? NEVER) <= time)
+        writeSet.putId(counter, id, { isPresent: false, hold: undefined });
+      if (heldUntil === undefined) return recordEvent(transaction, counter, id, { at, by, requested });
+      const hold = { key, at: heldUntil, hold: { id, by } };
+      writeSet.putId(counter, id, { isPresent: true, hold, event: { at } });
     },
     putState: (row) => putState(transaction, row),
   };

@@ -6,6 +6,7 @@
  */
 
 import { LIMITER_VERSION } from "../../base/index.ts";
+import { withClosing } from "../limiter/closing.ts";
 import {
   decodeBoolean,
   decodeOverrideSettings,
@@ -18,7 +19,7 @@ import { NO_POLICY, overrideConflict, policyConflict, withCalendar } from "../li
 import { scheduleCleanup } from "../limiter/states.ts";
 import type { Calendar, CalendarChange, OverrideSettings, PolicySettings } from "../limiter/types.ts";
 import { done, refused, type Transaction } from "../transaction.ts";
-import type { Outcome } from "../types.ts";
+import type { OpenTotals, Outcome } from "../types.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../validate.ts";
 import { decodeOptional, wireString } from "../wire.ts";
 import { RULES } from "../working-set/rule-rows.ts";
@@ -124,18 +125,29 @@ function applyPolicy(transaction: Transaction, { name, settings, mayCreate }: Pu
   if (settings === undefined) {
     if (before === undefined) return done([]);
     rules.putPolicy(totals, name, undefined);
+    countClosing(totals, before.settings, undefined);
     if (before.overrides > 0 || before.hasSubjectCalendars) scheduleCleanup(transaction, before);
     return done([]);
   }
-  const conflict = policyConflict({ before, policies: rules.policyCount }, { settings, mayCreate });
+  const conflict = policyConflict(
+    { before, policies: rules.policyCount, time: totals.time },
+    { settings, mayCreate },
+  );
   if (conflict !== undefined) return refused(conflict);
   const change = nextChange(transaction, settings);
   const calendars = before === undefined ? [change] : withCalendar(before.calendars, change);
   if ("code" in calendars) return refused(calendars);
   const { id = change.serial, overrides = 0, hasSubjectCalendars = false } = before ?? {};
-  rules.putPolicy(totals, name, { name, id, settings, calendars, overrides, hasSubjectCalendars });
+  const closings = withClosing(before?.closings ?? [], settings, totals.time);
+  rules.putPolicy(totals, name, { name, id, settings, calendars, overrides, hasSubjectCalendars, closings });
+  countClosing(totals, before?.settings, settings);
   totals.ruleChanges = change.serial;
   return done([]);
+}
+
+function countClosing(totals: OpenTotals, before?: PolicySettings, after?: PolicySettings): void {
+  const change = Number(after?.lateMs !== undefined) - Number(before?.lateMs !== undefined);
+  if (change !== 0) totals.closingPolicies = (totals.closingPolicies ?? 0) + change;
 }
 
 function applyOverride(transaction: Transaction, { policy: name, subject, settings }: PutOverride): Outcome {

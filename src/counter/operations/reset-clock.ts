@@ -8,6 +8,7 @@ import { NOTHING_LEFT, ownerOf } from "../id-sets.ts";
 import { hasExpiredStates } from "../limiter/states.ts";
 import { refused, type Transaction } from "../transaction.ts";
 import type { Changed, ItemOutcome, Outcome } from "../types.ts";
+import { RULES } from "../working-set/rule-rows.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 
 /**
@@ -57,6 +58,7 @@ export function resetClock(transaction: Transaction, to: number, outcomes: ItemO
     if (hasExpiredStates(transaction)) return outcomes;
     totals.time = to;
     totals.clockResets = (totals.clockResets ?? 0) + 1;
+    backdateClosings(transaction);
   }
   const results = byMs === 0 ? [] : nextExpiries(transaction);
   const reset = { byMs, expiries: byMs === 0 ? 0 : totals.ends };
@@ -64,6 +66,16 @@ export function resetClock(transaction: Transaction, to: number, outcomes: ItemO
   return outcomes.map((item) =>
     item.kind === "command" && item.outcome === RESET_PENDING ? { kind: "command", outcome } : item,
   );
+}
+
+/** No period closes before its `lateEvents` was set, which may have been under the wrong time. */
+function backdateClosings({ workingSet, totals }: Transaction): void {
+  const rules = workingSet.rows(RULES);
+  for (const policy of rules.policies()) {
+    if (policy.closings.every(({ since }) => since <= totals.time)) continue;
+    const closings = policy.closings.map((one) => ({ ...one, since: Math.min(one.since, totals.time) }));
+    rules.putPolicy(totals, policy.name, { ...policy, closings });
+  }
 }
 
 /** The counters and holds that expire first. Their values and revisions are not reported. */

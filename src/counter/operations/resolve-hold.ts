@@ -6,6 +6,7 @@
  */
 
 import { METERING_VERSION, TIMED_VERSION } from "../../base/index.ts";
+import { keepHold } from "../events.ts";
 import { releaseHold } from "../expiry.ts";
 import { CLOCK_SKEW } from "../period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
@@ -95,7 +96,7 @@ function tryResolveHold(
   const revision = nextRevision(transaction, counter, base);
   if (confirms) {
     transaction.writeSet.write(counter, clampToInt64(counter.value - (held - kept)), revision);
-    transaction.writeSet.putId(counter, id, { isPresent: true, hold: undefined });
+    keepHold(transaction, counter, id, kept);
   } else releaseHold(transaction, counter, hold, revision);
   return changedTo(transaction, counter);
 }

@@ -24,11 +24,13 @@ export interface CounterChange {
   readonly value: bigint;
   readonly revision: number;
   readonly deleted: boolean;
+  /** The part of `value` that is held. The query adds it, because the history does not store it. */
+  readonly held?: bigint;
   /** Set if the counter was deleted because it expired. */
   readonly expired?: true;
 }
 
-interface ChangesPage {
+export interface ChangesPage {
   /** In revision order, and at most one for each counter. */
   readonly changes: readonly CounterChange[];
   /** `changes` is complete up to this revision. */

@@ -41,6 +41,7 @@ export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
 
 const BY_TIME: Range<ExpiryRow> = { table: EXPIRIES, equal: [], order: ["at", "hash", "key", "member"] };
 const BY_MEMBER: Range<ExpiryRow> = { table: EXPIRIES, equal: ["key"], order: ["member"] };
+const ALL_HOLDS: Range<ExpiryRow> = { table: EXPIRIES, equal: [], above: "member", order: ["key", "member"] };
 const DUE_BETWEEN: Range<ExpiryRow> = { table: EXPIRIES, equal: ["member"], order: ["at"], hasEnd: true };
 
 const EXPIRY_TAG = 5;
@@ -76,6 +77,8 @@ interface ExpiryChanges {
 
 /** The memory for an unflushed row, apart from the text of its key and member. */
 const ROW_BYTES = 240;
+/** Stored holds are read at least this many at a time, because those with unflushed changes are skipped. */
+const HOLDS_PAGE_MIN = 32;
 const NO_IDS: ReadonlySet<string> = new Set();
 
 export class ExpiryRows {
@@ -136,19 +139,41 @@ export class ExpiryRows {
       .sort((a, b) => compareKeys(expiryMember(a), expiryMember(b)));
   }
 
-  /**
-   * The ID of any hold in a set that `accepts` allows. Which ID is found depends on the flushes, but whether one is found
-   * does not.
-   */
-  findHold(set: string, accepts: (id: string) => boolean): string | undefined {
-    const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
-    for (const ids of [dirty, flushing])
-      for (const id of ids) if (accepts(id) && this.hold(set, id) !== undefined) return id;
-    for (let [after, limit] = [GENERATION, 1]; ; limit *= 2) {
-      const ids = this.#stored.range(BY_MEMBER, [set, after], limit).map(expiryMember);
-      const found = ids.find((id) => accepts(id) && !dirty.has(id) && !flushing.has(id));
-      if (found !== undefined || ids.length < limit) return found;
-      after = ids.at(-1) ?? after;
+  /** The first `limit` holds of a set whose IDs sort after `after`. Each call passes all unflushed changes of the set. */
+  holdsAfter(set: string, after: string | undefined, limit: number): readonly ExpiryRow[] {
+    const changed = new Set(
+      [this.#dirtyHolds, this.#flushingHolds].flatMap((sets) => [...(sets.get(set) ?? [])]),
+    );
+    const start = after ?? GENERATION;
+    const found = [...changed].flatMap((id) =>
+      compareKeys(id, start) > 0 ? (this.hold(set, id) ?? []) : [],
+    );
+    for (let [from, wanted] = [start, limit]; wanted > 0; ) {
+      const page = this.#stored.range(BY_MEMBER, [set, from], Math.max(limit, HOLDS_PAGE_MIN));
+      const current = page.filter((row) => !changed.has(expiryMember(row)));
+      found.push(...current);
+      const last = page.at(-1);
+      wanted = last === undefined ? 0 : wanted - current.length;
+      from = last === undefined ? from : expiryMember(last);
+    }
+    return found.sort((a, b) => compareKeys(expiryMember(a), expiryMember(b))).slice(0, limit);
+  }
+
+  /** Yields every hold once. The order depends on the flushes. */
+  *allHolds(): Generator<ExpiryRow> {
+    const [dirty, flushing] = [this.#dirtyHolds, this.#flushingHolds];
+    for (const set of new Set([...dirty.keys(), ...flushing.keys()]))
+      for (const id of new Set([...(dirty.get(set) ?? []), ...(flushing.get(set) ?? [])])) {
+        const row = this.hold(set, id);
+        if (row !== undefined) yield row;
+      }
+    for (let after = ["", ""]; ; ) {
+      const page = this.#stored.range(ALL_HOLDS, [GENERATION, ...after]);
+      for (const row of page) {
+        after = [row.key, expiryMember(row)];
+        if (this.#rows.unflushed(rowKey(row.key, expiryMember(row))) === undefined) yield row;
+      }
+      if (page.length === 0) return;
     }
   }
 

@@ -116,7 +116,7 @@ class Changes<Values> {
 }
 
 export class KeyedRows<Values extends AnyValues> {
-  readonly #table: KeyedTable<Values>;
+  protected readonly table: KeyedTable<Values>;
   readonly #byId: Range<KeyedRow<Values>>;
   readonly #bySet: Range<KeyedRow<Values>>;
   readonly #stored: StoredRows;
@@ -127,7 +127,7 @@ export class KeyedRows<Values extends AnyValues> {
 
   constructor(table: KeyedTable<Values>, stored: StoredRows) {
     const [set, id] = table.columns;
-    this.#table = table;
+    this.table = table;
     this.#byId = { table, equal: [set], order: [id] };
     this.#bySet = { table, equal: [], order: [set], hasEnd: true };
     this.#stored = stored;
@@ -148,7 +148,7 @@ export class KeyedRows<Values extends AnyValues> {
 
   get(set: string, id: string): Values | undefined {
     if (!this.#mayHaveIds) return undefined;
-    return (this.#unflushed(set, id) ?? this.#stored.get(this.#table, set, id)?.values) || undefined;
+    return (this.#unflushed(set, id) ?? this.#stored.get(this.table, set, id)?.values) || undefined;
   }
 
   has(set: string, id: string): boolean {
@@ -159,7 +159,7 @@ export class KeyedRows<Values extends AnyValues> {
   add(set: string, id: string, ...values: Values): void {
     this.#mayHaveIds = true;
     this.#change(set, id, values);
-    this.#dirty.bytes += this.#table.valueBytes(values);
+    this.#dirty.bytes += this.table.valueBytes(values);
   }
 
   delete(set: string, id: string): void {

@@ -2,12 +2,13 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each policy form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars]      see limiter/codec.ts for the settings
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...]]   see limiter/codec.ts for the settings
  *     override  [[calendar ...], settings?]
  *     calendar  [since, serial, zone?, anchor?]
+ *     closing   [since, lateMs?, keepMs?]
  */
 
-import { crc32c, digestAdd, digestRemove, hash52 } from "../../base/index.ts";
+import { digestRemove } from "../../base/index.ts";
 import { compareKeys } from "../key-order.ts";
 import {
   decodeBoolean,
@@ -17,35 +18,15 @@ import {
   encodePolicySettings,
 } from "../limiter/codec.ts";
 import { POLICIES_MAX } from "../limiter/rules.ts";
-import type { CalendarChange, Override, OverrideSettings, Policy } from "../limiter/types.ts";
-import type { OpenTotals } from "../types.ts";
+import type { CalendarChange, Closing, Override, OverrideSettings, Policy } from "../limiter/types.ts";
 import * as wire from "../wire.ts";
-import { WireWriter } from "../wire-writer.ts";
-import { KeyedRows, type KeyedTable, keyedTable } from "./keyed-rows.ts";
-import type { StoredRows } from "./table.ts";
+import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
 
-type Values = [Uint8Array];
-type Digest = Pick<OpenTotals, "digest">;
-
-/** The memory of a `Uint8Array`, apart from its bytes. */
-const ARRAY_BYTES = 200;
-
-const ROWS: KeyedTable<Values> = keyedTable<Values>({
-  name: "rules",
-  format: 4,
-  schema: `CREATE TABLE rules (
-    key TEXT NOT NULL, member TEXT NOT NULL, rule BLOB NOT NULL, hash INTEGER NOT NULL, PRIMARY KEY (key, member)
-  ) STRICT, WITHOUT ROWID;`,
-  columns: ["key", "member", "rule"],
-  decodeValues: ([rule]) => (rule instanceof Uint8Array ? [rule] : undefined),
-  valueBytes: ([rule]) => ARRAY_BYTES + rule.length,
-  hash: ({ set, id, values: [rule] }) => hash52(["rules", set, id, rule.length, crc32c(rule)]),
-});
-
-export const RULES: Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows): RuleRows } = {
-  ...ROWS,
-  open: (stored) => new RuleRows(RULES, stored),
-};
+export const RULES: PackedTable<RuleRows> = packedTable(
+  "rules",
+  "rule",
+  (table, stored) => new RuleRows(table, stored),
+);
 
 const POLICY_SET = "policies";
 /** Begins the ID of an override, because a subject can be empty and an ID cannot. */
@@ -62,9 +43,7 @@ export interface OverridePage {
   readonly next: string | undefined;
 }
 
-const scratch = new WireWriter();
-
-export class RuleRows extends KeyedRows<Values> {
+export class RuleRows extends PackedRows {
   #policies: Map<string, Policy> | undefined;
 
   get policyCount(): number {
@@ -101,7 +80,7 @@ export class RuleRows extends KeyedRows<Values> {
   putPolicy(totals: Digest, name: string, policy: Policy | undefined): void {
     if (policy === undefined) this.#loaded().delete(name);
     else this.#loaded().set(name, policy);
-    this.#replace(totals, POLICY_SET, name, policy && encodePolicy(policy));
+    this.replace(totals, POLICY_SET, name, policy && encodePolicy(policy));
   }
 
   /** @param override - undefined deletes the row. */
@@ -110,28 +89,14 @@ export class RuleRows extends KeyedRows<Values> {
     { policy, subject }: { readonly policy: Policy; readonly subject: string },
     override: Override | undefined,
   ): void {
-    this.#replace(totals, overrideSet(policy), SUBJECT_MARK + subject, override && encodeOverride(override));
+    this.replace(totals, overrideSet(policy), SUBJECT_MARK + subject, override && encodeOverride(override));
   }
 
   /** Removes at most `limit` rows of a set. Returns the number removed. */
   removeOverrides(totals: Digest, set: string, limit: number): number {
     return this.deleteLowest(set, limit, (id, values) => {
-      totals.digest = digestRemove(totals.digest, ROWS.hash({ set, id, values }));
+      totals.digest = digestRemove(totals.digest, this.table.hash({ set, id, values }));
     });
-  }
-
-  #replace(totals: Digest, set: string, id: string, fields: wire.Wire): void {
-    const before = this.get(set, id);
-    if (before !== undefined) {
-      totals.digest = digestRemove(totals.digest, ROWS.hash({ set, id, values: before }));
-      if (fields === undefined) this.delete(set, id);
-    }
-    if (fields === undefined) return;
-    scratch.clear();
-    scratch.value(fields);
-    const bytes = scratch.take();
-    this.add(set, id, bytes);
-    totals.digest = digestAdd(totals.digest, ROWS.hash({ set, id, values: [bytes] }));
   }
 
   #loaded(): Map<string, Policy> {
@@ -142,12 +107,17 @@ export class RuleRows extends KeyedRows<Values> {
   }
 }
 
-function encodePolicy({ id, settings, calendars, overrides, hasSubjectCalendars }: Policy): wire.Wire {
-  return [id, encodePolicySettings(settings), calendars.map(encodeCalendar), overrides, hasSubjectCalendars];
+function encodePolicy(policy: Policy): wire.Wire {
+  const { id, settings, overrides, hasSubjectCalendars } = policy;
+  const calendars = policy.calendars.map(encodeCalendar);
+  const closings = policy.closings.map(({ since, lateMs, keepMs }) =>
+    wire.wireTuple([since, lateMs, keepMs]),
+  );
+  return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings];
 }
 
-function decodePolicy(name: string, [bytes]: Values): Policy {
-  const [id, settings, calendars, overrides, hasSubjectCalendars] = wire.unpackArray(bytes);
+function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
+  const [id, settings, calendars, overrides, hasSubjectCalendars, closings] = wire.unpackArray(bytes);
   return {
     name,
     id: wire.decodeCount(id),
@@ -155,6 +125,16 @@ function decodePolicy(name: string, [bytes]: Values): Policy {
     calendars: wire.decodeArray(calendars).map(decodeCalendar),
     overrides: wire.decodeCount(overrides),
     hasSubjectCalendars: decodeBoolean(hasSubjectCalendars),
+    closings: wire.decodeArray(closings).map(decodeClosing),
+  };
+}
+
+function decodeClosing(value: unknown): Closing {
+  const [since, lateMs, keepMs] = wire.decodeArray(value);
+  return {
+    since: wire.decodeCount(since),
+    lateMs: wire.decodeOptional(lateMs, wire.decodeCount),
+    keepMs: wire.decodeOptional(keepMs, wire.decodeCount),
   };
 }
 
@@ -162,7 +142,7 @@ function encodeOverride({ settings, calendars }: Override): wire.Wire {
   return wire.wireTuple([calendars.map(encodeCalendar), settings && encodeOverrideSettings(settings)]);
 }
 
-function decodeOverride([bytes]: Values): Override {
+function decodeOverride([bytes]: [Uint8Array]): Override {
   const [calendars, settings] = wire.unpackArray(bytes);
   return {
     settings: wire.decodeOptional(settings, decodeOverrideSettings),

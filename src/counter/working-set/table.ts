@@ -86,6 +86,8 @@ export interface Range<Row> {
   readonly table: Table<Row>;
   /** The columns that must equal the first values that are passed with the query. */
   readonly equal: readonly string[];
+  /** A column that must be greater than the next value. The query passes over the other rows. */
+  readonly above?: string;
   /** The columns that sort the rows. The next values are the position after which the rows begin. */
   readonly order: readonly string[];
   /** Whether a last value follows, which the first column of `order` must be below. */

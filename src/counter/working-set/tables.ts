@@ -1,4 +1,5 @@
 import { COUNTERS } from "./counter-rows.ts";
+import { EVENTS } from "./event-rows.ts";
 import { EXPIRIES } from "./expiry-rows.ts";
 import { IDS } from "./id-rows.ts";
 import { LIMIT_STATES } from "./limit-state-rows.ts";
@@ -6,6 +7,7 @@ import { OUTCOMES } from "./outcome-rows.ts";
 import { RULES } from "./rule-rows.ts";
 import { SESSIONS } from "./session-rows.ts";
 import { SETTINGS } from "./setting-rows.ts";
+import { SUMS } from "./sum-rows.ts";
 import type { Table } from "./table.ts";
 
 /** The tables of the state machine, in the order in which they are created and written. */
@@ -18,4 +20,6 @@ export const TABLES: readonly Table[] = [
   SETTINGS,
   RULES,
   LIMIT_STATES,
+  EVENTS,
+  SUMS,
 ];

@@ -9,14 +9,16 @@
 import { assert, defined } from "../../base/index.ts";
 import { compareKeys } from "../key-order.ts";
 import type { CounterRow, Totals } from "../types.ts";
-import { ChangeHistory } from "./change-history.ts";
+import { ChangeHistory, type ChangesPage } from "./change-history.ts";
 import { COUNTERS, type CounterRows } from "./counter-rows.ts";
+import { EVENTS, type EventRows } from "./event-rows.ts";
 import { EXPIRIES, type ExpiryRows } from "./expiry-rows.ts";
 import { IDS } from "./id-rows.ts";
 import type { KeyedRows } from "./keyed-rows.ts";
 import { OUTCOMES, type OutcomeRows } from "./outcome-rows.ts";
 import { SESSIONS, type SessionRows } from "./session-rows.ts";
 import { SETTINGS, type SettingRows } from "./setting-rows.ts";
+import { SUMS, type SumRows } from "./sum-rows.ts";
 import type { Flush, StoredRows, Table, TableRows, WorkingSetOptions } from "./table.ts";
 import { TABLES } from "./tables.ts";
 
@@ -29,6 +31,8 @@ export class WorkingSet {
   readonly counterRows: CounterRows;
   readonly expiryRows: ExpiryRows;
   readonly idRows: KeyedRows<[]>;
+  readonly eventRows: EventRows;
+  readonly sumRows: SumRows;
   readonly outcomeRows: OutcomeRows;
   readonly sessionRows: SessionRows;
   readonly settingRows: SettingRows;
@@ -50,6 +54,8 @@ export class WorkingSet {
     this.counterRows = this.rows(COUNTERS);
     this.expiryRows = this.rows(EXPIRIES);
     this.idRows = this.rows(IDS);
+    this.eventRows = this.rows(EVENTS);
+    this.sumRows = this.rows(SUMS);
     this.outcomeRows = this.rows(OUTCOMES);
     this.sessionRows = this.rows(SESSIONS);
     this.settingRows = this.rows(SETTINGS);
@@ -116,7 +122,22 @@ export class WorkingSet {
   read(key: string): CounterRow | undefined {
     const row = this.counterRows.row(this.counterRows.load(key));
     this.evict();
-    return this.#isVisible(row) ? row : undefined;
+    return this.#isVisible(row) ? this.withHeld(row) : undefined;
+  }
+
+  /** Adds the counter's current `held` to a row or a change, unless that is 0. */
+  withHeld<Row extends CounterRow>(row: Row): Row {
+    const held = this.#totals.heldCounters ? this.sumRows.sum("holds", row.key).amount : 0n;
+    return held === 0n ? row : { ...row, held };
+  }
+
+  /** Returns the latest changes of up to `limit` counters after revision `after`. */
+  changes(after: number, limit: number): ChangesPage {
+    const page = this.history.after(after, limit, this.#totals.revision);
+    return {
+      ...page,
+      changes: page.changes.map((change) => (change.deleted ? change : this.withHeld(change))),
+    };
   }
 
   /** Returns false only if {@link read} gives the same result for each of the keys as it did at `revision`. */
@@ -150,7 +171,7 @@ export class WorkingSet {
       found.set(row.key, row);
       if (--wanted === 0) break;
     }
-    return lowest([...found.values()], limit);
+    return lowest([...found.values()], limit).map((row) => this.withHeld(row));
   }
 
   /** Like {@link list}, for the counters that the disk may not have yet. */

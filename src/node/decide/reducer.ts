@@ -86,6 +86,9 @@ export interface ReducerOptions {
   readonly isNewCluster?: boolean;
 }
 
+/** A period closes only when an entry has a later time. While a policy has `lateEvents`, entries are at most this far apart. */
+const CLOSING_TICK_MS = 1_000;
+
 export class NodeReducer {
   readonly electionTicks: number;
   readonly #raft: Raft;
@@ -689,9 +692,11 @@ export class NodeReducer {
   }
 
   #applied(applied: PackedApplied, nowMs: number): void {
-    const { ends, nextEnd } = applied.totals;
+    const { ends, nextEnd, time, closingPolicies } = applied.totals;
     this.#clock.applied(applied.totals, nowMs);
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
+    if (closingPolicies)
+      this.#nextExpiry = Math.min(this.#nextExpiry ?? Number.POSITIVE_INFINITY, time + CLOSING_TICK_MS);
     const indexes = this.#applies.applyDone();
     if (this.#divergence.diverged) {
       // The results from a diverged state are unreliable, so report `OUTCOME_UNKNOWN`. The other nodes still apply the

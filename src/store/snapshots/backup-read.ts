@@ -67,8 +67,14 @@ export async function* countersIn(
       const { totals } = readMeta(database, clusterId);
       const reader = new RowReader(path);
       const idUsage = idUsageReader(database, reader);
-      for (const row of new VisibleCounters(database, reader).rows(prefix, undefined, totals))
-        yield { ...row, ...idUsage(row.key) };
+      const counters = new VisibleCounters(database, reader);
+      for (const row of counters.rows(prefix, undefined, totals)) {
+        const usage = idUsage(row.key);
+        // The holds are added up, because the backups of earlier releases have no stored sums.
+        let held = 0n;
+        if (usage.hasHolds) for (const { hold } of counters.holds(row.key, totals)) held += hold?.by ?? 0n;
+        yield { ...row, ...usage, ...(held !== 0n && { held }) };
+      }
     } finally {
       database.close();
     }

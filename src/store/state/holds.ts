@@ -1,6 +1,6 @@
 /**
- * Reads the holds of one counter. The apply thread reads them if there are few, without waiting for a flush. Otherwise
- * the scan thread reads them from state.db.
+ * Reads the holds of one counter. The apply thread reads a page, without waiting for a flush. A query that needs every hold
+ * runs there only if there are few, and otherwise in the scan thread.
  */
 
 import {
@@ -29,8 +29,17 @@ export interface HoldSource {
 export function readFewHolds(workingSet: WorkingSet, request: HoldsRequest): HoldsPage | undefined {
   const { key } = request;
   const row = workingSet.read(key);
-  const holds = workingSet.expiryRows.holds(idSetName(key, workingSet.expiryRows.generation(key)), FEW_HOLDS);
-  return holds && pageOfHolds(request, { row, holds, time: workingSet.totals().time });
+  const { expiryRows, sumRows } = workingSet;
+  const { time, heldCounters } = workingSet.totals();
+  const set = idSetName(key, expiryRows.generation(key));
+  // Below cluster version 5, the holds have no stored sum.
+  if (request.withExpiries === true || heldCounters === undefined || row === undefined) {
+    const holds = row === undefined ? [] : expiryRows.holds(set, FEW_HOLDS);
+    return holds && pageOfHolds(request, { row, holds, time });
+  }
+  const holds = expiryRows.holdsAfter(set, request.after, request.limit + 1);
+  const { count, amount: held } = sumRows.sum("holds", key);
+  return { ...pageOfHolds(request, { row, holds, time }), held, count };
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Query, QueryAnswer } from "../types.ts";
 export function readMany(workingSet: WorkingSet, { keys, since }: Query & { kind: "getMany" }): QueryAnswer {
   const rows = keys.map((key) => workingSet.read(key));
   const ends = rows.map((row) => row?.expiresAt);
+  const held = rows.map((row) => row?.held);
   const hasChanged = since !== undefined && workingSet.mayHaveChanged(since.keys, since.revision);
   return {
     kind: "getMany",
@@ -12,6 +13,7 @@ export function readMany(workingSet: WorkingSet, { keys, since }: Query & { kind
     revisions: rows.map((row) => row?.revision ?? 0),
     revision: workingSet.totals().revision,
     ...(ends.some((end) => end !== undefined) ? { ends } : {}),
+    ...(held.some((amount) => amount !== undefined) ? { held } : {}),
     ...(hasChanged ? { hasChanged } : {}),
   };
 }

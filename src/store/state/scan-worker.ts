@@ -5,6 +5,7 @@ import type { Database } from "better-sqlite3";
 import { stateFailure } from "../errors.ts";
 import type { QueryAnswers, ScanQuery } from "../types.ts";
 import { serveCalls } from "../worker.ts";
+import { withHeldAmounts } from "./held-amounts.ts";
 import { boundedSource, type RowSource, runScan } from "./scan.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
@@ -56,11 +57,14 @@ function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): Q
   return database
     .transaction((): QueryAnswers => {
       const { position, totals } = readMeta(database, options.clusterId);
-      const source: RowSource = {
+      const stored: RowSource = {
         row: (key) => counters.row(key, totals),
         rows: (prefix, after) => counters.rows(prefix, after, totals),
         holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };
+      const source = totals.heldCounters
+        ? withHeldAmounts(stored, database, new RowReader(database.name))
+        : stored;
       const { index, term } = position;
       if (query.kind === "sum" && query.countsOnly === true && query.prefix !== "") {
         const total = { prefix: query.prefix, sum: 0n, counters: counters.count(query.prefix, totals) };

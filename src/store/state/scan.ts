@@ -8,7 +8,8 @@ import { assert, assertNever, compileGlob, defined, type Glob } from "../../base
 import { type CounterRow, compareKeys, type WorkingSet } from "../../counter/index.ts";
 import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
 import { type HoldSource, pageOfHolds } from "./holds.ts";
-import { topKeys } from "./top-keys.ts";
+import { periodCounters } from "./period-counters.ts";
+import { addHeld, topKeys } from "./top-keys.ts";
 import { TopRows } from "./top-rows.ts";
 
 export interface RowSource {
@@ -25,7 +26,7 @@ export interface RowSource {
  */
 const ROWS_PER_CHECK = 32;
 
-const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top"];
+const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top", "periodCounters"];
 
 class ScanTimeout extends Error {}
 
@@ -106,6 +107,8 @@ function evaluate(query: ScanQuery, source: Required<RowSource>): QueryAnswer {
       };
     case "top":
       return topKeys(query, source.rows(query.prefix, undefined));
+    case "periodCounters":
+      return periodCounters(query, (after) => source.rows(query.prefix, after));
     default:
       return assertNever(query);
   }
@@ -187,17 +190,20 @@ function takeFirst(rows: Iterable<CounterRow>, limit: number): CounterRow[] {
   return found;
 }
 
+type OpenGroup = { -readonly [Field in keyof GroupSum]: GroupSum[Field] };
+
 function sum(
   { prefix, depth, limit }: Extract<ScanQuery, { readonly kind: "sum" }>,
   source: RowSource,
 ): QueryAnswer {
-  const total = { prefix, sum: 0n, counters: 0 };
-  const groups: { -readonly [Field in keyof GroupSum]: GroupSum[Field] }[] = [];
+  const total: OpenGroup = { prefix, sum: 0n, counters: 0 };
+  const groups: OpenGroup[] = [];
   let more = false;
   // The counters of a group are adjacent in key order, so it is enough to remember the last group.
   let last = "";
-  for (const { key, value, expiresAt: ends } of source.rows(prefix, undefined)) {
+  for (const { key, value, expiresAt: ends, held } of source.rows(prefix, undefined)) {
     total.sum += value;
+    addHeld(total, held);
     total.counters++;
     if (depth === 0) continue;
     const name = groupPrefix(key, prefix, depth);
@@ -210,6 +216,7 @@ function sum(
     const group = groups.at(-1);
     if (group === undefined) continue;
     group.sum += value;
+    addHeld(group, held);
     group.counters++;
   }
   return { kind: "sum", total, groups, more };

@@ -225,6 +225,8 @@ function parseTotals(text: string): Totals {
     ...(fields.has("clockResets") && { clockResets: count("clockResets") }),
     ...(fields.has("ruleChanges") && { ruleChanges: count("ruleChanges") }),
     ...(fields.has("limitStates") && { limitStates: count("limitStates") }),
+    ...(fields.has("heldCounters") && { heldCounters: count("heldCounters") }),
+    ...(fields.has("closingPolicies") && { closingPolicies: count("closingPolicies") }),
   };
 }
 

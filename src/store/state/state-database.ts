@@ -13,6 +13,7 @@ import {
   isLimiterQuery,
   LIMITS,
   MalformedBytes,
+  readStatement,
   runLimiterQuery,
   type Totals,
   WorkingSet,
@@ -245,13 +246,9 @@ export class StateDatabase {
     if (query.kind === "get") return { kind: "get", row: this.#opened.workingSet.read(query.key) };
     if (query.kind === "getMany") return readMany(this.#opened.workingSet, query);
     if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#opened.workingSet, query) };
-    if (query.kind === "changes") {
-      const { after, limit } = query;
-      return {
-        kind: "changes",
-        ...this.#opened.workingSet.history.after(after, limit, this.totals().revision),
-      };
-    }
+    if (query.kind === "changes")
+      return { kind: "changes", ...this.#opened.workingSet.changes(query.after, query.limit) };
+    if (query.kind === "statement") return readStatement(this.#opened.workingSet, query);
     if (query.kind === "settings")
       return { kind: "settings", settings: this.#opened.workingSet.settingRows.all() };
     if (isLimiterQuery(query)) return runLimiterQuery(this.#opened.workingSet, query);

@@ -143,8 +143,9 @@ function selectByKey(database: Database, table: Table): RowQuery {
   return selectRows(database, table, `WHERE ${equalTo(primaryKey(table)).join(" AND ")}`);
 }
 
-function selectRange(database: Database, { table, equal, order, hasEnd }: Range<unknown>): RowQuery {
-  const where = [...equalTo(equal), sortsAfter(order), ...(hasEnd ? [`${order[0]} < ?`] : [])];
+function selectRange(database: Database, { table, equal, above, order, hasEnd }: Range<unknown>): RowQuery {
+  const filter = above === undefined ? [] : [`${above} > ?`];
+  const where = [...equalTo(equal), ...filter, sortsAfter(order), ...(hasEnd ? [`${order[0]} < ?`] : [])];
   // With a bare parameter as its limit, SQLite would compile the statement again for each call.
   return selectRows(database, table, `WHERE ${where.join(" AND ")} ORDER BY ${order.join(", ")} LIMIT +?`);
 }

@@ -83,10 +83,11 @@ const DOCUMENT = openApiDocument("0", DECLARATIONS) as unknown as {
 
 /** Without the streams and the files, which have no arguments that reach the log. */
 const ROUTES = OPERATIONS.filter(
-  ({ method, path, tag }) => tag !== "Pages" && !(method === "GET" && /watch|events|backup/.test(path)),
+  ({ method, path, tag }) =>
+    tag !== "Pages" && !(method === "GET" && /watch|cluster\/events|backup/.test(path)),
 );
 const COUNTING = ROUTES.filter(({ tag }) => tag === "Counting");
-const LIMITING = ROUTES.filter(({ tag }) => tag === "Limiting");
+const LIMITING = ROUTES.filter(({ tag, path }) => tag === "Limiting" || path === "/v1/usage");
 
 /** Whether an object has an optional field. */
 type FieldChoice = (name: string) => boolean;
@@ -98,6 +99,8 @@ const LIMITER_FIELDS = [
   ["key", "max", "window", "algorithm", "cost"],
   ["key", "max", "per", "at", "expires", "cost"],
   ["max", "enforce"],
+  ["policy", "subject", "event", "by", "max", "per", "lateEvents"],
+  ["key", "max", "per", "event", "hold"],
 ];
 
 /** A limit check, or a request for a policy or a subject. */
@@ -175,7 +178,8 @@ function object(
 }
 
 function text(prng: Prng, field: string): string {
-  if (/^(expires|hold|next|window)$/.test(field)) return prng.chance(0.3) ? "1h" : prng.pick(TIMES);
+  if (/^(expires|hold|next|window|lateEvents)$/.test(field))
+    return prng.chance(0.3) ? "1h" : prng.pick(TIMES);
   if (/^(anchor|at)$/.test(field)) return prng.pick(PERIOD_TIMES);
   if (field === "policy") return prng.pick(["p", "p", "p", "p".repeat(64), "p".repeat(65)]);
   if (field === "zone") return prng.pick(ZONES);

@@ -28,6 +28,8 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
     const { answer, index } = result;
     // limits-hold.ts checks the result of the whole limit check.
     if (query.kind === "limit" || query.kind === "rules") return;
+    // invoices-hold.ts checks what the invoice job makes of these reads.
+    if (query.kind === "periodCounters" || query.kind === "claims" || query.kind === "statement") return;
     if (query.kind === "get") {
       const key = answer.kind === "get" && query.per !== undefined ? (answer.key ?? "") : query.key;
       if (!key.startsWith(query.key)) fail(`${who} read ${key} in the place of ${query.key}`);
@@ -35,7 +37,7 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
       const told = answer.kind === "get" ? answer.row : undefined;
       const same =
         told?.value === row?.value && told?.revision === row?.revision && told?.expiresAt === row?.expiresAt;
-      if (answer.kind !== "get" || !same)
+      if (answer.kind !== "get" || !same || told?.held !== row?.held)
         fail(`${who} read ${told?.value} of ${key} at ${index}, not ${row?.value}`);
       return;
     }
@@ -48,7 +50,9 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
     if (query.kind === "sum") {
       const rows = reference.rowsAt(index).filter(({ key }) => key.startsWith(query.prefix));
       const sum = rows.reduce((total, { value }) => total + value, 0n);
-      if (answer.kind !== "sum" || answer.total.sum !== sum || answer.total.counters !== rows.length)
+      const held = rows.reduce((total, row) => total + (row.held ?? 0n), 0n);
+      const told = answer.kind === "sum" ? answer.total : undefined;
+      if (told?.sum !== sum || told.counters !== rows.length || (told.held ?? 0n) !== held)
         fail(`${who} summed other counters at ${index} than there were`);
       return;
     }

@@ -19,15 +19,27 @@ import { type Bare, bare, NaiveModel } from "../../counter/naive-model.ts";
 import { Violation } from "../violation.ts";
 import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
 
+/** The rules for events that a few seconds of a cluster reach. */
+const SIMULATED_EVENT_CASES = [
+  "checks that reserved",
+  "checks that settled a hold",
+  "checks that were duplicates",
+  "checks that were duplicates in a closed period",
+  "checks with another amount",
+  "checks refused by a closed period",
+  "usage above the limit",
+] as const;
+
 const CHECK_EVENTS = [
   "dry runs of a limit check",
   "limit checks refused by a read",
   "limit checks replayed",
 ] as const;
-export const LIMITER_EVENTS: readonly [...typeof LIMITER_CASES, ...typeof CHECK_EVENTS] = [
-  ...LIMITER_CASES,
-  ...CHECK_EVENTS,
-];
+export const LIMITER_EVENTS: readonly [
+  ...typeof LIMITER_CASES,
+  ...typeof SIMULATED_EVENT_CASES,
+  ...typeof CHECK_EVENTS,
+] = [...LIMITER_CASES, ...SIMULATED_EVENT_CASES, ...CHECK_EVENTS];
 
 /** The cluster time runs at half speed while it is ahead, on a clock that may be slow. */
 const SLOWEST_RATE = 0.4;
@@ -120,6 +132,9 @@ export class LimitsHold {
   /** Replays the log through the model, and compares each read with the model at its index. */
   ended(): void {
     const model = new NaiveModel(this.#options.limits, undefined, this.#options.count);
+    model.reachedInEvents = (name) => {
+      for (const event of SIMULATED_EVENT_CASES) if (event === name) this.#options.count(event);
+    };
     const reads = this.#reads.toSorted((a, b) => b.result.index - a.result.index);
     const checkReadsBefore = (index: number): void => {
       for (let read = reads.at(-1); read !== undefined && read.result.index < index; read = reads.at(-1)) {
@@ -179,9 +194,7 @@ function wasPerformed(outcome: Outcome): boolean {
 /** Ignores revisions, because this model sees no other writes. */
 function compare(where: string, outcome: Outcome, model: Bare | undefined): void {
   const [found, expected] = [bare(outcome), model].map((one) =>
-    canonicalText(
-      one?.kind === "done" ? { ...one, results: one.results.map(({ revision: _, ...rest }) => rest) } : one,
-    ),
+    canonicalText(one ?? null).replaceAll(/"revision":\d+,/g, ""),
   );
   if (found !== expected)
     throw new Violation("limits match the model", `${where}: ${found}, not ${expected}`);

@@ -140,7 +140,8 @@ export class Reference {
     const row = this.table.read(key);
     const last = changes.at(-1)?.row;
     if (last?.expiresAt !== undefined && last.expiresAt <= this.table.totals().time) this.ended++;
-    if (last?.revision !== row?.revision || last?.expiresAt !== row?.expiresAt) changes.push({ index, row });
+    if (last?.revision !== row?.revision || last?.expiresAt !== row?.expiresAt || last?.held !== row?.held)
+      changes.push({ index, row });
   }
 
   #executionsOf({ index, term }: Entry, payload: Payload, outcomes: readonly ItemOutcome[]): Execution[] {
@@ -166,7 +167,8 @@ export function timeAfterReset(executions: readonly Execution[]): number | undef
 
 /** The results name the counters of periods. */
 function keysOf({ operation }: Command, outcome: Outcome): string[] {
-  const results = outcome.kind === "done" ? outcome.results : [];
+  const parts = outcome.kind === "done" ? (outcome.parts ?? [outcome]) : [];
+  const results = parts.flatMap((part) => (part.kind === "done" ? part.results : []));
   return [...changesOf(operation), ...results].map(({ key }) => key);
 }
 
@@ -179,7 +181,7 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
   const words = changes.map((change) => {
     switch (change.kind) {
       case "add":
-        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${endText(change.counterExpiry)} ${periodText(change)}`;
+        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${endText(change.counterExpiry)} ${periodText(change)} ${canonicalText(change.event)}`;
       case "set":
         return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.expiry)} ${change.keepExpiry} ${change.refusesPast} ${periodText(change)}`;
       case "expire":
@@ -237,10 +239,23 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
   if (other.kind !== "done" || one.session !== other.session) return false;
   if (one.reset?.byMs !== other.reset?.byMs || one.reset?.expiries !== other.reset?.expiries) return false;
   if (one.time !== other.time || !isDeepStrictEqual(one.verdicts, other.verdicts)) return false;
+  const [parts = [], otherParts = []] = [one.parts, other.parts];
+  if (parts.length !== otherParts.length) return false;
+  if (parts.some((part, at) => !sameOutcome(part, otherParts[at] as Outcome))) return false;
   return (
     one.results.length === other.results.length &&
     one.results.every((result, at) => {
-      const { key, value, revision, changed, applied, expiresAt: ends, hold } = other.results[at] ?? {};
+      const {
+        key,
+        value,
+        revision,
+        changed,
+        applied,
+        expiresAt: ends,
+        hold,
+        held,
+        event,
+      } = other.results[at] ?? {};
       return (
         key === result.key &&
         value === result.value &&
@@ -248,6 +263,8 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
         changed === result.changed &&
         applied === result.applied &&
         ends === result.expiresAt &&
+        held === result.held &&
+        isDeepStrictEqual(event, result.event) &&
         hold?.by === result.hold?.by &&
         hold?.expiresAt === result.hold?.expiresAt
       );

@@ -130,6 +130,10 @@ export class Current implements Queries {
     return this.#read(this.#workingSet.list(prefix, after, limit));
   }
 
+  query<Answer>(run: (workingSet: WorkingSet) => Answer): Answer {
+    return this.#read(run(this.#workingSet));
+  }
+
   settings(): ReadonlyMap<string, string> {
     return this.#read(this.#workingSet.settingRows.all());
   }

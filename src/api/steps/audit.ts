@@ -1,0 +1,62 @@
+/** Reports sets and deletes to the audit log. They change a total in a way that no event explains. */
+
+import { changesOf, type Operation } from "../../counter/index.ts";
+import type { Call } from "../http/call.ts";
+import { pathOf } from "../http/target.ts";
+import type { OperatorRequest } from "./access.ts";
+import type { DoneOutcome } from "./response-bodies.ts";
+
+/** Each front-end thread writes at most this many lines in one second. */
+const LINES_PER_SECOND = 20;
+/** A line names at most this many counters of a batch. */
+const COUNTERS_MAX = 10;
+
+export class CounterAudit {
+  readonly #log: ((request: OperatorRequest) => void) | undefined;
+  #lines = 0;
+  /** The latest request that got no line in this second, and the number of such requests before it. */
+  #waiting: OperatorRequest | undefined;
+  #omitted = 0;
+
+  constructor(log: ((request: OperatorRequest) => void) | undefined) {
+    this.#log = log;
+  }
+
+  /** @param by - the name of the caller's token. */
+  record(call: Call, by: string | undefined, operation: Operation, outcome: DoneOutcome): void {
+    if (this.#log === undefined || !overwrites(operation)) return;
+    const changes = changesOf(operation).flatMap(({ kind }, at) => {
+      const result = outcome.results[at];
+      if (!isOverwrite({ kind }) || result?.changed !== true) return [];
+      return [kind === "set" ? { set: result.key, value: `${result.value}` } : { delete: result.key }];
+    });
+    if (changes.length === 0) return;
+    const line = {
+      by,
+      request: `${call.method} ${pathOf(call.target)}`,
+      requestId: call.requestId(),
+      // The node that got the first attempt may have failed before it could log it.
+      ...(outcome.replayed && { replayed: true }),
+      counters: changes.slice(0, COUNTERS_MAX),
+      ...(changes.length > COUNTERS_MAX && { moreCounters: changes.length - COUNTERS_MAX }),
+    };
+    if (this.#lines === 0) setTimeout(() => this.#endSecond(), 1_000).unref();
+    if (++this.#lines < LINES_PER_SECOND) return this.#log(line);
+    if (this.#waiting !== undefined) this.#omitted++;
+    this.#waiting = line;
+  }
+
+  #endSecond(): void {
+    if (this.#waiting !== undefined)
+      this.#log?.({ ...this.#waiting, ...(this.#omitted > 0 && { omitted: this.#omitted }) });
+    [this.#lines, this.#waiting, this.#omitted] = [0, undefined, 0];
+  }
+}
+
+function isOverwrite({ kind }: { readonly kind: string }): boolean {
+  return kind === "set" || kind === "delete";
+}
+
+function overwrites(operation: Operation): boolean {
+  return operation.kind === "batch" ? operation.changes.some(isOverwrite) : isOverwrite(operation);
+}

@@ -1,0 +1,74 @@
+/** The events of a limit check: which counter has the ID, and whether the call is new, a settlement or a duplicate. */
+
+import { eventTime, otherAmount } from "../events.ts";
+import type { CommandRefusal } from "../transaction.ts";
+import type { Expiry } from "../types.ts";
+import type { CounterTarget, KnownId, LimitView } from "./meters.ts";
+import type { Limit } from "./types.ts";
+
+/** The ID of a check in one counter. */
+export interface OpenEvent extends KnownId {
+  readonly id: string;
+  /** A hold that has expired, or whose period is closed, leaves the ID free. */
+  readonly state: "free" | "held" | "recorded";
+  readonly at: number;
+  /** When the counter's period closes, ms since 1970, or infinity. */
+  readonly closesAt: number;
+  readonly hasPeriod: boolean;
+}
+
+/**
+ * Returns the first of the counters in which the ID is held or recorded, or else the chosen counter.
+ * @param closesAt - the closing time of the period that ends at `until`.
+ */
+export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
+  view: LimitView,
+  { id, given }: { readonly id: string; readonly given: number | undefined },
+  [chosen, ...others]: readonly [Target, ...Target[]],
+  closesAt: (until: number) => number,
+): { readonly target: Target; readonly event: OpenEvent } {
+  const open = (target: Target): { readonly target: Target; readonly event: OpenEvent } => {
+    const { key, period } = target;
+    const known = view.id(key, id);
+    const closing = period === undefined ? Number.POSITIVE_INFINITY : closesAt(period.until);
+    const isHeld = known.hold !== undefined && Math.min(known.hold.at, closing) > view.time;
+    const state = isHeld ? "held" : known.isPresent && known.hold === undefined ? "recorded" : "free";
+    const at = eventTime(view.time, { given, reserved: isHeld ? known.event?.at : undefined }, period?.until);
+    return { target, event: { ...known, id, state, at, closesAt: closing, hasPeriod: period !== undefined } };
+  };
+  const first = open(chosen);
+  if (first.event.state !== "free") return first;
+  return others.map(open).find(({ event }) => event.state !== "free") ?? first;
+}
+
+export type Call = "new" | "settlement" | "duplicate";
+
+const NO_COUNTER: CommandRefusal = {
+  code: "INVALID_BODY",
+  detail: "Sliding windows and buckets have no events or holds. Add a limit with a period or a fixed window.",
+};
+
+/** The limits with periods decide. Without any, those with counters do. */
+export function classifyCall(
+  charges: readonly { readonly limit: Limit; readonly event?: OpenEvent | undefined }[],
+  isReservation: boolean,
+): Call | { readonly refusal: CommandRefusal; readonly position: number } {
+  if (charges.every(({ limit }) => limit.event === undefined)) return "new";
+  if (charges.every(({ event }) => event === undefined)) return { refusal: NO_COUNTER, position: 0 };
+  const hasPeriods = charges.some(({ event }) => event?.hasPeriod === true);
+  let call: Call = "new";
+  for (const [position, { limit, event }] of charges.entries()) {
+    if (event?.hasPeriod !== hasPeriods || event.state === "free") continue;
+    const record = event.event?.record;
+    if (!isReservation && record !== undefined && record.requested !== limit.cost)
+      return { refusal: otherAmount(record), position };
+    if (isReservation || event.state === "recorded") call = "duplicate";
+    else if (call === "new") call = "settlement";
+  }
+  return call;
+}
+
+/** When a new hold expires. No hold outlasts the closing of its period. */
+export function holdExpiry(time: number, hold: Expiry, { closesAt }: OpenEvent): number {
+  return Math.min("at" in hold ? hold.at : time + hold.afterMs, closesAt);
+}

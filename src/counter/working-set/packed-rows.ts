@@ -1,0 +1,66 @@
+/** Keyed tables whose rows have one value, a MessagePack array. */
+
+import { crc32c, digestAdd, digestRemove, hash52 } from "../../base/index.ts";
+import type { OpenTotals } from "../types.ts";
+import * as wire from "../wire.ts";
+import { WireWriter } from "../wire-writer.ts";
+import { KeyedRows, type KeyedTable, keyedTable } from "./keyed-rows.ts";
+import type { StoredRows } from "./table.ts";
+
+type Values = [Uint8Array];
+export type Digest = Pick<OpenTotals, "digest">;
+export type PackedTable<Rows> = Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows): Rows };
+
+/** The memory of a `Uint8Array`, apart from its bytes. */
+const ARRAY_BYTES = 200;
+
+/** @param column - the name of the column that has the arrays. */
+export function packedTable<Rows extends PackedRows>(
+  name: string,
+  column: string,
+  open: (table: KeyedTable<Values>, stored: StoredRows) => Rows,
+): PackedTable<Rows> {
+  const table = {
+    ...keyedTable<Values>({
+      name,
+      format: 4,
+      schema: `CREATE TABLE ${name} (
+    key TEXT NOT NULL, member TEXT NOT NULL, ${column} BLOB NOT NULL, hash INTEGER NOT NULL, PRIMARY KEY (key, member)
+  ) STRICT, WITHOUT ROWID;`,
+      columns: ["key", "member", column],
+      decodeValues: ([bytes]) => (bytes instanceof Uint8Array ? [bytes] : undefined),
+      valueBytes: ([bytes]) => ARRAY_BYTES + bytes.length,
+      hash: ({ set, id, values: [bytes] }) => hash52([name, set, id, bytes.length, crc32c(bytes)]),
+    }),
+    open: (stored: StoredRows): Rows => open(table, stored),
+  };
+  return table;
+}
+
+const scratch = new WireWriter();
+
+export class PackedRows extends KeyedRows<Values> {
+  fields(set: string, id: string): readonly unknown[] | undefined {
+    const values = this.get(set, id);
+    return values && wire.unpackArray(values[0]);
+  }
+
+  /** Stores or replaces a row, and updates the digest. @param fields - undefined deletes the row. */
+  replace(totals: Digest, set: string, id: string, fields: wire.Wire): void {
+    const before = this.get(set, id);
+    if (before !== undefined) {
+      totals.digest = digestRemove(totals.digest, this.table.hash({ set, id, values: before }));
+      if (fields === undefined) this.delete(set, id);
+    }
+    if (fields !== undefined) this.insert(totals, set, id, fields);
+  }
+
+  /** Like {@link replace}, for a row that does not exist. */
+  insert(totals: Digest, set: string, id: string, fields: wire.Wire): void {
+    scratch.clear();
+    scratch.value(fields);
+    const bytes = scratch.take();
+    this.add(set, id, bytes);
+    totals.digest = digestAdd(totals.digest, this.table.hash({ set, id, values: [bytes] }));
+  }
+}

@@ -1,0 +1,106 @@
+/** The responses about events and usage. */
+
+import { z } from "zod";
+import { bigInteger, int64, whole } from "./fields.ts";
+
+/** The fields of a response to a request with `event`. */
+export const eventFields = {
+  state: z.enum(["held", "recorded"]).describe("Only with `event`: the state of its ID").optional(),
+  duplicate: z
+    .boolean()
+    .describe("Only with `event`: true if the ID had this state before, so that nothing was counted")
+    .optional(),
+  by: int64
+    .describe("Only with `event`: the amount that is held or recorded. Absent if `once` has recorded the ID")
+    .optional(),
+  at: z.iso
+    .datetime()
+    .describe(
+      "With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period",
+    )
+    .optional(),
+};
+
+const next = z.string().describe("The `cursor` for the next page. Absent on the last page").optional();
+
+/** A statement without its counter and its position in the log. */
+export const statementFields = {
+  recorded: bigInteger.describe("The exact total of the events on all pages"),
+  held: bigInteger.describe("The exact total of the holds"),
+  unexplained: bigInteger.describe("The part of `value` that is neither recorded nor held"),
+  count: whole.describe("The number of events on all pages"),
+  state: z
+    .enum(["free", "held", "recorded"])
+    .describe("Only with `event`: the state of that ID. An ID that `once` has recorded is not in `events`")
+    .optional(),
+  events: z.array(
+    z.object({
+      event: z.string().describe("The event's ID"),
+      by: int64.describe("The amount that was counted"),
+      requested: int64.describe("Only if a limit changed the amount: the amount in the request").optional(),
+      reserved: int64.describe("Only if the event settled a hold: the amount that was held").optional(),
+      at: z.iso.datetime().describe("When the event happened"),
+      recordedAt: z.iso.datetime().describe("When the cluster recorded the event"),
+      value: int64.describe("The counter's value right after the event, including its holds at that time"),
+      revision: whole.describe("The counter's revision right after the event"),
+    }),
+  ),
+  next,
+};
+
+const result = z.object({
+  status: z
+    .enum(["counted", "duplicate", "conflict", "tooLate"])
+    .describe(
+      "`duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the " +
+        "counter would overflow. `tooLate`: its period is closed or has expired",
+    ),
+  code: z.string().describe("For `conflict` and `tooLate`: the error code").optional(),
+  detail: z.string().describe("For `conflict` and `tooLate`: the reason").optional(),
+  key: z.string().describe("For `counted` and `duplicate`: the counter that has the event").optional(),
+  at: z.iso.datetime().describe("The event's timestamp").optional(),
+  used: int64.describe("How much of the limit was used right after the event, without holds").optional(),
+  held: int64.describe("How much was reserved right after the event").optional(),
+  limit: int64.optional(),
+  remaining: int64.optional(),
+});
+
+const row = z.object({
+  subject: z.string(),
+  shortened: z
+    .boolean()
+    .describe("True if `subject` is only the beginning of a long subject; otherwise absent")
+    .optional(),
+  key: z.string().describe("The key of the period's counter. It identifies the period of this subject"),
+  start: z.iso.datetime(),
+  end: z.iso.datetime().describe("The start of the next period"),
+  used: bigInteger.describe("The amount that was counted, without holds"),
+  held: bigInteger.describe("The amount that is reserved; 0 for a closed period"),
+  limit: int64.describe("The subject's current `max`"),
+  closed: z.boolean().describe("If true, `used` no longer changes through the policy"),
+  closesAt: z.iso.datetime().nullable().describe("When the period closes or closed; null for never"),
+});
+
+export const USAGE_SCHEMAS = {
+  UsageResult: result,
+  UsageRecorded: result.partial().extend({
+    results: z
+      .array(result)
+      .describe("Only with `events`, instead of the other fields: the result of each")
+      .optional(),
+  }),
+  UsageRow: row,
+  UsagePage: z.object({
+    policy: z.string(),
+    usage: z.array(row),
+    leftOut: whole.describe(
+      "The number of counters that this page skipped, because their names fit no period of their subject. " +
+        "Increments with another `per` or `anchor` create such counters",
+    ),
+    closedTo: z.iso
+      .datetime()
+      .describe("Only for a selection by closing time: its end, which is the `closedFrom` of the next run")
+      .optional(),
+    next,
+  }),
+};

@@ -1,0 +1,139 @@
+/** Events, statements and the sums of holds, compared with the naive model on seeded histories. */
+
+import { isDeepStrictEqual } from "node:util";
+import { describe, expect, it } from "vitest";
+import { Prng } from "../../src/base/index.ts";
+import {
+  applyPayload,
+  decodePayload,
+  EMPTY_TOTALS,
+  encodePayload,
+  idSetName,
+  type ListedEvent,
+  type Payload,
+  packOutcomes,
+  readStatement,
+  unpackOutcomes,
+  WorkingSet,
+} from "../../src/counter/index.ts";
+import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
+import { readFewHolds } from "../../src/store/state/holds.ts";
+import { cases } from "../support/cases.ts";
+import { WIDE } from "./commands.ts";
+import { EVENT_IDS, eventHistory } from "./event-commands.ts";
+import { usageHistory } from "./limiter-commands.ts";
+import { MemoryDisk } from "./memory-disk.ts";
+import { ADD_EVENT_CASES, type Counter, findId, LIMIT_EVENT_CASES, sumHolds } from "./naive-events.ts";
+import { bareOutcomes, NaiveModel } from "./naive-model.ts";
+
+/** Like `toEqual`, which is too slow to run on every value. */
+function expectEqual(found: unknown, expected: unknown, where: string): void {
+  if (!isDeepStrictEqual(found, expected)) expect(found, where).toEqual(expected);
+}
+
+function readAll(table: WorkingSet, key: string, isNewestFirst: boolean): ListedEvent[] {
+  const events: ListedEvent[] = [];
+  for (let more = true; more; ) {
+    const after = events.at(-1)?.position;
+    const page = readStatement(table, { kind: "statement", key, after, isNewestFirst, limit: 2 });
+    events.push(...page.events);
+    more = page.more;
+  }
+  return events;
+}
+
+function expectSameCounter(table: WorkingSet, key: string, counter: Counter, where: string): void {
+  const { value, events = [], holds = [] } = counter;
+  expectEqual([readAll(table, key, false), readAll(table, key, true)], [events, events.toReversed()], where);
+  const recorded = { count: events.length, amount: events.reduce((sum, { by }) => sum + by, 0n) };
+  for (const id of EVENT_IDS) {
+    const found = readStatement(table, { kind: "statement", key, id, isNewestFirst: false, limit: 1 });
+    const { isKnown, hold, line } = findId(counter, id);
+    const expected = [
+      value,
+      sumHolds(counter),
+      recorded,
+      line,
+      hold ? "held" : isKnown ? "recorded" : "free",
+    ];
+    expectEqual(
+      [found.row?.value, found.row?.held ?? 0n, found.recorded, found.events[0], found.state],
+      expected,
+      where,
+    );
+  }
+  const later = holds.flatMap(({ hold }) => (hold && hold.id > "m" ? [hold.id] : [])).sort();
+  const page = readFewHolds(table, { key, after: "m", limit: 1 });
+  expectEqual(
+    [page?.held, page?.count, page?.holds.map(({ id }) => id), page?.more],
+    [sumHolds(counter), holds.length, later.slice(0, 1), later.length > 1],
+    where,
+  );
+}
+
+function expectSameState(table: WorkingSet, { counters, limiter }: NaiveModel, where: string): void {
+  for (const [key, counter] of counters) expectSameCounter(table, key, counter, `${where}, ${key}`);
+  const { counters: size, heldCounters = 0, closingPolicies = 0 } = table.totals();
+  const holding = [...counters.values()].filter(({ holds = [] }) => holds.length > 0);
+  const closing = [...limiter.policies.values()].filter(({ settings }) => settings.lateMs !== undefined);
+  expectEqual([size, heldCounters, closingPolicies], [counters.size, holding.length, closing.length], where);
+}
+
+/** Applies a history while flushes begin, reach the disk and end at random times. */
+function expectAgreement(seed: number, history: readonly Payload[], reached: Set<string> = new Set()): void {
+  const prng = new Prng(seed);
+  const disk = new MemoryDisk();
+  const limits = { ...WIDE, idsRemoved: prng.pick([1, 250]) };
+  const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: prng.pick([100, 1e6]), seed });
+  const model = new NaiveModel(limits);
+  model.reachedInEvents = (name) => reached.add(name);
+  model.tieBreak = (row) =>
+    expiryRowHash(row.hold ? { ...row, key: idSetName(row.key, table.expiryRows.generation(row.key)) } : row);
+  let steps: (() => void)[] = [];
+  for (const [at, payload] of history.entries()) {
+    const where = `seed ${seed}, entry ${at}`;
+    const expected = model.applyPayload(payload);
+    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
+    const received = unpackOutcomes(packOutcomes(outcomes), payload.items);
+    expectEqual(bareOutcomes(payload.items, received), expected, where);
+    if (payload.format === 4 && (history[at - 1]?.format !== 4 || prng.chance(0.25)))
+      expectSameState(table, model, where);
+    if (prng.chance(0.5)) continue;
+    if (steps.length > 0) steps.shift()?.();
+    else {
+      const [flush, { digest }] = [table.beginFlush(), table.totals()];
+      const end = (): void => {
+        table.endFlush();
+        expectEqual(disk.digestOfRows(), digest, where);
+      };
+      steps = [() => disk.write(flush), end];
+    }
+  }
+}
+
+describe("events", () => {
+  it("on increments agree with the naive model on each rule", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 60; seed++) expectAgreement(seed, eventHistory(seed), reached);
+    expect(
+      ADD_EVENT_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("on limits agree with the naive model on each rule", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, usageHistory(seed), reached);
+    expect(
+      LIMIT_EVENT_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("agree with the naive model on further histories", () => {
+    for (let seed = 1_000; seed < 1_000 + cases(40); seed++) {
+      expectAgreement(seed, eventHistory(seed));
+      expectAgreement(seed, usageHistory(seed));
+    }
+  });
+});

@@ -1,0 +1,148 @@
+/**
+ * Clients that reserve, settle and redeliver events, an operator who changes `lateEvents` and the anchors, and an invoice
+ * job. limits-hold.ts compares each result with the naive model.
+ */
+
+import type { Prng } from "../../src/base/index.ts";
+import type { CheckLimits, Limit, Operation, PeriodUnit } from "../../src/counter/index.ts";
+import type { ReadResult, WriteResult } from "../../src/service/index.ts";
+import { check, putOverride, putPolicy } from "../counter/limiter-commands.ts";
+import { BILLED, InvoicesHold } from "./checkers/invoices-hold.ts";
+import type { Coverage } from "./coverage.ts";
+import type { EventQueue } from "./event-queue.ts";
+import { runInvoiceJob } from "./invoice-job.ts";
+import type { LimitClients } from "./limit-clients.ts";
+import type { Profile } from "./profile.ts";
+import type { Roster } from "./roster.ts";
+import { START_MS } from "./wall-clock.ts";
+
+/** Periods with these anchors end during a run. */
+const ANCHORS = [1, 1, 2, 3].map((seconds) => new Date(START_MS + 1_000 * seconds).toISOString());
+const SUBJECTS = ["x", "x", "y", "z"];
+
+/* The maximum pauses of a client, of the operator and of the job, and the time after which the job starts again, ms. */
+const PAUSE_MS = 40;
+const OPERATOR_PAUSE_MS = 600;
+const JOB_PAUSE_MS = 300;
+const JOB_TIMEOUT_MS = 1_000;
+
+interface UsageClientsOptions {
+  readonly queue: EventQueue;
+  readonly prng: Prng;
+  readonly profile: Profile;
+  readonly roster: Roster;
+  readonly coverage: Coverage;
+  readonly limiters: LimitClients;
+}
+
+export class UsageClients {
+  readonly checker: InvoicesHold;
+  readonly #options: UsageClientsOptions;
+  readonly #unit: PeriodUnit;
+  /** The events so far, with the timestamps of their results. */
+  readonly #events: Limit[] = [];
+  #hasPolicy = false;
+  #closedTo = 0;
+  #isStopped = false;
+
+  constructor(options: UsageClientsOptions) {
+    this.#options = options;
+    this.#unit = options.prng.pick(["week", "month", "year"]);
+    this.checker = new InvoicesHold((event) => options.coverage.count(event));
+  }
+
+  start(): void {
+    const { billers } = this.#options.profile;
+    if (billers === 0) return;
+    this.#operate();
+    this.#invoice();
+    for (let left = billers; left > 0; left--) this.#next();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #later(msMax: number, act: () => void): void {
+    const { queue, prng } = this.#options;
+    queue.after(prng.real() * msMax, () => {
+      if (!this.#isStopped) act();
+    });
+  }
+
+  #operate(): void {
+    const { prng, roster } = this.#options;
+    const [anchor, lateMs] = [prng.pick(ANCHORS), prng.pick([100, 100, 400, 1_500])];
+    const operation: Operation =
+      this.#hasPolicy && prng.chance(0.4)
+        ? putOverride(BILLED, prng.pick(SUBJECTS), prng.chance(0.8) ? { anchor } : undefined)
+        : putPolicy(BILLED, { max: 20n, unit: this.#unit, anchor, lateMs });
+    prng.pick(roster.nodes).request(
+      (id) => ({ kind: "write", id, command: { operation }, forwarding: "wait" }),
+      (result) => {
+        this.#hasPolicy ||= (result as WriteResult).kind === "applied";
+      },
+    );
+    this.#later(this.#hasPolicy ? OPERATOR_PAUSE_MS : 2 * PAUSE_MS, () => this.#operate());
+  }
+
+  /** A new event, or an earlier one: redelivered, settled, or with another amount. */
+  #event(): Limit {
+    const { prng } = this.#options;
+    const cost = BigInt(prng.between(0, 4));
+    if (this.#events.length === 0 || prng.chance(0.45)) {
+      const event = { policy: BILLED, subject: prng.pick(SUBJECTS), cost, event: `e${this.#events.length}` };
+      this.#events.push(event);
+      return event;
+    }
+    const earlier = prng.pick(prng.chance(0.5) ? this.#events.slice(-5) : this.#events);
+    return { ...earlier, ...(prng.chance(0.3) && { cost }), ...(prng.chance(0.4) && { at: undefined }) };
+  }
+
+  #operation(): CheckLimits {
+    const { prng } = this.#options;
+    const dice = prng.real();
+    if (dice < 0.35) return { ...check(this.#event()), hold: { afterMs: prng.pick([100, 600, 5_000]) } };
+    if (dice < 0.55) return check(this.#event());
+    return { ...check(...Array.from({ length: prng.between(1, 3) }, () => this.#event())), isUsage: true };
+  }
+
+  #next(): void {
+    const operation = this.#operation();
+    this.#options.limiters.send(operation, (outcome) => {
+      const at = outcome?.kind === "done" ? outcome.verdicts?.[0]?.event?.at : undefined;
+      const position = this.#events.findIndex(({ event }) => event === operation.limits[0]?.event);
+      const event = this.#events[position];
+      if (at !== undefined && event !== undefined) this.#events[position] = { ...event, at };
+      this.#later(PAUSE_MS, () => this.#next());
+    });
+  }
+
+  /** A run that fails or takes too long writes no invoice. */
+  #invoice(): void {
+    const { prng, roster, queue } = this.#options;
+    const node = prng.pick(roster.nodes);
+    const { boot } = node;
+    const steps = runInvoiceJob(this.#closedTo, prng.between(1, 3));
+    let isOver = false;
+    const end = (): void => {
+      if (!isOver) this.#later(JOB_PAUSE_MS, () => this.#invoice());
+      isOver = true;
+    };
+    const advance = (next: ReturnType<typeof steps.next>): void => {
+      if (isOver || this.#isStopped) return;
+      if (next.done === true) {
+        if (next.value !== undefined) this.checker.invoiced(next.value.closedTo, next.value.invoices);
+        this.#closedTo = next.value?.closedTo ?? this.#closedTo;
+        return end();
+      }
+      if (!node.isUp || node.boot !== boot) return end();
+      node.request(
+        (id) => ({ ...next.value, id }),
+        (result) => queue.after(prng.real(), () => advance(steps.next(result as ReadResult))),
+      );
+    };
+    queue.after(JOB_TIMEOUT_MS, end);
+    advance(steps.next());
+  }
+}
