@@ -10,6 +10,7 @@ import { DIAGNOSTIC_COMMANDS } from "./commands/diagnostics.ts";
 import { limitCommand } from "./commands/limit.ts";
 import { LOCAL_COMMANDS, LOCAL_GROUP } from "./commands/local.ts";
 import { MEMBER_COMMANDS, MEMBER_GROUP } from "./commands/members.ts";
+import { METERING_COMMANDS } from "./commands/metering.ts";
 import { NODE_COMMANDS } from "./commands/nodes.ts";
 import { POLICY_COMMANDS, POLICY_GROUP } from "./commands/policies.ts";
 import { REPORT_COMMANDS } from "./commands/reports.ts";
@@ -21,6 +22,7 @@ export const COMMANDS: readonly Command[] = [
   ...REPORT_COMMANDS,
   limitCommand,
   ...POLICY_COMMANDS,
+  ...METERING_COMMANDS,
   ...DIAGNOSTIC_COMMANDS,
   ...TOKEN_COMMANDS,
   ...MEMBER_COMMANDS,

@@ -26,11 +26,11 @@ export interface ExportTarget {
 }
 
 /** @throws {UsageError} if the extension belongs to a format that `export` cannot write. */
-export function parseExportTarget(file: string): ExportTarget {
+export function parseExportTarget(file: string, command: "export" | "usage"): ExportTarget {
   const name = file.replace(/\.gz$/i, "");
   const extension = /\.([a-z0-9]+)$/i.exec(name)?.[1]?.toLowerCase() ?? "";
   const advice = FOREIGN_EXTENSIONS.find(([extensions]) => extensions.test(extension))?.[1];
   if (advice !== undefined)
-    throw new UsageError(`export cannot write .${extension} files. ${advice}`, "export");
+    throw new UsageError(`${command} cannot write .${extension} files. ${advice}`, command);
   return { format: formatFromExtension(name), isGzip: name !== file };
 }

@@ -1,14 +1,10 @@
 /** `raftally export`: writes a consistent snapshot of the counters, for reports and other programs. */
 
-import { createWriteStream, existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
-import { createGzip } from "node:zlib";
 import { compileGlob, countOf, visible } from "../base/index.ts";
 import {
-  commandFailure,
   copyState,
   EXIT,
   type ExportedCounter,
@@ -17,13 +13,13 @@ import {
   fileExistsError,
   formatLines,
   type ParsedBy,
-  publishFile,
   type Terminal,
   withCleanup,
 } from "../command/index.ts";
 import { countersIn } from "../node/index.ts";
 import type { EXPORT_OPTIONS } from "./commands/lazy-options.ts";
 import { parseExportTarget } from "./export-target.ts";
+import { prefetchFirst, writeLines } from "./write-lines.ts";
 
 /** The exported counters that have some state which an export cannot contain. */
 interface Affected {
@@ -44,7 +40,7 @@ export async function exportCounters(
   const [given] = parsed.positionals;
   // A file name of "-" means standard output.
   const file = given === "-" ? undefined : given;
-  const target = parseExportTarget(file ?? "");
+  const target = parseExportTarget(file ?? "", "export");
   const { fromBackup, json, format = target.format ?? (json ? "json" : "csv") } = parsed.values;
   return explainingErrors(parsed, terminal, "export the counters", async () => {
     if (file !== undefined && existsSync(file)) throw fileExistsError(file, "an export");
@@ -61,9 +57,9 @@ export async function exportCounters(
       // Export from a backup, because a backup is a consistent snapshot and a paginated listing is not.
       if (fromBackup === undefined) await copyState(parsed, backup, { terminal });
       rows = matchingRows({ backup, scratch }, parsed, counted);
-      const lines = formatLines(await prefetchFirst(rows), format);
+      const lines = formatLines(await prefetchFirst(rows), format, parsed.values.held);
       if (file === undefined) for await (const line of lines) terminal.out(line);
-      else await write(lines, file, target.isGzip);
+      else await writeLines(lines, file, target.isGzip);
       if (file !== undefined) terminal.error(`Exported ${countOf(counted.rows, "counter")} to ${file}.`);
       for (const line of describeOmissions(counted)) terminal.error(line);
       return EXIT.done;
@@ -100,17 +96,6 @@ function makeScratchFolder(backup: string, other: string): string {
   }
 }
 
-/** Reads the first row in advance, so that an unreadable backup fails before any output is written. */
-async function prefetchFirst(
-  rows: AsyncGenerator<ExportedCounter, void, void>,
-): Promise<AsyncIterable<ExportedCounter>> {
-  const first = await rows.next();
-  return (async function* () {
-    if (first.done !== true) yield first.value;
-    yield* rows;
-  })();
-}
-
 async function* matchingRows(
   { backup, scratch }: { readonly backup: string; readonly scratch: string },
   { values: { prefix, match } }: ParsedBy<typeof EXPORT_OPTIONS>,
@@ -134,22 +119,4 @@ async function* matchingRows(
 function addKey(affected: Affected, key: string): void {
   affected.count += 1;
   affected.firstKey ??= key;
-}
-
-/** Writes to a temporary file, which gets its final name only when it is complete. */
-async function write(lines: AsyncIterable<string>, file: string, isGzip: boolean): Promise<void> {
-  const part = `${file}.${process.pid}.part`;
-  const withBreaks = async function* (): AsyncGenerator<string, void, void> {
-    for await (const line of lines) yield `${line}\n`;
-  };
-  try {
-    const compression = isGzip ? [createGzip()] : [];
-    await pipeline([Readable.from(withBreaks()), ...compression, createWriteStream(part, { flags: "wx" })]);
-    publishFile(part, file);
-  } catch (error) {
-    if (!(error instanceof Error) || !("syscall" in error)) throw error;
-    throw commandFailure(`${file} could not be written.`, error.message, "another file name");
-  } finally {
-    rmSync(part, { force: true });
-  }
 }

@@ -16,7 +16,7 @@ export const PERIOD_OPTIONS = {
   }),
   anchor: optional("anchor", {
     placeholder: "START",
-    help: "With --per month: start each month on the day and time of START, such as 2026-01-31 or 2026-01-31T09:30:00Z.",
+    help: "With --per month, week or year: start each period on the day and time of START, such as 2026-01-31 or 2026-01-31T09:30:00Z.",
     read: text,
   }),
   at: optional("at", {
@@ -26,12 +26,19 @@ export const PERIOD_OPTIONS = {
   }),
 };
 
-type PeriodValues = { readonly [Name in keyof PeriodOptions]?: PeriodOptions[Name] | undefined };
+type PeriodValues = { readonly [Name in keyof PeriodOptions]?: PeriodOptions[Name] | undefined } & {
+  /** An event has a timestamp even without a period. */
+  readonly event?: string | undefined;
+};
 
 /** Returns the client's options for the given flags. @throws {UsageError} if a flag needs another `--per`. */
-export function periodOptions({ per, zone, anchor, at }: PeriodValues, command: string): PeriodOptions {
-  if (anchor !== undefined && per !== "month") throw new UsageError("--anchor needs --per month", command);
-  if (per === undefined && (zone !== undefined || at !== undefined))
+export function periodOptions(
+  { per, zone, anchor, at, event }: PeriodValues,
+  command: string,
+): PeriodOptions {
+  if (anchor !== undefined && per !== "month" && per !== "week" && per !== "year")
+    throw new UsageError("--anchor needs --per month, week or year", command);
+  if (per === undefined && (zone !== undefined || (at !== undefined && event === undefined)))
     throw new UsageError(`${zone === undefined ? "--at" : "--zone"} needs --per, such as --per day`, command);
   return omitUndefined({ per, zone, anchor, at });
 }

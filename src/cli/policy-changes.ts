@@ -14,6 +14,7 @@ const FIELDS = [
   "zone",
   "anchor",
   "expires",
+  "lateEvents",
   "enforce",
 ] as const;
 

@@ -16,9 +16,9 @@ import {
   type Screen,
   StopCondition,
   type Terminal,
-  table,
 } from "../command/index.ts";
 import type { TOP_OPTIONS } from "./commands/lazy-options.ts";
+import { tableWithHeld } from "./held-amounts.ts";
 
 /** One sample: the largest counters, and the sum and number of all counters. */
 interface TopCounters {
@@ -63,7 +63,9 @@ async function refresh(
       try {
         const now = await read(parsed, client, signal);
         stop.markConnected();
-        screen.show(renderTable(now, before, { screen }).slice(0, Math.max(3, screen.rows - 1)));
+        screen.show(
+          renderTable(now, before, { screen, error: () => undefined }).slice(0, Math.max(3, screen.rows - 1)),
+        );
         before = now;
       } catch (error) {
         if (signal.aborted) break;
@@ -121,7 +123,7 @@ const COLUMNS: readonly Column[] = [
 function renderTable(
   now: TopCounters,
   before: TopCounters | undefined,
-  terminal: Pick<Terminal, "screen">,
+  terminal: Pick<Terminal, "screen" | "error">,
 ): readonly string[] {
   if (now.count === 0) return ["No counters match yet."];
   const total = before === undefined ? undefined : rate(now.sum - before.sum, now, before);
@@ -132,7 +134,11 @@ function renderTable(
   ]);
   const counters = countOf(now.count, "counter");
   const growth = total === undefined ? "" : `, ${formatGrowth(total)} a second`;
-  return [`${counters}, sum ${now.sum}${growth}`, "", ...table(COLUMNS, rows)];
+  return [
+    `${counters}, sum ${now.sum}${growth}`,
+    "",
+    ...tableWithHeld(terminal, COLUMNS, rows, now.counters),
+  ];
 }
 
 function formatGrowth(perSecond: number | undefined): string {
@@ -142,9 +148,10 @@ function formatGrowth(perSecond: number | undefined): string {
 }
 
 function jsonLines(now: TopCounters, before: TopCounters): readonly Json[] {
-  return withRates(now, before).map(({ counter: { key, value, revision }, perSecond }) => ({
+  return withRates(now, before).map(({ counter: { key, value, held, revision }, perSecond }) => ({
     key,
     value,
+    held,
     revision,
     perSecond: perSecond === undefined ? null : Math.round(perSecond * 10) / 10,
   }));

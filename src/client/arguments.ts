@@ -14,7 +14,7 @@ import {
   type SettleOperation,
 } from "./hold-changes.ts";
 import { INCREMENT, type Increment } from "./increment.ts";
-import type { LimitOptions } from "./limit.ts";
+import { EVENT, type LimitOptions } from "./limit.ts";
 import { PERIOD } from "./period.ts";
 import type {
   ActivityOptions,
@@ -39,6 +39,7 @@ import {
   type ShapeOptions,
   STRING,
 } from "./shape.ts";
+import type { EventsOptions } from "./statement.ts";
 import type {
   AllocateOptions,
   CallOptions,
@@ -62,6 +63,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
+import type { UsageEvent, UsageQuery } from "./usage-types.ts";
 
 const SIGNAL = orNull({
   expected: "an AbortSignal",
@@ -72,6 +74,7 @@ const SIGNAL = orNull({
 const CALL: Fields<CallOptions> = { signal: SIGNAL, timeoutMs: CHECKED_LATER };
 const WRITE: Fields<WriteOptions> = { ...CALL, idempotencyKey: orNull(STRING), place: ofType("object") };
 const READ: Fields<ReadOptions> = { ...CALL, consistency: STRING, minIndex: CHECKED_LATER };
+const PAGE = { limit: CHECKED_LATER, cursor: STRING };
 const STREAM: Fields<StreamOptions> = {
   signal: SIGNAL,
   silenceMs: NUMBER,
@@ -141,6 +144,7 @@ type Method =
   | ("client" | "combining" | "call" | "createToken")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
+  | ("events" | "usage")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
 /** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
@@ -178,15 +182,16 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ifExists: orNull(BOOLEAN),
     ...PERIOD,
   }),
-  allocate: writeOptions<AllocateOptions>("allocate()", { ...WRITE, max: CHECKED_LATER, ...PERIOD }),
-  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, dryRun: BOOLEAN }),
+  allocate: writeOptions<AllocateOptions>("allocate()", {
+    ...WRITE,
+    max: CHECKED_LATER,
+    event: STRING,
+    ...PERIOD,
+  }),
+  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...EVENT, dryRun: BOOLEAN }),
   putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
   changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
-  overrides: readOptions<OverridesOptions>("policies.overrides()", {
-    ...CALL,
-    limit: CHECKED_LATER,
-    cursor: STRING,
-  }),
+  overrides: readOptions<OverridesOptions>("policies.overrides()", { ...CALL, ...PAGE }),
   activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
   list: readOptions<ListOptions>("list()", {
@@ -198,7 +203,23 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     cursor: STRING,
   }),
   sum: readOptions<SumOptions>("sum()", { ...READ, prefix: STRING, depth: CHECKED_LATER }),
-  holds: readOptions<HoldsOptions>("holds()", { ...READ, ...PERIOD, limit: CHECKED_LATER, cursor: STRING }),
+  holds: readOptions<HoldsOptions>("holds()", { ...READ, ...PERIOD, ...PAGE }),
+  events: readOptions<EventsOptions>("events()", {
+    ...READ,
+    ...PERIOD,
+    ...PAGE,
+    event: STRING,
+    order: STRING,
+  }),
+  usage: readOptions<UsageQuery>("a usage query", {
+    ...CALL,
+    ...PAGE,
+    policy: STRING,
+    period: STRING,
+    at: PERIOD.at,
+    closedFrom: PERIOD.at,
+    closedTo: PERIOD.at,
+  }),
   history: readOptions<HistoryOptions>("history()", { ...READ, ...RANGE }),
   top: readOptions<TopOptions>("top()", { ...READ, ...RANGE, prefix: STRING, limit: CHECKED_LATER }),
   query: readOptions<ReadOptions>("query()", READ),
@@ -223,11 +244,21 @@ export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
   sibling: { fields: WRITE, argument: "the options, the fourth argument" },
 });
 
+export const EVENT_HOLD: Shape = body<{ event: string }>("the ID of a hold", { event: STRING });
+
+export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
+  policy: STRING,
+  subject: STRING,
+  by: CHECKED_LATER,
+  event: STRING,
+  at: PERIOD.at,
+});
+
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
 const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
 const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
 const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER, ...PERIOD };
-const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING };
+const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING, event: STRING };
 
 export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
   ["increment", body<OperationOf<"increment">>("an increment", { ...OPERATION, ...INCREMENT }, IN_BATCH)],
@@ -268,7 +299,14 @@ export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", O
 });
 export const POLICY_SETTINGS: Shape = body<PolicySettings>(
   "the policy",
-  { ...OVERRIDE, window: DURATION, algorithm: STRING, per: PERIOD.per, expires: DURATION },
+  {
+    ...OVERRIDE,
+    window: DURATION,
+    algorithm: STRING,
+    per: PERIOD.per,
+    expires: DURATION,
+    lateEvents: DURATION,
+  },
   {
     ignored: ["name", "overrides", "changed"],
     sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },

@@ -35,9 +35,9 @@ export interface CallerOptions extends DiscoveryOptions {
 }
 
 /** The side effect of a call, which determines how a lost response is handled. */
-type Effect =
+export type Effect =
   | { readonly kind: "none" }
-  /** A write. Its idempotency key or session sequence number ensures that it is applied at most once. */
+  /** A write. Its idempotency key, session sequence number or event ID ensures that it is applied at most once. */
   | { readonly kind: "once"; readonly idempotencyKey: string | undefined; readonly place?: Place }
   /** A change to the cluster's membership or settings. If it was already applied, the cluster refuses a retry. */
   | { readonly kind: "change" };
@@ -380,12 +380,13 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
     position,
     prefixes,
     value,
+    held,
     remaining,
     expiresAt,
   } = problem;
   const retryAfterMs = (problem.retryAfterMs ?? 0) >= 0 ? problem.retryAfterMs : undefined;
   const hasLimit = value !== undefined && remaining !== undefined;
-  const limit = hasLimit ? { value, remaining, expiresAt, retryAfterMs } : undefined;
+  const limit = hasLimit ? { value, ...(held && { held }), remaining, expiresAt, retryAfterMs } : undefined;
   return { code, detail, outcome, position, retryAfterMs, limit, prefixes };
 }
 

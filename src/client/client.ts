@@ -3,6 +3,7 @@
 import { createToken, listTokens, revokeToken, setAccess } from "./access.ts";
 import {
   checkVariant,
+  EVENT_HOLD,
   INCREMENT_CHANGE,
   NEW_ADDRESSES,
   OPERATIONS,
@@ -10,7 +11,7 @@ import {
   RESIZE_CHANGE,
 } from "./arguments.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
-import { Caller, type CallerOptions } from "./call.ts";
+import { Caller, type CallerOptions, type Effect } from "./call.ts";
 import {
   callLimits,
   checkArray,
@@ -54,6 +55,8 @@ import {
 } from "./history.ts";
 import {
   type ConfirmOptions,
+  type EventHoldOperation,
+  type HoldId,
   holdBody,
   type ReleaseOptions,
   type Resize,
@@ -72,6 +75,7 @@ import {
   limitRequest,
   parseLimits,
   type Quota,
+  withDefaults,
 } from "./limit.ts";
 import { limitByIncrement, toCharges } from "./limit-by-increment.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
@@ -79,6 +83,7 @@ import { periodFields } from "./period.ts";
 import { Policies } from "./policies.ts";
 import { randomId } from "./random-id.ts";
 import { Sessions } from "./session.ts";
+import { decodeStatement, type EventsOptions, type Statement } from "./statement.ts";
 import { clusterEvents, watch } from "./stream.ts";
 import { withToken } from "./token.ts";
 import { fetchTrusting } from "./trust.ts";
@@ -123,9 +128,10 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
+import { Usage } from "./usage.ts";
 import type { ClockReset } from "./wire.ts";
 
-type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation;
+type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation | EventHoldOperation;
 
 /** The server's rule for idempotency keys: printable ASCII, with spaces allowed only inside. */
 const IDEMPOTENCY_KEY = /^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/;
@@ -142,6 +148,12 @@ export class RaftallyClient {
   readonly policies: Policies = new Policies({
     read: (request, options, decode) => this.#ask(request, options, decode),
     write: (request, options, decode) => this.#write(request, options, decode),
+  });
+  /** Records the usage of a policy's subjects, and lists it for invoices. */
+  readonly usage: Usage = new Usage({
+    read: (request, options, decode) => this.#ask(request, options, decode),
+    write: (request, options, decode) =>
+      this.#ask(request, options, decode, { kind: "once", idempotencyKey: undefined }),
   });
   readonly #options: CallerOptions;
   readonly #caller: Caller;
@@ -197,10 +209,11 @@ export class RaftallyClient {
     second?: Quota | LimitOptions,
     third?: LimitOptions,
   ): Promise<LimitResult> {
-    const limits = parseLimits(target, second);
+    const parsed = parseLimits(target, second);
     const options = typeof target === "string" ? third : (second as LimitOptions | undefined);
     const given = options === undefined ? {} : options;
     OPTIONS.limit.check(given);
+    const limits = withDefaults(parsed, given);
     const isList = Array.isArray(target);
     if (isDryRun(limits, given)) {
       // The route of a dry run accepts more than the increment of the real call does.
@@ -235,35 +248,35 @@ export class RaftallyClient {
   }
 
   /**
-   * Confirms a temporary increment (one made with the `hold` option), which makes it permanent. `once` is the ID that
-   * the increment was given. With the option `by`, only that part stays and the rest is released.
+   * Confirms a temporary increment (one made with the `hold` option), which makes it permanent. `id` is the increment's
+   * `once` ID, or `{ event }`. With the option `by`, only that part stays and the rest is released.
    * @throws {Refused} HOLD_NOT_FOUND if the hold has expired, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
-  async confirm(key: string, once: string, options: ConfirmOptions = {}): Promise<Incremented> {
+  async confirm(key: string, id: HoldId, options: ConfirmOptions = {}): Promise<Incremented> {
     OPTIONS.confirm.check(options);
-    return this.#write(holdRequest(key, "confirm", once, options), options, decodeIncremented);
+    return this.#write(holdRequest(key, "confirm", id, options), options, decodeIncremented);
   }
 
   /**
-   * Undoes a temporary increment (one made with the `hold` option) before it expires. `once` is the ID that the
-   * increment was given.
+   * Undoes a temporary increment (one made with the `hold` option) before it expires. `id` is the increment's
+   * `once` ID, or `{ event }`.
    * @throws {Refused} HOLD_NOT_FOUND if the hold was confirmed, and others | {Unavailable} | {OutcomeUnknown}, or the
    * signal's reason.
    */
-  async release(key: string, once: string, options: ReleaseOptions = {}): Promise<Incremented> {
+  async release(key: string, id: HoldId, options: ReleaseOptions = {}): Promise<Incremented> {
     OPTIONS.release.check(options);
-    return this.#write(holdRequest(key, "release", once, options), options, decodeIncremented);
+    return this.#write(holdRequest(key, "release", id, options), options, decodeIncremented);
   }
 
   /**
    * Changes the amount of a hold atomically. The counter changes by the difference, within `min` and `max`.
    * @throws {Refused} LIMIT_REACHED, HOLD_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
-  async resize(key: string, once: string, change: Resize, options: WriteOptions = {}): Promise<Incremented> {
+  async resize(key: string, id: HoldId, change: Resize, options: WriteOptions = {}): Promise<Incremented> {
     RESIZE_CHANGE.check(change);
     OPTIONS.write.check(options);
-    return this.#write(holdRequest(key, "resize", once, change), options, decodeIncremented);
+    return this.#write(holdRequest(key, "resize", id, change), options, decodeIncremented);
   }
 
   /**
@@ -392,6 +405,18 @@ export class RaftallyClient {
       ...readParameters(options),
     };
     return this.#read(`${counterPath(key)}/holds${formatQuery(parameters)}`, options, decodeHolds);
+  }
+
+  /**
+   * Reads a counter's statement: its totals, and one page of the events that it has recorded.
+   * @throws {Refused} | {Unavailable}, or the signal's reason.
+   */
+  async events(key: string, options: EventsOptions = {}): Promise<Statement> {
+    OPTIONS.events.check(options);
+    const { event, order, cursor } = options;
+    const page = { event, order, limit: formatCount("limit", options.limit), cursor };
+    const parameters = { ...periodFields(options), ...page, ...readParameters(options) };
+    return this.#read(`${counterPath(key)}/events${formatQuery(parameters)}`, options, decodeStatement);
   }
 
   /**
@@ -641,15 +666,16 @@ export class RaftallyClient {
     return this.#ask({ method: "GET", path, headers: {} }, options, decode);
   }
 
-  /** Sends a request that changes nothing: a read or a dry run. */
+  /** Sends a request without an idempotency token: by default, a read or a dry run. */
   async #ask<T>(
     request: HttpRequest,
     options: CallOptions,
     decode: (response: HttpResponse) => T,
+    effect: Effect = { kind: "none" },
   ): Promise<T> {
     return this.#caller.run({
       request: { ...request, headers: jsonHeaders(request) },
-      effect: { kind: "none" },
+      effect,
       decode,
       ...callLimits(options),
     });
@@ -722,8 +748,9 @@ function expireRequest(key: string, expires: string | Date, options: ExpireOptio
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY. */
-function holdRequest(key: string, action: string, once: string, change: Partial<Resize>): HttpRequest {
-  const body = printExact(holdBody(once, change));
+function holdRequest(key: string, action: string, id: HoldId, change: Partial<Resize>): HttpRequest {
+  if (typeof id === "object") EVENT_HOLD.check(id);
+  const body = printExact(holdBody(typeof id === "object" ? id : { once: id }, change));
   return { method: "POST", path: `${counterPath(key)}/${action}`, headers: {}, body };
 }
 
@@ -744,6 +771,7 @@ function allocateRequest(key: string, count: Int64, options: AllocateOptions): H
   const body = printExact({
     count: int64("count", count),
     max: optionalInt64("max", options.max),
+    event: options.event,
     ...periodFields(options),
   });
   return { method: "POST", path: `${counterPath(key)}/allocate`, headers: {}, body };
@@ -770,7 +798,7 @@ function operationBody(operation: BatchOperation): Json {
     case "confirm":
     case "release":
     case "resize":
-      return { op, key, ...holdBody(operation.once, operation) };
+      return { op, key, ...holdBody(operation, operation) };
     case "expire": {
       const { expires, ifRevision } = operation;
       return { op, key, expires: formatTime(expires), ifRevision, ...periodFields(operation) };

@@ -634,10 +634,11 @@ class PendingSum {
     const result = results[at];
     // This cannot happen, because `batchDecoder` has checked the number of results.
     if (result === undefined) return;
-    const { value, revision } = result;
+    const { value, held, revision } = result;
     const { calls } = this;
     const key = this.#period === undefined ? this.key : result.key;
-    this.#resolve({ key, value, revision, by: BigInt(this.#total), calls, index, term, replayed });
+    const combined = { key, value, revision, by: BigInt(this.#total), calls, index, term, replayed };
+    this.#resolve(held === undefined ? combined : { ...combined, held });
   }
 
   fail(error: unknown): void {

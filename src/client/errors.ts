@@ -40,6 +40,8 @@ export abstract class RaftallyError extends Error {
 /** The details of a LIMIT_REACHED refusal. */
 export interface LimitMet {
   readonly value: bigint;
+  /** The part of `value` that is held. Absent if nothing is held. */
+  readonly held?: bigint;
   /** How much could still be added. */
   readonly remaining: bigint;
   /** When the counter expires, so that counting starts again from 0. Undefined if the counter has no TTL. */
@@ -90,7 +92,7 @@ export class Unavailable extends RaftallyError {
 export class OutcomeUnknown extends RaftallyError {
   override readonly name: string = "OutcomeUnknown";
   override readonly outcome = "unknown";
-  /** Undefined for a change to the cluster, and for a write in a session. */
+  /** Undefined for a change to the cluster, for a write in a session, and for usage, which is safe to repeat. */
   readonly idempotencyKey: string | undefined;
   /** Set for a write in a session. Pass it as the option `place` to repeat the write safely and learn its outcome. */
   readonly place: Place | undefined;

@@ -39,6 +39,14 @@ export interface ResizeOperation extends Resize {
   readonly once: string;
 }
 
+/** The `once` ID of a hold, or its `event`. */
+export type HoldId = string | { readonly event: string };
+
+/** A batch operation on a hold that was created with `event`. */
+export type EventHoldOperation = (Omit<SettleOperation, "once"> | Omit<ResizeOperation, "once">) & {
+  readonly event: string;
+};
+
 export const CONFIRMATION: Fields<Confirmation> = { ...PERIOD, by: CHECKED_LATER };
 export const RESIZE: Fields<Resize> = {
   ...CONFIRMATION,
@@ -48,9 +56,13 @@ export const RESIZE: Fields<Resize> = {
 };
 
 /** Returns the fields of the request body. @throws {Refused} INVALID_BODY. */
-export function holdBody(once: string, change: Partial<Resize>): Readonly<Record<string, Json | undefined>> {
+export function holdBody(
+  { once, event }: { readonly once?: string; readonly event?: string },
+  change: Partial<Resize>,
+): Readonly<Record<string, Json | undefined>> {
   return {
     once,
+    event,
     by: optionalInt64("by", change.by),
     min: optionalInt64("min", change.min),
     max: optionalInt64("max", change.max),

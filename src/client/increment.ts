@@ -15,6 +15,11 @@ export interface Increment extends PeriodOptions {
   /** A deduplication ID of 1 to 512 bytes of UTF-8. The counter applies only the first increment with this ID. */
   readonly once?: string;
   /**
+   * Instead of `once`: an ID that remembers its amount, time and result. A repeat returns that result with `duplicate: true`,
+   * and another amount is refused with EVENT_CONFLICT. Recording an event settles its hold, whatever the amount.
+   */
+  readonly event?: string;
+  /**
    * With `saturate`, the increment adds as much as `min` and `max` allow, possibly nothing, instead of being refused.
    * The result's `applied` is the amount added. The default is `reject`.
    */
@@ -25,7 +30,7 @@ export interface Increment extends PeriodOptions {
    */
   readonly expires?: string | Date;
   /**
-   * Makes the increment temporary, and requires `once`. At this time (in the format of `expires`) the increment is
+   * Makes the increment temporary, and requires `event` or `once`. At this time (in the format of `expires`) the increment is
    * undone and its ID forgotten, unless {@link RaftallyClient.confirm} was called. If the counter expires first,
    * the hold is deleted with it.
    */
@@ -48,6 +53,7 @@ export const INCREMENT: { readonly [Name in keyof Increment]-?: Option<NonNullab
   min: AMOUNT,
   max: AMOUNT,
   once: STRING,
+  event: STRING,
   onLimit: STRING,
   expires: TIME,
   hold: TIME,

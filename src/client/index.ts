@@ -62,6 +62,8 @@ export type {
 } from "./history.ts";
 export type {
   ConfirmOptions,
+  EventHoldOperation,
+  HoldId,
   ReleaseOptions,
   Resize,
   ResizeOperation,
@@ -98,6 +100,7 @@ export type {
   SubjectUsage,
 } from "./policy-types.ts";
 export type { RateLimitOptions } from "./request-limiter.ts";
+export type { EventsOptions, RecordedEvent, Statement } from "./statement.ts";
 export type {
   Age,
   AllocateOptions,
@@ -167,4 +170,6 @@ export type {
   WatchResync,
   WriteOptions,
 } from "./types.ts";
+export type { Usage } from "./usage.ts";
+export type { UsageEvent, UsagePage, UsageQuery, UsageResult, UsageRow } from "./usage-types.ts";
 export type { ClockReset } from "./wire.ts";

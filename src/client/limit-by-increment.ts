@@ -28,7 +28,13 @@ export async function limitByIncrement(
     const least = left.reduce((a, b) => (b < a ? b : a));
     const position = left.indexOf(least);
     const { max = 0n, per } = charges[position] ?? {};
-    const usage = { limit: max, used: max - least, remaining: least > 0n ? least : 0n };
+    const held = counters[position]?.held;
+    const usage = {
+      limit: max,
+      used: max - least - (held ?? 0n),
+      ...(held && { held }),
+      remaining: least > 0n ? least : 0n,
+    };
     // The counter of a period expires some time after the period, or never.
     const times = knownTimes(per === undefined ? counters[position]?.expiresAt : undefined, quotas[position]);
     return { allowed: true, ...usage, ...times, exceeded: false, retryAfterMs: 0, position };
@@ -38,7 +44,8 @@ export async function limitByIncrement(
     const max = charges[position]?.max ?? 0n;
     const neverFits = charges.some((charge) => charge.by > charge.max);
     const retryAfterMs = neverFits ? Infinity : (limit?.retryAfterMs ?? Infinity);
-    const usage = { limit: max, used: limit?.value ?? max, remaining: limit?.remaining ?? 0n };
+    const { value = max, held, remaining = 0n } = limit ?? {};
+    const usage = { limit: max, used: value - (held ?? 0n), ...(held && { held }), remaining };
     const times = knownTimes(limit?.expiresAt, quotas[position]);
     return { allowed: false, ...usage, ...times, exceeded: false, retryAfterMs, position };
   }

@@ -1,7 +1,7 @@
 /** The arguments and the result of `limit()`, and its requests to `POST /v1/limit`. */
 
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
-import { checkKey, describeType, type Int64, int64, optionalInt64 } from "./checks.ts";
+import { checkKey, describeType, formatTime, type Int64, int64, optionalInt64 } from "./checks.ts";
 import { BODY } from "./decode.ts";
 import { Refused } from "./errors.ts";
 import type { Increment } from "./increment.ts";
@@ -9,7 +9,7 @@ import { type Json, printExact } from "./json.ts";
 import { PERIOD, type PeriodOptions, periodFields } from "./period.ts";
 import type { PolicySettings } from "./policy-types.ts";
 import { object } from "./readers.ts";
-import { BOOLEAN, CHECKED_LATER, DURATION, type Fields, Shape, STRING } from "./shape.ts";
+import { BOOLEAN, CHECKED_LATER, DURATION, EXPIRY, type Fields, Shape, STRING } from "./shape.ts";
 import type { WriteOptions } from "./types.ts";
 import * as wire from "./wire.ts";
 
@@ -18,10 +18,18 @@ interface DryRun {
   readonly dryRun?: boolean;
 }
 
-export interface LimitOptions extends WriteOptions, DryRun {}
+/** The limits of a list share one `event` and one `hold`, so give these in the options. */
+interface LimitEvent extends Pick<PeriodOptions, "at"> {
+  /** Counts the call only once, and lists it in the counter's statement. A repeat is allowed, with `duplicate: true`. */
+  readonly event?: string;
+  /** Reserves the cost under `event` until this time: a duration such as `5m`, a `Date` or a timestamp. */
+  readonly hold?: string | Date;
+}
+
+export interface LimitOptions extends WriteOptions, DryRun, LimitEvent {}
 
 /** A check against a stored policy. */
-export interface PolicyLimit extends DryRun, Pick<PeriodOptions, "at"> {
+export interface PolicyLimit extends DryRun, LimitEvent {
   readonly policy: string;
   /** Whom the policy limits: any text, such as a customer's ID or an IP address. */
   readonly subject: string;
@@ -31,14 +39,15 @@ export interface PolicyLimit extends DryRun, Pick<PeriodOptions, "at"> {
 
 /**
  * A rule that the call itself carries. Give `window` or `per`; a quota with neither never resets. Without `algorithm`,
- * `burst` and `dryRun`, the call is an increment with a maximum, which every release of the server accepts.
+ * `burst`, `event` and `dryRun`, the call is an increment with a maximum, which every release of the server accepts.
  */
 export interface Quota
   extends PeriodOptions,
     DryRun,
+    LimitEvent,
     Pick<Increment, "once">,
     Pick<PolicySettings, "max" | "window" | "algorithm" | "burst" | "expires"> {
-  /** How much of the quota this call uses, 1 by default. With `algorithm`, a negative cost is a refund. */
+  /** How much of the quota this call uses, 1 by default. With `algorithm` or `event`, a negative cost is a refund. */
   readonly cost?: Int64;
 }
 
@@ -71,6 +80,7 @@ export interface LimitResult extends LimitVerdict {
   readonly limits?: readonly LimitVerdict[];
 }
 
+export const EVENT: Fields<LimitEvent> = { event: STRING, hold: EXPIRY, at: PERIOD.at };
 const QUOTA: Fields<Quota> = {
   max: CHECKED_LATER,
   cost: CHECKED_LATER,
@@ -80,13 +90,14 @@ const QUOTA: Fields<Quota> = {
   expires: { ...STRING, expected: 'a duration such as "60d"' },
   once: STRING,
   dryRun: BOOLEAN,
+  ...EVENT,
   ...PERIOD,
 };
 const POLICY_LIMIT: Fields<PolicyLimit> = {
   policy: STRING,
   subject: CHECKED_LATER,
   cost: CHECKED_LATER,
-  at: PERIOD.at,
+  ...EVENT,
   dryRun: BOOLEAN,
 };
 
@@ -117,6 +128,15 @@ export function parseLimits(target: string | Limit | readonly Limit[], quota: un
   return limits;
 }
 
+/** Gives each limit the `event`, `hold` and `at` of the options, unless the limit has its own. */
+export function withDefaults(limits: readonly Limit[], options: LimitOptions): readonly Limit[] {
+  if ((options.event ?? options.hold ?? options.at) === undefined) return limits;
+  return limits.map((limit) => {
+    const { event = options.event, hold = options.hold, at = options.at } = limit;
+    return { ...limit, event, hold, at } as Limit;
+  });
+}
+
 function isPolicyLimit(limit: Limit): limit is PolicyLimit {
   const { policy, subject } = (limit ?? {}) as Partial<PolicyLimit>;
   return policy !== undefined || subject !== undefined;
@@ -124,7 +144,7 @@ function isPolicyLimit(limit: Limit): limit is PolicyLimit {
 
 /** Whether an increment with a maximum can check the limit. */
 export function isPlainQuota(limit: Limit): limit is KeyedQuota {
-  return !isPolicyLimit(limit) && limit.algorithm === undefined && limit.burst === undefined;
+  return !isPolicyLimit(limit) && (limit.algorithm ?? limit.burst ?? limit.event ?? limit.hold) === undefined;
 }
 
 /** @throws {Refused} INVALID_BODY if only a part of a list is a dry run. */
@@ -137,7 +157,17 @@ export function isDryRun(limits: readonly Limit[], options: LimitOptions): boole
 /** @throws {Refused} INVALID_BODY. */
 export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: boolean): HttpRequest {
   const items = limits.map(limitBody);
-  const body = printExact({ ...(isList ? { limits: items } : items[0]), dryRun: dryRun || undefined });
+  const shared = (name: "event" | "hold"): string | undefined => {
+    const [first, ...others] = limits.map((limit) => formatTime(limit[name], name));
+    if (others.every((other) => other === first)) return first;
+    throw invalid(`${name} applies to the whole list, so pass it in the options, the second argument`);
+  };
+  const event = { event: shared("event"), hold: shared("hold") };
+  const body = printExact({
+    ...(isList ? { limits: items } : items[0]),
+    ...event,
+    dryRun: dryRun || undefined,
+  });
   return { method: "POST", path: "/v1/limit", headers: {}, body };
 }
 
@@ -145,7 +175,8 @@ function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
   const shared = { cost: optionalInt64("cost", limit.cost), ...periodFields(limit) };
   if (isPolicyLimit(limit)) return { policy: limit.policy, subject: limit.subject, ...shared };
   const { key, max, window, algorithm, burst, expires, once } = limit;
-  if (once !== undefined) throw invalid("once cannot be combined with algorithm, burst, dryRun or a policy");
+  if (once !== undefined)
+    throw invalid("once cannot be combined with algorithm, burst, event, hold, dryRun or a policy");
   const amounts = { max: int64("max", max), burst: optionalInt64("burst", burst) };
   return { key, ...amounts, window, algorithm, expires, ...shared };
 }

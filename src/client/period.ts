@@ -14,12 +14,15 @@ export interface PeriodOptions {
   /** The time zone for `per`, such as `Europe/Berlin`. The default is `UTC`. */
   readonly zone?: string;
   /**
-   * With `per: "month"`: the start of a subscription, as a `Date`, a timestamp with a time zone, or a date such as
-   * `2026-01-31`. Months then start on its day and time in `zone`, or on the last day of a month that is too short.
+   * With `per` week, month or year: the start of a subscription, as a `Date`, a timestamp with a time zone, or a date such
+   * as `2026-01-31`. Periods then start on its day and time in `zone`, or on the last day of a month that is too short.
    */
   readonly anchor?: string | Date;
-  /** Uses the period that contains this time, such as an event's timestamp, instead of the current period. */
-  readonly at?: string | Date;
+  /**
+   * Uses the period that contains this time instead of the current period. With `event`, this is the event's timestamp,
+   * and needs no `per`. To settle a reservation, pass the `at` of its result.
+   */
+  readonly at?: string | Date | undefined;
 }
 
 const TIMESTAMP: FieldType & { readonly encode: typeof formatTime } = {

@@ -26,13 +26,13 @@ import * as wire from "./wire.ts";
 
 type Decode<T> = (response: HttpResponse) => T;
 
-/** Sends a request with retries. A write gets an idempotency token, and a read needs none. */
-interface Requests {
+/** Sends a request with retries. */
+export interface Requests {
   read<T>(request: HttpRequest, options: CallOptions, decode: Decode<T>): Promise<T>;
   write<T>(request: HttpRequest, options: WriteOptions, decode: Decode<T>): Promise<T>;
 }
 
-function decoder<T>(readers: Readers<T>): Decode<T> {
+export function decoder<T>(readers: Readers<T>): Decode<T> {
   const read = object(readers);
   return ({ json }) => read(json, BODY);
 }
@@ -70,9 +70,9 @@ export class Policies {
   ): Promise<Policy & PolicyChange> {
     POLICY_SETTINGS.check(settings);
     OPTIONS.putPolicy.check(options);
-    const { max, window, algorithm, per, expires } = settings;
+    const { max, window, algorithm, per, expires, lateEvents } = settings;
     const rule = { ...overrideBody(settings), max: int64("max", max), window, algorithm, per, expires };
-    const body = printExact({ ...rule, adopt: options.adopt });
+    const body = printExact({ ...rule, lateEvents, adopt: options.adopt });
     return this.#change({ method: "PUT", path: policyPath(name), headers: {}, body }, options, decodeStored);
   }
 

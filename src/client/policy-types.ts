@@ -30,6 +30,8 @@ export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "p
   readonly algorithm?: LimitAlgorithm;
   /** With `per`: how long a period's counter is kept after the period, such as `400d`. By default it is kept forever. */
   readonly expires?: string;
+  /** With `per`: closes each period this long after its end, such as `3d`. It must be shorter than `expires`. */
+  readonly lateEvents?: string;
 }
 
 export interface PolicyChangeOptions extends WriteOptions {

@@ -52,11 +52,11 @@ export function decodeWatchEvent({ name, data }: ServerSentEvent): WatchEvent | 
   const fields = parseEventData(data);
   switch (name) {
     case "open": {
-      const { revision, value, exists = true, ...position } = readOpened(fields, "event");
+      const { revision, value, held, exists = true, ...position } = readOpened(fields, "event");
       return {
         kind: "open",
         revision,
-        counter: value === undefined ? undefined : { value, exists },
+        counter: value === undefined ? undefined : { value, ...(held && { held }), exists },
         ...position,
       };
     }

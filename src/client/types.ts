@@ -117,6 +117,8 @@ export interface DeleteOptions extends WriteOptions, PeriodOptions {
 export interface AllocateOptions extends WriteOptions, PeriodOptions {
   /** Refused with LIMIT_REACHED if a number above this would be handed out. */
   readonly max?: Int64;
+  /** A repeat with this ID gets the same numbers, for as long as the counter exists. */
+  readonly event?: string;
 }
 
 export type Counter = wire.CounterRow;
@@ -406,10 +408,10 @@ export type WatchEvent = WatchOpen | WatchChange | WatchResync;
  * The first event of a watch without `after`. To get the initial state, list the counters with `minIndex: index`.
  * Every later change arrives as an event.
  */
-export interface WatchOpen extends Omit<wire.WatchOpened, "value" | "exists"> {
+export interface WatchOpen extends Omit<wire.WatchOpened, "value" | "held" | "exists"> {
   readonly kind: "open";
   /** The counter's current state. Set only when watching one key. */
-  readonly counter: { readonly value: bigint; readonly exists: boolean } | undefined;
+  readonly counter: { readonly value: bigint; readonly held?: bigint; readonly exists: boolean } | undefined;
 }
 
 /**

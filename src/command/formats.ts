@@ -1,10 +1,12 @@
-/** Formats counters as CSV, TSV, JSON Lines or JSON. */
+/** Formats counters and other records as CSV, TSV, JSON Lines or JSON. */
 
-import { TABLE_HEAD, TIMESTAMP_MS_MAX, tableRow } from "../base/index.ts";
+import { TABLE_HEAD, TIMESTAMP_MS_MAX, textCell } from "../base/index.ts";
+import { printExact } from "../client/index.ts";
 
 export interface ExportedCounter {
   readonly key: string;
   readonly value: bigint;
+  readonly held?: bigint;
   /** The expiry in Unix ms, or undefined if the counter has no TTL. */
   readonly expiresAt?: number;
 }
@@ -18,10 +20,36 @@ export function formatFromExtension(file: string): Format | undefined {
   return FORMATS.find((format) => format === extension || (format === "jsonl" && extension === "ndjson"));
 }
 
-/** Yields the lines of the whole file, without line breaks. */
-export async function* formatLines(
-  rows: AsyncIterable<ExportedCounter> | Iterable<ExportedCounter>,
+type Rows<Row> = AsyncIterable<Row> | Iterable<Row>;
+
+interface RecordLayout<Row> {
+  readonly columns: readonly string[];
+  /** An undefined field is an empty cell in a table, and is absent in JSON. */
+  readonly fields: (row: Row) => Readonly<Record<string, string | bigint | boolean | undefined>>;
+}
+
+/** Yields the lines of an export, without line breaks. */
+export function formatLines(
+  rows: Rows<ExportedCounter>,
   format: Format,
+  withHeld = false,
+): AsyncGenerator<string, void, void> {
+  return formatRecords(rows, format, {
+    columns: withHeld ? [...TABLE_HEAD, "held"] : TABLE_HEAD,
+    fields: ({ key, value, expiresAt, held = 0n }) => ({
+      key,
+      value,
+      expires: formatExpiry(expiresAt),
+      held: withHeld ? held : undefined,
+    }),
+  });
+}
+
+/** Yields the lines of the whole file, without line breaks. */
+export async function* formatRecords<Row>(
+  rows: Rows<Row>,
+  format: Format,
+  { columns, fields }: RecordLayout<Row>,
 ): AsyncGenerator<string, void, void> {
   if (format === "json") {
     // Each row is held back until the next one arrives, because every row but the last ends with a comma.
@@ -29,28 +57,26 @@ export async function* formatLines(
     yield "[";
     for await (const row of rows) {
       if (before !== undefined) yield `${before},`;
-      before = formatJsonRow(row);
+      before = printExact(fields(row));
     }
     if (before !== undefined) yield before;
     yield "]";
     return;
   }
   if (format === "jsonl") {
-    for await (const row of rows) yield formatJsonRow(row);
+    for await (const row of rows) yield printExact(fields(row));
     return;
   }
   const separator = format === "csv" ? "," : "\t";
-  yield TABLE_HEAD.join(separator);
-  for await (const { key, value, expiresAt } of rows)
-    yield tableRow({ key, value, expires: formatExpiry(expiresAt) }, separator);
+  const cell = (field: unknown): string =>
+    typeof field === "string" ? textCell(field, separator) : `${field ?? ""}`;
+  yield columns.join(separator);
+  for await (const row of rows) {
+    const record = fields(row);
+    yield columns.map((name) => cell(record[name])).join(separator);
+  }
 }
 
 function formatExpiry(expiresAt: number | undefined): string | undefined {
   return expiresAt === undefined ? undefined : new Date(Math.min(expiresAt, TIMESTAMP_MS_MAX)).toISOString();
-}
-
-/** Builds the JSON by hand, because JSON.stringify does not support bigint. */
-function formatJsonRow({ key, value, expiresAt }: ExportedCounter): string {
-  const expiryField = expiresAt === undefined ? "" : `,"expires":"${formatExpiry(expiresAt)}"`;
-  return `{"key":${JSON.stringify(key)},"value":${value}${expiryField}}`;
 }

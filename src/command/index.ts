@@ -40,7 +40,14 @@ export {
 export { accessAdvice, findSecret, withCredentials } from "./credentials.ts";
 export { makeDataDirectory } from "./data-directory.ts";
 export { discovery } from "./discovery.ts";
-export { type ExportedCounter, FORMATS, type Format, formatFromExtension, formatLines } from "./formats.ts";
+export {
+  type ExportedCounter,
+  FORMATS,
+  type Format,
+  formatFromExtension,
+  formatLines,
+  formatRecords,
+} from "./formats.ts";
 export { withLocalNodes } from "./here.ts";
 export { LogWriter } from "./log-writer.ts";
 export {

@@ -15,7 +15,7 @@ const DRAWN = /^(?:[ |+]*-{3,}(?:[ |+]+-{3,})+[ |+]*$|[┌╭╔])/m;
 /** Matches the row count, such as `(3 rows)`, that `psql` prints after a table. */
 const FOOTER = /^\([0-9]+ rows?\)$/;
 /** Matches the header that `raftally export` writes. */
-const EXPORTED = new RegExp(`^${TABLE_HEAD.join("([,\t])")}\n`);
+const EXPORTED = new RegExp(`^${TABLE_HEAD.join("([,\t])")}(?:\\1held)?\n`);
 /** Matches the line with which a file tells Excel its separator. */
 const DECLARED = /^sep=([;\t|,])\n/;
 

@@ -19,6 +19,15 @@ it("warns about the holds and once IDs of exactly the exported counters", { time
   await client.delete("renewed");
   await client.increment("renewed");
 
+  const withHeld = await raftally(["export", "--held", "--url", cluster.node("n1").url]);
+  expect(withHeld.out.split("\n")).toEqual([
+    "key,value,expires,held",
+    "paid,-2,,0",
+    "plain,1,,0",
+    "renewed,1,,0",
+    "seats:a,8,,-2",
+    "seats:b,-2,,-2",
+  ]);
   expect((await warnings("seats:")).split("\n")).toEqual([
     expect.toBeMessage("export: holds omitted", "2 counters (seats:a, ...)"),
     expect.stringContaining("raftally backup"),

@@ -40,7 +40,7 @@ function wordsOf(line: string): readonly string[] {
 
 /** Commands for whoever counts. (Those that begin with `local` break a local cluster, for a show.) */
 const COUNTING: ReadonlySet<string> = new Set(
-  "cluster incr get list set expire confirm release resize delete allocate sum watch top holds history".split(
+  "cluster incr get list set expire confirm release resize delete allocate sum watch top holds history events usage".split(
     " ",
   ),
 );

@@ -87,6 +87,7 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   counters: [],
   sum: [],
   holds: ["k"],
+  events: ["k"],
   history: ["k"],
   top: [],
   query: [["k"]],

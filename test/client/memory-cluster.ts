@@ -1,6 +1,6 @@
 /** The real API and state machine behind a `fetch`, with a clock that the tests set. */
 
-import { onTestFinished } from "vitest";
+import { onTestFinished, vi } from "vitest";
 import { type ClientOptions, RaftallyClient } from "../../src/client/index.ts";
 import { makeBench, OPERATOR } from "../api/kit.ts";
 import type { MemoryService } from "../api/memory-service.ts";
@@ -51,4 +51,10 @@ export function memoryCluster(): MemoryCluster {
     connect,
   };
   return cluster;
+}
+
+/** Makes the node's clock follow the cluster time. A node resolves anchors and ranges of periods by its own clock. */
+export function syncClock({ service }: MemoryCluster): void {
+  const clock = vi.spyOn(Date, "now").mockImplementation(() => service.time);
+  onTestFinished(() => clock.mockRestore());
 }

@@ -6,11 +6,31 @@ import {
   describeInvalid,
   EXIT,
   int64,
+  optional,
   type Parsed,
   readValue,
   type Terminal,
+  text,
   UsageError,
 } from "../../command/index.ts";
+
+export const EVENT_OPTION = optional("event", {
+  placeholder: "ID",
+  help:
+    "Count only once for ID, and list the event in raftally events. A repeat prints the original result, and " +
+    "another amount is refused. Recording an event settles its hold.",
+  read: text,
+});
+
+/** Prints what a request with --event has done, unless it has simply recorded the event. */
+export function noteEvent(
+  terminal: Terminal,
+  { state, duplicate, by, at }: Pick<Incremented, "state" | "duplicate" | "by" | "at">,
+): void {
+  if (duplicate === true)
+    terminal.error(`(duplicate: the event was already ${state}${by === undefined ? "" : ` with ${by}`})`);
+  if (state === "held") terminal.error(`(reserved: settle the event with --at ${at})`);
+}
 
 export function parseInt64Argument(parsed: Parsed, word: string, text: string): bigint {
   const read = readValue(int64, text);

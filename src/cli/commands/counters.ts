@@ -21,7 +21,6 @@ import {
   printExplanation,
   SHARED,
   type Terminal,
-  table,
   text,
   toggle,
   USUAL_EXITS,
@@ -29,8 +28,9 @@ import {
   WRITE_EXITS,
   wholeNumber,
 } from "../../command/index.ts";
+import { noteHeld, tableWithHeld } from "../held-amounts.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
-import { parseInt64Argument, printChanged } from "./changes.ts";
+import { EVENT_OPTION, noteEvent, parseInt64Argument, printChanged } from "./changes.ts";
 import { HOLD_COMMANDS } from "./hold-changes.ts";
 import { DELETE_OPTIONS, TOP_OPTIONS, WATCH_OPTIONS } from "./lazy-options.ts";
 import { hasRange, RANGE_OPTIONS, topOfRange } from "./reports.ts";
@@ -72,11 +72,12 @@ const incr = command({
       help: "Apply the increment only if this counter has not counted ID before, for example to count unique visitors.",
       read: text,
     }),
+    event: EVENT_OPTION,
     expires: SHARED.expires,
     hold: optional("hold", {
       placeholder: "WHEN",
       help:
-        "With --once: make the increment a hold, which is undone at WHEN unless you run raftally confirm " +
+        "With --event or --once: make the increment a hold, which is undone at WHEN unless you confirm or settle it " +
         "first. WHEN is a duration or a timestamp, as for --expires.",
       read: text,
     }),
@@ -112,17 +113,23 @@ const incr = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [key = ""] = parsed.positionals;
-    const { by, min, max, onLimit, once, expires, hold, renew, idempotencyKey, json } = parsed.values;
+    const { by, min, max, onLimit, once, event, expires, hold, renew, idempotencyKey, json } = parsed.values;
     if (renew && expires === undefined && hold === undefined)
       throw new UsageError("--renew needs --expires or --hold to set the new expiry", "incr");
-    if (hold !== undefined && once === undefined)
-      throw new UsageError("--hold needs --once with an ID for the hold", "incr");
+    if (hold !== undefined && (once ?? event) === undefined)
+      throw new UsageError("--hold needs --once or --event with an ID for the hold", "incr");
+    if (once !== undefined && event !== undefined)
+      throw new UsageError("specify either --once or --event, not both", "incr");
     const period = periodOptions(parsed.values, "incr");
     const operation = by < 0n ? `take ${-by} from "${key}"` : `add ${by} to "${key}"`;
     return explainingErrors(parsed, terminal, operation, async () => {
       const saturates = onLimit === "saturate" ? onLimit : undefined;
       const expiry = { expires, hold, renew: renew ? renew : undefined };
-      const change = { by, ...omitUndefined({ min, max, once, onLimit: saturates, ...expiry }), ...period };
+      const change = {
+        by,
+        ...omitUndefined({ min, max, once, event, onLimit: saturates, ...expiry }),
+        ...period,
+      };
       const result = await createClient(parsed.values).increment(
         key,
         change,
@@ -132,14 +139,23 @@ const incr = command({
       else terminal.out(String(result.value));
       if (!json && result.replayed)
         terminal.error("(already counted: this is the result of the first attempt)");
-      const { applied = by } = result;
-      if (!json && result.changed && applied !== by)
-        terminal.error(`(only ${applied} of ${by} could be added)`);
-      if (!json && !result.changed) terminal.error(describeUnchanged(result));
+      if (!json) noteIncrement(terminal, result, by, saturates !== undefined);
       return EXIT.done;
     });
   },
 });
+
+function noteIncrement(terminal: Terminal, result: Incremented, by: bigint, saturates: boolean): void {
+  const { applied = by, changed, state } = result;
+  if (changed && applied !== by)
+    terminal.error(
+      saturates
+        ? `(only ${applied} of ${by} could be added)`
+        : `(the hold of ${applied} was counted instead of ${by})`,
+    );
+  if (state !== undefined) noteEvent(terminal, result);
+  else if (!changed) terminal.error(describeUnchanged(result));
+}
 
 function describeUnchanged({ hold }: Incremented): string {
   if (hold === undefined) return "(nothing changed)";
@@ -191,6 +207,7 @@ const get = command({
         return EXIT.failed;
       }
       terminal.out(json ? printExact({ ...reading }) : String(reading.value));
+      if (!json) noteHeld(terminal, reading.held);
       return EXIT.done;
     });
   },
@@ -256,7 +273,7 @@ const list = command({
           { title: "key", widthMax: KEY_WIDTH_MAX },
           { title: "value", align: "right" },
         ] as const;
-        for (const line of table(columns, rows)) terminal.out(line);
+        for (const line of tableWithHeld(terminal, columns, rows, found)) terminal.out(line);
       }
       return EXIT.done;
     });
@@ -410,7 +427,13 @@ const allocate = command({
       "numbers at once and assign them locally. Numbers that it does not assign are not reused.",
   ],
   positionals: ["KEY", "COUNT"],
-  options: { max: SHARED.max, ...PERIOD_OPTIONS, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS },
+  options: {
+    max: SHARED.max,
+    event: { ...EVENT_OPTION, help: "Print the same numbers whenever the command is repeated with ID." },
+    ...PERIOD_OPTIONS,
+    idempotencyKey: SHARED.idempotencyKey,
+    ...CLIENT_OPTIONS,
+  },
   examples: [
     { description: "reserve 100 order numbers", line: "raftally allocate orders 100" },
     {
@@ -422,15 +445,15 @@ const allocate = command({
   async run(parsed, terminal) {
     const [key = "", text = ""] = parsed.positionals;
     const count = parseInt64Argument(parsed, "COUNT", text);
-    const { max, idempotencyKey, json } = parsed.values;
+    const { max, event, idempotencyKey, json } = parsed.values;
     const period = periodOptions(parsed.values, "allocate");
     return explainingErrors(parsed, terminal, `take ${count} numbers of "${key}"`, async () => {
       const result = await createClient(parsed.values).allocate(key, count, {
-        ...omitUndefined({ max, idempotencyKey }),
+        ...omitUndefined({ max, event, idempotencyKey }),
         ...period,
       });
       terminal.out(json ? printExact({ ...result }) : `${result.from} ${result.to}`);
-      if (!json && result.replayed)
+      if (!json && (result.replayed || result.duplicate))
         terminal.error("(already allocated: this is the result of the first attempt)");
       return EXIT.done;
     });
@@ -478,15 +501,18 @@ const sum = command({
         terminal.out(printExact({ ...found, groups: found.groups.map((group) => ({ ...group })) }));
         return EXIT.done;
       }
-      if (depth === 0) terminal.out(String(found.sum));
-      else {
+      if (depth === 0) {
+        terminal.out(String(found.sum));
+        noteHeld(terminal, found.held);
+      } else {
         const groups = found.groups.map((group) => [
           displayKey(terminal, group.prefix),
           String(group.sum),
           group.counters.toLocaleString("en"),
         ]);
         const total = ["(all)", String(found.sum), found.counters.toLocaleString("en")];
-        for (const line of table(COLUMNS, [...groups, total])) terminal.out(line);
+        for (const line of tableWithHeld(terminal, COLUMNS, [...groups, total], [...found.groups, found]))
+          terminal.out(line);
       }
       if (found.counters === 0)
         terminal.error(prefix === "" ? "There are no counters yet." : `No key begins with "${prefix}".`);

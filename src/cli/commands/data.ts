@@ -52,7 +52,7 @@ const exportCommand = command({
       "to standard output. An existing file is never overwritten.",
     "The file extension sets the format: .csv, .tsv, .jsonl or .json. The default is CSV. Add .gz to compress the file. " +
       "Extensions of other formats, such as .xlsx, are refused.",
-    "An export does not contain holds or once IDs. The command warns if an exported counter has any. To keep them, use " +
+    "An export does not contain holds, events or once IDs. The command warns if an exported counter has any. To keep them, use " +
       "raftally backup.",
     "In CSV and TSV, a key that a spreadsheet would run as a formula gets a leading apostrophe, which raftally import removes.",
   ],

@@ -1,5 +1,6 @@
 /** The commands that confirm, release and resize a hold. */
 
+import type { HoldId } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Command,
@@ -9,17 +10,36 @@ import {
   int64,
   omitUndefined,
   optional,
+  type ParsedBy,
   SHARED,
   text,
+  UsageError,
   WRITE_EXITS,
 } from "../../command/index.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
-import { parseInt64Argument, printChanged } from "./changes.ts";
+import { EVENT_OPTION, parseInt64Argument, printChanged } from "./changes.ts";
 
-const OPTIONS = { ...PERIOD_OPTIONS, idempotencyKey: SHARED.idempotencyKey, ...CLIENT_OPTIONS };
+const OPTIONS = {
+  event: { ...EVENT_OPTION, help: "Instead of the argument ID: the --event that created the hold." },
+  ...PERIOD_OPTIONS,
+  idempotencyKey: SHARED.idempotencyKey,
+  ...CLIENT_OPTIONS,
+};
 const IN_PERIOD =
   "If the hold was created with --per, specify the same --per. The command searches the current and the " +
   "previous period.";
+
+/** Returns the hold that the argument ID or --event names, and the argument after it. @throws {UsageError} */
+function parseHold({ command, positionals, values: { event } }: ParsedBy<typeof OPTIONS>) {
+  const [key = "", ...others] = positionals;
+  const [id = "", amount = ""] = event === undefined ? others : [event, ...others];
+  if (positionals.length + Number(event !== undefined) !== command.positionals.length) {
+    const rest = command.name === "resize" ? ", and an AMOUNT" : "";
+    throw new UsageError(`raftally ${command.name} needs either an ID or --event${rest}`, command.name);
+  }
+  const hold: HoldId = event === undefined ? id : { event };
+  return { key, id, hold, amount };
+}
 
 const confirm = command({
   name: "confirm",
@@ -29,7 +49,7 @@ const confirm = command({
       "hold cannot be confirmed.",
     IN_PERIOD,
   ],
-  positionals: ["KEY", "ID"],
+  positionals: ["KEY", "[ID]"],
   options: {
     by: optional("by", {
       placeholder: "N",
@@ -50,11 +70,11 @@ const confirm = command({
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
-    const [key = "", id = ""] = parsed.positionals;
+    const { key, id, hold } = parseHold(parsed);
     const { by, idempotencyKey } = parsed.values;
     const options = { ...omitUndefined({ by, idempotencyKey }), ...periodOptions(parsed.values, "confirm") };
     return explainingErrors(parsed, terminal, `confirm the hold "${id}" of "${key}"`, async () =>
-      printChanged(parsed, terminal, await createClient(parsed.values).confirm(key, id, options)),
+      printChanged(parsed, terminal, await createClient(parsed.values).confirm(key, hold, options)),
     );
   },
 });
@@ -66,7 +86,7 @@ const release = command({
     "Undoes the change that raftally incr --hold made for ID, and prints the counter's value.",
     IN_PERIOD,
   ],
-  positionals: ["KEY", "ID"],
+  positionals: ["KEY", "[ID]"],
   options: OPTIONS,
   examples: [
     {
@@ -76,11 +96,11 @@ const release = command({
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
-    const [key = "", id = ""] = parsed.positionals;
+    const { key, id, hold } = parseHold(parsed);
     const { idempotencyKey } = parsed.values;
     const options = { ...omitUndefined({ idempotencyKey }), ...periodOptions(parsed.values, "release") };
     return explainingErrors(parsed, terminal, `release the hold "${id}" of "${key}"`, async () =>
-      printChanged(parsed, terminal, await createClient(parsed.values).release(key, id, options)),
+      printChanged(parsed, terminal, await createClient(parsed.values).release(key, hold, options)),
     );
   },
 });
@@ -93,7 +113,7 @@ const resize = command({
       "counter's value. If the new value would exceed --min or --max, the hold is left unchanged.",
     IN_PERIOD,
   ],
-  positionals: ["KEY", "ID", "AMOUNT"],
+  positionals: ["KEY", "[ID]", "[AMOUNT]"],
   options: {
     min: optional("min", {
       placeholder: "N",
@@ -116,14 +136,14 @@ const resize = command({
   ],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
-    const [key = "", id = "", amount = ""] = parsed.positionals;
+    const { key, id, hold: named, amount } = parseHold(parsed);
     const { min, max, hold, idempotencyKey } = parsed.values;
     const by = parseInt64Argument(parsed, "AMOUNT", amount);
     const change = { by, ...omitUndefined({ min, max, hold }), ...periodOptions(parsed.values, "resize") };
     return explainingErrors(parsed, terminal, `resize the hold "${id}" of "${key}"`, async () => {
       const result = await createClient(parsed.values).resize(
         key,
-        id,
+        named,
         change,
         omitUndefined({ idempotencyKey }),
       );

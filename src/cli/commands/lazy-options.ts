@@ -13,6 +13,7 @@ import {
   optional,
   path,
   SHARED,
+  text,
   toggle,
   wholeNumber,
 } from "../../command/index.ts";
@@ -65,10 +66,31 @@ export const EXPORT_OPTIONS = {
     help: "csv, tsv, jsonl (one JSON object per line) or json. Overrides the file extension.",
     read: choice(...FORMATS),
   }),
+  held: toggle("held", "Add the column held: the part of each value that is held."),
   fromBackup: optional("from-backup", {
     placeholder: "FILE",
     help: "Export from this backup file instead of from the running cluster.",
     read: path,
+  }),
+  ...CLIENT_OPTIONS,
+};
+
+export const USAGE_OPTIONS = {
+  period: optional("period", {
+    placeholder: "WHICH",
+    help: "current (the default): each subject's running period. previous: the period before it.",
+    read: choice("current", "previous"),
+  }),
+  at: { ...PERIOD_OPTIONS.at, help: "Take TIMESTAMP as the current time when the period is selected." },
+  closedFrom: optional("closed-from", {
+    placeholder: "TIMESTAMP",
+    help: "Instead of --period: select the periods that closed at TIMESTAMP or later.",
+    read: text,
+  }),
+  closedTo: optional("closed-to", {
+    placeholder: "TIMESTAMP",
+    help: "Instead of --period: select the periods that closed before TIMESTAMP. With --closed-from, the default is now.",
+    read: text,
   }),
   ...CLIENT_OPTIONS,
 };

@@ -11,14 +11,17 @@ import {
   explainingErrors,
   int64,
   omitUndefined,
+  optional,
   type ParsedBy,
   SHARED,
+  text,
   toggle,
   UsageError,
   WRITE_EXITS,
 } from "../../command/index.ts";
 import { PERIOD_OPTIONS } from "../period-options.ts";
 import { RULE_OPTIONS } from "../rule-options.ts";
+import { EVENT_OPTION, noteEvent } from "./changes.ts";
 
 const OPTIONS = {
   cost: defaulted("cost", 1n, {
@@ -26,6 +29,12 @@ const OPTIONS = {
     fallbackLabel: "1",
     help: "How much the call uses. A negative cost is a refund.",
     read: int64,
+  }),
+  event: EVENT_OPTION,
+  hold: optional("hold", {
+    placeholder: "WHEN",
+    help: "With --event: reserve the cost until WHEN, a duration such as 5m or a timestamp.",
+    read: text,
   }),
   dryRun: toggle("dry-run", "Print the usual result, but count nothing."),
   ...RULE_OPTIONS,
@@ -68,6 +77,7 @@ export const limitCommand = command({
       const options = { dryRun, ...omitUndefined({ idempotencyKey }) };
       const { position, limits, ...result } = await createClient(parsed.values).limit(limit, options);
       terminal.out(json ? printExact(result) : formatResult(result));
+      if (!json) noteEvent(terminal, result);
       if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
       return result.allowed ? EXIT.done : EXIT.limited;
     });
@@ -75,9 +85,11 @@ export const limitCommand = command({
 });
 
 function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof OPTIONS>): Limit {
-  const { cost, at, max, window, algorithm, burst, per, zone, anchor, expires } = values;
+  const { cost, at, event, hold, max, window, algorithm, burst, per, zone, anchor, expires } = values;
   const rule = omitUndefined({ max, window, algorithm, burst, per, zone, anchor, expires });
-  const call = { cost, ...omitUndefined({ at }) };
+  if (hold !== undefined && event === undefined)
+    throw new UsageError("--hold needs --event with an ID for the hold", "limit");
+  const call = { cost, ...omitUndefined({ at, event, hold }) };
   if (subject === undefined) {
     if (max === undefined)
       throw new UsageError("specify a SUBJECT for a policy, or --max for a key", "limit");
@@ -93,7 +105,7 @@ function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof 
 
 function formatResult(result: Omit<LimitResult, "position">): string {
   const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
-  const left = `${remaining} of ${limit} left`;
+  const left = `${remaining} of ${limit} left${result.held ? ` (${result.held} held)` : ""}`;
   if (exceeded) return `allowed, because the limit is not enforced: ${result.used} of ${limit} used`;
   if (allowed) return `allowed: ${left}${resetAt === undefined ? "" : `, resets at ${resetAt}`}`;
   if (retryAfterMs === Infinity) return `refused: ${left}, and waiting does not help`;

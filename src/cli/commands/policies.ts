@@ -14,11 +14,13 @@ import {
   explainingErrors,
   type Option,
   omitUndefined,
+  optional,
   type Parsed,
   printable,
   SHARED,
   type Terminal,
   table,
+  text,
   toggle,
   USUAL_EXITS,
   UsageError,
@@ -114,10 +116,13 @@ const show = command({
 });
 
 function printUsage(terminal: Terminal, usage: SubjectUsage, json: boolean): number {
-  const { used, limit, resetAt, enforce, override } = usage;
+  const { used, held, limit, resetAt, enforce, override } = usage;
   const reset = resetAt === undefined || used === 0n ? "" : `, resets at ${resetAt}`;
   if (json) terminal.out(printExact({ ...usage, override: override && { ...override } }));
-  else terminal.out(`${used} of ${limit} used${reset}${enforce ? "" : ", not enforced"}`);
+  else
+    terminal.out(
+      `${used} of ${limit} used${held ? `, ${held} held` : ""}${reset}${enforce ? "" : ", not enforced"}`,
+    );
   if (!json && override !== undefined) terminal.out(`override: ${formatSettings(override)}`);
   return EXIT.done;
 }
@@ -150,6 +155,11 @@ const set = command({
   positionals: ["NAME"],
   options: {
     ...RULE_OPTIONS,
+    lateEvents: optional("late-events", {
+      placeholder: "TIME",
+      help: "With --per: close each period this long after its end, such as 3d. A closed period accepts no events.",
+      read: text,
+    }),
     enforce: ENFORCE,
     adopt: APPLY_OPTIONS.adopt,
     dryRun: SHARED.dryRun,
@@ -168,13 +178,13 @@ const set = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = ""] = parsed.positionals;
-    const { max, window, algorithm, burst, per, zone, anchor, expires, enforce, adopt, dryRun } =
+    const { max, window, algorithm, burst, per, zone, anchor, expires, lateEvents, enforce, adopt, dryRun } =
       parsed.values;
     if (max === undefined || (window ?? per) === undefined)
       throw new UsageError("a policy needs --max, and --window or --per", "policy set");
     const settings = {
       max,
-      ...omitUndefined({ window, algorithm, burst, per, zone, anchor, expires, enforce }),
+      ...omitUndefined({ window, algorithm, burst, per, zone, anchor, expires, lateEvents, enforce }),
     };
     return runChange(parsed, terminal, `set the policy ${policy}`, async (policies) => {
       const before = await policies.get(policy);
@@ -219,7 +229,7 @@ const override = command({
     max: RULE_OPTIONS.max,
     burst: RULE_OPTIONS.burst,
     zone: { ...RULE_OPTIONS.zone, help: "The time zone of the subject's periods, such as Europe/Berlin." },
-    anchor: { ...RULE_OPTIONS.anchor, help: "Start the subject's months on the day and time of START." },
+    anchor: { ...RULE_OPTIONS.anchor, help: "Start the subject's periods on the day and time of START." },
     enforce: ENFORCE,
     deletes: toggle("delete", "Delete the override, so that the subject follows the policy again."),
     dryRun: SHARED.dryRun,
@@ -273,7 +283,8 @@ const apply = command({
       "resume if it is interrupted. Nothing is deleted without --prune, which asks for confirmation before it " +
       "deletes a policy that has overrides.",
     'FILE has the form {"policies": {"api": {"max": 100, "window": "1m", "overrides": {"acme": {"max": 500}}}}}. ' +
-      "The fields have the names of the options of raftally policy set and raftally policy override.",
+      "The fields have the names of the options of raftally policy set and raftally policy override, with " +
+      "lateEvents for --late-events.",
   ],
   positionals: ["FILE"],
   options: APPLY_OPTIONS,

@@ -23,6 +23,7 @@ import {
   type Values,
   wholeNumber,
 } from "../../command/index.ts";
+import { tableWithHeld } from "../held-amounts.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
 import type { TOP_OPTIONS } from "./lazy-options.ts";
 
@@ -143,7 +144,12 @@ const history = command({
       if (json)
         terminal.out(printExact({ ...found, periods: found.periods.map((period) => ({ ...period })) }));
       else
-        for (const line of table(HISTORY_COLUMNS, [...rows, ["(all)", String(found.total)]]))
+        for (const line of tableWithHeld(
+          terminal,
+          HISTORY_COLUMNS,
+          [...rows, ["(all)", String(found.total)]],
+          [...found.periods, found],
+        ))
           terminal.out(line);
       return EXIT.done;
     });
@@ -180,7 +186,18 @@ export async function topOfRange(
     const found = await createClient(parsed.values).top(options);
     const rows = found.keys.map(({ key, total }) => [displayKey(terminal, key), String(total)]);
     if (json) terminal.out(printExact({ ...found, keys: found.keys.map((row) => ({ ...row })) }));
-    else for (const line of table(TOP_COLUMNS, [...rows, ["(all)", String(found.total)]])) terminal.out(line);
+    else
+      for (const line of tableWithHeld(
+        terminal,
+        TOP_COLUMNS,
+        [...rows, ["(all)", String(found.total)]],
+        [...found.keys, found],
+      ))
+        terminal.out(line);
+    if (!json && found.leftOut)
+      terminal.error(
+        `(left out ${countOf(found.leftOut, "counter")} with another anchor; raftally usage lists a policy's subjects)`,
+      );
     return EXIT.done;
   });
 }

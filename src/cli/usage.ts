@@ -1,0 +1,77 @@
+/** `raftally usage`: writes the usage of a policy's subjects, for invoices and spreadsheets. */
+
+import { existsSync } from "node:fs";
+import { countOf, PAGE_MAX } from "../base/index.ts";
+import { printExact, type RaftallyClient, type UsageQuery, type UsageRow } from "../client/index.ts";
+import {
+  createClient,
+  displayKey,
+  EXIT,
+  explainingErrors,
+  fileExistsError,
+  formatRecords,
+  omitUndefined,
+  type ParsedBy,
+  type Terminal,
+} from "../command/index.ts";
+import type { USAGE_OPTIONS } from "./commands/lazy-options.ts";
+import { parseExportTarget } from "./export-target.ts";
+import { prefetchFirst, writeLines } from "./write-lines.ts";
+
+const LAYOUT = {
+  columns: ["subject", "key", "start", "end", "used", "held", "limit", "closed", "closesAt", "shortened"],
+  fields: (row: UsageRow) => ({ ...row }),
+};
+
+interface Summary {
+  rows: number;
+  leftOut: number;
+  closedTo?: string | undefined;
+}
+
+export async function writeUsage(
+  parsed: ParsedBy<typeof USAGE_OPTIONS>,
+  terminal: Terminal,
+): Promise<number> {
+  const [policy = "", file = "-"] = parsed.positionals;
+  const { period, at, closedFrom, closedTo, json } = parsed.values;
+  const { format = json ? "jsonl" : "csv", isGzip } = parseExportTarget(file, "usage");
+  return explainingErrors(parsed, terminal, `list the usage of the policy ${policy}`, async () => {
+    if (file !== "-" && existsSync(file)) throw fileExistsError(file, "raftally usage");
+    const summary: Summary = { rows: 0, leftOut: 0 };
+    const query = { policy, ...omitUndefined({ period }), at, closedFrom, closedTo, limit: PAGE_MAX };
+    const rows = await prefetchFirst(readRows(createClient(parsed.values), query, summary));
+    const lines = formatRecords(rows, format, LAYOUT);
+    if (file === "-") for await (const line of lines) terminal.out(displayKey(terminal, line));
+    else await writeLines(lines, file, isGzip);
+    if (json) terminal.error(printExact({ ...summary }));
+    else printSummary(terminal, summary, file);
+    return EXIT.done;
+  });
+}
+
+async function* readRows(
+  client: RaftallyClient,
+  query: UsageQuery,
+  summary: Summary,
+): AsyncGenerator<UsageRow, void, void> {
+  let cursor: string | undefined;
+  do {
+    const page = await client.usage.page({ ...query, cursor });
+    summary.rows += page.usage.length;
+    summary.leftOut += page.leftOut;
+    summary.closedTo = page.closedTo;
+    yield* page.usage;
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+}
+
+function printSummary(terminal: Terminal, { rows, leftOut, closedTo }: Summary, file: string): void {
+  if (file !== "-") terminal.error(`Wrote ${countOf(rows, "row")} to ${file}.`);
+  if (leftOut > 0)
+    terminal.error(
+      `Warning: left out ${countOf(leftOut, "counter")}. Increments with another per or anchor create ` +
+        "counters that fit no period of their subject.",
+    );
+  if (closedTo !== undefined) terminal.error(`The next run needs --closed-from ${closedTo}`);
+}

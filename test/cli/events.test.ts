@@ -1,0 +1,211 @@
+/** The commands for events and usage, against the real API and state machine in this process. */
+
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { runCommandLine } from "../../src/cli/index.ts";
+import { type MemoryCluster, memoryCluster, syncClock } from "../client/memory-cluster.ts";
+import { type Ran, raftally } from "./terminal.ts";
+
+const NOW = "2030-03-10T12:15:00.000Z";
+const ENVIRONMENT = { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" };
+let cluster: MemoryCluster;
+
+beforeEach(() => {
+  cluster = memoryCluster();
+  syncClock(cluster);
+  vi.stubGlobal("fetch", cluster.fetch);
+  return () => void vi.unstubAllGlobals();
+});
+
+const run = (line: string): Promise<Ran> => raftally(line.split(" "), ENVIRONMENT);
+const out = async (line: string): Promise<string> => (await run(line)).out;
+
+function makeFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "raftally-usage-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+describe("--event", () => {
+  it("reserves, settles and repeats an increment, and lists it in the statement", async () => {
+    expect((await run("incr k 40 --event a --hold 5m")).error).toBeMessage("event: reserved", NOW);
+    expect(await run(`incr k 12 --event a --at ${NOW}`)).toEqual({ exitCode: 0, out: "12", error: "" });
+    expect(await run("incr k 12 --event a")).toMatchObject({
+      out: "12",
+      error: expect.toBeMessage("event: duplicate", "recorded", 12),
+    });
+    expect(await run("incr k 13 --event a")).toMatchObject({ exitCode: 1 });
+    await run("incr k 3");
+    await run("incr k 5 --event b --hold 5m");
+    expect(await out("events k")).toBeMessage(
+      "events: statement",
+      "value 20",
+      "12 recorded",
+      "5 held",
+      "3 unexplained",
+      NOW,
+      40,
+    );
+    expect(JSON.parse(await out("events k --event b --json"))).toMatchObject({ state: "held", events: [] });
+  });
+
+  it("names a hold, and repeats an allocation", async () => {
+    for (const event of "ab") await run(`incr k 10 --event ${event} --hold 5m`);
+    expect(await out("resize k --event a 4")).toBe("14");
+    expect(await out(`confirm k --event a --by 3 --at ${NOW}`)).toBe("13");
+    expect(await out("release k --event b")).toBe("3");
+    const allocate = (event: string): Promise<string> =>
+      out(`allocate n 1 --event ${event} --per year --anchor 2029-07-01`);
+    expect([await allocate("a"), await allocate("b"), await allocate("a")]).toEqual(["1 1", "2 2", "1 1"]);
+  });
+
+  it("reserves and settles a limit", async () => {
+    await run("policy set tokens --max 100 --per week --anchor 2030-01-02");
+    expect((await run("limit tokens acme --cost 60 --event a --hold 5m")).error).toBeMessage(
+      "event: reserved",
+      NOW,
+    );
+    expect(await run("limit tokens acme --cost 60")).toMatchObject({ exitCode: 4 });
+    expect(await out("policy show tokens acme")).toBeMessage("policy: held", "0 of 100", "60 held");
+    const settled = await out(`limit tokens acme --cost 7 --event a --at ${NOW} --json`);
+    expect(JSON.parse(settled)).toMatchObject({ used: 7, state: "recorded" });
+  });
+
+  it.each([
+    "incr k --event a --once a",
+    "limit api acme --hold 5m",
+    "confirm k",
+    "release k a --event a",
+    "resize k a",
+    "resize k --event a",
+    `events k --event a --at ${NOW}`,
+    "usage tokens usage.xlsx",
+  ])("is checked in `%s` before any request", async (line) => {
+    expect(await run(line)).toMatchObject({ exitCode: 2, out: "" });
+    expect(cluster.sent).toEqual([]);
+  });
+});
+
+it("says which amount was counted when --once makes a hold permanent", async () => {
+  await run("incr k 40 --once a --hold 5m");
+  expect((await run("incr k 12 --once a")).error).toBeMessage("incr: hold counted", 40, 12);
+});
+
+it("prints a statement of several pages, up to the limit", async () => {
+  await cluster.client.batch(Array.from({ length: 1_000 }, (_, at) => ({ key: "k", event: `e${at}` })));
+  for (const event of ["e1000", "e1001"]) await cluster.client.increment("k", { event });
+  const ids = (await out("events k --order newest --limit 1001"))
+    .split("\n")
+    .slice(3)
+    .map((line) => line.split(" ")[0]);
+  expect(ids).toEqual(Array.from({ length: 1_001 }, (_, at) => `e${1_001 - at}`));
+});
+
+describe("the held part", () => {
+  const TABLES = [
+    "list",
+    "sum --depth 1",
+    "history k --per month --last 1",
+    "top --per month --last 1",
+    "top --once --interval 100ms",
+  ];
+
+  it.each(["get k --per month", "sum", ...TABLES])(
+    "leaves the standard output of `%s` as it is",
+    async (line) => {
+      await run("incr k 1000 --per month");
+      await run("incr k 57 --per month --event a --hold 5m");
+      const withHold = await run(line);
+      await run("confirm k --event a --per month");
+      expect(withHold.error).toMatch(/\b57\b/);
+      expect(await run(line)).toEqual({ exitCode: 0, out: withHold.out, error: "" });
+    },
+  );
+
+  it("gets a column on a terminal", async () => {
+    await run("incr a 7");
+    await run("incr b 5 --event a --hold 5m");
+    const lines: string[] = [];
+    const print = (line: string): void => void lines.push(line);
+    await runCommandLine(["list"], ENVIRONMENT, {
+      out: print,
+      error: print,
+      screen: { rows: 9, columns: 80, show: () => undefined },
+    });
+    expect(lines).toEqual(["key  value  held", "a        7     0", "b        5     5"]);
+  });
+});
+
+it("says how many counters top has left out", async () => {
+  await run("incr k --per month --anchor 2030-01-05");
+  expect((await run("top --per month --last 1")).error).toBeMessage("top: left out", "1 counter");
+});
+
+describe("usage", () => {
+  const HEAD = "subject,key,start,end,used,held,limit,closed,closesAt,shortened";
+
+  async function record(subjects: readonly string[]): Promise<void> {
+    await run("policy set tokens --max 100 --per month --late-events 3d");
+    await cluster.client.usage.record(
+      subjects.map((subject) => ({ policy: "tokens", subject, event: "e", by: -7 })),
+    );
+  }
+
+  it("keeps every subject as text, and needs only the read permission", async () => {
+    await record(["\t=1", "=1+1", 'a,"b"', "x\n=y"]);
+    const { token } = await cluster.client.createToken("invoices", { read: ["tokens:"] });
+    await cluster.client.setAccess({});
+    const rest = "2030-03-01T00:00:00.000Z,2030-04-01T00:00:00.000Z,-7,0,100,false,2030-04-04T00:00:00.000Z,";
+    const rows = [
+      "'\t=1,tokens:%09=1:2030-03",
+      "'=1+1,tokens:=1+1:2030-03",
+      '"a,""b""","tokens:a,""b"":2030-03"',
+      '"x\n=y",tokens:x%0A=y:2030-03',
+    ];
+    const text = [HEAD, ...rows.map((row) => `${row},${rest}`)].join("\n");
+    expect(await run(`usage tokens --token ${token}`)).toEqual({ exitCode: 0, out: text, error: "" });
+    expect(await out(`usage tokens --period previous --token ${token}`)).toBe(HEAD);
+    expect(await out(`usage tokens --period previous --at 2030-04-02T00:00:00Z --token ${token}`)).toBe(text);
+    expect(await run(`usage other --token ${token}`)).toMatchObject({ exitCode: 1, out: "" });
+  });
+
+  it("reports the closing time for the next run, and the counters that it left out", async () => {
+    await record(["acme"]);
+    await run("incr tokens:acme --per day");
+    const closedTo = "2030-04-05T00:00:00.000Z";
+    cluster.service.time = Date.parse(closedTo);
+    await run("incr tick");
+    const file = join(makeFolder(), "usage.csv");
+    expect((await run(`usage tokens ${file} --closed-from ${NOW}`)).error).toBeMessage(
+      "usage: summary",
+      "1 row",
+      file,
+      "1 counter",
+      closedTo,
+    );
+    expect(readFileSync(file, "utf8")).toMatch(/^subject,.*\nacme,.*,true,.*\n$/);
+    expect(await run(`usage tokens ${file}`)).toMatchObject({ exitCode: 1 });
+    const { out: row, error } = await run(`usage tokens --closed-to ${closedTo} --json`);
+    expect([JSON.parse(row).used, JSON.parse(error)]).toEqual([-7, { rows: 1, leftOut: 1, closedTo }]);
+  });
+
+  it("writes all pages, and leaves no file if a later page fails", async () => {
+    await record(Array.from({ length: 1_000 }, (_, at) => `s${at}`));
+    await record(["last"]);
+    expect(new Set((await out("usage tokens")).split("\n")).size).toBe(1_002);
+    cluster.intercept = async (line, send) =>
+      line.includes("cursor") ? Response.json({ code: "POLICY_NOT_FOUND" }, { status: 404 }) : send();
+    const folder = makeFolder();
+    expect(await run(`usage tokens ${join(folder, "usage.csv")}`)).toMatchObject({ exitCode: 1 });
+    expect(readdirSync(folder)).toEqual([]);
+  });
+});
+
+it("applies lateEvents from a file", async () => {
+  await run("policy set tokens --max 100 --per month --late-events 3d");
+  const file = join(makeFolder(), "policies.json");
+  writeFileSync(file, JSON.stringify({ policies: { tokens: { max: 100, per: "month", lateEvents: "5d" } } }));
+  expect(await out(`policy apply ${file}`)).toBe("~ policy tokens: lateEvents 3d -> 5d");
+});
