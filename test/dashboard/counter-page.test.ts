@@ -57,7 +57,7 @@ it("charts the periods of a base key and of a period's key", LONG, async (contex
     { key: `${key}:2020:other`, per: "week" },
   ]);
   const { page, complaints } = await stage.open(cluster.home + counterAddress(key));
-  const totals = page.locator(".one-totals dd");
+  const totals = page.locator("#one-history-card .one-totals dd");
   const unit = page.getByRole("combobox", { name: "Unit" });
   await expectText(unit.locator("option"), ["day", "minute", "month from day 31, 09:30:00"]);
   await button(page, "Show the oldest period").click();

@@ -81,7 +81,7 @@ it("finds and changes one of 100,000 counters through a load balancer", LONG, as
   // The periods of `user` are among the other keys that start with `user:20`.
   await page.getByRole("searchbox").fill("user");
   await page.getByRole("link", { name: "Open or create" }).click();
-  await expectText(page.locator(".one-totals dd"), ["7", "7", "0"]);
+  await expectText(page.locator("#one-history-card .one-totals dd"), ["7", "7", "0"]);
   await page.goBack();
   await page.getByRole("searchbox").fill("*:9999[89]");
   await expectText(listedKeys(page), ["user:99999", "user:99998"]);

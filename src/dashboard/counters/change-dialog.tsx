@@ -25,13 +25,13 @@ interface ChangeDialogProps {
   readonly kind: Change["kind"];
   /** The strongest guard that the token allows. */
   readonly guard: Guard;
-  /** Whether the key has periods, which the change does not affect. */
-  readonly hasPeriods: boolean;
+  /** Shown if the user may expect the change to affect another counter. */
+  readonly caution: string | undefined;
   /** Receives a sentence about the outcome, unless the user has cancelled. */
   readonly onClose: (outcome: string | undefined) => void;
 }
 
-export function ChangeDialog({ counterKey, kind, guard, hasPeriods, onClose }: ChangeDialogProps): VNode {
+export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: ChangeDialogProps): VNode {
   const { title, label, initial } = TEXTS[kind];
   const dialog = useRef<HTMLDialogElement>(null);
   const [text, setText] = useState<string>(initial);
@@ -62,7 +62,7 @@ export function ChangeDialog({ counterKey, kind, guard, hasPeriods, onClose }: C
         <h2 id="change-heading">
           {title} <span class="mono">{visible(counterKey)}</span>
         </h2>
-        {hasPeriods && <p>This changes only the counter with exactly this key, not its periods.</p>}
+        <div role="status">{caution !== undefined && <p class="change-caution">{caution}</p>}</div>
         {label !== undefined && (
           <Field
             label={label}

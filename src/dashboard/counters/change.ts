@@ -97,7 +97,7 @@ export function previewChange(change: Change | undefined, before: Before, nowMs:
   const expiry = exists ? kept : "–";
   if (change === undefined) return { value: [value, "–"], expiry: [expiry, "–"], notes: [] };
   const holds = describeHolds(before);
-  const lost = `${holds === undefined ? "" : `${holds} and `}the IDs that it remembers for deduplication (once)`;
+  const lost = `${holds === undefined ? "" : `${holds}, `}any events, and the IDs that it remembers for deduplication (once)`;
   if (change.kind === "delete") {
     const notes = [`The counter also loses ${lost}. This cannot be undone.`];
     return { value: [value, "deleted"], expiry: [expiry, "–"], notes };

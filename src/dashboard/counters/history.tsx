@@ -1,13 +1,13 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { PeriodValue } from "../../client/index.ts";
+import type { Counter, PeriodRange, PeriodValue } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { counterAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { formatInteger } from "../format.ts";
 import { BarChart } from "./bar-chart.tsx";
+import { Figures } from "./figures.tsx";
 import {
-  historyRange,
   type Period,
   rangeAround,
   type Selection,
@@ -22,29 +22,28 @@ import { useRead } from "./use-read.ts";
 interface HistoryProps {
   readonly counterKey: string;
   readonly selection: Selection;
+  readonly range: PeriodRange;
   /** The oldest period of each series. Undefined if the series are unknown. */
   readonly found: readonly Period[] | undefined;
-  /** The revision of the page's counter. The periods are read again when it changes. */
-  readonly revision: number | undefined;
+  /** The counter that the page shows. If it is a period's, its bar is marked, and the chart follows its changes. */
+  readonly counter: Counter | undefined;
 }
 
 /** The periods are polled, because a watch on their prefix could also match very many other counters. */
 const POLL_MS = 5_000;
 
-export function History({ counterKey, selection, found, revision }: HistoryProps): VNode {
-  const { base, period: own } = splitKey(counterKey);
+export function History({ counterKey, selection, range, found, counter }: HistoryProps): VNode {
+  const { base } = splitKey(counterKey);
+  const own = splitKey(counter?.key ?? counterKey).period;
   const [{ data, error }, refresh] = useRead({
-    id: JSON.stringify(selection),
+    id: JSON.stringify(range),
     intervalMs: POLL_MS,
     read: async (client, options) => {
-      const { from, to, total, periods } = await client.history(base, {
-        ...historyRange(selection),
-        ...options,
-      });
+      const { from, to, total, periods } = await client.history(base, { ...range, ...options });
       return { from, to, total, periods, count: periods.length };
     },
   });
-  useLayoutEffect(() => void (own && refresh()), [revision]);
+  useLayoutEffect(() => void (own && refresh()), [counter?.key, counter?.revision]);
   const select = (next: Selection): void =>
     navigate(counterAddress(counterKey, selectionParameters(next)), { replace: true });
   const periodAddress = (name: string): string =>
@@ -84,7 +83,7 @@ export function History({ counterKey, selection, found, revision }: HistoryProps
       {data !== undefined && (
         <>
           <Totals periods={data.periods} total={data.total} />
-          {data.periods.every(({ value }) => value === 0n) && (
+          {data.periods.every(({ value, held }) => value === 0n && !held) && (
             <p class="faint one-pager">
               Every period in this range is 0.
               {oldest !== undefined && (
@@ -119,21 +118,14 @@ function Totals({
   readonly total: bigint;
 }): VNode {
   const values = periods.map(({ value }) => value);
+  const held = periods.reduce((sum, period) => sum + (period.held ?? 0n), 0n);
   const figures = {
     Total: total,
+    ...(held !== 0n && { Held: held }),
     Highest: values.reduce((a, b) => (a > b ? a : b)),
     Lowest: values.reduce((a, b) => (a < b ? a : b)),
   };
-  return (
-    <dl class="one-totals">
-      {Object.entries(figures).map(([name, value]) => (
-        <div key={name}>
-          <dt>{name}</dt>
-          <dd>{formatInteger(value)}</dd>
-        </div>
-      ))}
-    </dl>
-  );
+  return <Figures figures={figures} />;
 }
 
 interface PeriodsTableProps {
@@ -160,14 +152,17 @@ function PeriodsTable({ periods, marked, address }: PeriodsTableProps): VNode {
               </tr>
             </thead>
             <tbody>
-              {periods.toReversed().map(({ period, value }) => (
+              {periods.toReversed().map(({ period, value, held }) => (
                 <tr key={period}>
                   <th scope="row" class="mono">
                     <Link href={address(period)} aria-current={period === marked ? "page" : undefined}>
                       {period}
                     </Link>
                   </th>
-                  <td class="number">{formatInteger(value)}</td>
+                  <td class="number">
+                    {formatInteger(value)}
+                    {held !== undefined && `, including ${formatInteger(held)} held`}
+                  </td>
                 </tr>
               ))}
             </tbody>

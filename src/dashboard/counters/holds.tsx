@@ -1,47 +1,14 @@
 import type { VNode } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
-import type { ListedHold } from "../../client/index.ts";
+import type { Counter, ListedHold } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { formatInteger } from "../format.ts";
 import { formatTimestamp } from "./change.ts";
-import { useRead } from "./use-read.ts";
+import { usePages } from "./use-pages.tsx";
 
-const PAGE_SIZE = 10;
-
-/** The holds are read again whenever the counter's `revision` changes. */
-export function Holds({
-  counterKey,
-  revision,
-}: {
-  readonly counterKey: string;
-  readonly revision: number;
-}): VNode {
-  /** The cursors of the second to the current page. */
-  const [cursors, setCursors] = useState<readonly string[]>([]);
-  const cursor = cursors.at(-1);
-  const [{ data, error }, refresh] = useRead({
-    id: `page ${cursor}`,
-    read: async (client, options) => {
-      const page = await client.holds(counterKey, {
-        ...options,
-        limit: PAGE_SIZE,
-        ...(cursor && { cursor }),
-      });
-      return { count: page.count, held: page.held, holds: page.holds, next: page.cursor };
-    },
-  });
-  useLayoutEffect(refresh, [revision]);
-  const next = data?.next;
-  const turn = (label: string, to: readonly string[] | undefined): VNode => (
-    <button
-      class="button small"
-      type="button"
-      aria-disabled={to === undefined}
-      onClick={() => to && setCursors(to)}
-    >
-      {label}
-    </button>
+export function Holds({ counter: { key, revision } }: { readonly counter: Counter }): VNode {
+  const [{ data, error }, pager] = usePages({ label: "Pages of holds", revision }, (client, options) =>
+    client.holds(key, options),
   );
   const total = data !== undefined && data.count > 0 && (
     <p>
@@ -62,13 +29,7 @@ export function Holds({
             : "This counter has no holds. A hold is a temporary increment, which is undone unless it is confirmed in time."}
         </p>
       )}
-      {(cursor !== undefined || next !== undefined) && (
-        <nav class="one-pager" aria-label="Pages of holds">
-          {turn("Previous", cursor === undefined ? undefined : cursors.slice(0, -1))}
-          <span class="small faint">Page {cursors.length + 1}</span>
-          {turn("Next", next === undefined ? undefined : [...cursors, next])}
-        </nav>
-      )}
+      {pager}
     </Card>
   );
 }

@@ -6,7 +6,7 @@ import type { CallOptions, PeriodRange, PeriodUnit, RaftallyClient } from "../..
 /** One kind of periods of a key. */
 export interface Series {
   readonly per: PeriodUnit;
-  /** For billing months: the day and local time at which they start, such as "31T093000". */
+  /** The day and local time at which weeks ("4T093000"), months ("31T093000") or years ("0131T093000") start. */
   readonly anchor?: string | undefined;
 }
 
@@ -45,25 +45,35 @@ export const UNITS: Readonly<Record<PeriodUnit, Unit>> = {
   year: { ms: 365.25 * DAY_MS, ranges: [5, 10, 25], shape: "" },
 };
 
-const BILLING_SHAPE = "-##@##T######";
+const ANCHORED_SHAPES = ["-##@##T######", "-W##@#T######", "@####T######"];
+const ANCHOR = /^([1-7]|[0-3]\d|[01]\d[0-3]\d)T(\d\d)(\d\d)(\d\d)$/;
+/** The unit of an anchor, by the number of digits of its day. */
+const ANCHORED_UNITS: Readonly<Record<number, PeriodUnit>> = { 1: "week", 2: "month", 4: "year" };
+const WEEKDAYS = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 /** The chart starts with the first of these units that the key has. */
 const PREFERRED: readonly PeriodUnit[] = ["day", "hour", "week", "month", "minute", "year"];
-/** Only the years 2000 to 2099 are recognized, because other numbers at the end of a key are more likely IDs. */
-const NAME = /^(20\d\d)(?:-W(\d\d)|-(\d\d)(?:@(([0-3]\d)T\d{6})|-(\d\d)(?:T(\d\d)b?(\d\d)?)?)?)?$/;
+/**
+ * Only the years 2000 to 2099 are recognized, because other numbers at the end of a key are more likely IDs. A policy
+ * appends `~SERIAL` if a change of time zone gives two periods the same name.
+ */
+const NAME = /^(20\d\d)(?:-W(\d\d)|-(\d\d)(?:-(\d\d)(?:T(\d\d)b?(\d\d)?)?)?)?(?:@(\w+))?(?:~\d+)?$/;
 const ANCHORS_SEARCHED_MAX = 1_000;
 
 function parsePeriod(name: string): Period | undefined {
-  const [, year, week, month, anchor, anchorDay, day, hour, minute] = NAME.exec(name) ?? [];
-  if (year === undefined) return undefined;
+  const [, year, week, month, day, hour, minute, anchor] = NAME.exec(name) ?? [];
+  const per = minute ? "minute" : hour ? "hour" : day ? "day" : month ? "month" : week ? "week" : "year";
+  const anchorDay = ANCHOR.exec(anchor ?? "")?.[1] ?? "";
+  if (year === undefined || (anchor !== undefined && ANCHORED_UNITS[anchorDay.length] !== per))
+    return undefined;
   if (week !== undefined) {
-    const localMs = Date.UTC(Number(year), 0, 7 * Number(week) - 6);
-    return Number(week) >= 1 && Number(week) <= 53 ? { name, per: "week", localMs } : undefined;
+    // 4 January is always in the first week.
+    const weekday = new Date(Date.UTC(Number(year), 0, 4)).getUTCDay() || 7;
+    const localMs = Date.UTC(Number(year), 0, 7 * Number(week) - 3 - weekday + Number(anchorDay || 1));
+    return Number(week) >= 1 && Number(week) <= 53 ? { name, per, anchor, localMs } : undefined;
   }
-  const date = `${year}-${month ?? "01"}-${day ?? anchorDay ?? "01"}`;
+  const date = `${year}-${month ?? (anchorDay.slice(0, 2) || "01")}-${day ?? (anchorDay.slice(-2) || "01")}`;
   const localMs = Date.parse(`${date}T${hour ?? "00"}:${minute ?? "00"}:00Z`);
-  if (Number.isNaN(localMs)) return undefined;
-  const per = minute ? "minute" : hour ? "hour" : day ? "day" : month ? "month" : "year";
-  return { name, per, anchor, localMs };
+  return Number.isNaN(localMs) ? undefined : { name, per, anchor, localMs };
 }
 
 /** Splits `visits:2026-12-24` into `visits` and the period. Any other key is its own base. */
@@ -89,10 +99,10 @@ export async function findSeries(
   if (counters.length === 0) return [];
   const found = new Map<string, Period>();
   // The scans run one after the other, because a node runs only a few at a time.
-  for (const shape of [...PREFERRED.map((per) => UNITS[per].shape), BILLING_SHAPE]) {
+  for (const shape of [...PREFERRED.map((per) => UNITS[per].shape), ...ANCHORED_SHAPES]) {
     // Wildcards stand for the prefix, because the escaped prefix could exceed the size limit of a glob.
     const match = "?".repeat([...prefix].length) + `##${shape}`.replaceAll("#", "[0-9]");
-    const limit = shape === BILLING_SHAPE ? ANCHORS_SEARCHED_MAX : 1;
+    const limit = ANCHORED_SHAPES.includes(shape) ? ANCHORS_SEARCHED_MAX : 1;
     for (const { key } of (await client.list({ ...options, prefix, match, limit })).counters) {
       const { period } = splitKey(key);
       if (period !== undefined && !found.has(seriesId(period))) found.set(seriesId(period), period);
@@ -101,22 +111,26 @@ export async function findSeries(
   return [...found.values()];
 }
 
-/**
- * Reads the chart's settings from the URL. Returns undefined if there is nothing to chart.
- * @param own - the period of the page's key. Unless the URL has a range, the range includes this period.
- * @param first - the series to show for a base key, unless the URL names one.
- */
-export function parseSelection(
-  query: URLSearchParams,
-  {
-    own,
-    first,
-    nowMs,
-  }: { readonly own?: Period | undefined; readonly first?: Series | undefined; readonly nowMs: number },
-): Selection | undefined {
-  const [per, anchor, zone, last, from, to] = ["per", "anchor", "zone", "last", "from", "to"].map(
-    (name) => query.get(name) || undefined,
-  );
+interface SelectionDefaults {
+  /** The period of the page's key. Unless the URL has a range, the range includes this period. */
+  readonly own?: Period | undefined;
+  /** The series to show for a base key, unless the URL names one. */
+  readonly first?: Series | undefined;
+  readonly zone?: string | undefined;
+  readonly nowMs: number;
+}
+
+/** Reads the chart's settings from the URL. Returns undefined if there is nothing to chart. */
+export function parseSelection(query: URLSearchParams, defaults: SelectionDefaults): Selection | undefined {
+  const { own, first, nowMs } = defaults;
+  const [per, anchor, zone = defaults.zone, last, from, to] = [
+    "per",
+    "anchor",
+    "zone",
+    "last",
+    "from",
+    "to",
+  ].map((name) => query.get(name) || undefined);
   const named = PREFERRED.find((unit) => unit === per);
   const series = named === undefined ? (own ?? first) : { per: named, anchor };
   if (series === undefined) return undefined;
@@ -130,8 +144,7 @@ export function parseSelection(
 export function rangeAround({ per, anchor, zone }: Selection, period: Period, nowMs: number): Selection {
   const { ms, ranges } = UNITS[per];
   const count = ranges[1];
-  const nearMs = period.localMs - offsetMinutes(zone, period.localMs) * 60_000;
-  const startMs = period.localMs - offsetMinutes(zone, nearMs) * 60_000;
+  const startMs = fromLocal(period.localMs, zone);
   const isRecent = startMs <= nowMs && nowMs - startMs < (count - 2) * ms;
   const to = isRecent ? undefined : formatEnd(startMs + (count / 2) * ms);
   return { per, anchor, zone, last: `${count}`, to };
@@ -151,7 +164,12 @@ export function shiftRange(
   return { per, anchor, zone, last: `${shown.count}`, to: reachesNow ? undefined : formatEnd(endMs) };
 }
 
-function formatEnd(ms: number): string {
+function fromLocal(localMs: number, zone: string | undefined): number {
+  const nearMs = localMs - offsetMinutes(zone, localMs) * 60_000;
+  return localMs - offsetMinutes(zone, nearMs) * 60_000;
+}
+
+export function formatEnd(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, -5)}Z`;
 }
 
@@ -181,16 +199,30 @@ export function historyRange({ per, anchor, zone, last, from, to }: Selection): 
   };
 }
 
-const ANCHOR = /^(\d\d)T(\d\d)(\d\d)(\d\d)$/;
-
-/** A timestamp with the anchor's day and local time. January 2026 has every day, and no zone changes its offset in it. */
+/**
+ * A timestamp with the anchor's day and local time. January 2026 has every day, and no zone changes its offset in it. The
+ * anchor of a year needs a leap year, and a second one in case the clocks skip its time in the first.
+ */
 function anchorTimestamp(anchor: string, zone: string | undefined): string {
-  const localMs = Date.parse(anchor.replace(ANCHOR, "2026-01-$1T$2:$3:$4Z"));
-  if (!ANCHOR.test(anchor) || Number.isNaN(localMs)) return anchor;
-  return formatEnd(localMs - offsetMinutes(zone, localMs) * 60_000);
+  const [, day = "", ...time] = ANCHOR.exec(anchor) ?? [];
+  // 5 January 2026 is a Monday.
+  const inJanuary = `2026-01-${day.length === 1 ? String(Number(day) + 4).padStart(2, "0") : day}`;
+  const dates = day.length === 4 ? [2024, 2028].map((year) => `${year}-${formatDay(day)}`) : [inJanuary];
+  for (const date of dates) {
+    const localMs = Date.parse(`${date}T${time.join(":")}Z`);
+    const ms = fromLocal(localMs, zone);
+    if (ms + offsetMinutes(zone, ms) * 60_000 === localMs) return formatEnd(ms);
+  }
+  return anchor;
 }
 
-/** "day", or "month from day 31, 09:30:00". */
-export function describeSeries({ per, anchor }: Series): string {
-  return anchor === undefined ? per : `month from day ${anchor.replace(ANCHOR, "$1, $2:$3:$4")}`;
+function formatDay(day: string): string {
+  if (day.length === 4) return `${day.slice(0, 2)}-${day.slice(2)}`;
+  return day.length === 1 ? `${WEEKDAYS[Number(day) - 1]}` : `day ${day}`;
+}
+
+/** "day", "week from Thursday, 09:30:00", "month from day 31, 09:30:00" or "year from 01-31, 09:30:00". */
+export function describeSeries({ per, anchor = "" }: Series): string {
+  const [, day, ...time] = ANCHOR.exec(anchor) ?? [];
+  return day === undefined ? per : `${per} from ${formatDay(day)}, ${time.join(":")}`;
 }

@@ -3,28 +3,36 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { formatTimeSpan, visible } from "../../base/index.ts";
 import type { Counter } from "../../client/index.ts";
 import type { Permissions } from "../app/permissions.ts";
-import { counterAddress } from "../app/route.ts";
+import { counterAddress, limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import { formatInteger } from "../format.ts";
 import { type Change, formatTimestamp } from "./change.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
+import type { Quota } from "./current-period.ts";
 import { type Selection, selectionParameters, splitKey } from "./periods.ts";
 import type { Read } from "./use-read.ts";
 
 interface SummaryProps {
   readonly counterKey: string;
-  /** A counter that does not exist has the revision 0. */
+  /** The counter of the key, or of its current period. A counter that does not exist has the revision 0. */
   readonly counter: Read<Counter>;
   readonly isLive: boolean;
-  /** Whether the key is the base of periods. */
-  readonly hasPeriods: boolean;
+  readonly isReadable: boolean;
+  /** Switches between the current period and the key's own counter. Undefined unless the page can show both. */
+  readonly onSwitch: (() => void) | undefined;
   readonly selection: Selection | undefined;
+  readonly quota: Quota | undefined;
   readonly permissions: Permissions;
   readonly onChanged: () => void;
 }
 
+const CAUTIONS = {
+  plain: "This changes only the counter with exactly this key, not its periods.",
+  ended: "This period is no longer the current one. To change the current period, cancel and start again.",
+};
+
 export function Summary(props: SummaryProps): VNode {
-  const { counterKey, counter, isLive, hasPeriods, selection, permissions } = props;
+  const { counterKey, counter, isLive, isReadable, selection, quota } = props;
   const { base, period } = splitKey(counterKey);
   const { data, error } = counter;
   const isCurrent = isLive && error === undefined;
@@ -45,18 +53,21 @@ export function Summary(props: SummaryProps): VNode {
         <h2 id="one-key" class="mono">
           {visible(counterKey) || "(empty key)"}
         </h2>
-        {!permissions.may("read", counterKey) ? (
+        {!isReadable ? (
           <p class="faint">You do not have the permission to read this counter.</p>
         ) : data === undefined ? (
           error === undefined && <p class="faint">Loading…</p>
         ) : (
           <>
-            {data.revision > 0 && <Value value={data.value} />}
+            <Scope {...props} shownKey={data.key} />
+            {(data.revision > 0 || data.key !== counterKey) && <Value value={data.value} />}
             <p class="one-facts">
               <span class="tag" data-tone={isCurrent ? "good" : "warn"}>
                 {isCurrent ? "live" : "connecting"}
               </span>
-              <Facts counter={data} hasPeriods={hasPeriods} />
+              {data.held !== undefined && <span>including {formatInteger(data.held)} held</span>}
+              {quota?.key === data.key && <Limit {...quota} />}
+              <Facts {...data} />
             </p>
           </>
         )}
@@ -66,8 +77,46 @@ export function Summary(props: SummaryProps): VNode {
           </p>
         )}
       </div>
-      {data !== undefined && <Actions {...props} exists={data.revision > 0} />}
+      <Actions {...props} />
     </section>
+  );
+}
+
+/** Says which counter the page shows, if its key is the base of periods. */
+function Scope(props: SummaryProps & { readonly shownKey: string }): VNode | null {
+  const { counterKey, shownKey, selection, quota, onSwitch } = props;
+  const { period } = splitKey(shownKey);
+  const isPeriod = shownKey !== counterKey;
+  const zone = quota === undefined ? (selection?.zone ?? "UTC") : quota.zone;
+  if (!isPeriod && onSwitch === undefined) return null;
+  return (
+    <p class="one-facts">
+      {isPeriod && (
+        <span>
+          Current {period?.per}
+          {zone && ` in ${zone}`}:{" "}
+          <Link
+            class="mono one-current"
+            href={counterAddress(shownKey, selection && selectionParameters(selection))}
+          >
+            {period?.name}
+          </Link>
+        </span>
+      )}
+      {onSwitch !== undefined && (
+        <button class="button small" type="button" onClick={onSwitch}>
+          {isPeriod ? "Show the plain counter" : "Show the current period"}
+        </button>
+      )}
+    </p>
+  );
+}
+
+function Limit({ policy, subject, limit, remaining, enforce }: Quota): VNode {
+  return (
+    <Link class="one-limit" href={limitsAddress(policy, subject)}>
+      limit {formatInteger(limit)}, {formatInteger(remaining)} left{!enforce && ", not enforced"}
+    </Link>
   );
 }
 
@@ -80,16 +129,8 @@ function Value({ value }: { readonly value: bigint }): VNode {
   );
 }
 
-function Facts({ counter, hasPeriods }: { readonly counter: Counter; readonly hasPeriods: boolean }): VNode {
-  const { revision, expiresAt } = counter;
-  if (revision === 0)
-    return (
-      <span>
-        {hasPeriods
-          ? "No counter has exactly this key. Each of its periods has its own counter."
-          : "This counter does not exist. The first increment creates it."}
-      </span>
-    );
+function Facts({ revision, expiresAt }: Counter): VNode {
+  if (revision === 0) return <span>This counter does not exist. The first increment creates it.</span>;
   return (
     <>
       <span>revision {formatInteger(revision)}</span>
@@ -117,16 +158,21 @@ function TimeLeft({ until }: { readonly until: string }): VNode {
 
 function Actions({
   counterKey,
+  counter: { data },
   permissions,
-  exists,
-  hasPeriods,
+  onSwitch,
   onChanged,
-}: SummaryProps & { readonly exists: boolean }): VNode | null {
-  const [open, setOpen] = useState<Change["kind"]>();
+}: SummaryProps): VNode | null {
+  // An open dialog keeps its counter when the next period begins, so that it changes only what it has previewed.
+  const [open, setOpen] = useState<{ readonly kind: Change["kind"]; readonly key: string }>();
   const [outcome, setOutcome] = useState<string>();
-  if (!permissions.may("increment", counterKey)) return null;
-  const mayWrite = permissions.may("write", counterKey);
-  const guard = mayWrite ? "revision" : permissions.may("count", counterKey) ? "value" : "none";
+  const key = open?.key ?? data?.key;
+  if (key === undefined || !permissions.may("increment", key)) return null;
+  const exists = data !== undefined && data.revision > 0;
+  const mayWrite = permissions.may("write", key);
+  const guard = mayWrite ? "revision" : permissions.may("count", key) ? "value" : "none";
+  const hasEnded = key !== counterKey && data !== undefined && data.key !== key;
+  const isPlain = key === counterKey && onSwitch !== undefined;
   // Inapplicable buttons stay in place, so that the focus can return to them after a deletion.
   const button = (kind: Change["kind"], label: string, isEnabled = true): VNode => (
     <button
@@ -134,7 +180,7 @@ function Actions({
       type="button"
       aria-haspopup="dialog"
       aria-disabled={!isEnabled}
-      onClick={() => isEnabled && setOpen(kind)}
+      onClick={() => isEnabled && setOpen({ kind, key })}
     >
       {label}
     </button>
@@ -157,11 +203,11 @@ function Actions({
       </p>
       {open !== undefined && (
         <ChangeDialog
-          key={open}
-          counterKey={counterKey}
-          kind={open}
+          key={open.kind}
+          counterKey={key}
+          kind={open.kind}
           guard={guard}
-          hasPeriods={hasPeriods}
+          caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : undefined}
           onClose={onClose}
         />
       )}

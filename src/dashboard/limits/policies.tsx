@@ -95,13 +95,14 @@ function PolicyRow({
   );
 }
 
-function describeRule({ max, window, per, algorithm, burst, zone, anchor }: Policy): string {
+function describeRule({ max, window, per, algorithm, burst, zone, anchor, lateEvents }: Policy): string {
   const parts = [
     `${formatInteger(max)} per ${window ?? per}`,
     window && (algorithm === "bucket" ? algorithm : `${algorithm} window`),
     burst && `burst ${formatInteger(burst)}`,
     anchor && `from ${anchor}`,
     zone,
+    lateEvents && `late events for ${lateEvents}`,
   ];
   return parts.filter(Boolean).join(", ");
 }

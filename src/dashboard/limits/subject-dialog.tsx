@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { OverrideSettings, Policy, SubjectUsage } from "../../client/index.ts";
+import type { Policy, SubjectUsage } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { formatSubject } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+import { fillForm, type OverrideTexts, overrideTexts, saveOverride } from "./override-form.ts";
 
 export interface Target {
   readonly policy: string;
@@ -31,10 +32,13 @@ const CHANGES = {
     title: "Reset the usage of",
     action: "Reset",
     effect:
-      "The subject's whole limit becomes available again. Counters keep their values. This cannot be undone.",
+      "The subject's limit becomes available again, except for its holds. Counters keep their values. This cannot be undone.",
     done: "Reset the usage.",
   },
 } as const;
+
+const CONFLICT =
+  "The override has changed, so nothing was saved. The fields that you did not edit now show its new values.";
 
 export type SubjectChange = keyof typeof CHANGES;
 
@@ -49,9 +53,18 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
   const { writer } = useServices();
   const { policy, subject, rule } = target;
   const { title, action, effect, done } = CHANGES[change];
+  // A poll must not change the form while the user edits it.
+  const [form, setForm] = useState(() => fillForm(override));
+  const save = async (fields: FormData): Promise<void> => {
+    const texts = overrideTexts((name) => readField(fields, name));
+    const updated = await saveOverride(writer.client(), target, { ...form, texts });
+    if (updated === undefined) return;
+    setForm(updated);
+    throw new Error(CONFLICT);
+  };
   const send = async (fields: FormData): Promise<void> => {
     const { policies } = writer.client();
-    if (change === "override") await policies.override(policy, subject, readSettings(fields));
+    if (change === "override") await save(fields);
     else if (change === "remove") await policies.deleteOverride(policy, subject);
     else await policies.reset(policy, subject);
     onDone(done);
@@ -66,24 +79,23 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
         {...callbacks}
       >
         <p>{effect}</p>
-        {change === "override" && <OverrideFields rule={rule} override={override} />}
+        {change === "override" && (
+          <OverrideFields key={JSON.stringify(form)} rule={rule} initial={form.texts} />
+        )}
       </RequestForm>
     </Dialog>
   );
 }
 
 /** Saving replaces the whole override, so the form has every field that fits the policy. */
-function OverrideFields({ rule, override }: Pick<Target, "rule"> & Pick<DialogProps, "override">): VNode {
-  // A poll must not change the form while the user edits it.
-  const [initial] = useState(override);
+function OverrideFields({
+  rule,
+  initial,
+}: Pick<Target, "rule"> & { readonly initial: OverrideTexts }): VNode {
   const field = (name: "max" | "burst" | "zone" | "anchor", label: string, hint: string): VNode => (
-    <Field
-      {...{ name, label, hint }}
-      defaultValue={`${initial?.[name] ?? ""}`}
-      placeholder={`${rule?.[name] ?? ""}`}
-    />
+    <Field {...{ name, label, hint }} defaultValue={initial[name]} placeholder={`${rule?.[name] ?? ""}`} />
   );
-  const [enforce, setEnforce] = useState(`${initial?.enforce ?? ""}`);
+  const [enforce, setEnforce] = useState(initial.enforce);
   return (
     <>
       {field(
@@ -95,8 +107,8 @@ function OverrideFields({ rule, override }: Pick<Target, "rule"> & Pick<DialogPr
         field("burst", "Burst", "The most that a bucket allows at once.")}
       {(rule === undefined || rule.per !== undefined) &&
         field("zone", "Time zone", "Such as Europe/Berlin. A running period with usage still ends on time.")}
-      {(rule === undefined || rule.per === "month") &&
-        field("anchor", "Anchor", "The date from which months are counted, such as 2026-01-31.")}
+      {(rule === undefined || rule.per === "week" || rule.per === "month" || rule.per === "year") &&
+        field("anchor", "Anchor", "The date from which periods are counted, such as 2026-01-31.")}
       <div class="ops-field">
         <label for="field-enforce">Calls over the limit</label>
         <select
@@ -113,25 +125,4 @@ function OverrideFields({ rule, override }: Pick<Target, "rule"> & Pick<DialogPr
       </div>
     </>
   );
-}
-
-/** @throws {Error} with a message for the user. */
-function readSettings(fields: FormData): OverrideSettings {
-  const [max, burst, zone, anchor, enforce] = ["max", "burst", "zone", "anchor", "enforce"].map((name) =>
-    readField(fields, name),
-  );
-  if (!(max || burst || zone || anchor || enforce)) throw new Error("Set at least one field.");
-  return {
-    ...(max && { max: parseAmount("limit", max) }),
-    ...(burst && { burst: parseAmount("burst", burst) }),
-    ...(zone && { zone }),
-    ...(anchor && { anchor }),
-    ...(enforce && { enforce: enforce === "true" }),
-  };
-}
-
-/** Accepts thousands separators, because the page shows numbers with them. */
-function parseAmount(name: string, text: string): bigint {
-  if (/^(?:\d+|\d{1,3}(?:,\d{3})+)$/.test(text)) return BigInt(text.replaceAll(",", ""));
-  throw new Error(`The ${name} must be a whole number, such as 500.`);
 }

@@ -116,7 +116,8 @@ function keyPrefix({ policy, subject }: Target): string {
   return `${policy}:${subject.replace(/[:%\p{Cc}]/gu, (character) => `%${hex(character)}`)}:`;
 }
 
-function Usage({ used, limit, remaining, resetAfterMs, enforce, override, key }: SubjectUsage): VNode {
+function Usage(usage: SubjectUsage): VNode {
+  const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, key } = usage;
   const share = remaining === 0n ? 1 : 1 - Number(remaining) / Number(limit);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   return (
@@ -125,11 +126,16 @@ function Usage({ used, limit, remaining, resetAfterMs, enforce, override, key }:
         {formatInteger(used)} of {formatInteger(limit)}
       </p>
       <div class="limits-meter" data-full={remaining === 0n}>
-        <span style={{ width: `${100 * share}%` }} />
+        <span style={{ width: `${100 * share}%` }}>
+          {held > 0n && (
+            <span class="limits-held" style={{ width: `${(100 * Number(held)) / Number(used + held)}%` }} />
+          )}
+        </span>
       </div>
       <p class="one-facts">
+        {held !== 0n && <span>{formatInteger(held)} held</span>}
         <span>{formatInteger(remaining)} left</span>
-        {used > 0n && typeof resetAfterMs === "number" && (
+        {used + held > 0n && typeof resetAfterMs === "number" && (
           <span>resets in {formatTimeSpan(resetAfterMs)}</span>
         )}
         {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}

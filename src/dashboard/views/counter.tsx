@@ -1,16 +1,19 @@
-/** The page of one key: its counter, its periods, its holds, and code that uses it. */
+/** The page of one key: its counter or its current period, its chart, statement and holds, and code that uses it. */
 
-import type { VNode } from "preact";
+import { Fragment, type VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { Counter } from "../../client/index.ts";
 import { type Permissions, usePermissions } from "../app/permissions.ts";
 import { useServices } from "../app/services.ts";
+import { chartRange } from "../counters/current-period.ts";
 import { History } from "../counters/history.tsx";
 import { Holds } from "../counters/holds.tsx";
-import { findSeries, historyRange, parseSelection, splitKey } from "../counters/periods.ts";
+import { splitKey } from "../counters/periods.ts";
 import type { SnippetRequest } from "../counters/snippets.ts";
 import { Snippets } from "../counters/snippets-card.tsx";
+import { StatementCard } from "../counters/statement.tsx";
 import { Summary } from "../counters/summary.tsx";
+import { usePeriods } from "../counters/use-periods.ts";
 import { type Read, useRead } from "../counters/use-read.ts";
 import { keepWatching } from "../live/watcher.ts";
 
@@ -33,70 +36,70 @@ function Page({
   query,
   permissions,
 }: CounterPageProps & { readonly permissions: Permissions }): VNode {
-  const { base, period: own } = splitKey(key);
   const mayRead = permissions.may("read", key);
-  const mayReadPeriods = permissions.may("read", `${base}:20`);
-  const { counter, isLive, refresh } = useLiveCounter(key, mayRead);
-  const [series] = useRead({
-    id: mayReadPeriods ? base : undefined,
-    read: (client, options) => findSeries(client, base, options),
-  });
-  const [openedMs] = useState(Date.now);
-  // If the search for the units fails, for example among too many keys, the user can still choose one.
-  const isSearchFailed = series.error !== undefined && (counter.data !== undefined || !mayRead);
-  const first = isSearchFailed ? ({ per: "day" } as const) : series.data?.[0];
-  const selection = mayReadPeriods ? parseSelection(query, { own, first, nowMs: openedMs }) : undefined;
-  const revision = counter.data?.revision;
-  const exists = revision !== undefined && revision > 0;
-  const isOnlyBase = own === undefined && selection !== undefined && !exists;
+  const [plain, refreshPlain] = useCounter(mayRead ? key : undefined);
+  const { found, selection, quota, currentKey } = usePeriods(
+    key,
+    query,
+    permissions,
+    !mayRead || !!plain.data,
+  );
+  const [prefersPeriod, setPrefersPeriod] = useState<boolean>();
+  const showsPeriod = currentKey.data !== null && (prefersPeriod ?? (!mayRead || plain.data?.revision === 0));
+  const [current, refreshCurrent] = useCounter((showsPeriod && currentKey.data) || undefined);
+  const counter = showsPeriod ? { ...current, error: current.error ?? currentKey.error } : plain;
+  const refresh = showsPeriod ? refreshCurrent : refreshPlain;
+  const isLive = useWatch(counter.data?.key, refresh);
+  const existing = counter.data?.revision ? counter.data : undefined;
+  const chart = selection && { selection, range: chartRange(selection, quota) };
   const requests: SnippetRequest[] = [];
-  if (counter.data !== undefined && !isOnlyBase) requests.push({ kind: "read", key });
-  if (selection !== undefined) requests.push({ kind: "history", key: base, range: historyRange(selection) });
-  if (permissions.may("increment", key) && !isOnlyBase && (counter.data !== undefined || !mayRead))
+  if (counter.data !== undefined && !showsPeriod) requests.push({ kind: "read", key });
+  if (chart !== undefined) requests.push({ kind: "history", key: splitKey(key).base, range: chart.range });
+  if (permissions.may("increment", key) && !showsPeriod && (counter.data !== undefined || !mayRead))
     requests.push({ kind: "add", key });
   return (
     <>
       <Summary
-        counterKey={key}
-        counter={counter}
-        isLive={isLive}
-        hasPeriods={own === undefined && (series.data?.length ?? 0) > 0}
-        selection={selection}
-        permissions={permissions}
+        {...{ counterKey: key, counter, isLive, selection, quota, permissions }}
+        isReadable={mayRead || showsPeriod}
+        onSwitch={mayRead && currentKey.data ? () => setPrefersPeriod(!showsPeriod) : undefined}
         onChanged={refresh}
       />
-      {selection !== undefined && (
-        <History counterKey={key} selection={selection} found={series.data} revision={revision} />
+      {chart !== undefined && <History counterKey={key} {...chart} found={found} counter={counter.data} />}
+      {existing !== undefined && (
+        <Fragment key={existing.key}>
+          <StatementCard counter={existing} />
+          <Holds counter={existing} />
+        </Fragment>
       )}
-      {exists && <Holds counterKey={key} revision={revision} />}
-      <Snippets requests={requests} isWide={!exists} />
+      <Snippets requests={requests} isWide={existing === undefined} />
     </>
   );
 }
 
-/** Reads the counter again after each change, because the events of a watch do not have the expiry. */
-function useLiveCounter(
-  key: string,
-  mayRead: boolean,
-): { readonly counter: Read<Counter>; readonly isLive: boolean; readonly refresh: () => void } {
-  const { store, writer } = useServices();
-  const [isLive, setLive] = useState(false);
-  const [counter, refresh] = useRead<Counter>({
-    id: mayRead ? key : undefined,
+function useCounter(key: string | undefined): readonly [Read<Counter>, () => void] {
+  return useRead<Counter>({
+    id: key,
     read: async (client, options) => {
-      const { value = 0n, revision = 0, expiresAt } = (await client.get(key, options)) ?? {};
-      return { key, value, revision, ...(expiresAt !== undefined && { expiresAt }) };
+      const { value = 0n, revision = 0, held, expiresAt } = (await client.get(key ?? "", options)) ?? {};
+      return { key: key ?? "", value, revision, ...(held ? { held } : {}), ...(expiresAt && { expiresAt }) };
     },
   });
-  const isReadable = counter.data !== undefined;
+}
+
+/** Calls `refresh` after each change, because the events of a watch do not have the expiry. Returns whether the watch is live. */
+function useWatch(key: string | undefined, refresh: () => void): boolean {
+  const { store, writer } = useServices();
+  const [isLive, setLive] = useState(false);
   useLayoutEffect(() => {
-    if (!isReadable) return undefined;
+    setLive(false);
+    if (key === undefined) return undefined;
     const state = (now: string): void => setLive(now === "live");
     return keepWatching(
       { store, writer, prefer: "follower" },
       { key },
       { event: refresh, denied: refresh, state },
     );
-  }, [key, isReadable, store, writer, refresh]);
-  return { counter, isLive, refresh };
+  }, [key, store, writer, refresh]);
+  return isLive;
 }

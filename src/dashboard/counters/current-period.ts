@@ -1,0 +1,98 @@
+/** Finds the policy that counts in a key's periods, and the period that is running now. */
+
+import {
+  type CallOptions,
+  type PeriodRange,
+  type RaftallyClient,
+  Refused,
+  Unavailable,
+} from "../../client/index.ts";
+import {
+  formatEnd,
+  historyRange,
+  type Period,
+  type Selection,
+  seriesId,
+  splitKey,
+  UNITS,
+} from "./periods.ts";
+
+/** The limit of one subject in its current period. */
+export interface Quota {
+  readonly policy: string;
+  readonly subject: string;
+  /** The key of the period's counter. */
+  readonly key: string;
+  readonly period: Period;
+  /** Undefined if the zone is that of a policy which the token may not see. */
+  readonly zone: string | undefined;
+  readonly limit: bigint;
+  readonly remaining: bigint;
+  readonly enforce: boolean;
+}
+
+/** The client retries UPGRADE_PENDING until its timeout, and the page waits for the quota, so the first read is short. */
+const FIRST_TIMEOUT_MS = 1_000;
+
+/**
+ * Returns null unless `base` is POLICY:SUBJECT of a policy with periods, and the cluster lets the page see that subject.
+ * @param maySee - whether the token may see the rules of a key prefix.
+ */
+export async function findQuota(
+  client: RaftallyClient,
+  base: string,
+  maySee: (prefix: string) => boolean,
+  options: CallOptions,
+): Promise<Quota | null> {
+  const [, policy, segment] = /^([^:]+):([^:]+)$/.exec(base) ?? [];
+  if (policy === undefined || segment === undefined || !maySee(`${base}:`)) return null;
+  const subject = segment.replace(/%([0-9A-F]{2})/g, (_, hex) => String.fromCharCode(Number(`0x${hex}`)));
+  const read = async (call: CallOptions): Promise<Quota | null> => {
+    const rules = maySee(`${policy}:`) ? await client.policies.list(call) : undefined;
+    const rule = rules?.find(({ name }) => name === policy);
+    if (rules !== undefined && rule?.per === undefined) return null;
+    const usage = await client.policies.subject(policy, subject, call);
+    const { key = "", limit, remaining, enforce } = usage;
+    const { base: counted, period } = splitKey(key);
+    // The keys differ if the segment is a shortened subject, or is not escaped as the policy would escape it.
+    if (period === undefined || counted !== base) return null;
+    const zone = usage.override?.zone ?? (rule && (rule.zone ?? "UTC"));
+    return { policy, subject, key, period, zone, limit, remaining, enforce };
+  };
+  const orNull = (error: unknown): null | Promise<never> =>
+    error instanceof Refused || isUnsupported(error) ? null : Promise.reject(error);
+  return read({ ...options, timeoutMs: FIRST_TIMEOUT_MS })
+    .catch(orNull)
+    .catch(() => read(options).catch(orNull));
+}
+
+/** Whether a request failed because some node runs an earlier release. */
+export function isUnsupported(error: unknown): boolean {
+  const code = error instanceof Refused || error instanceof Unavailable ? error.code : undefined;
+  return code === "ROUTE_NOT_FOUND" || code === "UPGRADE_PENDING";
+}
+
+/** Returns the key of the current period by the cluster's clock, for a counter without a policy. */
+export async function findCurrentKey(
+  client: RaftallyClient,
+  base: string,
+  { per, anchor, zone }: Selection,
+  options: CallOptions,
+): Promise<string> {
+  const { periods } = await client.history(base, {
+    ...historyRange({ per, anchor, zone }),
+    last: 1,
+    ...options,
+  });
+  return `${base}:${periods[0]?.period}`;
+}
+
+/**
+ * Names of periods lack the time zone, so a chart in UTC has the right values even if the policy's zone is unknown. Its
+ * range must then end with the subject's current period, which may differ from that of UTC.
+ */
+export function chartRange(selection: Selection, quota: Quota | undefined): PeriodRange {
+  const isGuessed = quota !== undefined && (selection.zone ?? selection.to) === undefined;
+  if (!isGuessed || seriesId(quota.period) !== seriesId(selection)) return historyRange(selection);
+  return historyRange({ ...selection, to: formatEnd(quota.period.localMs + UNITS[selection.per].ms / 2) });
+}

@@ -1,0 +1,65 @@
+import type { VNode } from "preact";
+import { visible } from "../../base/index.ts";
+import type { Counter, Statement } from "../../client/index.ts";
+import { Card } from "../app/card.tsx";
+import { formatInteger } from "../format.ts";
+import { formatTimestamp } from "./change.ts";
+import { isUnsupported } from "./current-period.ts";
+import { Figures } from "./figures.tsx";
+import { splitKey } from "./periods.ts";
+import { usePages } from "./use-pages.tsx";
+
+/** A plain counter without events has no statement, and neither has any counter on a node of an earlier release. */
+export function StatementCard({ counter: { key, revision } }: { readonly counter: Counter }): VNode | null {
+  const [{ data, error }, pager] = usePages({ label: "Pages of events", revision }, (client, options) =>
+    client
+      .events(key, { ...options, order: "newest" })
+      .catch((failure) => (isUnsupported(failure) ? null : Promise.reject(failure))),
+  );
+  const isShown = data && (data.count > 0 || splitKey(key).period !== undefined);
+  if (!isShown && !pager && error === undefined) return null;
+  const count = data && `${formatInteger(data.count)} ${data.count === 1 ? "event" : "events"}`;
+  return (
+    <Card name="one-statement" title="Statement" actions={count && <p>{count}</p>}>
+      {error !== undefined && <p class="one-error">{error}</p>}
+      {data && (
+        <Figures figures={{ Recorded: data.recorded, Held: data.held, Unexplained: data.unexplained }} />
+      )}
+      {data && data.unexplained !== 0n && (
+        <p class="small faint">The unexplained part comes from sets, and from increments without an event.</p>
+      )}
+      {data && data.events.length > 0 && <EventsTable events={data.events} />}
+      {pager}
+    </Card>
+  );
+}
+
+function EventsTable({ events }: Pick<Statement, "events">): VNode {
+  return (
+    <table class="ops-table one-events" aria-label="Events, newest first">
+      <thead>
+        <tr>
+          {["Event", "Amount", "Reserved", "Value after", "Time", "Recorded"].map((name) => (
+            <th key={name} scope="col">
+              {name}
+            </th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {events.map(({ event, by, reserved, value, at, recordedAt }) => (
+          <tr key={event}>
+            <th scope="row" class="mono">
+              {visible(event)}
+            </th>
+            <td data-label="Amount">{formatInteger(by)}</td>
+            <td data-label="Reserved">{reserved === undefined ? "–" : formatInteger(reserved)}</td>
+            <td data-label="Value after">{formatInteger(value)}</td>
+            <td data-label="Time">{formatTimestamp(at)}</td>
+            <td data-label="Recorded">{formatTimestamp(recordedAt)}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}

@@ -1,0 +1,62 @@
+/** Turns the texts of the override form into a request. */
+
+import type { OverrideSettings, RaftallyClient, SubjectUsage } from "../../client/index.ts";
+
+const NAMES = ["max", "burst", "zone", "anchor", "enforce"] as const;
+
+/** An empty text is a field that the override lacks. */
+export type OverrideTexts = Readonly<Record<(typeof NAMES)[number], string>>;
+
+export interface OverrideForm {
+  /** The override that the form was filled from. */
+  readonly stored: OverrideTexts;
+  readonly texts: OverrideTexts;
+}
+
+export function overrideTexts(text: (name: keyof OverrideTexts) => unknown): OverrideTexts {
+  return Object.fromEntries(NAMES.map((name) => [name, `${text(name) ?? ""}`])) as OverrideTexts;
+}
+
+export function fillForm(override: SubjectUsage["override"]): OverrideForm {
+  const stored = overrideTexts((name) => override?.[name]);
+  return { stored, texts: stored };
+}
+
+/**
+ * Saving replaces the whole override. If the override has changed since the form was filled, this therefore saves
+ * nothing, and returns a form with the user's edits on top of the new override.
+ * @throws {Error} with a message for the user.
+ */
+export async function saveOverride(
+  { policies }: RaftallyClient,
+  { policy, subject }: { readonly policy: string; readonly subject: string },
+  { stored, texts }: OverrideForm,
+): Promise<OverrideForm | undefined> {
+  const settings = parseSettings(texts);
+  const latest = fillForm((await policies.subject(policy, subject)).override).stored;
+  // A field may already have the user's value, because an earlier attempt was applied without a response.
+  if (NAMES.some((name) => latest[name] !== stored[name] && latest[name] !== `${settings[name] ?? ""}`))
+    return {
+      stored: latest,
+      texts: overrideTexts((name) => (texts[name] === stored[name] ? latest : texts)[name]),
+    };
+  await policies.override(policy, subject, settings);
+  return undefined;
+}
+
+function parseSettings({ max, burst, zone, anchor, enforce }: OverrideTexts): OverrideSettings {
+  if (!(max || burst || zone || anchor || enforce)) throw new Error("Set at least one field.");
+  return {
+    ...(max && { max: parseAmount("limit", max) }),
+    ...(burst && { burst: parseAmount("burst", burst) }),
+    ...(zone && { zone }),
+    ...(anchor && { anchor }),
+    ...(enforce && { enforce: enforce === "true" }),
+  };
+}
+
+/** Accepts thousands separators, because the page shows numbers with them. */
+function parseAmount(name: string, text: string): bigint {
+  if (/^(?:\d+|\d{1,3}(?:,\d{3})+)$/.test(text)) return BigInt(text.replaceAll(",", ""));
+  throw new Error(`The ${name} must be a whole number, such as 500.`);
+}

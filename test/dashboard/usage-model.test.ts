@@ -1,0 +1,154 @@
+/** The reads and writes behind the pages of a subject, against the real API in memory. */
+
+import { describe, expect, it } from "vitest";
+import { layOut } from "../../src/dashboard/counters/bar-layout.ts";
+import { chartRange, findCurrentKey, findQuota } from "../../src/dashboard/counters/current-period.ts";
+import { findSeries, historyRange, parseSelection, splitKey } from "../../src/dashboard/counters/periods.ts";
+import { fillForm, saveOverride } from "../../src/dashboard/limits/override-form.ts";
+import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
+
+const seesAll = (): boolean => true;
+const AUCKLAND = "Pacific/Auckland";
+
+/** The clock of a node's front end agrees with the cluster time. */
+function setTime({ service }: MemoryCluster, timestamp: string): void {
+  service.time = Date.parse(timestamp);
+  service.about = { ...service.about, clockAheadMs: Date.now() - service.time };
+}
+
+describe("the quota of a key", () => {
+  it("follows the subject's own anchor and zone into the next period", async () => {
+    const cluster = memoryCluster();
+    const { client } = cluster;
+    const subject = "a:b%<i>";
+    const base = "tokens:a%3Ab%25<i>";
+    await client.policies.put("tokens", { max: 100, per: "month", zone: "Europe/Berlin" });
+    await client.policies.override("tokens", subject, { max: 500, anchor: "2030-01-12", zone: AUCKLAND });
+    await client.limit({ policy: "tokens", subject, cost: 70 });
+    expect(await findQuota(client, base, seesAll, {})).toMatchObject({
+      ...{ subject, key: `${base}:2030-02@12T000000`, zone: AUCKLAND, limit: 500n, remaining: 430n },
+      period: { per: "month", anchor: "12T000000" },
+    });
+    setTime(cluster, "2030-03-11T11:00:00Z");
+    expect(await findQuota(client, base, seesAll, {})).toMatchObject({
+      key: `${base}:2030-03@12T000000`,
+      remaining: 500n,
+    });
+    expect((await findQuota(client, "tokens:other", seesAll, {}))?.zone).toBe("Europe/Berlin");
+  });
+
+  it.each(["tokens", "stock:apples", "window:acme", "tokens:a:b", "tokens:50%", "tokens:%41", "tokens:.."])(
+    "does not exist for %s",
+    async (base) => {
+      const { client } = memoryCluster();
+      await client.policies.put("tokens", { max: 100, per: "day" });
+      await client.policies.put("window", { max: 100, window: "1m" });
+      expect(await findQuota(client, base, seesAll, {})).toBeNull();
+      expect(await findQuota(client, base, (prefix) => prefix === `${base}:`, {})).toBeNull();
+    },
+  );
+
+  it("ends the chart with the current period if the token may not see the policy's zone", async () => {
+    const cluster = memoryCluster();
+    setTime(cluster, "2030-03-10T12:15:00Z");
+    await cluster.client.policies.put("tokens", { max: 100, per: "day", zone: AUCKLAND });
+    await cluster.client.limit({ policy: "tokens", subject: "acme", cost: 7 });
+    const { token } = await cluster.client.createToken("acme", { read: ["tokens:acme:"] });
+    await cluster.client.setAccess({});
+    const client = cluster.connect({ token });
+    const maySee = (prefix: string): boolean => prefix.startsWith("tokens:acme:");
+    const quota = (await findQuota(client, "tokens:acme", maySee, {})) ?? undefined;
+    expect(quota).toMatchObject({ key: "tokens:acme:2030-03-11", zone: undefined, limit: 100n });
+    const { periods } = await client.history("tokens:acme", chartRange({ per: "day", last: "7" }, quota));
+    expect(periods.at(-1)).toMatchObject({ period: "2030-03-11", value: 7n });
+  });
+
+  it("does not exist while a node runs an earlier release", async () => {
+    const cluster = memoryCluster();
+    const maySee = (prefix: string): boolean => prefix === "tokens:acme:";
+    await cluster.client.policies.put("tokens", { max: 100, per: "day" });
+    cluster.service.about = { clusterVersion: 4, upgradeAwaits: [cluster.service.id] };
+    expect(await findQuota(cluster.client, "tokens:acme", maySee, { timeoutMs: 5_000 })).toBeNull();
+    cluster.service.about = {};
+    cluster.intercept = async () => Response.json({ code: "ROUTE_NOT_FOUND" }, { status: 404 });
+    expect(await findQuota(cluster.client, "tokens:acme", seesAll, {})).toBeNull();
+  }, 30_000);
+
+  it("stays unknown while the cluster has no leader, so that the page does not guess the period", async () => {
+    const cluster = memoryCluster();
+    cluster.intercept = async () => Response.json({ code: "NO_LEADER" }, { status: 503 });
+    await expect(findQuota(cluster.client, "a:b", seesAll, { timeoutMs: 100 })).rejects.toMatchObject({
+      outcome: "not-applied",
+    });
+  }, 30_000);
+});
+
+describe("the periods of a key without a policy", () => {
+  it("finds the current period in the chosen zone, whatever range the chart has", async () => {
+    const cluster = memoryCluster();
+    const selection = { per: "day", zone: AUCKLAND, from: "2020-01-01", to: "2020-01-31" } as const;
+    setTime(cluster, "2030-03-10T10:00:00Z");
+    expect(await findCurrentKey(cluster.client, "visits", selection, {})).toBe("visits:2030-03-10");
+    setTime(cluster, "2030-03-10T12:00:00Z");
+    expect(await findCurrentKey(cluster.client, "visits", selection, {})).toBe("visits:2030-03-11");
+  });
+
+  it.each([
+    ["week", "2029-12-30T23:30:00+13:00", AUCKLAND],
+    ["week", "2029-07-02", "America/New_York"],
+    ["month", "2029-05-31T09:30:00+02:00", "Europe/Berlin"],
+    ["year", "2028-02-29", AUCKLAND],
+    // In 2024, the clocks skipped this time.
+    ["year", "2028-03-31T02:30:00+02:00", "Europe/Berlin"],
+  ] as const)("charts each %s from %s", async (per, anchor, zone) => {
+    const { client, service } = memoryCluster();
+    const { key } = await client.increment("a", { per, anchor, zone, by: 3, at: new Date(service.time) });
+    const [own] = await findSeries(client, "a", {});
+    expect(own).toEqual(splitKey(key).period);
+    const selection = parseSelection(new URLSearchParams(), { own, zone, nowMs: 0 }) ?? expect.fail();
+    const { periods } = await client.history("a", historyRange(selection));
+    const counted = periods.find(({ value }) => value === 3n);
+    expect(`a:${counted?.period}`).toBe(key);
+    expect(Math.abs(Date.parse(counted?.start ?? "") - (own?.localMs ?? 0))).toBeLessThan(4 * 86_400_000);
+  });
+});
+
+describe("the held part of a bar", () => {
+  const layOutOne = (value: bigint, held: bigint) => layOut([{ period: "2030", start: "", value, held }]);
+
+  it("is the top of the bar", () => {
+    const { bars, heldBars } = layOutOne(100n, 25n);
+    expect([bars, heldBars]).toEqual([["M0.12 100v-100h0.76v100z"], "M0.12 25v-25h0.76v25z"]);
+  });
+
+  it("is above the bar and within the axis if it is negative", () => {
+    const { ticks, heldBars } = layOutOne(50n, -50n);
+    expect([ticks.at(-1), heldBars]).toEqual([100, "M0.12 0v50h0.76v-50z"]);
+  });
+});
+
+describe("saving an override", () => {
+  const target = { policy: "tokens", subject: "acme" };
+
+  it("keeps a change that was made after the form was filled", async () => {
+    const { client } = memoryCluster();
+    const read = async (): Promise<unknown> => (await client.policies.subject("tokens", "acme")).override;
+    await client.policies.put("tokens", { max: 100, per: "month" });
+    const { stored } = fillForm({ max: 200n });
+    await client.policies.override("tokens", "acme", { max: 300, enforce: false });
+    const updated = await saveOverride(client, target, { stored, texts: { ...stored, zone: AUCKLAND } });
+    expect(await read()).toEqual({ max: 300n, enforce: false });
+    expect(await saveOverride(client, target, updated ?? expect.fail())).toBeUndefined();
+    expect(await read()).toEqual({ max: 300n, enforce: false, zone: AUCKLAND });
+  });
+
+  it("can be repeated after a lost response", async () => {
+    const { client } = memoryCluster();
+    await client.policies.put("tokens", { max: 100, per: "month" });
+    const { stored } = fillForm(undefined);
+    const form = { stored, texts: { ...stored, max: "5,000" } };
+    expect(await saveOverride(client, target, form)).toBeUndefined();
+    expect(await saveOverride(client, target, form)).toBeUndefined();
+    expect((await client.policies.subject("tokens", "acme")).limit).toBe(5_000n);
+  });
+});
