@@ -4,8 +4,10 @@ import { crc32 } from "node:zlib";
 
 export const SLOTS = 64;
 
-/** The name of a week, month, billing month, day, hour or minute. src/service/calendar.ts lists their shapes. */
-const PERIOD = /\d{4}-(?:W\d{2}|\d{2}(?:@\d{2}T\d{6}|-\d{2}(?:T\d{2}[a-z]?(?:\d{2})?)?)?)/.source;
+/** The name of any period except a calendar year. src/service/calendar.ts lists their shapes. */
+const PERIOD =
+  /\d{4}(?:@\d{4}T\d{6}|-W\d{2}(?:@\dT\d{6})?|-\d{2}(?:@\d{2}T\d{6}|-\d{2}(?:T\d{2}[a-z]?(?:\d{2})?)?)?)/
+    .source;
 /** The name of a year. No period is older than the 1900s, so `sku:1234` is never the key of a period. */
 const YEAR = /(?:19|[2-9]\d)\d{2}/.source;
 const PERIOD_SUFFIXES = new RegExp(`(?::${PERIOD})+$`);

@@ -12,18 +12,23 @@ import {
   expectEqualStates,
   makeLeader,
   NODES,
+  OPERATOR,
   operator,
   programOf,
   startMixed,
   untilVersion,
 } from "./mixed-cluster.ts";
 
-async function increment(url: string, key: string, token?: string): Promise<Response> {
+async function increment(url: string, key: string, token?: string, body?: object): Promise<Response> {
   const headers = token === undefined ? {} : { Authorization: `Bearer ${token}` };
-  const init = { method: "POST", redirect: "manual", headers } as const;
+  const json = body && {
+    headers: { ...headers, "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+  };
+  const init = { method: "POST", redirect: "manual", headers, ...json } as const;
   const response = await fetch(`${url}/v1/counters/${key}/increment`, init);
   // `fetch` may pick an unused connection just as the node times it out. The node does not read that request.
-  return response.status === 408 ? await increment(url, key, token) : response;
+  return response.status === 408 ? await increment(url, key, token, body) : response;
 }
 
 /** Increments at one node without an idempotency key. A follower forwards these requests, because they have a token. */
@@ -123,6 +128,22 @@ async function expectTokensEnforced(cluster: Cluster, name: string): Promise<voi
   }
 }
 
+const SEATS = "seats";
+
+/** Reads and settles holds that the release has made. */
+async function expectOldHolds(cluster: Cluster): Promise<void> {
+  const client = operator(cluster);
+  for (const id of NODES) {
+    const reader = cluster.clientOf(id, { token: OPERATOR });
+    expect(await reader.get(SEATS), id).toMatchObject({ value: 19n, held: 12n });
+  }
+  expect(await client.holds(SEATS, { limit: 0 })).toMatchObject({ held: 12n, count: 2 });
+  const settled = await client.increment(SEATS, { by: 4, event: "cart" });
+  expect(settled).toMatchObject({ value: 13n, held: 2n, state: "recorded", duplicate: false });
+  expect(await client.increment(SEATS, { by: 9, event: "paid" })).toMatchObject({ duplicate: true });
+  expect(await client.events(SEATS)).toMatchObject({ recorded: 4n, held: 2n, unexplained: 7n });
+}
+
 it("counts each write and script once, under old and new leaders, and then locks the release out", {
   timeout: 600_000,
 }, async (context) => {
@@ -140,6 +161,9 @@ it("counts each write and script once, under old and new leaders, and then locks
   });
   await operator(cluster).setAccess({});
   await expectTokensEnforced(cluster, "released");
+  await operator(cluster).increment(SEATS, { by: 7, once: "paid" });
+  await operator(cluster).increment(SEATS, { by: 10, once: "cart", hold: "1h" });
+  await operator(cluster).increment(SEATS, { by: 2, once: "other cart", hold: "1h" });
 
   const clients = startClientLoad(cluster, token);
   const loads = new NodeLoads(cluster, token);
@@ -158,6 +182,8 @@ it("counts each write and script once, under old and new leaders, and then locks
   for (const leader of ["n1", "n3"]) {
     await makeLeader(cluster, leader);
     await expectTokensEnforced(cluster, `led-by-${leader}`);
+    const event = await increment(cluster.node("n1").url, SEATS, OPERATOR, { by: 4, event: "cart" });
+    expect(await event.json()).toMatchObject({ code: "UPGRADE_PENDING" });
     await advance();
     await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
   }
@@ -170,6 +196,7 @@ it("counts each write and script once, under old and new leaders, and then locks
   await untilVersion(cluster, NEWEST_VERSION);
   await expectTokensEnforced(cluster, "upgraded");
   await advance();
+  await expectOldHolds(cluster);
 
   for (const id of NODES) await loads.stop(id);
   await clients.stop();

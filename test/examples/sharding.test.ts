@@ -35,7 +35,9 @@ const AMBIGUOUS =
 /** Every kind of period, and the hour and the minute that are repeated when daylight saving time ends. */
 const PERIODS: readonly PeriodOptions[] = [
   ...PERIOD_UNITS.map((per) => ({ per, at: "2026-12-24T15:04:00Z" })),
+  { per: "week", anchor: "2026-01-31T09:30:00Z", at: "2026-12-24T15:04:00Z" },
   { per: "month", anchor: "2026-01-31T09:30:00Z", at: "2026-12-24T15:04:00Z" },
+  { per: "year", anchor: "2026-01-31T09:30:00Z", at: "2026-12-24T15:04:00Z" },
   { per: "hour", zone: "Europe/Berlin", at: "2026-10-25T01:30:00Z" },
   { per: "minute", zone: "Europe/Berlin", at: "2026-10-25T01:30:00Z" },
 ];

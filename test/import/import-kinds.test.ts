@@ -367,6 +367,18 @@ it.each(FORMATS)(
   },
 );
 
+it.each(FORMATS)("reads an export with held amounts as %s", async (format) => {
+  const rows = [
+    { key: "=1+1", value: 12n, held: 5n },
+    { key: "total", value: 12n },
+  ];
+  let content = "";
+  for await (const line of formatLines(rows, format, true)) content += `${line}\n`;
+  expect(content).toContain("held");
+  expect(await run(content, "", `export.${format}`)).toMatchObject({ exitCode: 0 });
+  expectCounters({ "=1+1": 12, total: 12 });
+});
+
 it("resumes an import of JSON that release 0.2.0 began", async () => {
   const content = '{"name":"nuts","count":8}\n{"name":"bolts","count":3}\n';
   const sha256 = (text: string): string => createHash("sha256").update(text).digest("hex");

@@ -57,7 +57,7 @@ export const LONG: readonly string[] = [
   "test/dashboard/access.test.ts",
   "test/dashboard/{limits,operations}.test.ts",
   "test/e2e/{billing-upgrade,forwarding-upgrade,full-disk,mixed-versions,oldest-node,upgrade}.test.ts",
-  "test/examples/{gateways,kubernetes-life,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
+  "test/examples/{gateways,kubernetes-life,llm-gateway,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/e2e/{clock-reset,limits,restored-revisions}.test.ts",
   "test/node/handover-mixed.integration.test.ts",
   "test/prometheus/*.test.ts",

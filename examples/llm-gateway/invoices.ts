@@ -1,0 +1,72 @@
+/**
+ * Writes an invoice for each period that has closed since the last run. A run that crashes can be repeated: a closed
+ * period keeps its amount, its key gets the same number again, and the checkpoint moves only after the last invoice.
+ */
+
+import { existsSync } from "node:fs";
+import { mkdir, readFile } from "node:fs/promises";
+import { join } from "node:path";
+import { printExact, type RaftallyClient, type UsageRow } from "../../src/client/index.ts";
+import { writeDurably } from "./files.ts";
+
+export interface InvoiceJob {
+  readonly client: RaftallyClient;
+  readonly policy: string;
+  readonly directory: string;
+  /** The number of periods or events in one response, up to 1,000. */
+  readonly pageSize: number;
+}
+
+export interface InvoiceRun {
+  readonly numbers: readonly bigint[];
+  /** The counters under the policy's prefix that belong to none of its periods, and got no invoice. */
+  readonly leftOut: number;
+  /** Every period that closed before this timestamp has its invoice. */
+  readonly closedTo: string;
+}
+
+const NUMBERS_KEY = "invoice-numbers";
+const BEGINNING = "1970-01-01T00:00:00Z";
+const MICRODOLLARS_PER_TOKEN = 1_500n;
+const MICRODOLLARS_PER_CENT = 10_000n;
+
+export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
+  const { client, policy, directory, pageSize: limit } = job;
+  await mkdir(directory, { recursive: true });
+  const checkpoint = join(directory, "checkpoint");
+  const closedFrom = existsSync(checkpoint) ? await readFile(checkpoint, "utf8") : BEGINNING;
+  const numbers: bigint[] = [];
+  let [closedTo, leftOut] = [closedFrom, 0];
+  let cursor: string | undefined;
+  do {
+    const page = await client.usage.page({ policy, closedFrom, limit, cursor });
+    for (const row of page.usage) numbers.push(await writeInvoice(job, row));
+    leftOut += page.leftOut;
+    closedTo = page.closedTo ?? closedTo;
+    cursor = page.cursor;
+  } while (cursor !== undefined);
+  await writeDurably(checkpoint, closedTo);
+  return { numbers, leftOut, closedTo };
+}
+
+async function writeInvoice(job: InvoiceJob, { subject, key, start, end, used }: UsageRow): Promise<bigint> {
+  const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: key });
+  // Only the total is rounded.
+  const cents = (used * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
+  const statement = await readStatement(job, key);
+  const invoice = { number, customer: subject, key, start, end, tokens: used, cents, ...statement };
+  await writeDurably(join(job.directory, `${number}.json`), `${printExact(invoice)}\n`);
+  return number;
+}
+
+/** `unexplained` is 0 unless somebody has changed the counter without an event. */
+async function readStatement({ client, pageSize: limit }: InvoiceJob, key: string) {
+  let page = await client.events(key, { limit });
+  const events = [...page.events];
+  while (page.cursor !== undefined) {
+    page = await client.events(key, { limit, cursor: page.cursor });
+    events.push(...page.events);
+  }
+  const calls = events.map(({ event, at, by }) => ({ id: event, at, tokens: by }));
+  return { unexplained: page.unexplained, calls };
+}
