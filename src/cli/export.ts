@@ -80,11 +80,15 @@ function describeOmissions({ withHolds, withOnceIds }: Counted): readonly string
       "holds",
       "The values include the held amounts, so an import makes those amounts permanent",
     ),
-    ...warn(withOnceIds, "once IDs", "After an import, an ID that was already counted can count again"),
+    ...warn(
+      withOnceIds,
+      "events and once IDs",
+      "After an import, an ID that was already counted can count again",
+    ),
   ];
   return warnings.length === 0
     ? []
-    : [...warnings, "To keep holds and once IDs, use raftally backup and raftally restore."];
+    : [...warnings, "To keep holds, events and once IDs, use raftally backup and raftally restore."];
 }
 
 /** Prefers a folder next to the backup, where there is likely room to unpack it, and falls back to `other`. */

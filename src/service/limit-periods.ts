@@ -92,10 +92,15 @@ export function resolvePeriods(
 }
 
 /**
- * Adds the periods in which a subject may have counted right before the candidates: those that were running when a candidate
- * began, and those that a change of calendar has ended since.
+ * Resolves the periods of an event, and adds the others that may have its ID: those that were running when a candidate
+ * began, those that a change of calendar has ended since, and those of later calendars that contain its timestamp.
  */
-export function withPreviousPeriods(schedule: Schedule, periods: ResolvedPeriods): ResolvedPeriods {
+export function resolveEventPeriods(
+  schedule: Schedule,
+  time: number,
+  hasTimestamp: boolean,
+): ResolvedPeriods {
+  const periods = resolvePeriods(schedule, time, hasTimestamp);
   const { from, candidates } = periods;
   const starts = candidates.map((period) => period.from).filter((start) => start > 0);
   const changes = schedule.calendars.slice(1).map(({ since }) => since);
@@ -104,10 +109,12 @@ export function withPreviousPeriods(schedule: Schedule, periods: ResolvedPeriods
   const found = [...new Set(times)]
     .flatMap((time) => resolvePeriods(schedule, time, true).candidates)
     .filter(({ until }) => until >= earliest && until <= from);
-  const previous = [
-    ...new Map(found.map((period) => [`${period.calendar} ${period.name}`, period])).values(),
-  ];
-  return previous.length === 0 ? periods : { ...periods, previous };
+  const previous = new Map(found.map((period) => [`${period.calendar} ${period.name}`, period]));
+  // Increments may have counted under a subject's anchor before the policy got an override with that anchor.
+  const all = changes.some((since) => since > time) ? resolvePeriods(schedule, time, false).candidates : [];
+  const later = all.filter(({ calendar }) => candidates.every((period) => period.calendar < calendar));
+  const others = [...previous.values(), ...later];
+  return others.length === 0 ? periods : { ...periods, others };
 }
 
 function anchorIn(periodName: string): string | undefined {

@@ -18,10 +18,10 @@ import {
 } from "../counter/index.ts";
 import {
   fixedSchedule,
+  resolveEventPeriods,
   resolvePeriods,
   type Schedule,
   subjectSchedule,
-  withPreviousPeriods,
 } from "./limit-periods.ts";
 import { type ReadStep, readStep } from "./read-steps.ts";
 import type { Consistency, NodeRefusal, ReadResult, WriteResult } from "./types.ts";
@@ -194,7 +194,7 @@ function eventPeriods(
 ): ResolvedPeriods {
   const known = cached.eventPeriods;
   if (known !== undefined && known.from <= time && time < known.until) return known;
-  const periods = withPreviousPeriods(schedule, resolvePeriods(schedule, time, at !== undefined));
+  const periods = resolveEventPeriods(schedule, time, at !== undefined);
   if (schedule.calendars.length === 1) cached.eventPeriods = periods;
   return periods;
 }

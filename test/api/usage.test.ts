@@ -17,6 +17,17 @@ const periods = (rows: Fields[]) =>
   rows.map(({ subject, start, end, used }) => [subject, day(start), day(end), used]);
 
 describe("recording usage", () => {
+  it("finds an event that an increment counted before the subject got its override", async () => {
+    const bench = new UsageBench();
+    bench.goTo(JANUARY);
+    const [anchor, at] = ["2029-05-15", "2030-01-17T00:00:00Z"];
+    await bench.increment("tokens:acme", { by: 7, event: "call-1", per: "month", anchor, at });
+    await bench.put("tokens", { ...TOKENS, adopt: true });
+    await bench.put("tokens/subjects/acme", { anchor });
+    expect(await bench.record("call-1", 7, { at })).toMatchObject({ status: "duplicate" });
+    expect(periods(await bench.usage())).toEqual([["acme", "2030-01-15", "2030-02-15", 7]]);
+  });
+
   it("answers for each event, and never refuses for the limit", async () => {
     const bench = await start();
     await bench.put("tokens/subjects/b", { anchor: "2029-05-15", zone: "Europe/Berlin" });

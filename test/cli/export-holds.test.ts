@@ -33,7 +33,7 @@ it("warns about the holds and once IDs of exactly the exported counters", { time
     expect.stringContaining("raftally backup"),
   ]);
   expect((await warnings("paid")).split("\n")).toEqual([
-    expect.stringContaining("omits the once IDs of 1 counter (paid)"),
+    expect.stringContaining("omits the events and once IDs of 1 counter (paid)"),
     expect.stringContaining("raftally backup"),
   ]);
   expect([await warnings("plain"), await warnings("renewed")]).toEqual(["", ""]);

@@ -138,7 +138,7 @@ describe("raftally export", () => {
 
   it("warns about the once IDs in a backup that has no expiry table", async () => {
     const { error } = await raftally(["export", "--from-backup", file]);
-    expect(error).toContain("omits the once IDs of 1 counter (visitors)");
+    expect(error).toContain("omits the events and once IDs of 1 counter (visitors)");
   });
 
   it("prints nothing of what is no backup, and says what to name in place of a directory", async () => {

@@ -23,9 +23,9 @@ import {
 } from "../../src/counter/index.ts";
 import {
   fixedSchedule,
+  resolveEventPeriods,
   resolvePeriods,
   subjectSchedule,
-  withPreviousPeriods,
 } from "../../src/service/limit-periods.ts";
 import { add, command, ending, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -67,11 +67,8 @@ export function withPeriods(table: WorkingSet, operation: CheckLimits, time: num
     const per = "per" in limit ? limit.per : undefined;
     const schedule = per === undefined ? policy && subjectSchedule(policy, override) : fixedSchedule(per);
     if (schedule === undefined) return { ...limit, periods: undefined };
-    const periods = resolvePeriods(schedule, limit.at ?? time, limit.at !== undefined);
-    return {
-      ...limit,
-      periods: limit.event === undefined ? periods : withPreviousPeriods(schedule, periods),
-    };
+    const resolve = limit.event === undefined ? resolvePeriods : resolveEventPeriods;
+    return { ...limit, periods: resolve(schedule, limit.at ?? time, limit.at !== undefined) };
   });
   return { ...operation, limits };
 }

@@ -458,7 +458,11 @@ export class NaiveLimiter {
     if (limit.periods !== undefined && (time < limit.periods.from || time >= limit.periods.until))
       return "POLICY_CHANGED";
     const known = eras.filter(({ since }, at) => limit.at === undefined || at === 0 || since <= time);
-    const others = limit.event === undefined ? [] : this.#recentCounters(key, known, time);
+    const later = this.#periodsAt(key, eras, time).filter(
+      ({ serial, isUsed }) => isUsed && known.every((era) => era.serial < serial),
+    );
+    const others =
+      limit.event === undefined ? [] : [...this.#recentCounters(key, known, time), ...later.reverse()];
     const chosen = this.#choosePeriod(key, known, time);
     const owner = this.#counter(chosen.key) && this.#read(`owner ${chosen.key}`);
     // An event from before a change may name a counter of the later calendar, which keeps its own end.

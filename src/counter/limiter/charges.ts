@@ -57,8 +57,8 @@ interface FoundRule {
 export function counterKeys(limit: Limit): string[] {
   const key = limitKey(limit);
   if (limit.periods === undefined) return ["policy" in limit ? key + WINDOW_SUFFIX : key];
-  const { candidates, previous = [] } = limit.periods;
-  return [...candidates, ...previous].flatMap((period) => periodKeys(key, period));
+  const { candidates, others = [] } = limit.periods;
+  return [...candidates, ...others].flatMap((period) => periodKeys(key, period));
 }
 
 /** Why a request with usage is refused as a whole, before any of its events is recorded. */
@@ -118,8 +118,8 @@ function openCounter(view: LimitView, limit: Limit, { rule, isEnforced, closings
     periods && periodTarget(view, { key, time: at ?? view.time }, periods.candidates, rule.keepMs);
   const owned = inPeriod && at !== undefined && mayHaveOffset ? withLaterOwner(view, inPeriod) : inPeriod;
   const chosen = owned ?? { key: mayHaveOffset ? key + WINDOW_SUFFIX : key };
-  const others = id === undefined ? [] : [...(periods?.candidates ?? []), ...(periods?.previous ?? [])];
-  const existing = others.flatMap((period) => {
+  const searched = id === undefined ? [] : [...(periods?.candidates ?? []), ...(periods?.others ?? [])];
+  const existing = searched.flatMap((period) => {
     const usage = findUsage(view, key, period);
     return usage === undefined || usage.key === chosen.key ? [] : [{ key: usage.key, period }];
   });

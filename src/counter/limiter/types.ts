@@ -91,8 +91,8 @@ export interface ResolvedPeriods {
   readonly until: number;
   /** The latest calendar first. */
   readonly candidates: readonly CandidatePeriod[];
-  /** For an event: the periods that may have come right before the candidates. None ends after `from`. */
-  readonly previous?: readonly CandidatePeriod[];
+  /** For an event: the other periods that may have its ID. Each ends by `from`, or has a later calendar than the candidates. */
+  readonly others?: readonly CandidatePeriod[];
 }
 
 interface Charge {

@@ -3,7 +3,7 @@
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
- *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the previous periods
+ *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
  */
 
 import { BODY_BYTES_MAX, KEY_BYTES_MAX, LIMITER_VERSION, LIMITS_MAX, USAGE_MAX } from "../../base/index.ts";
@@ -77,8 +77,8 @@ export const LIMIT: Definition<CheckLimits> = {
 
 /** The outcome of a limit names its counter twice. */
 function limitBytes(limit: Limit): number {
-  const { candidates = [], previous = [] } = limit.periods ?? {};
-  const periods = sumBytes([...candidates, ...previous], ({ name }) => PERIOD_BYTES + name.length);
+  const { candidates = [], others = [] } = limit.periods ?? {};
+  const periods = sumBytes([...candidates, ...others], ({ name }) => PERIOD_BYTES + name.length);
   return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + utf8Bytes(limit.event ?? "") + periods;
 }
 
@@ -99,8 +99,8 @@ function encodeLimit(limit: Limit): Wire {
   return wire.wireTuple([wire.wireInt64(cost), at, periods && encodePeriods(periods), ...target]);
 }
 
-function encodePeriods({ serial, from, until, candidates, previous = [] }: ResolvedPeriods): Wire {
-  const list = [...candidates, ...previous].map((one) => [
+function encodePeriods({ serial, from, until, candidates, others = [] }: ResolvedPeriods): Wire {
+  const list = [...candidates, ...others].map((one) => [
     one.name,
     one.from,
     one.until,
@@ -175,14 +175,15 @@ function decodePeriods(value: unknown): ResolvedPeriods {
     throw new MalformedBytes("a limit has the wrong number of periods");
   const periods = { serial: wire.decodeCount(serial), from: decodeMs(from), until: decodeMs(until) };
   const all = list.map(decodeCandidate);
-  const candidates = all.filter((period) => period.until > periods.from);
-  const previous = all.filter((period) => period.until <= periods.from);
+  const latest = all[0]?.calendar ?? 0;
+  const candidates = all.filter((period) => period.until > periods.from && period.calendar <= latest);
+  const others = all.filter((period) => !candidates.includes(period));
   if (
     candidates.length === 0 ||
     candidates.some((period) => period.from > periods.from || period.until < periods.until)
   )
     throw new MalformedBytes("a period of a limit does not cover its time");
-  return previous.length === 0 ? { ...periods, candidates } : { ...periods, candidates, previous };
+  return others.length === 0 ? { ...periods, candidates } : { ...periods, candidates, others };
 }
 
 function decodeCandidate(value: unknown): CandidatePeriod {
