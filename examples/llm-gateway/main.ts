@@ -27,10 +27,11 @@ if (positionals[0] === "serve") {
   const gateway = createGateway({ client, policy, hold: "5m", model: fakeModel, outbox, onError });
   await once(gateway.listen(Number(values.port), "127.0.0.1"), "listening");
   console.log(`listening on http://127.0.0.1:${(gateway.address() as AddressInfo).port}`);
-  // Running streams finish first. Their settlements stay in the outbox until the next start.
+  // Running streams finish first. Settlements that the cluster does not take in time wait for the next start.
   const stop = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => gateway.close(() => stop.abort()));
   await outbox.run(client, stop.signal, onError);
+  await outbox.drain(client, AbortSignal.timeout(30_000)).catch(onError);
 } else if (positionals[0] === "invoice") {
   const directory = join(values.data, "invoices");
   const { numbers, leftOut } = await writeInvoices({ client, policy, directory, pageSize: 1_000 });

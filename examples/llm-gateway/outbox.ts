@@ -36,9 +36,14 @@ export class Outbox {
   /** Delivers settlements until `signal` aborts. After an error it sends them again, and the cluster skips duplicates. */
   async run(client: RaftallyClient, signal: AbortSignal, onError: (error: unknown) => void): Promise<void> {
     while (!signal.aborted) {
-      const delivered = await this.#deliver(client, signal).catch(onError);
-      if (delivered !== BATCH_EVENTS_MAX) await sleep(POLL_MS);
+      await this.drain(client, signal).catch(onError);
+      await sleep(POLL_MS);
     }
+  }
+
+  /** Delivers the settlements that are waiting. */
+  async drain(client: RaftallyClient, signal: AbortSignal): Promise<void> {
+    for (let isFull = true; isFull; ) isFull = (await this.#deliver(client, signal)) === BATCH_EVENTS_MAX;
   }
 
   async #deliver(client: RaftallyClient, signal: AbortSignal): Promise<number> {

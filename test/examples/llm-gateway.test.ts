@@ -326,3 +326,18 @@ it("invoices each period once, with the tokens that the model counted, through k
   expect(shop.lostResponses).toBeGreaterThan(0);
   expect(cluster.crashes).toEqual([]);
 });
+
+it("delivers the settlement of a running stream before it stops", { timeout: 300_000 }, async () => {
+  const cluster = await Cluster.start({ flags: ["--election-timeout", "3s", "--write-timeout", "30s"] });
+  onTestFinished(() => cluster.stop());
+  const shop = new Shop(cluster);
+  await shop.client.policies.put(POLICY, { max: 4_000, per: "month" });
+  const gateway = shop.program("serve", "--port", "0");
+  const [, url = ""] = await gateway.until(/(http:\S+)\n/);
+  const response = await post(url, { customer: "acme", prompt: "hello", maxTokens: 13 });
+  gateway.child.kill("SIGTERM");
+  await once(response.resume(), "end");
+  expect((await gateway.ended).exitCode).toBe(0);
+  const { sum: value, held } = await shop.client.sum({ prefix: `${POLICY}:` });
+  expect([value, held, shop.names("pending")]).toEqual([14n, undefined, []]);
+});
