@@ -25,7 +25,7 @@ export class Usage {
 
   /**
    * Records an event in its subject's own period, even if it exceeds the limit. A conflict or a late event is a `status`,
-   * not an error. After `OutcomeUnknown`, repeat the call.
+   * not an error. After `OutcomeUnknown`, repeat the call with the same `at`.
    * @throws {Refused} POLICY_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   record(event: UsageEvent, options?: CallOptions): Promise<UsageResult>;

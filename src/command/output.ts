@@ -200,7 +200,8 @@ const ADVICE: Readonly<Record<string, string>> = {
   REVISION_MISMATCH: "raftally get KEY --json shows the current value and revision",
   LIMIT_REACHED: "raftally get shows the current value",
   EVENT_TOO_LATE: "a longer --expires, which counts from the end of the period; a closed period stays closed",
-  EVENT_CONFLICT: "raftally events KEY --event ID shows the original event; a new event needs a new ID",
+  EVENT_CONFLICT:
+    "raftally events KEY --event ID with the --per and --at of the original event; a new event needs a new ID",
   INVALID_KEY: `another key: ${KEY_RULE}`,
   IDEMPOTENCY_KEY_REUSED: "another --idempotency-key, or omit it to use a random key",
   UNREACHABLE: "raftally cluster to start a local cluster, or --url or RAFTALLY_URL to use a remote one",

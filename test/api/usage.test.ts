@@ -193,6 +193,17 @@ describe("a reservation", () => {
 });
 
 describe("a closed period", () => {
+  it("gives another reason once it has expired, and no longer knows its events", async () => {
+    const bench = await start({ ...TOKENS, expires: "30d" });
+    await bench.record("a", 5, { at: JANUARY });
+    await bench.passTo("2030-02-10T00:00:00Z");
+    const closed = await bench.record("b", 5, { at: JANUARY });
+    await bench.passTo("2030-03-10T00:00:00Z");
+    const expired = await bench.record("a", 5, { at: JANUARY });
+    expect([closed["status"], expired["status"]]).toEqual(["tooLate", "tooLate"]);
+    expect(expired["detail"]).not.toBe(closed["detail"]);
+  });
+
   it("has no holds, recognizes duplicates, and stays closed", async () => {
     const bench = await start();
     await bench.record("a", 5);

@@ -51,6 +51,10 @@ describe("--event", () => {
     expect(JSON.parse(await out("events k --event b --json"))).toMatchObject({ state: "held", events: [] });
   });
 
+  it("does not explain a value of a counter that does not exist", async () => {
+    expect(await out("events k --per month")).toBeMessage("events: no counter", "k:2030-03");
+  });
+
   it("names a hold, and repeats an allocation", async () => {
     for (const event of "ab") await run(`incr k 10 --event ${event} --hold 5m`);
     expect(await out("resize k --event a 4")).toBe("14");

@@ -5,6 +5,7 @@ import { afterAll, afterEach, expect, it } from "vitest";
 import { operatorToken } from "../../src/access/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { counterAddress } from "../../src/dashboard/app/route.ts";
+import { listAddress } from "../../src/dashboard/counters/list-query.ts";
 import { SECRET, startHiddenNodes } from "../support/one-address.ts";
 import { violations } from "./axe.ts";
 import { beginChange, button, expectText, signIn } from "./counter-steps.ts";
@@ -104,6 +105,8 @@ it("shows and changes the current period of a subject", { timeout: 300_000 }, as
   await page.locator(".limits-subject").getByText("4,000 held").waitFor();
   await page.locator("#policies-card td", { hasText: "3d" }).waitFor();
   await overrideAfterConflict(page, client);
+  await page.goto(url + listAddress({ search: BASE }));
+  await page.getByRole("row", { name: /5,240/ }).getByText("4,000 held").waitFor();
   await switchWithoutPolicy(page, client, url);
   expect(complaints.filter((text) => !text.includes("Failed to load resource"))).toEqual([]);
 

@@ -9,6 +9,7 @@ import {
   readStatement,
   runLimiterQuery,
 } from "../../src/counter/index.ts";
+import { usagePage } from "../../src/service/usage-report.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import {
@@ -94,4 +95,33 @@ it("lists every closed period once, with the sum of its statement", () => {
   for (let seed = 1; seed <= seeds; seed++)
     expect(() => expectExactInvoices(seed, () => invoices++), `seed ${seed}`).not.toThrow();
   expect(invoices).toBeGreaterThan(3 * seeds);
+});
+
+it("continues after a page that has examined only counters outside the selection", () => {
+  const node = new LimiterNode();
+  node.apply(putPolicy(BILLED, { algorithm: "fixed", unit: "month", max: 1n, enforce: true }));
+  const read = runLimiterQuery(node.table, { kind: "rules", subjects: [{ policy: BILLED }] });
+  const policy = (read.kind === "rules" ? read.rules[0]?.policy : undefined) ?? expect.unreachable();
+  const row = (subject: string, month: string) => ({
+    key: `${BILLED}:${subject}:${month}`,
+    value: 1n,
+    revision: 1,
+  });
+  const earlier = Array.from({ length: 10_500 }, (_, at) => row(`a${at}`, "2029-11"));
+  const source = memorySource([...earlier, row("z", "2030-01")]);
+  const time = Date.parse("2030-01-20T00:00:00Z");
+  const page = (after: string | undefined) => {
+    const selection = { kind: "containing", time } as const;
+    const steps = usagePage({ policy, unit: "month", appliedTime: time, selection, after, limit: 100 });
+    let next = steps.next();
+    while (next.done !== true) {
+      const { query } = next.value;
+      const found = isScanQuery(query) ? runScan(query, source, () => false) : expect.unreachable();
+      next = steps.next({ kind: "answer", answer: found, index: 1, term: 1, ageMs: 0 });
+    }
+    return "kind" in next.value ? expect.unreachable() : next.value;
+  };
+  const first = page(undefined);
+  expect(first).toEqual({ rows: [], leftOut: 0, next: expect.any(String) });
+  expect(page(first.next)).toMatchObject({ rows: [{ subject: "z" }], next: undefined });
 });

@@ -53,7 +53,10 @@ const events = command({
     ...CLIENT_OPTIONS,
   },
   examples: [
-    { description: "explain this month's usage of acme", line: "raftally events tokens:acme --per month" },
+    {
+      description: "explain a row of raftally usage by its key",
+      line: "raftally events tokens:acme:2026-12",
+    },
   ],
   exits: USUAL_EXITS,
   async run(parsed, terminal) {
@@ -79,7 +82,8 @@ const events = command({
 function printPage(terminal: Terminal, page: Statement, isFirst: boolean): void {
   const { key, value, recorded, count, held, unexplained, state } = page;
   const parts = `${recorded} recorded in ${countOf(count, "event")}, ${held} held, ${unexplained} unexplained`;
-  if (isFirst) terminal.out(`${printable(key)}: value ${value} (${parts})`);
+  const summary = page.revision === 0 ? "no such counter" : `value ${value} (${parts})`;
+  if (isFirst) terminal.out(`${printable(key)}: ${summary}`);
   if (state !== undefined) terminal.out(`the event is ${state}`);
   const rows = page.events.map(({ event, by, at, reserved }) => [
     displayKey(terminal, event),

@@ -140,6 +140,8 @@ function findLateness(
   rule: Rule,
   closesAt: number,
 ): CommandRefusal | undefined {
+  // Expiry comes first, because only a period that has not expired can tell a late event from a duplicate.
+  if (rule.keepMs !== undefined && period.until + rule.keepMs <= time) return eventTooLate(period);
   if (closesAt <= time) return { code: "EVENT_TOO_LATE", detail: `The period ${period.name} is closed.` };
-  return rule.keepMs !== undefined && period.until + rule.keepMs <= time ? eventTooLate(period) : undefined;
+  return undefined;
 }

@@ -11,7 +11,8 @@ import { readOptions, sortByValue } from "./list-reads.ts";
 
 /** The maximum number of rows to export. More would need too much memory in the browser. */
 const ROWS_MAX = 100_000;
-const SAVED = "Saved. The file has no holds or once IDs: to keep those, use raftally backup.";
+const SAVED =
+  "Saved. The values include held amounts. To keep holds, events and once IDs, use raftally backup.";
 
 export function ExportButton({ scope, order }: { readonly scope: Scope; readonly order: Order }): VNode {
   const { writer } = useServices();

@@ -17,6 +17,7 @@ export interface Row {
   readonly key: string;
   /** The value of a counter, or the sum of a group. */
   readonly value: bigint;
+  readonly held?: bigint | undefined;
   readonly expiresAt?: string | undefined;
   /** Missing in the tree. */
   readonly revision?: number;
@@ -151,10 +152,10 @@ export async function readTree(
   const readLevel = async (prefix: string, parents: readonly string[]): Promise<Totals> => {
     const level = await client.sum({ prefix, depth: 1, ...readOptions(signal) });
     ageMs = Math.max(ageMs, level.ageMs);
-    for (const { prefix: key, sum: value, counters, expiresAt } of level.groups) {
+    for (const { prefix: key, sum: value, held, counters, expiresAt } of level.groups) {
       // A key may end with a colon. Such a counter is listed inside the group of the same name.
       const kind = key.endsWith(":") && key !== prefix ? "group" : "counter";
-      rows.push({ kind, key, value, counters, parents, ...(kind === "counter" && { expiresAt }) });
+      rows.push({ kind, key, value, held, counters, parents, ...(kind === "counter" && { expiresAt }) });
       if (kind === "group" && open.includes(key)) await readLevel(key, [...parents, key]);
     }
     if (level.more) rows.push({ kind: "more", key: prefix, value: 0n, parents });
@@ -181,6 +182,6 @@ async function addUp(
   return totals;
 }
 
-function toRow({ key, value, revision, expiresAt }: Counter): Row {
-  return { kind: "counter", key, value, revision, expiresAt };
+function toRow({ key, value, held, revision, expiresAt }: Counter): Row {
+  return { kind: "counter", key, value, held, revision, expiresAt };
 }

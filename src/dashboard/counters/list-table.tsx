@@ -55,6 +55,7 @@ export function ListTable({ rows, query, feed, isLoading }: TableProps): VNode {
               <td class="number faint">
                 {row.kind === "group" && formatCounters(row.counters ?? 0)}
                 {row.expiresAt !== undefined && <Countdown until={row.expiresAt} />}
+                {row.held !== undefined && <div>{formatInteger(row.held)} held</div>}
               </td>
               {row.kind === "more" ? <td /> : <Value value={row.value} />}
             </tr>
