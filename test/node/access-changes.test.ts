@@ -38,6 +38,11 @@ describe("the changes of access in a log", () => {
     expect([changes.isOutdatedInLog(2), changes.isOutdatedInState(2)]).toEqual([false, false]);
   });
 
+  it("include a new rule for anonymous clients", () => {
+    const { changes } = start(0, ADD, payload([command({ operation: setting("access", "{}") })]));
+    expect([changes.isOutdatedInLog(1), changes.isOutdatedInLog(2)]).toEqual([true, false]);
+  });
+
   it("are found in entries that replace searched ones", () => {
     const { log, changes } = start(0, ADD, ADD, ADD);
     expect(changes.isOutdatedInLog(1)).toBe(false);
