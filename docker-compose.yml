@@ -12,6 +12,8 @@ x-node: &node
   restart: unless-stopped
   # Longer than RAFTALLY_STOP_TIMEOUT (8s), so that a graceful shutdown can finish.
   stop_grace_period: 15s
+  # The node fits its caches into this limit.
+  mem_limit: 512m
   # One name for all nodes, for clients that accept only one address.
   networks:
     default:

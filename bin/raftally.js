@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 const NEEDED = [22, 18];
 // A copy of the flags in src/base/node-flags.ts. They cannot go in the shebang line: BusyBox's env has no -S, and npm
 // on Windows generates raftally.cmd from that line.
-const FLAGS = ["--max-semi-space-size=32"];
+const FLAGS = ["--max-semi-space-size=8"];
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const found = process.versions.node.split(".").map(Number);

@@ -12,6 +12,7 @@ export { LocalCluster } from "./local-cluster.ts";
 export { NamespaceNetwork } from "./network/namespaces.ts";
 export type { Network, Place } from "./network/types.ts";
 export type { Launch } from "./node-process.ts";
+export { mergedLaunch } from "./node-process.ts";
 export type { Played } from "./play.ts";
 export { freePortRange, freePorts, PEER_PORT_OFFSET, REDIS_PORT_OFFSET } from "./ports.ts";
 export { type Ended, EXECUTABLE, isAlive, type Running, type StartOptions, startProgram } from "./program.ts";

@@ -5,7 +5,7 @@ import { createWriteStream } from "node:fs";
 import { EXECUTABLE } from "./program.ts";
 
 /** Those of src/base/node-flags.ts. Without them the program would start Node.js once more. */
-const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=32"];
+const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=8"];
 
 /** Options for one start of a node's process. */
 export interface Launch {

@@ -6,7 +6,7 @@ import { figureOf, type Spread } from "./statistics.ts";
 import { tableOf } from "./table.ts";
 
 /** Differences below this share are noise between two runs. */
-export const NOISE = 0.15;
+const NOISE = 0.15;
 
 /** One figure in both runs. */
 export interface Change {

@@ -21,8 +21,8 @@ const adapt: Adapt = (options) => ({
     },
   }),
   parts: {
-    openStore: async (directory, onFailure) =>
-      faultyStore(await REAL_PARTS.openStore(directory, onFailure), fuse),
+    openStore: async (directory, onFailure, limits) =>
+      faultyStore(await REAL_PARTS.openStore(directory, onFailure, limits), fuse),
     openTransport: async (transport) => faultyTransport(await REAL_PARTS.openTransport(transport), fuse),
   },
 });

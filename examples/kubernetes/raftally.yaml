@@ -100,7 +100,7 @@ spec:
             - |
               # The node ID is the pod's name, unless the ConfigMap has a replacement ID.
               id=$(cat "/ids/$POD_NAME" 2>/dev/null || echo "$POD_NAME")
-              exec node --max-semi-space-size=32 bin/raftally.js serve --id "$id"
+              exec node --max-semi-space-size=8 bin/raftally.js serve --id "$id"
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -166,8 +166,9 @@ spec:
                     # Keep serving until Kubernetes has removed this pod from the Services.
                     sleep 5
           resources:
+            # The node fits its caches into the limit.
             requests: { cpu: 500m, memory: 512Mi }
-            limits: { memory: 2Gi }
+            limits: { memory: 512Mi }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }

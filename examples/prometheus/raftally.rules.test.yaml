@@ -264,6 +264,9 @@ tests:
         alertname: RaftallyDiskFull
         exp_alerts: []
       - eval_time: 20m
+        alertname: RaftallyMemoryNearLimit
+        exp_alerts: []
+      - eval_time: 20m
         alertname: RaftallyUnknownOutcomes
         exp_alerts: []
       - eval_time: 20m
@@ -644,6 +647,31 @@ tests:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4000", job: "raftally" }
             exp_annotations:
               summary: "The disk of 127.0.0.1:4000 is almost full. Below the reserve, writes that add data are refused."
+
+  # RaftallyMemoryNearLimit
+  - interval: 5s
+    input_series:
+      - series: 'process_resident_memory_bytes{job="raftally", instance="127.0.0.1:4000"}'
+        values: '475e6x240'
+      - series: 'raftally_memory_limit_bytes{job="raftally", instance="127.0.0.1:4000"}'
+        values: '500e6x240'
+      - series: 'process_resident_memory_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '440e6x240'
+      - series: 'raftally_memory_limit_bytes{job="raftally", instance="127.0.0.1:4001"}'
+        values: '500e6x240'
+      # A node without a limit.
+      - series: 'process_resident_memory_bytes{job="raftally", instance="127.0.0.1:4002"}'
+        values: '900e6x240'
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: RaftallyMemoryNearLimit
+        exp_alerts: []
+      - eval_time: 7m
+        alertname: RaftallyMemoryNearLimit
+        exp_alerts:
+          - exp_labels: { severity: "warning", instance: "127.0.0.1:4000", job: "raftally" }
+            exp_annotations:
+              summary: "127.0.0.1:4000 uses 95% of its memory limit."
 
   # RaftallyUnknownOutcomes
   - interval: 5s

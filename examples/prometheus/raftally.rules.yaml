@@ -134,6 +134,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full. Below the reserve, writes that add data are refused."
 
+      - alert: RaftallyMemoryNearLimit
+        expr: process_resident_memory_bytes / raftally_memory_limit_bytes > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit."
+
       - alert: RaftallyUnknownOutcomes
         expr: sum by (job) (increase(raftally_writes_total{outcome="unknown"}[5m])) > 0
         labels: { severity: warning }

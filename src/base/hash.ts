@@ -12,25 +12,30 @@ export type Hash52 = number;
 /** 2^52. Hashes and digests are modulo this. */
 export const HASH_MODULUS = 4_503_599_627_370_496;
 
-const CRC_TABLES: readonly Uint32Array[] = buildCrcTables();
+/** Sixteen lookup tables of 256 words, with which `crc32c` processes sixteen bytes per iteration ("slicing by 16"). */
+const CRC_TABLES: Int32Array = buildCrcTables();
+/** Below this length, creating a `DataView` takes longer than it saves. */
+const SLICED_BYTES_MIN = 96;
 
-/** Builds eight CRC lookup tables, with which `crc32c` processes eight bytes per iteration ("slicing by eight"). */
-function buildCrcTables(): Uint32Array[] {
-  const tables = Array.from({ length: 8 }, () => new Uint32Array(256));
-  for (let byte = 0; byte < 256; byte++) {
-    let crc = byte;
+function buildCrcTables(): Int32Array {
+  const tables = new Int32Array(16 * 256);
+  for (let at = 0; at < tables.length; at++) {
+    let crc = at < 256 ? at : (tables[at - 256] as number);
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
-    (tables[0] as Uint32Array)[byte] = crc >>> 0;
-  }
-  for (let slice = 1; slice < 8; slice++) {
-    const previous = tables[slice - 1] as Uint32Array;
-    for (let byte = 0; byte < 256; byte++) {
-      const crc = previous[byte] as number;
-      (tables[slice] as Uint32Array)[byte] =
-        ((crc >>> 8) ^ ((tables[0] as Uint32Array)[crc & 255] as number)) >>> 0;
-    }
+    tables[at] = crc;
   }
   return tables;
+}
+
+/** Looks up the four bytes of a word, which `following` more bytes follow in this iteration. */
+function crcOfWord(word: number, following: number): number {
+  const first = following * 256;
+  return (
+    (CRC_TABLES[first + 768 + (word & 255)] as number) ^
+    (CRC_TABLES[first + 512 + ((word >>> 8) & 255)] as number) ^
+    (CRC_TABLES[first + 256 + ((word >>> 16) & 255)] as number) ^
+    (CRC_TABLES[first + (word >>> 24)] as number)
+  );
 }
 
 /**
@@ -38,31 +43,20 @@ function buildCrcTables(): Uint32Array[] {
  * @param previous - the CRC of the preceding bytes.
  */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
-  const [t0, t1, t2, t3, t4, t5, t6, t7] = CRC_TABLES;
+  const { length } = bytes;
   let crc = ~previous;
   let at = 0;
-  const end = bytes.length - 7;
-  // Every array index in this loop is in range. The casts only remove `undefined` from the element types.
-  for (; at < end; at += 8) {
-    const low =
-      crc ^
-      ((bytes[at] as number) |
-        ((bytes[at + 1] as number) << 8) |
-        ((bytes[at + 2] as number) << 16) |
-        ((bytes[at + 3] as number) << 24));
-    crc =
-      ((t7 as Uint32Array)[low & 255] as number) ^
-      ((t6 as Uint32Array)[(low >>> 8) & 255] as number) ^
-      ((t5 as Uint32Array)[(low >>> 16) & 255] as number) ^
-      ((t4 as Uint32Array)[low >>> 24] as number) ^
-      ((t3 as Uint32Array)[bytes[at + 4] as number] as number) ^
-      ((t2 as Uint32Array)[bytes[at + 5] as number] as number) ^
-      ((t1 as Uint32Array)[bytes[at + 6] as number] as number) ^
-      ((t0 as Uint32Array)[bytes[at + 7] as number] as number);
+  if (length >= SLICED_BYTES_MIN) {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, length);
+    for (; at <= length - 16; at += 16) {
+      crc =
+        crcOfWord(view.getInt32(at, true) ^ crc, 12) ^
+        crcOfWord(view.getInt32(at + 4, true), 8) ^
+        crcOfWord(view.getInt32(at + 8, true), 4) ^
+        crcOfWord(view.getInt32(at + 12, true), 0);
+    }
   }
-  for (; at < bytes.length; at++) {
-    crc = (crc >>> 8) ^ ((t0 as Uint32Array)[(crc ^ (bytes[at] as number)) & 255] as number);
-  }
+  for (; at < length; at++) crc = (crc >>> 8) ^ (CRC_TABLES[(crc ^ (bytes[at] as number)) & 255] as number);
   return ~crc >>> 0;
 }
 
@@ -73,7 +67,8 @@ export function crc32c(bytes: Uint8Array, previous = 0): number {
 export function hash52(parts: readonly (number | string)[]): Hash52 {
   let a = 0xdeadbeef ^ parts.length;
   let b = 0x41c6ce57 ^ parts.length;
-  for (const part of parts) {
+  for (let position = 0; position < parts.length; position++) {
+    const part = parts[position] as number | string;
     if (typeof part === "number") {
       const low = part | 0;
       const high = Math.floor(part / 4_294_967_296) | 0;

@@ -32,15 +32,18 @@ export {
   LIMITS_MAX,
   NODE_ID,
   PAGE_MAX,
+  SCAN_MS,
   TIMER_MS_MAX,
   TIMESTAMP_MS_MAX,
   TOKEN_NAME,
   USAGE_MAX,
 } from "./limits.ts";
 export { ListenError } from "./listening.ts";
+export { insertSorted, joined, takeAll } from "./lists.ts";
 export { parseLongIntegers } from "./long-integers.ts";
 export { isLoopback } from "./loopback.ts";
 export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
+export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export { Prng } from "./prng.ts";

@@ -30,3 +30,6 @@ export const TIMER_MS_MAX = 2_147_483_647;
 export const TOKEN_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 /** The syntax of a bearer token (RFC 6750, section 2.1). */
 export const BEARER_TOKEN: RegExp = /^[A-Za-z0-9._~+/-]+=*$/;
+
+/** The default time limit for a read of many counters, ms. */
+export const SCAN_MS = 12_000;

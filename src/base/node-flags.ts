@@ -1,9 +1,7 @@
 /**
  * Node.js flags that must be on the command line of a server process. bin/raftally.js, the local launcher, the
- * Dockerfile and the examples pass them. src/server/serve.ts sets the other flags at run time.
+ * Dockerfile and the examples pass them. src/server/memory.ts has the flags that can be set at run time.
  *
- * V8's young generation needs room for the objects of a thousand concurrent requests: 64 MiB, as two semi-spaces of 32
- * MiB. With 16 MiB, these objects would be promoted to the old generation while still in use, which costs a third of
- * the throughput.
+ * The young generation of the main thread can be sized only at the start. By default it may grow to 128 MiB.
  */
-export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=32"];
+export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=8"];

@@ -13,6 +13,8 @@ export interface HttpRequest {
   readonly body?: string;
   /** If set, the body of a 2xx response is returned as a stream. */
   readonly streamed?: true;
+  /** Whether an attempt may outlast its timeout while the node is ready. */
+  readonly isSlow?: true;
 }
 
 /** The server did not act on the request, and named another base URL. */
@@ -59,6 +61,8 @@ export class CannotSend extends NotSent {}
 interface AttemptOptions {
   readonly fetch: typeof fetch;
   readonly timeoutMs: number;
+  /** The time until the call's deadline, for which a slow request may wait. */
+  readonly leftMs?: number;
   readonly signal: AbortSignal | undefined;
   /** The `performance.now()` time of the first unanswered attempt at this node. Defaults to now. */
   readonly silentSinceMs?: number;
@@ -75,7 +79,9 @@ export async function attempt(
   const { silentSinceMs = performance.now() } = options;
   const controller = new AbortController();
   const stop = (): void => controller.abort();
-  const timer = setTimeout(stop, options.timeoutMs);
+  const isPatient = request.isSlow === true && options.leftMs !== undefined;
+  const timer = setTimeout(stop, isPatient ? options.leftMs : options.timeoutMs);
+  const endProbes = isPatient ? probeWhileWaiting(base, options, stop) : undefined;
   options.signal?.addEventListener("abort", stop);
   let isStreaming = false;
   try {
@@ -97,9 +103,37 @@ export async function attempt(
     return { kind: neverSent ? "notSent" : "lost", reason: describeError(cause), cause };
   } finally {
     clearTimeout(timer);
+    endProbes?.();
     // A streamed response keeps the listener, so that the signal can still abort the stream.
     if (!isStreaming) options.signal?.removeEventListener("abort", stop);
   }
+}
+
+/**
+ * Calls `onSilence` if the node has not passed a readiness probe within the timeout. An attempt that is given up keeps
+ * its node busy, so moving on to the next node helps only if this one has failed.
+ * @returns a function that ends the probes.
+ */
+function probeWhileWaiting(
+  base: string,
+  { fetch: fetchFn, timeoutMs }: AttemptOptions,
+  onSilence: () => void,
+): () => void {
+  const ended = new AbortController();
+  let silence = setTimeout(onSilence, timeoutMs);
+  const probe = async (): Promise<void> => {
+    const response = await fetchFn(`${base}/readyz`, { signal: ended.signal, redirect: "manual" });
+    await response.text();
+    if (!response.ok || ended.signal.aborted) return;
+    clearTimeout(silence);
+    silence = setTimeout(onSilence, timeoutMs);
+  };
+  const probes = setInterval(() => void probe().catch(() => undefined), timeoutMs / 3);
+  return () => {
+    ended.abort();
+    clearTimeout(silence);
+    clearInterval(probes);
+  };
 }
 
 /**

@@ -187,6 +187,7 @@ export class Caller {
       const forward = this.#discovery.prefersForwarding;
       const verdict = await this.#attempt(base, call, progress, {
         timeoutMs: Math.min(left, attemptMs),
+        leftMs: left,
         forward,
       });
       if (verdict.kind === "done") {
@@ -225,7 +226,7 @@ export class Caller {
     base: string,
     call: Call<T>,
     progress: CallProgress,
-    options: { readonly timeoutMs: number; readonly forward: boolean },
+    options: { readonly timeoutMs: number; readonly leftMs: number; readonly forward: boolean },
   ): Promise<Verdict<T>> {
     const sentMs = performance.now();
     const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;

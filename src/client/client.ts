@@ -348,7 +348,9 @@ export class RaftallyClient {
     OPTIONS.list.check(options);
     const { prefix, match, order, limit, cursor } = options;
     const parameters = { prefix, match, order, limit: limit?.toString(), cursor, ...readParameters(options) };
-    return this.#read(`/v1/counters${formatQuery(parameters)}`, options, decodePage);
+    const path = `/v1/counters${formatQuery(parameters)}`;
+    const isScan = match !== undefined || (order ?? "key") !== "key";
+    return isScan ? this.#scan(path, options, decodePage) : this.#read(path, options, decodePage);
   }
 
   /**
@@ -373,7 +375,7 @@ export class RaftallyClient {
     OPTIONS.sum.check(options);
     const depth = formatCount("depth", options.depth);
     const parameters = { prefix: options.prefix, depth, ...readParameters(options) };
-    return this.#read(`/v1/sum${formatQuery(parameters)}`, options, decodeSum);
+    return this.#scan(`/v1/sum${formatQuery(parameters)}`, options, decodeSum);
   }
 
   /**
@@ -437,7 +439,7 @@ export class RaftallyClient {
     OPTIONS.top.check(options);
     const scope = { prefix: options.prefix, limit: formatCount("limit", options.limit) };
     const parameters = { ...scope, ...rangeParameters(options), ...readParameters(options) };
-    return this.#read(`/v1/top${formatQuery(parameters)}`, options, decodeTop);
+    return this.#scan(`/v1/top${formatQuery(parameters)}`, options, decodeTop);
   }
 
   /**
@@ -664,6 +666,11 @@ export class RaftallyClient {
 
   #read<T>(path: string, options: CallOptions, decode: (response: HttpResponse) => T): Promise<T> {
     return this.#ask({ method: "GET", path, headers: {} }, options, decode);
+  }
+
+  /** A read of many counters, which may take a node many seconds. */
+  #scan<T>(path: string, options: CallOptions, decode: (response: HttpResponse) => T): Promise<T> {
+    return this.#ask({ method: "GET", path, headers: {}, isSlow: true }, options, decode);
   }
 
   /** Sends a request without an idempotency token: by default, a read or a dry run. */

@@ -34,7 +34,8 @@ export interface ClientOptions {
   readonly timeoutMs?: number;
   /**
    * The timeout of the first attempt at each node, in ms; 1,500 by default. It doubles each time all nodes have been
-   * tried, so that a paused node costs little time but a slow cluster still gets enough.
+   * tried, so that a paused node costs little time but a slow cluster still gets enough. A sum, a ranking and a list
+   * with `match` or by value wait longer, as long as the node passes its readiness probe.
    */
   readonly attemptTimeoutMs?: number;
   /**

@@ -30,6 +30,7 @@ export {
   WRITE_EXITS,
 } from "./command.ts";
 export { CommandFailure, commandFailure } from "./command-failure.ts";
+export { containerMemory } from "./container-memory.ts";
 export {
   type Endpoint,
   notRunning,

@@ -1,5 +1,6 @@
 /** The options of `raftally serve`. The help lists them without loading the server. */
 
+import { SCAN_MS } from "../base/index.ts";
 import { dnsName } from "./discovery.ts";
 import { defaulted, durationOption, optional, SHARED, toggle, type Values } from "./options.ts";
 import {
@@ -163,13 +164,21 @@ export const SERVE_OPTIONS = {
     help: "The minimum number of voters that --autoremove-after keeps, 1 to 9.",
     read: wholeNumber(1, 9),
   }),
-  cacheMb: defaulted("cache-mb", 128, {
+  memoryMb: optional("memory-mb", {
+    env: "RAFTALLY_MEMORY_MB",
+    placeholder: "MIB",
+    help:
+      "The memory, in MiB, that the node sizes its caches and heaps for. By default this is the limit of its " +
+      "container or systemd unit.",
+    read: wholeNumber(1, 16_777_216),
+  }),
+  cacheMb: optional("cache-mb", {
     env: "RAFTALLY_CACHE_MB",
     placeholder: "MIB",
-    fallbackLabel: "128",
     help:
-      "The memory, in MiB, for cached counters and for changes not yet written to SQLite. A counter takes " +
-      "about 100 bytes plus its key. Counters that are not cached are read from disk.",
+      "The memory, in MiB, for cached counters and for changes not yet written to SQLite: 128 by default, and less " +
+      "under a memory limit below 1 GiB. A counter takes about 100 bytes plus its key. Counters that are not cached " +
+      "are read from disk.",
     read: wholeNumber(1, 2_048),
   }),
   diskReserveMb: optional("disk-reserve-mb", {
@@ -237,6 +246,12 @@ export const SERVE_OPTIONS = {
     3_000,
     [100, 60_000],
     "How long a node waits for a linearizable read to be confirmed.",
+  ),
+  scanTimeout: durationOption(
+    "scan-timeout",
+    SCAN_MS,
+    [100, 3_600_000],
+    "The time limit for a read of many counters, such as a sum or a ranking.",
   ),
   stopTimeout: durationOption(
     "stop-timeout",

@@ -9,7 +9,7 @@ import { removeExpiredStates } from "./limiter/states.ts";
 import { perform } from "./operations/all.ts";
 import { loadPlainBatch } from "./operations/batch.ts";
 import { resetClock } from "./operations/reset-clock.ts";
-import { expiryField, overflow, unchanged, withHeld } from "./results.ts";
+import { overflow, unchanged, withHeld } from "./results.ts";
 import { expireSessions, storeSessions } from "./sessions.ts";
 import { storedKey } from "./tenants.ts";
 import { beginTransaction, refused, type Transaction } from "./transaction.ts";
@@ -84,15 +84,27 @@ function applyRun(transaction: Transaction, key: string, by: bigint, count: numb
   assert(by !== 0n && count > 0, "run: adds something at least once");
   const counter = transaction.writeSet.at(key);
   const before = counter.value;
-  const room = by > 0n ? (INT64_MAX - before) / by : (INT64_MIN - before) / by;
-  const applied = room < BigInt(count) ? Number(room) : count;
+  const value = before + by;
+  const isSingle = count === 1 && value === BigInt.asIntN(64, value);
+  const applied = isSingle ? 1 : countFitting(before, by, count);
   const revision = transaction.totals.revision + 1;
-  const first = { key, value: before + by, revision, changed: true, ...expiryField(counter) };
+  const { expiry: expiresAt } = counter;
+  const first =
+    expiresAt === undefined
+      ? { key, value, revision, changed: true }
+      : { key, value, revision, changed: true, expiresAt };
   if (applied > 0) {
     transaction.totals.revision += applied;
-    transaction.writeSet.write(counter, before + by * BigInt(applied), transaction.totals.revision);
+    const last = isSingle ? value : before + by * BigInt(applied);
+    transaction.writeSet.write(counter, last, transaction.totals.revision);
   }
   const refusal = applied < count ? overflow(counter.value, by) : undefined;
   const result = withHeld(transaction, applied > 0 ? first : unchanged(counter));
   return { kind: "run", first: result, by, applied, refusal };
+}
+
+/** How many of `count` adds of `by` fit into 64 bits. */
+function countFitting(before: bigint, by: bigint, count: number): number {
+  const room = by > 0n ? (INT64_MAX - before) / by : (INT64_MIN - before) / by;
+  return room < BigInt(count) ? Number(room) : count;
 }

@@ -74,13 +74,14 @@ export class Combiner {
       return this.#addToRun(operation.key, operation.by);
     if (operation.kind === "resetClock") this.#resetsClock = true;
     if (operation.kind === "limit") this.#checksLimits = true;
-    for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
+    if (this.#open.size > 0)
+      for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
       if (!hasPer(change)) this.#open.delete(change.key);
       else {
         // With the `per` option, the counter's key ends in the name of a period, which may not be known yet. The change
         // could thus affect any key, so stop combining later adds with earlier ones on all keys.
-        this.#open.clear();
+        if (this.#open.size > 0) this.#open.clear();
         for (const name of periodsNeeded(change)) this.#periods.add(name);
       }
     }

@@ -318,8 +318,11 @@ class Unpacker {
     if ((flags & HAS_SESSION) !== 0) outcome.session = this.#number();
     if ((flags & HAS_TIME) !== 0) outcome.time = this.#number();
     if ((flags & HAS_RESET) !== 0) outcome.reset = { byMs: this.#number(), expiries: this.#number() };
-    if ((flags & HAS_VERDICTS) !== 0)
-      outcome.verdicts = Array.from({ length: this.#number() }, () => this.#verdict());
+    if ((flags & HAS_VERDICTS) !== 0) {
+      const verdicts: Verdict[] = [];
+      for (let left = this.#number(); left > 0; left--) verdicts.push(this.#verdict());
+      outcome.verdicts = verdicts;
+    }
     if ((flags & HAS_PARTS) === 0) return outcome;
     const parts: Outcome[] = [];
     for (let left = this.#number(); left > 0; left--) parts.push(this.#outcome(this.#number()));

@@ -63,11 +63,11 @@ export interface PayloadHead {
    * The cluster time, ms since 1970; only from format 2 on. An earlier value than the state's is ignored, because only
    * `resetTo` moves the cluster time back.
    */
-  readonly time?: number;
+  readonly time?: number | undefined;
   /** The time for the entry's `ResetClock`, by the wall clocks of a majority; only from cluster version 5 on. */
   readonly resetTo?: number | undefined;
   /** The periods that the items need, by their names in `periodsNeeded`. "day utc" is the day that contains `time`. */
-  readonly periods?: ReadonlyMap<string, Period>;
+  readonly periods?: ReadonlyMap<string, Period> | undefined;
 }
 
 export interface Changed {

@@ -26,8 +26,6 @@ export class WriteSet extends OpenCounters {
   /** How many more `once` IDs of deleted counters this log entry may remove. */
   #idsRemovable: number;
   #haveExpiriesChanged = false;
-  /** Saves reading a counter's sum of holds for each of its commands. */
-  #storedHolds: Map<OpenCounter, Sum> | undefined;
 
   /**
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
@@ -89,12 +87,7 @@ export class WriteSet extends OpenCounters {
 
   protected storedSum(counter: OpenCounter, kind: SumKind): Sum {
     const { sumRows } = this.#workingSet;
-    if (kind === "events") return sumRows.sum(kind, counter.key);
-    if (!this.#totals.heldCounters) return NO_AMOUNTS;
-    this.#storedHolds ??= new Map();
-    const sum = this.#storedHolds.get(counter) ?? sumRows.sum(kind, counter.key);
-    this.#storedHolds.set(counter, sum);
-    return sum;
+    return kind === "holds" && !this.#totals.heldCounters ? NO_AMOUNTS : sumRows.sum(kind, counter.key);
   }
 
   /**
@@ -213,7 +206,7 @@ export class WriteSet extends OpenCounters {
   #storeId(set: string, name: string, state: IdState): void {
     const { isPresent, hold, event, isStored, storedHold, storedEvent } = state;
     const totals = this.#totals;
-    if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, event);
+    if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, state);
     if (isPresent && !isStored) {
       this.#workingSet.idRows.add(set, name);
       totals.digest = digestAdd(totals.digest, idRowHash(set, name));

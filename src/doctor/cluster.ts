@@ -6,6 +6,7 @@ import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.t
 import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
 import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
+import { memoryFindings } from "./memory.ts";
 import { bestInformed, type NodePoll, observe, type PolledStatus, type RespondingNode } from "./poll.ts";
 import { redisFindings } from "./redis.ts";
 import { roundTrips } from "./round-trips.ts";
@@ -45,6 +46,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...clusterTimeFindings(own, reference?.voters ?? [], wrongClocks),
     ...roundTrips(own, reference?.voters ?? []),
     ...own.flatMap(disks),
+    ...own.flatMap(memoryFindings),
     ...own.flatMap(certificates),
     ...own.flatMap(redisFindings),
     ...openAccess(own),

@@ -52,6 +52,8 @@ export interface NodePoll {
   readonly diskSpace: DiskReport | undefined;
   /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
+  /** Missing if the node has no memory limit. */
+  readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
   /** The tokens that have recently sent the most new idempotency keys to the node. */
   readonly recentKeys?: ReadonlyMap<string, number>;
 }
@@ -275,22 +277,24 @@ export async function failingChecks(
     : [`/readyz answers ${response.status}`];
 }
 
-type Measured = Pick<NodePoll, "diskSpace" | "certificateMs" | "recentKeys">;
+type Measured = Pick<NodePoll, "diskSpace" | "certificateMs" | "memory" | "recentKeys">;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
-/** Reads the disk space, the certificate's expiry and the counts of idempotency keys from the node's Prometheus metrics. */
+/** Reads the disk space, the memory, the certificate's expiry and the counts of idempotency keys from the node's metrics. */
 async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
   const metrics = await client.metrics({ timeoutMs }).catch(ignoreFailure);
   if (metrics === undefined) return UNMEASURED;
-  const value = (name: string): number =>
-    Number(new RegExp(`^raftally_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
+  const value = (name: string, prefix: string = "raftally"): number =>
+    Number(new RegExp(`^${prefix}_${name}(?:\\{[^}]*\\})? ([0-9.e+]+)$`, "m").exec(metrics)?.[1]);
   const freeBytes = value("disk_free_bytes");
   const totalBytes = value("disk_size_bytes");
   const [reserveBytes, level] = [value("disk_reserve_bytes"), value("disk_level")];
   const reserve = Number.isNaN(reserveBytes + level) ? {} : { reserveBytes, level };
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
+  const [usedBytes, limitBytes] = [value("resident_memory_bytes", "process"), value("memory_limit_bytes")];
   return {
+    ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace:
       Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes, ...reserve },

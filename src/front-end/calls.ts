@@ -43,6 +43,8 @@ export interface FrontEndSettings {
   readonly tls?: ServerTls | undefined;
   /** The certificate authorities to trust when forwarding a request, in PEM format. Defaults to those of Node.js. */
   readonly authorities?: string | undefined;
+  /** The memory that the node is sized for; undefined without a limit. */
+  readonly memoryLimitBytes?: number | undefined;
   /** The index of this front-end thread, from 0. */
   readonly threadIndex: number;
   /** Whether there are several front-end threads. If so, node-wide limits are counted in the main thread. */

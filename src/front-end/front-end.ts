@@ -13,7 +13,7 @@ import { Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 
 export interface FrontEndOptions
-  extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities"> {
+  extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities" | "memoryLimitBytes"> {
   readonly hooks: FrontEndHooks;
   readonly operatorTokens?: readonly string[];
   /**
@@ -93,6 +93,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
         reportsRequests,
       },
       operatorTokens,
+      memoryLimitBytes: options.memoryLimitBytes,
       view: service.cluster.view,
     };
     return connectThread(newThread(settings), service, { server, redis, hooks }, shared);
@@ -271,9 +272,8 @@ function nodeHandlers(
     ...(Object.fromEntries(forwarded) as ForwardedMethods),
     write: (id, bundle) => {
       service.writeBundle(bundle, (result) => {
-        frontEnd.notify("writeResult", id, result);
         // Send the result now: clients are waiting, and the main thread has more work in this turn of the event loop.
-        frontEnd.flush();
+        frontEnd.notifyNow("writeResult", id, result);
       });
     },
     read: (...args) => service.read(...args),

@@ -3,11 +3,14 @@
  * the API port is saturated. Kubernetes times a probe out after one second.
  */
 
-import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { ListenError } from "../base/index.ts";
 import type { LocalService } from "../node/index.ts";
 import { type Check, leadsCheck, type ProbeResult, probeAnswer } from "../service/index.ts";
+
+// See transport/server.ts.
+const { createServer } = process.getBuiltinModule("node:http");
 
 export interface ProbeOptions {
   readonly host: string;

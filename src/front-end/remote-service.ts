@@ -1,6 +1,7 @@
 /** The node as the API sees it from a front-end thread. */
 
 import { defined } from "../base/index.ts";
+import { commandProblem } from "../counter/index.ts";
 import {
   type BundleResult,
   ClusterWatch,
@@ -12,7 +13,7 @@ import {
 } from "../service/index.ts";
 import type { Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
-import { GetBatcher } from "./get-batcher.ts";
+import { combineChecks, combineGets, ReadBatcher, type RunQuery } from "./read-batcher.ts";
 
 export interface RemoteService extends NodeService {
   readonly handlers: Pick<FrontEndCalls, "setView" | "writeResult" | "telemetryUpdate">;
@@ -57,8 +58,9 @@ function remoteWrites(
   let lastId = 0;
   const writers = createWriters(cluster, (bundle, onResult, isFull) => {
     pending.set(++lastId, onResult);
+    if (!isFull) return node.notifyNow("write", lastId, bundle);
     // The reply to a full bundle tells the `Bundler` that the main thread is ready for the next one.
-    const accepted = isFull ? node.call("write", lastId, bundle) : node.notify("write", lastId, bundle);
+    const accepted = node.call("write", lastId, bundle);
     node.flush();
     return accepted;
   });
@@ -76,17 +78,20 @@ function remoteRead(node: Link<NodeCalls>): NodeService["read"] {
   // Add the batched reads to the next message to the main thread. All reads in one message are served from the same
   // state, and the API's watch streams rely on that to get a consistent result from several reads.
   const withNextMessage = (send: () => void): void => node.beforeFlush(send);
+  const linearizable: RunQuery = (query, access) => node.call("read", query, "linearizable", 0, access);
   const gets = {
-    linearizable: new GetBatcher(
-      (query, access) => node.call("read", query, "linearizable", 0, access),
-      withNextMessage,
-    ),
-    stale: new GetBatcher((query) => node.call("read", query, "stale"), withNextMessage),
+    linearizable: new ReadBatcher(combineGets, linearizable, withNextMessage),
+    stale: new ReadBatcher(combineGets, (query) => node.call("read", query, "stale"), withNextMessage),
   };
-  return (query, consistency, minIndex = 0, accessVersion = undefined) =>
-    query.kind === "get" && query.per === undefined && minIndex === 0
-      ? gets[consistency].read(query.key, accessVersion)
-      : node.call("read", query, consistency, minIndex, accessVersion);
+  const checks = new ReadBatcher(combineChecks, linearizable, withNextMessage);
+  return (query, consistency, minIndex = 0, accessVersion = undefined) => {
+    if (minIndex === 0 && query.kind === "get" && query.per === undefined)
+      return gets[consistency].read(query.key, accessVersion);
+    const isCheck = minIndex === 0 && query.kind === "limit" && consistency === "linearizable";
+    if (isCheck && commandProblem(query.command) === undefined)
+      return checks.read(query.command, accessVersion);
+    return node.call("read", query, consistency, minIndex, accessVersion);
+  };
 }
 
 function remoteTelemetry(

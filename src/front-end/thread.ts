@@ -1,5 +1,6 @@
 /** The entry point of a front-end thread, which serves the API by calling the node in the main thread. */
 
+import { flushCompileCache } from "node:module";
 import { parentPort, workerData } from "node:worker_threads";
 import { Authenticator, memberToken } from "../access/index.ts";
 import { type ApiServer, createApi, Metrics, serveApi } from "../api/index.ts";
@@ -19,6 +20,7 @@ const service = remoteService(settings, node);
 let certificateEndsMs = settings.tls?.certificate.expiresMs;
 const metrics = new Metrics(service, {
   certificateEndsMs: () => certificateEndsMs,
+  memoryLimitBytes: settings.memoryLimitBytes,
   exportCounters: settings.api.exportCounters,
   onLeftOut: (counters) => node.notify("logOmittedCounters", counters),
   droppedLogLines: () => node.call("droppedLogLines"),
@@ -64,6 +66,7 @@ async function portOrFailure(listening: Promise<number>): Promise<number | Liste
   }
 }
 
+flushCompileCache();
 node.serve<FrontEndCalls>({
   ...service.handlers,
   listen: () =>
@@ -80,6 +83,7 @@ node.serve<FrontEndCalls>({
   listenRedis: async () => {
     // The Redis code is loaded lazily, so that it does not delay the HTTP port.
     const { serveRedis } = await import("../resp/index.ts");
+    flushCompileCache();
     const { rateLimit, forwardAnswerMs = WRITE_MS } = settings.api;
     const options = {
       ...defined(settings.redis, "front end: the settings have the address of the Redis port"),

@@ -5,8 +5,10 @@
 
 import { join } from "node:path";
 import { operatorToken } from "../access/index.ts";
+import { MIB } from "../base/index.ts";
 import {
   type ClusterPlan,
+  containerMemory,
   formatMembers,
   formatRate,
   type JoiningNode,
@@ -177,6 +179,7 @@ export class LocalNodes {
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),
         ...(rateLimit === undefined ? [] : ["--rate-limit", formatRate(rateLimit)]),
+        ...memoryArgs(this.#options.plan.members.length),
         // After Ctrl-C, `raftally cluster` kills any node that is still running after 2.2 s (`KILL_AFTER_MS`), so
         // --stop-timeout must be shorter than that.
         ...["--stop-timeout", "2s", "--log-format", "text"],
@@ -187,6 +190,18 @@ export class LocalNodes {
     const replaces = newcomer?.done === false ? newcomer.replaces : undefined;
     return { member, child, replaces, progress: undefined };
   }
+}
+
+/** The memory of `raftally cluster` itself. */
+const LAUNCHER_BYTES = 96 * MIB;
+
+/** The nodes share the memory limit of one container. */
+export function memoryArgs(
+  nodes: number,
+  limitBytes: number | undefined = containerMemory(),
+): readonly string[] {
+  if (limitBytes === undefined) return [];
+  return ["--memory-mb", `${Math.max(1, Math.floor((limitBytes - LAUNCHER_BYTES) / nodes / MIB))}`];
 }
 
 /** `--founding-wait 0s` skips the search for an older cluster with the same ID, which was just generated. */

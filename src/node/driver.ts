@@ -1,6 +1,6 @@
 /**
  * Connects the reducer to the clock, the disk and the network. Every event goes through `feed`, and every effect
- * through `#runEffects`. The events of one event loop iteration are drained together, so that they share one entry, one
+ * through `#runEffects`. The requests of one event loop iteration are drained together, so that they share one entry, one
  * disk write and one heartbeat round.
  */
 
@@ -14,7 +14,7 @@ import {
   type NodeId,
   type SnapshotMeta,
 } from "../raft/index.ts";
-import type { BackupResult } from "../service/index.ts";
+import { afterCallback, type BackupResult } from "../service/index.ts";
 import {
   blameEntry,
   type NodeStore,
@@ -127,14 +127,15 @@ export class NodeDriver {
   /** When the driver last handled an event that is not routine (see `isRoutine`). */
   #workedMs = performance.now();
   /**
-   * Whether the node is idle. The driver then sleeps through several ticks, and passes them to the reducer together.
+   * Whether the node is idle or only follows. The driver then sleeps through several ticks, and passes them to the reducer
+   * together.
    */
-  #isIdle = false;
+  #skipsTicks = false;
   /** When the next ticks must be passed to the reducer. */
   #untilMs = 0;
   #firesMs = 0;
   #steppedMs = performance.now();
-  #drainScheduled = false;
+  #isDrainScheduled = false;
   #closed = false;
   #removedMs: number | undefined;
   /**
@@ -202,17 +203,19 @@ export class NodeDriver {
     this.#broadcastClock();
     this.#tickedMs = performance.now();
     this.#wait(this.#tickedMs);
-    this.#schedule();
+    this.#schedule(setImmediate);
   }
 
   /**
-   * Sets the timer for the next tick. An idle node sleeps until the next tick that has work, because wake-ups account
+   * Sets the timer for the next tick. A node sleeps until the next tick that has work, because wake-ups account
    * for most of an idle node's CPU use.
    */
   #wait(nowMs: number): void {
     const { tickMs } = this.#options;
-    this.#isIdle = nowMs - this.#workedMs >= IDLE_AFTER_MS;
-    const most = this.#isIdle ? Math.min(this.#reducer.nextTick, this.#reducer.catchUpTicks - LATE_TICKS) : 1;
+    const reducer = this.#reducer;
+    const wanted = nowMs - this.#workedMs >= IDLE_AFTER_MS ? reducer.nextTick : reducer.nextBusyTick;
+    const most = Math.min(wanted, reducer.catchUpTicks - LATE_TICKS);
+    this.#skipsTicks = most > 1 || nowMs - this.#workedMs >= IDLE_AFTER_MS;
     this.#untilMs = this.#tickedMs + Math.max(1, most) * tickMs;
     // Keep an existing timer that fires earlier, because `#awake` then sets a new one. Clearing the timer would save
     // nothing: Node.js would still wake up at that time.
@@ -234,7 +237,7 @@ export class NodeDriver {
     else setImmediate(() => this.#tick());
   }
 
-  /** Passes one event to the reducer. Its effects run at the end of this event loop iteration. */
+  /** Passes one event to the reducer. Its effects run at the end of this event loop iteration at the latest. */
   feed(event: NodeEvent): void {
     try {
       this.#step(event);
@@ -252,21 +255,19 @@ export class NodeDriver {
     this.#reducer.step(event, nowMs);
     if (!isRoutine(event)) {
       this.#workedMs = nowMs;
-      if (this.#isIdle) this.#wait(nowMs);
+      if (this.#skipsTicks) this.#wait(nowMs);
     }
-    this.#schedule();
+    this.#schedule(isProgress(event) ? afterCallback : setImmediate);
   }
 
-  #schedule(): void {
-    if (this.#drainScheduled) return;
-    this.#drainScheduled = true;
-    setImmediate(() => {
-      this.#drainScheduled = false;
-      this.#drainNow();
-    });
+  #schedule(defer: (drain: () => void) => void): void {
+    if (this.#isDrainScheduled) return;
+    this.#isDrainScheduled = true;
+    defer(this.#drain);
   }
 
-  #drainNow(): void {
+  readonly #drain = (): void => {
+    this.#isDrainScheduled = false;
     if (this.#closed) return;
     try {
       const effects = this.#reducer.drain(performance.now());
@@ -277,10 +278,15 @@ export class NodeDriver {
       return this.fail(asError(error));
     }
     if (this.#endDrain !== undefined && this.#reducer.isDrained) this.#endDrain();
-  }
+  };
 
   #runEffects(effects: Effects): void {
     const { write, restore, apply } = effects;
+    // Send first, because a follower's acknowledgement takes longer than this node's own log write.
+    for (const message of effects.send) {
+      this.#telemetry.sent(message);
+      this.#transport.send(message.to, { kind: "raft", message });
+    }
     this.#retain();
     if (write !== undefined) {
       const { seq, install } = write;
@@ -290,10 +296,6 @@ export class NodeDriver {
         durable();
         this.feed({ kind: "persisted", seq });
       });
-    }
-    for (const message of effects.send) {
-      this.#telemetry.sent(message);
-      this.#transport.send(message.to, { kind: "raft", message });
     }
     for (const forward of effects.forward) {
       const linkVersion = this.#reachable.get(forward.to);
@@ -399,8 +401,16 @@ export class NodeDriver {
    * first.
    */
   #await<T>(promise: Promise<T>, then: (value: T) => void): void {
-    promise.then(then).catch((error: unknown) => this.fail(asError(error)));
+    promise.then((value) => {
+      try {
+        then(value);
+      } catch (error) {
+        this.#onRejected(error);
+      }
+    }, this.#onRejected);
   }
+
+  readonly #onRejected = (error: unknown): void => this.fail(asError(error));
 
   #respond(responses: readonly Response[]): void {
     for (const response of responses) {
@@ -434,12 +444,12 @@ export class NodeDriver {
   }
 
   /**
-   * Passes the ticks that an idle node has slept through to the reducer, before an incoming event is handled. Does
+   * Passes the ticks that the node has slept through to the reducer, before an incoming event is handled. Does
    * nothing if the tick timer is overdue: heartbeats may then be waiting in the sockets, and must be read before the
    * ticks count their sender as silent.
    */
-  #tickIfIdle(): void {
-    if (this.#isIdle && performance.now() < this.#untilMs) this.#tick();
+  #catchUpTicks(): void {
+    if (this.#skipsTicks && performance.now() < this.#untilMs) this.#tick();
   }
 
   /**
@@ -455,7 +465,7 @@ export class NodeDriver {
 
   receive(from: NodeId, packet: Packet): void {
     this.#telemetry.received(from, packet);
-    this.#tickIfIdle();
+    this.#catchUpTicks();
     switch (packet.kind) {
       case "raft":
         return this.feed({ kind: "receive", message: packet.message });
@@ -507,7 +517,7 @@ export class NodeDriver {
 
   /** @param version - the protocol version of the link. */
   linked(peer: NodeId, version: number): void {
-    this.#tickIfIdle();
+    this.#catchUpTicks();
     this.#reachable.set(peer, version);
     this.feed({ kind: "linked", peer, version });
     if (version > FIRST_VERSION) this.#transport.send(peer, { kind: "clock", clockMs: Date.now() });
@@ -518,7 +528,7 @@ export class NodeDriver {
   }
 
   unlinked(peer: NodeId): void {
-    this.#tickIfIdle();
+    this.#catchUpTicks();
     this.#reachable.delete(peer);
     this.#clockReplied.delete(peer);
     this.#transfers.unreachable(peer);
@@ -602,6 +612,14 @@ export class NodeDriver {
     this.#options.onFatal(error);
     this.#endDrain?.();
   }
+}
+
+/**
+ * Whether the event continues a pending request, and gains nothing by waiting for other events. Each of these events comes
+ * from I/O or a timer, so draining it at once cannot starve the event loop.
+ */
+function isProgress({ kind }: NodeEvent): boolean {
+  return kind === "receive" || kind === "persisted" || kind === "applied" || kind === "tick";
 }
 
 /** Whether the event also occurs in an idle cluster, without any client request. */

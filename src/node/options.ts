@@ -1,5 +1,5 @@
 import type { RaftSettings } from "../raft/index.ts";
-import type { DataDirectory, NodeStore } from "../store/index.ts";
+import type { DataDirectory, NodeStore, StateLimits } from "../store/index.ts";
 import { openTransport, type Secret, type Transport, type TransportOptions } from "../transport/index.ts";
 import type { NodeSettings, NodeTrace } from "./decide/events.ts";
 import type { NodeInfo } from "./node-info.ts";
@@ -68,13 +68,13 @@ export interface NodeParts {
   readonly openStore: (
     directory: DataDirectory,
     onFailure: (failure: Error) => void,
-    cacheBytes?: number,
+    limits?: StateLimits,
   ) => Promise<NodeStore>;
   /** Listens for peers and dials them. @throws {TransportError} (rejects) */
   readonly openTransport: (options: TransportOptions) => Promise<Transport>;
 }
 
 export const REAL_PARTS: NodeParts = {
-  openStore: (directory, onFailure, cacheBytes) => directory.openStore({ onFailure, cacheBytes }),
+  openStore: (directory, onFailure, limits) => directory.openStore({ onFailure, ...limits }),
   openTransport,
 };

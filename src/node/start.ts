@@ -191,11 +191,11 @@ class Start {
       this.#transport = await this.#listen(this.#knownPeers());
       await this.#form();
     }
-    const store = await this.#parts.openStore(
-      this.#directory,
-      (error) => this.#driver?.fail(error),
-      this.#options.cacheBytes,
-    );
+    const store = await this.#parts.openStore(this.#directory, (error) => this.#driver?.fail(error), {
+      cacheBytes: this.#options.cacheBytes,
+      scanMs: this.#options.settings?.node?.scanMs,
+      reserveBytes: this.#options.settings?.node?.diskReserveBytes,
+    });
     this.#store = store;
     const reducer = this.#makeReducer(store);
     this.#reducer = reducer;

@@ -6,7 +6,7 @@
  * voters.
  */
 
-import { FIRST_VERSION } from "../base/index.ts";
+import { FIRST_VERSION, insertSorted } from "../base/index.ts";
 import {
   type Configuration,
   type ConfigurationChange,
@@ -97,8 +97,9 @@ export function quorumIndex(configuration: Configuration, matchOf: (id: NodeId) 
 
 function halfIndex(half: readonly NodeId[], matchOf: (id: NodeId) => Index): Index {
   if (half.length === 0) return index(0);
-  const matches = half.map(matchOf).sort((a, b) => b - a);
-  return matches[majority(half.length) - 1] ?? index(0);
+  const matches: Index[] = [];
+  for (const id of half) insertSorted(matches, matchOf(id));
+  return matches[half.length - majority(half.length)] ?? index(0);
 }
 
 /**

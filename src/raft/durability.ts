@@ -152,8 +152,8 @@ export class DurabilityTracker {
     readonly log: RaftLog;
   }): LogWrite | undefined {
     const { log } = state;
-    const append: Entry[] =
-      log.last.index > this.#emitted ? [...log.slice(next(this.#emitted), Number.POSITIVE_INFINITY)] : [];
+    const append: readonly Entry[] =
+      log.last.index > this.#emitted ? log.slice(next(this.#emitted), Number.POSITIVE_INFINITY) : [];
     const voteChanged = state.term !== this.#written.term || state.vote !== this.#written.vote;
     const other = append.length > 0 || this.#truncateFrom !== undefined || this.#install !== undefined;
     if (!voteChanged && !other && this.#compact === undefined) return undefined;
@@ -161,14 +161,11 @@ export class DurabilityTracker {
     // P8 in DESIGN.md).
     const hardState = { term: state.term, vote: state.vote, commit: log.committed };
     const withHardState = voteChanged || hardState.commit !== this.#written.commit;
-    const write: LogWrite = {
-      seq: ++this.#seq,
-      ...(withHardState ? { hardState } : {}),
-      ...(this.#truncateFrom === undefined ? {} : { truncateFrom: this.#truncateFrom }),
-      ...(this.#install === undefined ? {} : { install: this.#install }),
-      ...(this.#compact === undefined ? {} : { compact: this.#compact }),
-      append,
-    };
+    const write: { -readonly [Field in keyof LogWrite]: LogWrite[Field] } = { seq: ++this.#seq, append };
+    if (withHardState) write.hardState = hardState;
+    if (this.#truncateFrom !== undefined) write.truncateFrom = this.#truncateFrom;
+    if (this.#install !== undefined) write.install = this.#install;
+    if (this.#compact !== undefined) write.compact = this.#compact;
     if (withHardState) this.#written = hardState;
     if (voteChanged) this.#hardStateSeq = write.seq;
     this.#recordIssued(write, voteChanged ? state.term : undefined, log.last.index);
@@ -230,7 +227,7 @@ export class DurabilityTracker {
 export class Outbox {
   #messages: Message[] = [];
   /** Messages that wait for a write, oldest first. */
-  #held: readonly { readonly seq: number; readonly message: Message }[] = [];
+  #held: { readonly seq: number; readonly message: Message }[] = [];
 
   push(message: Message): void {
     this.#messages.push(message);
@@ -241,11 +238,17 @@ export class Outbox {
    * that every change is part of a write.
    */
   take(durability: DurabilityTracker): readonly Message[] {
-    const fresh = this.#messages.map((message) => ({ seq: requiredSeq(message, durability), message }));
-    const all = [...this.#held, ...fresh];
+    const all = this.#held;
+    for (const message of this.#messages) all.push({ seq: requiredSeq(message, durability), message });
+    const sendable: Message[] = [];
+    if (all.length === 0) return sendable;
     this.#messages = [];
-    this.#held = all.filter(({ seq }) => seq > durability.persistedSeq);
-    return all.filter(({ seq }) => seq <= durability.persistedSeq).map(({ message }) => message);
+    this.#held = [];
+    for (const held of all) {
+      if (held.seq > durability.persistedSeq) this.#held.push(held);
+      else sendable.push(held.message);
+    }
+    return sendable;
   }
 }
 

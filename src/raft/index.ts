@@ -66,7 +66,6 @@ export {
   type Entry,
   type EntryBody,
   type EntryId,
-  type Envelope,
   entryBytes,
   type HardState,
   type Index,

@@ -191,7 +191,12 @@ export class RaftLog {
   /** Creates and appends a new entry, on a leader. */
   extend(at: Term, body: EntryBody): Entry {
     const id = { index: next(this.last.index), term: at };
-    const entry: Entry = { ...body, ...id, chain: chainHash(this.#lastChain(), id, body) };
+    const entry: Entry = {
+      ...body,
+      index: id.index,
+      term: at,
+      chain: chainHash(this.#lastChain(), id, body),
+    };
     this.append([entry]);
     return entry;
   }

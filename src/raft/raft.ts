@@ -3,7 +3,7 @@
  * collects the resulting work, compacts the log, and checks the invariants.
  */
 
-import { assert, hash52, Prng } from "../base/index.ts";
+import { assert, hash52, joined, Prng, takeAll } from "../base/index.ts";
 import { firstRetained, retainForPeers } from "./backlog.ts";
 import { Backoff } from "./backoff.ts";
 import { isNoConfiguration, isVoter } from "./configuration.ts";
@@ -92,7 +92,7 @@ const NOTHING: EntryId = { index: index(0), term: term(0) };
 
 export class Raft {
   readonly #state: State;
-  #outcomes: ProposalOutcome[] = [];
+  readonly #outcomes: ProposalOutcome[] = [];
   /** The configuration in the latest `configuration` trace event. */
   #configuration: Configuration;
 
@@ -222,20 +222,19 @@ export class Raft {
     const write = state.durability.take(state);
     const send = state.outbox.take(state.durability);
     const settled = state.proposals.takeSettled(state.log, state.log.committed);
-    const outcomes = [...this.#outcomes, ...settled];
-    this.#outcomes = [];
+    const outcomes = joined(takeAll(this.#outcomes), settled);
     this.#traceConfiguration();
     return {
       write,
       send,
       restore: state.durability.takeInstalled(),
       apply: state.log.takeUnapplied(state.durability.durable, applyBytesMax),
-      reads: state.reads.splice(0),
-      readsFailed: state.readsFailed.splice(0),
+      reads: takeAll(state.reads),
+      readsFailed: takeAll(state.readsFailed),
       outcomes,
-      sendSnapshot: state.sendSnapshot.splice(0),
-      loadEntries: state.loadEntries.splice(0),
-      trace: state.trace.splice(0),
+      sendSnapshot: takeAll(state.sendSnapshot),
+      loadEntries: takeAll(state.loadEntries),
+      trace: takeAll(state.trace),
     };
   }
 

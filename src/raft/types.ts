@@ -119,7 +119,7 @@ export interface ConfigurationChange {
   readonly databases?: true;
 }
 
-export interface Envelope {
+interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
   /** The sender's term. A pre-vote request and a granted pre-vote carry the term of the proposed election instead. */

@@ -28,6 +28,7 @@ export class Identity {
   #needsAuth = false;
   #caller: Caller | undefined;
   #tokenHolder: Caller | undefined;
+  #identified: Identified | undefined;
 
   constructor(authenticator: Access, address?: string) {
     this.#access = authenticator;
@@ -84,6 +85,8 @@ export class Identity {
   }
 
   #update(caller: Identified): void {
+    if (caller === this.#identified) return;
+    this.#identified = caller;
     this.#tokenHolder = validCaller(caller);
     if (caller === "unknown") this.#needsAuth = true;
     // If the node cannot read the token list, `#needsAuth` keeps its previous value. Commands on counters are checked

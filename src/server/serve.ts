@@ -1,5 +1,6 @@
 /** `raftally serve`: starts one node, runs it, and shuts it down. */
 
+import { flushCompileCache } from "node:module";
 import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { Logger } from "pino";
@@ -41,6 +42,7 @@ import {
   watchCertificate,
 } from "./certificate.ts";
 import { type Log, openLog } from "./log.ts";
+import { type MemoryPlan, planMemory } from "./memory.ts";
 import { pageOptions } from "./page.ts";
 import { isSupervised, sendReport } from "./report.ts";
 import { acceptedSecrets, watchSecrets } from "./secrets.ts";
@@ -87,32 +89,6 @@ async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
   }
 }
 
-/**
- * V8 flags that tune a node's garbage collection. Unlike NODE_FLAGS, they can be set at run time, and they also apply
- * to running threads. They are set only after the front-end thread has loaded, because once a flag has changed,
- * V8 recompiles the built-in modules of Node.js for each new thread. For an unknown flag, V8 prints a warning to
- * standard error and continues.
- */
-export const SERVE_FLAGS: readonly string[] = [
-  // Turn off pretenuring, with which V8 allocates objects directly in the old generation if earlier objects from the
-  // same code lived long. After a burst of requests, V8 would permanently pretenure per-request objects, and only full
-  // collections would free them. With pretenuring and 256 clients, a leader handled either 26,000 or 34,000 increments
-  // a second, depending on the load in its first seconds.
-  "--no-allocation-site-pretenuring",
-  // Let each thread collect its own young generation. V8's helper threads do not make a collection cheaper, and they
-  // take cores away from the threads of the log and the state machine.
-  "--no-parallel-scavenge",
-  // Collect the old generation when it has doubled since the last collection. By default it may grow up to fourfold.
-  "--heap-growing-percent=100",
-];
-
-/**
- * A V8 flag that limits the young generation to 8 MiB (two semi-spaces of 4 MiB) in threads that start after the flag
- * is set. That is enough for the storage threads, which create few long-lived objects. The front-end thread
- * needs the larger size from NODE_FLAGS, and keeps that size because it starts earlier.
- */
-export const STORE_FLAG = "--max-semi-space-size=4";
-
 const OPEN_ACCESS_WARNING =
   "authentication is off, so any client that can reach this node can change every counter; to turn it " +
   "on, run raftally token create and raftally access require";
@@ -133,6 +109,7 @@ class Server {
   refusal: string | undefined;
   readonly #config: ServeConfig;
   readonly #values: ServeValues;
+  readonly #memory: MemoryPlan;
   readonly #log: Logger;
   readonly #droppedLogLines: () => number;
   readonly #terminal: Terminal;
@@ -151,6 +128,7 @@ class Server {
   ) {
     this.#config = config;
     this.#values = values;
+    this.#memory = planMemory(values);
     this.#log = log.logger;
     this.#droppedLogLines = log.dropped;
     this.#terminal = terminal;
@@ -176,16 +154,22 @@ class Server {
     try {
       const service = new LocalService({ ...this.#config, version: version(), writes: this.#values.writes });
       this.#telemetry = service.telemetry;
+      const { limitBytes, warning, frontEndFlags, workerFlags, collectorFlags } = this.#memory;
+      if (warning !== undefined) this.#log.warn({ limitBytes }, warning);
+      for (const flag of frontEndFlags) setFlagsFromString(flag);
       // Listen before touching the data directory, so that no files are left behind if the port is in use.
       api = await this.#listen(service);
       await this.#listenForProbes(service, api);
-      for (const flag of [...SERVE_FLAGS, STORE_FLAG]) setFlagsFromString(flag);
+      // Node.js would write the cache only at a clean exit, but the start after a crash needs it most.
+      flushCompileCache();
+      for (const flag of workerFlags) setFlagsFromString(flag);
       await this.#checkBootstrap();
       makeDataDirectory(this.#config.data);
       const { join } = this.#config;
       if (join !== undefined)
         this.#log.debug({ as: join.as, told: join.told }, "joining the cluster, unless already a member");
       node = await this.#startNode(service, api);
+      for (const flag of collectorFlags) setFlagsFromString(flag);
       this.#log.info(
         { pid: process.pid, url: this.#ownUrl(), listen: formatAddress(this.#config.listen) },
         "ready",
@@ -300,6 +284,7 @@ class Server {
       redis: redisAddress(this.#values),
       operatorTokens: secret === "" ? [] : acceptedSecrets([], secret, nextSecret).map(operatorToken),
       threads: httpThreads,
+      memoryLimitBytes: this.#memory.limitBytes,
       hooks: {
         onFatal: (error) => this.#fail(error),
         onError: (err, requestId) => {
@@ -367,7 +352,7 @@ class Server {
     const { id, clusterId, members, join, autoremoveMs, wantedVoters, data, listenPeer, detours } =
       this.#config;
     const { foundingWait, heartbeatInterval, electionTimeout, writeTimeout, readTimeout } = this.#values;
-    const { diskReserveMb } = this.#values;
+    const { diskReserveMb, scanTimeout } = this.#values;
     const diskReserveBytes = diskReserveMb === undefined ? undefined : diskReserveMb * 1_048_576;
     const options: NodeOptions = {
       id,
@@ -377,7 +362,7 @@ class Server {
       ...(autoremoveMs === undefined ? {} : { autoremoveMs, wantedVoters }),
       bootstrapMs: foundingWait,
       directory: data,
-      cacheBytes: this.#values.cacheMb * 1_048_576,
+      cacheBytes: this.#memory.cacheBytes,
       listenPeer,
       detours,
       secret: this.#watchSecrets(frontEnd),
@@ -388,7 +373,13 @@ class Server {
           heartbeatTicks: ticks(heartbeatInterval),
           retainedBytesMax: this.#values.catchUpLogMb * 1_048_576,
         },
-        node: { writeMs: writeTimeout, readMs: readTimeout, diskReserveBytes },
+        node: {
+          ...this.#memory.settings,
+          writeMs: writeTimeout,
+          readMs: readTimeout,
+          scanMs: scanTimeout,
+          diskReserveBytes,
+        },
       },
       service,
       onNotice: (notice) => this.#logNotice(notice),

@@ -14,6 +14,7 @@ import {
   unpackOutcomes,
 } from "../counter/index.ts";
 import { BatchingDelay } from "./batching-delay.ts";
+import { afterCallback } from "./microtask.ts";
 import type { AccessVersion, BundleResult, NodeRefusal, WriteResult, WritesResult } from "./types.ts";
 
 /**
@@ -136,7 +137,7 @@ export class Bundler {
   #scheduleCheck(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    const later = this.#latestSize === 1 && this.#inFlight === 0 ? queueMicrotask : setImmediate;
+    const later = this.#latestSize === 1 && this.#inFlight === 0 ? afterCallback : setImmediate;
     later(() => {
       this.#isScheduled = false;
       this.#check();

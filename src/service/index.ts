@@ -18,6 +18,7 @@ export {
   OwnLimits,
   type StreamKind,
 } from "./limits.ts";
+export { afterCallback } from "./microtask.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
   type GroupResult,

@@ -65,6 +65,10 @@ class RecentMap<Value> {
     this.#young.set(key, value);
   }
 
+  get isEmpty(): boolean {
+    return this.#young.size === 0 && this.#old.size === 0;
+  }
+
   delete(key: string): void {
     this.#young.delete(key);
     this.#old.delete(key);
@@ -107,7 +111,8 @@ export class Limiter {
   *#attempt(request: LimitCommand, isDryRun: boolean): LimitCheck {
     const { operation } = request;
     const limits = operation.limits.map((limit) => this.#withPeriods(limit));
-    const command = { ...request, operation: { ...operation, limits } };
+    const isSame = limits.every((limit, at) => limit === operation.limits[at]);
+    const command = isSame ? request : { ...request, operation: { ...operation, limits } };
     if (isDryRun || limits.some((limit) => this.#expectsRefusal(limit, operation))) {
       const read = yield* readStep({ kind: "limit", command }, "linearizable");
       if (!("answer" in read)) return read;
@@ -122,6 +127,7 @@ export class Limiter {
 
   #expectsRefusal(limit: Limit, { isUsage }: LimitCommand["operation"]): boolean {
     if ("policy" in limit && !this.#policies.has(limit.policy)) return true;
+    if (this.#blocked.isEmpty) return false;
     return isUsage !== true && limit.cost >= 0n && this.#blocked.get(blockedKey(limit)) === true;
   }
 
@@ -137,7 +143,11 @@ export class Limiter {
       // A subject stays blocked until a call leaves room for another. Otherwise a client that keeps trying would cause
       // refused writes after each call that it is allowed.
       if (isRefusal(verdict)) this.#blocked.set(blockedKey(limit), true);
-      else if (limit.cost !== 0n && (!verdict.isEnforced || verdict.used + limit.cost <= verdict.capacity))
+      else if (
+        !this.#blocked.isEmpty &&
+        limit.cost !== 0n &&
+        (!verdict.isEnforced || verdict.used + limit.cost <= verdict.capacity)
+      )
         this.#blocked.delete(blockedKey(limit));
     }
   }
@@ -157,6 +167,7 @@ export class Limiter {
   #cached(limit: Limit): CachedSchedule | undefined {
     if ("policy" in limit) {
       const policy = this.#policies.get(limit.policy);
+      if (policy !== undefined && policy.settings.unit === undefined) return NO_SCHEDULE;
       return policy && this.#schedules.get(scheduleKey(policy, limit));
     }
     if (limit.per === undefined) return NO_SCHEDULE;

@@ -35,10 +35,7 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>;
 }
 
-/**
- * Wraps a callback-style `fs` call in a promise. This is cheaper than the FileHandle API, which matters because every
- * log write goes through here.
- */
+/** Wraps a callback-style `fs` call in a promise. */
 function call<T>(start: (done: (error: Error | null, value: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, value) => (error === null || error === undefined ? resolve(value) : reject(error)));
@@ -62,17 +59,20 @@ class RealFile implements DiskFile {
     this.#syncsWrites = syncsWrites;
   }
 
-  async write(bytes: Uint8Array, offset: number): Promise<void> {
-    let done = 0;
-    while (done < bytes.length) {
-      const left = bytes.length - done;
-      const wrote = await call<number>((end) => fs.write(this.#fd, bytes, done, left, offset + done, end));
-      // Fail if nothing was written, or this loop would never end. A partial write (full disk, file size limit) needs
-      // no check: the next iteration writes the remainder and gets the real error.
-      if (wrote === 0) throw new Error("the write call wrote 0 bytes without reporting an error");
-      done += wrote;
-    }
-    if (this.#syncsWrites) await this.sync();
+  write(bytes: Uint8Array, offset: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const writeFrom = (done: number): void => {
+        if (done === bytes.length) return resolve(this.#syncsWrites ? this.sync() : undefined);
+        fs.write(this.#fd, bytes, done, bytes.length - done, offset + done, (error, wrote) => {
+          if (error !== null) reject(error);
+          // Fail if nothing was written, or this would never end. A partial write (full disk, file size limit) needs no
+          // check: the next call writes the remainder and gets the real error.
+          else if (wrote === 0) reject(new Error("the write call wrote 0 bytes without reporting an error"));
+          else writeFrom(done + wrote);
+        });
+      };
+      writeFrom(0);
+    });
   }
 
   sync(): Promise<void> {

@@ -12,6 +12,7 @@
  * failing call and all later calls reject with that error.
  */
 
+import { flushCompileCache } from "node:module";
 import { parentPort, Worker, type WorkerOptions } from "node:worker_threads";
 import { defined, InvariantViolation } from "../base/index.ts";
 import { type Calls, type Handlers, Link } from "../threads/index.ts";
@@ -151,6 +152,7 @@ export function serveCalls<WorkerCalls extends Calls<keyof WorkerCalls> & Closab
   explain: (name: string, error: unknown) => Error,
 ): void {
   const port = defined(parentPort ?? undefined, "worker: this module runs in one");
+  flushCompileCache();
   const link = new Link<OwnerCalls>(port, sendAtOnce);
   let calls: Handlers | undefined;
   /** Lets the thread exit. Replies that were already posted are still delivered. */

@@ -73,7 +73,9 @@ export class Link<Peer extends Calls<keyof Peer>> {
   listen(dispatch: Dispatch, onError?: OnError): void {
     this.#port.on("message", (message: Message) => {
       for (let at = 0; at < message.length; at += 3) {
-        const [id, first, second] = [message[at] as number, message[at + 1], message[at + 2]];
+        const id = message[at] as number;
+        const first = message[at + 1];
+        const second = message[at + 2];
         if (id < 0) {
           this.#settle(-id, first, second as Error | undefined);
           continue;
@@ -105,7 +107,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     return new Promise((resolve, reject) => {
       const id = ++this.#lastId;
       this.#pending.set(id, { resolve, reject });
-      this.#transfer.push(...transfer);
+      for (const buffer of transfer) this.#transfer.push(buffer);
       this.#enqueue(id, name, args);
     });
   }
@@ -125,6 +127,12 @@ export class Link<Peer extends Calls<keyof Peer>> {
   /** A call without a reply. */
   notify<Name extends keyof Peer & string>(name: Name, ...args: Parameters<Peer[Name]>): void {
     this.#enqueue(0, name, args);
+  }
+
+  /** Like {@link notify}, but sends the message now. */
+  notifyNow<Name extends keyof Peer & string>(name: Name, ...args: Parameters<Peer[Name]>): void {
+    this.#outbox.push(0, name, args);
+    this.flush();
   }
 
   /** Runs `hook` just before the next message is sent, so that the hook's calls are part of that message. */
@@ -163,9 +171,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
 
   /** Sends the queued calls and replies now, without waiting for the scheduled flush. */
   flush(): void {
-    const hooks = this.#flushHooks;
-    this.#flushHooks = [];
-    for (const hook of hooks) hook();
+    if (this.#flushHooks.length > 0) for (const hook of this.#flushHooks.splice(0)) hook();
     if (this.#outbox.length === 0) return;
     const message: Message = this.#outbox;
     const transfer = this.#transfer;
@@ -175,22 +181,24 @@ export class Link<Peer extends Calls<keyof Peer>> {
     this.#port.postMessage(message, transfer);
   }
 
-  #enqueue(...elements: readonly [id: number, unknown, unknown]): void {
-    this.#outbox.push(...elements);
+  #enqueue(id: number, first: unknown, second: unknown): void {
+    this.#outbox.push(id, first, second);
     this.#scheduleFlush();
   }
 
   #scheduleFlush(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
-    this.#defer(() => {
-      try {
-        this.flush();
-      } finally {
-        this.#isFlushScheduled = false;
-      }
-    });
+    this.#defer(this.#scheduledFlush);
   }
+
+  readonly #scheduledFlush = (): void => {
+    try {
+      this.flush();
+    } finally {
+      this.#isFlushScheduled = false;
+    }
+  };
 }
 
 /**

@@ -47,7 +47,6 @@ import {
   type Configuration,
   type Entry,
   type EntryId,
-  type Envelope,
   type Index,
   index,
   isNodeId,
@@ -123,7 +122,7 @@ function encodeContent(content: FrameContent): unknown[] {
     case "pong":
       return [PONG, content.sequence];
     case "raft":
-      return [RAFT, ...encodeMessage(content.message)];
+      return encodeMessage(content.message);
     case "digest":
       return [DIGEST, content.index, content.digest];
     case "clock":
@@ -208,35 +207,44 @@ for (const [kind, code] of Object.entries(MESSAGE_CODES)) KINDS.set(code, kind a
 
 function encodeMessage(message: Message): unknown[] {
   const { from, to, term } = message;
-  return [MESSAGE_CODES[message.kind], from, to, term, ...encodeBody(message)];
-}
-
-function encodeBody(message: Message): unknown[] {
+  const code = MESSAGE_CODES[message.kind];
   switch (message.kind) {
     case "requestPreVote":
-      return [encodeId(message.last)];
+      return [RAFT, code, from, to, term, encodeId(message.last)];
     case "requestVote":
-      return [encodeId(message.last), message.transfer];
+      return [RAFT, code, from, to, term, encodeId(message.last), message.transfer];
     case "preVoteResponse":
     case "voteResponse":
-      return [message.granted];
+      return [RAFT, code, from, to, term, message.granted];
     case "append": {
       const { previous, previousChain, commit, entries } = message;
-      return [encodeId(previous), previousChain, commit, entries.map(encodeEntry)];
+      return [
+        RAFT,
+        code,
+        from,
+        to,
+        term,
+        encodeId(previous),
+        previousChain,
+        commit,
+        entries.map(encodeEntry),
+      ];
     }
     case "appendResponse":
-      return message.ok ? [true, message.match] : [false, message.rejected, encodeId(message.hint)];
+      if (message.ok) return [RAFT, code, from, to, term, true, message.match];
+      return [RAFT, code, from, to, term, false, message.rejected, encodeId(message.hint)];
     case "heartbeat":
-      return [message.commit, message.leaderCommit, message.round];
+      return [RAFT, code, from, to, term, message.commit, message.leaderCommit, message.round];
     case "heartbeatResponse":
-      return [message.round];
+      return [RAFT, code, from, to, term, message.round];
     case "timeoutNow":
-      return [];
+      return [RAFT, code, from, to, term];
     case "readIndex":
-      return [message.id];
+      return [RAFT, code, from, to, term, message.id];
     case "readIndexResponse":
-      if (!message.ok) return [message.id, false];
-      return [message.id, true, message.index, ...(message.time === undefined ? [] : [message.time])];
+      if (!message.ok) return [RAFT, code, from, to, term, message.id, false];
+      if (message.time === undefined) return [RAFT, code, from, to, term, message.id, true, message.index];
+      return [RAFT, code, from, to, term, message.id, true, message.index, message.time];
     default:
       return assertNever(message);
   }
@@ -251,55 +259,66 @@ function decodeMessage(fields: WireFields): Message {
   const code = fields.integer("kind");
   const kind = KINDS.get(code);
   if (kind === undefined) throw new UnknownKind(`message: no kind has the number ${code}`);
-  const envelope = { from: fields.node("from"), to: fields.node("to"), term: fields.term("term") };
+  // Spreading these three fields from an object would double the cost of decoding.
+  const from = fields.node("from");
+  const to = fields.node("to");
+  const term = fields.term("term");
   switch (kind) {
     case "requestPreVote":
-      return { ...envelope, kind, last: decodeId(fields.raw()) };
+      return { from, to, term, kind, last: decodeId(fields.raw()) };
     case "requestVote":
-      return { ...envelope, kind, last: decodeId(fields.raw()), transfer: fields.flag("transfer") };
+      return { from, to, term, kind, last: decodeId(fields.raw()), transfer: fields.flag("transfer") };
     case "preVoteResponse":
     case "voteResponse":
-      return { ...envelope, kind, granted: fields.flag("granted") };
+      return { from, to, term, kind, granted: fields.flag("granted") };
     case "append":
-      return decodeAppend(envelope, fields);
+      return {
+        from,
+        to,
+        term,
+        kind,
+        previous: decodeId(fields.raw()),
+        previousChain: fields.hash("previousChain"),
+        commit: fields.index("commit"),
+        entries: fields.list("entries", decodeEntry),
+      };
     case "appendResponse":
       return fields.flag("ok")
-        ? { ...envelope, kind, ok: true, match: fields.index("match") }
-        : { ...envelope, kind, ok: false, rejected: fields.index("rejected"), hint: decodeId(fields.raw()) };
+        ? { from, to, term, kind, ok: true, match: fields.index("match") }
+        : {
+            from,
+            to,
+            term,
+            kind,
+            ok: false,
+            rejected: fields.index("rejected"),
+            hint: decodeId(fields.raw()),
+          };
     case "heartbeat":
       return {
-        ...envelope,
+        from,
+        to,
+        term,
         kind,
         commit: fields.index("commit"),
         leaderCommit: fields.index("leaderCommit"),
         round: fields.integer("round"),
       };
     case "heartbeatResponse":
-      return { ...envelope, kind, round: fields.integer("round") };
+      return { from, to, term, kind, round: fields.integer("round") };
     case "timeoutNow":
-      return { ...envelope, kind };
+      return { from, to, term, kind };
     case "readIndex":
-      return { ...envelope, kind, id: fields.integer("id") };
+      return { from, to, term, kind, id: fields.integer("id") };
     case "readIndexResponse": {
       const id = fields.integer("id");
-      if (!fields.flag("ok")) return { ...envelope, kind, id, ok: false };
-      const answer = { ...envelope, kind, id, ok: true, index: fields.index("index") } as const;
+      if (!fields.flag("ok")) return { from, to, term, kind, id, ok: false };
+      const answer = { from, to, term, kind, id, ok: true, index: fields.index("index") } as const;
       return fields.isAtEnd ? answer : { ...answer, time: fields.integer("time") };
     }
     default:
       return assertNever(kind);
   }
-}
-
-function decodeAppend(envelope: Envelope, fields: WireFields): Message {
-  return {
-    ...envelope,
-    kind: "append",
-    previous: decodeId(fields.raw()),
-    previousChain: fields.hash("previousChain"),
-    commit: fields.index("commit"),
-    entries: fields.list("entries", decodeEntry),
-  };
 }
 
 /* Encoding entries, configurations and snapshot positions as arrays. */
@@ -337,19 +356,21 @@ function encodeEntry(entry: Entry): unknown[] {
  */
 function decodeEntry(value: unknown): Entry {
   const fields = new WireFields(value, "entry");
-  const base = { index: fields.index("index"), term: fields.term("term"), chain: fields.hash("chain") };
+  const index = fields.index("index");
+  const term = fields.term("term");
+  const chain = fields.hash("chain");
   const code = fields.integer("kind");
   switch (code) {
     case NOOP:
-      return { ...base, kind: "noop" };
+      return { kind: "noop", index, term, chain };
     case COMMAND: {
       const data = fields.bytes("data");
       const crc = fields.crc("crc");
       demand(crc32c(data) === crc, "entry: the data does not have its checksum");
-      return { ...base, kind: "command", data, crc };
+      return { kind: "command", data, crc, index, term, chain };
     }
     case CONFIGURATION:
-      return { ...base, kind: "configuration", configuration: decodeConfiguration(fields.raw()) };
+      return { index, term, chain, kind: "configuration", configuration: decodeConfiguration(fields.raw()) };
     default:
       throw new MalformedPacket(`entry: no kind has the number ${code}`);
   }
@@ -458,7 +479,7 @@ class WireFields {
    * @throws {MalformedPacket} unless `value` is an array. The methods throw the same error for an invalid field.
    */
   constructor(value: unknown, what: string) {
-    demand(Array.isArray(value), `${what}: not a list`);
+    if (!Array.isArray(value)) throw new MalformedPacket(`${what}: not a list`);
     this.#values = value;
     this.#what = what;
   }
@@ -475,15 +496,10 @@ class WireFields {
   integer(name: string, limit: number = Number.MAX_SAFE_INTEGER + 1): number {
     const value = this.raw();
     // Reject -0, the only number in this range that would change if it were encoded and decoded again.
-    demand(
-      typeof value === "number" &&
-        Number.isSafeInteger(value) &&
-        value >= 0 &&
-        value < limit &&
-        !Object.is(value, -0),
-      `${this.#what}: ${name} is not a whole number in its range`,
-    );
-    return value;
+    const isInteger = typeof value === "number" && Number.isSafeInteger(value) && !Object.is(value, -0);
+    return isInteger && value >= 0 && value < limit
+      ? value
+      : this.#refuse(name, "is not a whole number in its range");
   }
 
   index(name: string): Index {
@@ -504,14 +520,12 @@ class WireFields {
 
   flag(name: string): boolean {
     const value = this.raw();
-    demand(typeof value === "boolean", `${this.#what}: ${name} is not a boolean`);
-    return value;
+    return typeof value === "boolean" ? value : this.#refuse(name, "is not a boolean");
   }
 
   node(name: string): NodeId {
     const value = this.raw();
-    demand(isNodeName(value), `${this.#what}: ${name} is not a node id`);
-    return nodeId(value);
+    return isNodeName(value) ? nodeId(value) : this.#refuse(name, "is not a node id");
   }
 
   /** Reads a string of 1 to 2,048 UTF-16 code units. */
@@ -540,14 +554,16 @@ class WireFields {
 
   bytes(name: string): Uint8Array {
     const value = this.raw();
-    demand(value instanceof Uint8Array, `${this.#what}: ${name} is not bytes`);
-    return value;
+    return value instanceof Uint8Array ? value : this.#refuse(name, "is not bytes");
   }
 
   list<T>(name: string, read: (value: unknown) => T): T[] {
     const value = this.raw();
-    demand(Array.isArray(value), `${this.#what}: ${name} is not a list`);
-    return value.map(read);
+    return Array.isArray(value) ? value.map(read) : this.#refuse(name, "is not a list");
+  }
+
+  #refuse(name: string, problem: string): never {
+    throw new MalformedPacket(`${this.#what}: ${name} ${problem}`);
   }
 
   #matching(name: string, pattern: RegExp): string {

@@ -61,24 +61,24 @@ export class FrameReader {
   push(chunk: Buffer, onPayload: OnPayload): string | undefined {
     let at = 0;
     while (!this.#stopped) {
+      if (at === chunk.length) return undefined;
       if (this.#held === 0) {
         // Fast path: frames that are entirely inside the chunk are read without copying.
-        const size = this.#frameSize(chunk.subarray(at));
+        const size = this.#frameSize(chunk, at);
         if (typeof size === "string") return this.#stop(size);
         if (size !== undefined && chunk.length - at >= size) {
-          const fault = this.#take(chunk.subarray(at, at + size), onPayload);
+          const fault = this.#take(chunk, at, size, onPayload);
           if (fault !== undefined) return this.#stop(fault);
           at += size;
           continue;
         }
       }
-      if (at === chunk.length) return undefined;
       at += this.#hold(chunk.subarray(at));
       const held = this.#partial.subarray(0, this.#held);
       const size = this.#frameSize(held);
       if (typeof size === "string") return this.#stop(size);
       if (size === undefined || held.length < size) continue;
-      const fault = this.#take(held, onPayload);
+      const fault = this.#take(held, 0, size, onPayload);
       if (fault !== undefined) return this.#stop(fault);
       this.#partial = Buffer.alloc(0);
       this.#held = 0;
@@ -87,20 +87,20 @@ export class FrameReader {
   }
 
   /**
-   * Returns the total size of the frame at the start of `bytes`. Returns undefined if the length field is incomplete,
+   * Returns the total size of the frame at offset `at`. Returns undefined if the length field is incomplete,
    * and an error message if the length is invalid.
    */
-  #frameSize(bytes: Buffer): number | string | undefined {
-    if (bytes.length < 4) return undefined;
-    const length = bytes.readUInt32BE(0);
+  #frameSize(bytes: Buffer, at: number = 0): number | string | undefined {
+    if (bytes.length - at < 4) return undefined;
+    const length = bytes.readUInt32BE(at);
     if (length === 0) return "a frame without a payload";
     if (length > this.#limit) return `a frame of ${length} bytes exceeds the limit of ${this.#limit}`;
     return FRAME_HEADER_BYTES + length;
   }
 
-  #take(frame: Buffer, onPayload: OnPayload): string | undefined {
-    const payload = frame.subarray(FRAME_HEADER_BYTES);
-    if (crc32c(payload) !== frame.readUInt32BE(4)) return "a frame whose checksum is wrong";
+  #take(bytes: Buffer, at: number, size: number, onPayload: OnPayload): string | undefined {
+    const payload = bytes.subarray(at + FRAME_HEADER_BYTES, at + size);
+    if (crc32c(payload) !== bytes.readUInt32BE(at + 4)) return "a frame whose checksum is wrong";
     if (!onPayload(payload)) this.#stopped = true;
     return undefined;
   }

@@ -150,7 +150,7 @@ export class OutboundLink {
   send(packet: Packet): void {
     const link = this.#connection;
     const { queueBytesMax, frameBytesMax } = this.#context.settings;
-    if (link === undefined || link.socket.writableLength + link.queueBytes >= queueBytesMax) {
+    if (link === undefined || link.socket.destroyed || link.socket.writableLength >= queueBytesMax) {
       this.#dropped++;
       return;
     }
@@ -161,9 +161,9 @@ export class OutboundLink {
       this.#notice("packetTooLong", detail, link.address);
       return;
     }
-    if (link.queue.length === 0) queueMicrotask(() => this.#flush(link));
-    link.queue.push(frame);
-    link.queueBytes += frame.length;
+    this.#sentBytes += frame.length;
+    // The socket combines the frames that arrive while it is writing.
+    link.socket.write(frame);
   }
 
   close(): void {
@@ -211,8 +211,6 @@ export class OutboundLink {
       secret,
       since: performance.now(),
       pings: setInterval(() => this.#keepAlive(link), keepaliveMs),
-      queue: [],
-      queueBytes: 0,
       pingSequence: 0,
       pingedAt: 0,
       received: true,
@@ -232,21 +230,6 @@ export class OutboundLink {
     this.#reportedErrors.clear();
     this.#ping(link);
     this.#context.handlers.onReachable(this.peer, version);
-  }
-
-  /** Sends all frames queued in this turn of the event loop in one write. */
-  #flush(link: OpenConnection): void {
-    const { queue: frames, queueBytes } = link;
-    link.queue = [];
-    link.queueBytes = 0;
-    if (link.socket.destroyed) {
-      this.#dropped += frames.length;
-      return;
-    }
-    this.#sentBytes += queueBytes;
-    link.socket.cork();
-    for (const frame of frames) link.socket.write(frame);
-    link.socket.uncork();
   }
 
   #onData(link: OpenConnection, chunk: Buffer): void {
@@ -387,9 +370,6 @@ interface OpenConnection {
   readonly secret: string;
   readonly since: number;
   readonly pings: NodeJS.Timeout;
-  /** The frames queued in this turn of the event loop, which are written together. */
-  queue: Buffer[];
-  queueBytes: number;
   pingSequence: number;
   pingedAt: number;
   received: boolean;

@@ -1,6 +1,6 @@
 /** The peer port: one HTTP server that accepts links, request connections and joining nodes, and serves snapshots. */
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { NodeId } from "../raft/index.ts";
@@ -13,6 +13,9 @@ import { InboundLink } from "./links.ts";
 import { SNAPSHOT_PATH, type SnapshotOffers } from "./snapshots.ts";
 import { TransportError } from "./types.ts";
 import { FETCH_PATH, JOIN_PATH, LINK_PATH, LINK_PROTOCOL, REQUESTS_PATH } from "./upgrade.ts";
+
+// An import of node:http would also load its WebSocket client, which takes a tenth of the start.
+const { createServer } = process.getBuiltinModule("node:http");
 
 /**
  * The number of connections allowed in addition to those that the peers need. Further connections are closed unread, so

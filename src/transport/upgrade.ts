@@ -1,9 +1,11 @@
 /** Connects to a peer port and upgrades the HTTP connection to the framed peer protocol (frame.ts). */
 
-import { request } from "node:http";
 import { Socket } from "node:net";
 import type { HostPort } from "./address.ts";
 import { describeError, HandshakeFailure } from "./channel.ts";
+
+// See transport/server.ts.
+const { request } = process.getBuiltinModule("node:http");
 
 export const LINK_PATH = "/raft/link";
 export const REQUESTS_PATH = "/raft/requests";

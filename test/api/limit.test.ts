@@ -340,3 +340,22 @@ describe("permissions", () => {
     await expectRefusal(await api.send("POST", "/v1/limit", ACME, headers), "SESSION_EXPIRED");
   });
 });
+
+it("reads the usual body like the same fields in another order", async () => {
+  const other = new LimitBench();
+  const reply = async (bench: LimitBench, body: object): Promise<unknown> => {
+    const { instance: _, ...fields } = (await (await bench.send("POST", "/v1/limit", body)).json()) as Record<
+      string,
+      unknown
+    >;
+    return fields;
+  };
+  for (const bench of [api, other]) await bench.put("api", { max: 1_000, window: "1m" });
+  for (const policy of ["api", "none", ".api", "a".repeat(65)])
+    for (const subject of ["", "a b", "a:b%", 'a"b', "a\\b", "größe", "\u007f", "x".repeat(600)])
+      for (const cost of [undefined, 0, 7, -1, 1.5, 999_999_999_999_999])
+        expect(await reply(api, { policy, subject, cost })).toEqual(
+          await reply(other, { cost, subject, policy }),
+        );
+  other.service.telemetry.close();
+});

@@ -37,8 +37,13 @@ describe("crc32c", () => {
     expect(crc32c(bytes)).toBe(crc);
   });
 
-  it("folds eight bytes at a time to what one bit at a time gives", () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (b) => crc32c(b) === crcByDefinition(b)));
+  it("folds many bytes at a time to what one bit at a time gives, at any length and offset", () => {
+    const bytes = Uint8Array.from({ length: 300 }, (_, at) => Math.imul(at + 1, 2_654_435_761) >>> 24);
+    for (let length = 0; length < 290; length++) {
+      const part = bytes.subarray(length % 7, (length % 7) + length);
+      expect(crc32c(part), `${length} bytes`).toBe(crcByDefinition(part));
+      expect(crc32c(part.subarray(3), crc32c(part.subarray(0, 3)))).toBe(crcByDefinition(part));
+    }
   });
 
   it("goes on from the checksum of the bytes before", () => {

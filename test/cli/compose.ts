@@ -10,6 +10,7 @@ export interface Service {
   readonly user?: string;
   readonly restart?: string;
   readonly stop_grace_period?: string;
+  readonly mem_limit?: string;
   readonly environment: Readonly<Record<string, string>>;
   /** HOST_ADDRESS:HOST_PORT:CONTAINER_PORT */
   readonly ports?: readonly string[];

@@ -288,6 +288,16 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "n3",
       "applied failed: 12,000 entries to go",
     ],
+    [
+      "memory-near-limit",
+      with_("n2", {
+        metrics: "process_resident_memory_bytes 503316480\nraftally_memory_limit_bytes 536870912\n",
+      }),
+      {},
+      "used",
+      "480 MiB",
+      "512 MiB",
+    ],
     ["short-window", with_("n1", { status: { idempotencyWindowMs: 90_000 } }), {}, "leader", "90 s"],
     [
       "not-in-cluster",

@@ -328,7 +328,7 @@ export class Cluster {
     for (const { ticket, queries: asked } of queries) {
       member.machine.push(() => {
         const answers = asked.map((query) => {
-          if (isScanQuery(query)) return runScan(query, memorySource(member.table.counters()), () => false);
+          if (isScanQuery(query)) return runScan(query, memorySource(member.table.counters()));
           if (query.kind === "getMany") {
             const rows = query.keys.map((key) => member.table.read(key));
             const [values, revisions] = [

@@ -47,6 +47,7 @@ export interface Script {
   readonly tickMs?: number;
   /** The next tick at which the reducer has something to do, counted from now; by default each. */
   readonly nextTick?: () => number;
+  readonly nextBusyTick?: number;
 }
 
 /** The caller has to start and close it. */
@@ -59,6 +60,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     onFatal,
     tickMs = 1_000,
     nextTick = () => 1,
+    nextBusyTick = 1,
   } = script;
   const left = [...wants];
   const reducer = {
@@ -70,6 +72,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     committedConfiguration: CONFIGURATION,
     self: ONE,
     catchUpTicks: CATCH_UP_TICKS,
+    nextBusyTick,
     get nextTick() {
       return nextTick();
     },

@@ -176,7 +176,10 @@ describe("a node at rest", () => {
   afterEach(() => void vi.useRealTimers());
 
   /** What the reducer is told, as "ms: event", with the ticks of one moment counted. A timer and an immediate take 1 ms each. */
-  function watched(nextTick: number): { driver: NodeDriver; told: (fromMs: number) => readonly string[] } {
+  function watched(
+    nextTick: number,
+    nextBusyTick = 1,
+  ): { driver: NodeDriver; told: (fromMs: number) => readonly string[] } {
     const events: { readonly atMs: number; readonly kind: string }[] = [];
     const startMs = performance.now();
     const onStep = ({ kind }: NodeEvent): void => {
@@ -184,7 +187,7 @@ describe("a node at rest", () => {
     };
     const driver = scriptedDriver({
       ...{ wants: [], store: {}, tickMs: TICK_MS, onFatal: (error: Error) => expect.fail(error.message) },
-      ...{ nextTick: () => nextTick, onStep },
+      ...{ nextTick: () => nextTick, nextBusyTick, onStep },
     });
     driver.start();
     const told = (fromMs: number): readonly string[] => {
@@ -207,6 +210,15 @@ describe("a node at rest", () => {
     driver.feed({ kind: "stop" });
     vi.advanceTimersByTime(30);
     expect(told(310)).toEqual(["320: stop", "322: tick × 2", "332: tick", "342: tick"]);
+    driver.close();
+  });
+
+  it("sleeps through ticks while it only follows, and counts them before the next append", () => {
+    const { driver, told } = watched(100, 5);
+    vi.advanceTimersByTime(35);
+    driver.receive(nodeId("n2"), { kind: "raft", message: { kind: "append" } } as unknown as Packet);
+    vi.advanceTimersByTime(50);
+    expect(told(0)).toEqual(["35: tick × 3", "35: receive", "82: tick × 5"]);
     driver.close();
   });
 

@@ -126,7 +126,27 @@ describe("a forwarded write", () => {
     cluster.act(n1);
     failOver(cluster, cluster.at(next));
     expect([n2.answer(id), n2.forwards]).toMatchObject([counted(1n), []]);
+    cluster.tick(5);
     expect(n3.table.counter("a")?.value).toBe(1n);
+  });
+
+  it("keeps later writes from the next leader until its own fate is known", () => {
+    const { cluster, n1, n2, n3 } = started();
+    cluster.write(n2, add("a"), FORWARD);
+    cluster.cut.add(n1.id);
+    deliver(cluster, n2);
+    cluster.step(n2, { kind: "requestConnection", peer: n1.id, isUp: false });
+    cluster.write(n2, add("b"), FORWARD);
+    failOver(cluster, n3);
+    const keys = n2.forwards.map(({ bundle }) => (Buffer.from(bundle.data).includes("a") ? "a" : "b"));
+    expect(keys).toEqual(["a", "b"]);
+  });
+
+  it("has an unknown outcome if the follower exits", () => {
+    const { cluster, n2 } = started();
+    cluster.write(n2, add("a"), FORWARD);
+    cluster.act(n2);
+    expect(n2.reducer.abandon()).toMatchObject([{ result: { code: "OUTCOME_UNKNOWN" } }]);
   });
 
   it("is proposed by the follower itself if that becomes the leader", () => {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { index } from "../../src/raft/index.ts";
 import { add, Cluster, type Member } from "./cluster.ts";
 
@@ -170,6 +171,21 @@ describe("a linearizable read", () => {
     expect(leader.answer(read)).toMatchObject({ kind: "failed", code: "READ_TIMEOUT" });
   });
 
+  it("waits longer for a scan, but only once the scan has begun", () => {
+    const { cluster, leader } = led(3, { node: { readMs: 50, scanMs: 100 }, raft: { electionTicks: 30 } });
+    const sum = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
+    leader.holdMachine = true;
+    const begun = cluster.read(leader, sum);
+    cluster.settle();
+    cluster.cut.add(leader.id);
+    const unconfirmed = cluster.read(leader, sum);
+    cluster.tick(14, [leader]);
+    expect(leader.answer(unconfirmed)).toMatchObject({ code: "READ_TIMEOUT" });
+    expect(leader.answer(begun)).toBeUndefined();
+    cluster.tick(1, [leader]);
+    expect(leader.answer(begun)).toMatchObject({ code: "READ_TIMEOUT" });
+  });
+
   it("that was refused is not answered again when its confirmation comes after all", () => {
     const { cluster, leader } = led(3, { node: { readMs: 50 }, raft: { electionTicks: 30 } });
     cluster.cut.add(leader.id);
@@ -218,7 +234,7 @@ describe("a read that asks for an index", () => {
   function behind(): { cluster: Cluster; follower: Member } {
     const { cluster, leader } = led(3);
     const follower = cluster.at(2);
-    cluster.tick(2);
+    cluster.tick(1 + NODE_SETTINGS.applyBatchTicks);
     cluster.cut.add(follower.id);
     cluster.write(leader, add("a"));
     cluster.settle();

@@ -399,3 +399,22 @@ describe("the next tick that matters", () => {
     expect(follower.reducer.nextTick).toBe(1);
   });
 });
+
+it("applies the entries of several ticks together on a follower, unless a read waits", () => {
+  const cluster = new Cluster(3);
+  const [leader, follower] = [cluster.at(1), cluster.at(2)];
+  cluster.elect(leader);
+  cluster.tick(20);
+  const positions = new Set<number>();
+  for (let tick = 0; tick < 20; tick++) {
+    cluster.write(leader, add("a"));
+    cluster.tick(1);
+    positions.add(follower.position.index);
+  }
+  expect(positions.size).toBeGreaterThanOrEqual(4);
+  expect(positions.size).toBeLessThanOrEqual(5);
+  cluster.tick(1);
+  const read = cluster.read(follower, { kind: "get", key: "a" }, "stale");
+  cluster.settle();
+  expect(follower.answer(read)).toMatchObject({ answer: { row: { value: 20n } } });
+});

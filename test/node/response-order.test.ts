@@ -41,6 +41,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
     self,
     catchUpTicks: 15,
     nextTick: 1,
+    nextBusyTick: 1,
     status: () => ({ applied: 1, leader: undefined, configuration, progress: new Map() }),
   } as unknown as NodeReducer;
   const service = new LocalService({ id: self, clusterId: "test", members: [own], version: "test" });

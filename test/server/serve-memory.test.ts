@@ -1,7 +1,12 @@
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import { NODE_FLAGS } from "../../src/base/index.ts";
-import { SERVE_FLAGS, STORE_FLAG } from "../../src/server/serve.ts";
+import { memoryArgs } from "../../src/local/nodes.ts";
+import { planMemory } from "../../src/server/memory.ts";
+
+const MIB = 2 ** 20;
+const DEFAULTS = { memoryMb: undefined, cacheMb: undefined, httpThreads: 1 };
+const AMPLE = planMemory(DEFAULTS, 4_096 * MIB);
 
 /**
  * Makes objects that live on until the space for young ones has grown as far as it may; its size in MiB, the median of
@@ -22,7 +27,7 @@ const FILL = `
   };`;
 
 /** The sizes of the space for young objects, in MiB: the main thread's and that of a thread that begins later. */
-function youngSpaces(tuned: boolean): { readonly main: number; readonly thread: number } {
+function youngSpaces(flags: readonly string[]): { readonly main: number; readonly thread: number } {
   const program = `
     const { Worker } = require("node:worker_threads");
     ${FILL}
@@ -31,7 +36,7 @@ function youngSpaces(tuned: boolean): { readonly main: number; readonly thread: 
       const worker = new Worker(source, { eval: true });
       worker.once("message", (thread) => console.log(JSON.stringify({ main: fill(), thread })));
     };
-    ${tuned ? `require("node:v8").setFlagsFromString(${JSON.stringify(STORE_FLAG)});` : ""}
+    for (const flag of ${JSON.stringify(flags)}) require("node:v8").setFlagsFromString(flag);
     run();`;
   return JSON.parse(execFileSync(process.execPath, [...NODE_FLAGS, "-e", program], { encoding: "utf8" })) as {
     readonly main: number;
@@ -42,16 +47,68 @@ function youngSpaces(tuned: boolean): { readonly main: number; readonly thread: 
 describe("memory of a process that serves", () => {
   it("is kept by flags that this V8 knows", () => {
     const known = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
-    for (const flag of [...NODE_FLAGS, ...SERVE_FLAGS, STORE_FLAG]) {
+    for (const flag of [
+      ...NODE_FLAGS,
+      ...AMPLE.frontEndFlags,
+      ...AMPLE.workerFlags,
+      ...AMPLE.collectorFlags,
+    ]) {
       expect(known).toContain(`${flag.replace(/^--no-/, "--").replace(/=.*/, "")} (`);
     }
   });
 
-  it("has room for young objects in the loop, and little of it in the threads that begin later", () => {
-    const tuned = youngSpaces(true);
-    expect(tuned.thread).toBeLessThanOrEqual(8);
-    expect(tuned.main).toBeGreaterThan(16);
-    expect(tuned.main).toBeLessThanOrEqual(64);
-    expect(youngSpaces(false).thread, "what a thread takes if nobody says less").toBeGreaterThan(16);
+  it("has room for young objects in the front end, and little of it in the other threads", () => {
+    const frontEnd = youngSpaces(AMPLE.frontEndFlags);
+    expect(frontEnd.thread).toBeGreaterThan(16);
+    expect(frontEnd.thread).toBeLessThanOrEqual(64);
+    expect(frontEnd.main).toBeLessThanOrEqual(16);
+    expect(youngSpaces([...AMPLE.frontEndFlags, ...AMPLE.workerFlags]).thread).toBeLessThanOrEqual(8);
+  });
+});
+
+describe("a memory limit", () => {
+  it.each([
+    [384, 33, 17],
+    [512, 52, 26],
+    [1_024, 128, 64],
+    [8_192, 128, 64],
+  ])("of %i MiB gives the sizes of the manual", (limit, cache, log) => {
+    const { cacheBytes, settings, warning } = planMemory(DEFAULTS, limit * MIB);
+    expect([cacheBytes, settings.snapshotBytesMax].map((bytes) => Math.round(bytes / MIB))).toEqual([
+      cache,
+      log,
+    ]);
+    expect(settings.snapshotBytes).toBeLessThanOrEqual(settings.snapshotBytesMax);
+    expect(warning).toBeUndefined();
+  });
+
+  it("gives way to --memory-mb and --cache-mb", () => {
+    expect(planMemory({ ...DEFAULTS, memoryMb: 512 }, 256 * MIB)).toEqual(planMemory(DEFAULTS, 512 * MIB));
+    expect(planMemory({ ...DEFAULTS, cacheMb: 24 }, 384 * MIB)).toMatchObject({
+      cacheBytes: 24 * MIB,
+      warning: undefined,
+    });
+  });
+
+  it("is shared by the front-end threads", () => {
+    expect(planMemory({ ...DEFAULTS, httpThreads: 2 }, 1_024 * MIB).frontEndFlags).toEqual([
+      "--max-semi-space-size=16",
+    ]);
+  });
+
+  it("causes a warning if it is below the minimum, or too low for --cache-mb", () => {
+    expect(planMemory(DEFAULTS, 383 * MIB).warning).toBeMessage(
+      "memory: below the minimum",
+      "383 MiB",
+      "384 MiB",
+    );
+    expect(planMemory({ ...DEFAULTS, cacheMb: 400 }, 512 * MIB).warning).toBeMessage(
+      "memory: cache",
+      "512 MiB",
+    );
+  });
+
+  it("is divided among the nodes of a local cluster", () => {
+    expect(memoryArgs(3, 1_024 * MIB)).toEqual(["--memory-mb", "309"]);
   });
 });

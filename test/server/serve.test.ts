@@ -55,14 +55,15 @@ describe("raftally serve", () => {
     await stop(second);
   });
 
-  it("gives the state machine the memory that --cache-mb or RAFTALLY_CACHE_MB sets", async () => {
+  it("gives the state machine the memory that follows from the limit, unless --cache-mb sets it", async () => {
     const probe = `
       import { writeSync } from "node:fs";
       import { workerData } from "node:worker_threads";
       if (workerData?.initial) writeSync(1, "cache " + workerData.cacheBytes / 2 ** 20 + " MiB\\n");`;
     const node = ["--import", `data:text/javascript,${encodeURIComponent(probe)}`];
     for (const [more, env, expected] of [
-      [[], {}, 128],
+      [["--memory-mb", "1024"], {}, 128],
+      [[], { RAFTALLY_MEMORY_MB: "256" }, 16],
       [[], { RAFTALLY_CACHE_MB: "24" }, 24],
       [["--cache-mb", "48"], { RAFTALLY_CACHE_MB: "24" }, 48],
     ] as const) {

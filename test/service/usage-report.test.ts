@@ -38,7 +38,7 @@ const UNITS = ["hour", "day", "week", "month", "year"] as const;
 function answer(table: MemoryTable, query: Query): QueryAnswer {
   if (query.kind === "statement") return readStatement(table, query);
   if (isLimiterQuery(query)) return runLimiterQuery(table, query);
-  if (isScanQuery(query)) return runScan(query, memorySource(table.shown()), () => false);
+  if (isScanQuery(query)) return runScan(query, memorySource(table.shown()));
   throw new Error(`the job has no query of kind ${query.kind}`);
 }
 
@@ -116,7 +116,7 @@ it("continues after a page that has examined only counters outside the selection
     let next = steps.next();
     while (next.done !== true) {
       const { query } = next.value;
-      const found = isScanQuery(query) ? runScan(query, source, () => false) : expect.unreachable();
+      const found = isScanQuery(query) ? runScan(query, source) : expect.unreachable();
       next = steps.next({ kind: "answer", answer: found, index: 1, term: 1, ageMs: 0 });
     }
     return "kind" in next.value ? expect.unreachable() : next.value;

@@ -52,7 +52,7 @@ describe("the checker of invoices", () => {
   });
 
   it("gets invoices, settlements and late events from a cluster whose nodes crash", () => {
-    const sizes = { nodes: 3, clients: 1, thinkMs: 100, faultyMs: 5_000, operators: 0 };
+    const sizes = { nodes: 3, clients: 1, thinkMs: 100, faultyMs: 8_000, operators: 0 };
     const profile = {
       ...calm(new World(1, { length: "short" }).profile),
       ...sizes,

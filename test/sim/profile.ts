@@ -469,6 +469,8 @@ function drawNode(prng: Prng, diskMs: number): NodeSettings {
     // Not shorter than a write takes on a healthy cluster.
     writeMs: prng.pick([100, 400, 2_000]) + 8 * diskMs,
     readMs: prng.pick([200, 1_000]),
+    scanMs: 1_000,
+    applyBatchTicks: holdMs === NODE_SETTINGS.holdMs ? NODE_SETTINGS.applyBatchTicks : 1,
     applyBytesMax: prng.pick([1, 1_000, 4_194_304]),
     unappliedBytesMax: prng.pick([3_000, 67_108_864, 67_108_864]),
     pendingBytesMax: prng.pick([900, 1_048_576, 1_048_576, 1_048_576]),

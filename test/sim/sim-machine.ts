@@ -112,7 +112,7 @@ export class SimMachine {
       if (first !== undefined && isScanQuery(first)) {
         state.whenFlushed(() => {
           const { position, totals, rows } = this.#options.disk.state;
-          this.#answer(ticket, [runScan(first, rows.visible(totals), () => false)], position);
+          this.#answer(ticket, [runScan(first, rows.visible(totals))], position);
         });
       } else {
         const answers = queries.map((query) => state.answer(query));

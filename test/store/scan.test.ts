@@ -8,12 +8,8 @@ import type { ScanQuery } from "../../src/store/types.ts";
 import { cases } from "../support/cases.ts";
 import { memorySource } from "./memory-source.ts";
 
-function never(): boolean {
-  return false;
-}
-
 function scan(rows: readonly CounterRow[], query: ScanQuery): QueryAnswer {
-  return runScan(query, memorySource(rows), never);
+  return runScan(query, memorySource(rows));
 }
 
 function row(key: string, value: bigint, revision: number = 1): CounterRow {
@@ -126,15 +122,15 @@ describe("a scan", () => {
       limit: 1_000,
     } as const;
     for (const one of [query, { ...query, limitsExamined: true } as const])
-      expect(runScan(one, memorySource(rows), () => true)).toMatchObject({ kind: "tooMuch" });
+      expect(runScan(one, memorySource(rows), () => "late")).toMatchObject({ kind: "tooMuch" });
   });
 
   it("stops when its time is over, and says that it is too much", () => {
     const rows = Array.from({ length: 5_000 }, (_, at) => row(`k${at}`, 1n));
     let looks = 0;
     const query = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
-    const answer = runScan(query, memorySource(rows), () => ++looks === 3);
-    expect(answer).toMatchObject({ kind: "tooMuch" });
+    const answer = runScan(query, memorySource(rows), () => (++looks === 3 ? "late" : undefined));
+    expect(answer).toEqual({ kind: "tooMuch", detail: "late" });
     expect(looks).toBe(3);
   });
 
@@ -153,10 +149,10 @@ describe("a scan", () => {
       },
     };
     const query = { kind: "scan", prefix: "k", order: "key", after: undefined, limit: 2 } as const;
-    runScan({ ...query, match: "k5*" }, source, never);
+    runScan({ ...query, match: "k5*" }, source);
     expect(read).toEqual(["k50", "k51", "k52"]);
     read.length = 0;
-    runScan({ ...query, match: "x*" }, source, never);
+    runScan({ ...query, match: "x*" }, source);
     expect(read).toEqual([]);
   });
 });

@@ -95,11 +95,12 @@ describe("the queries of the working set", () => {
         .map(({ detail }) => detail);
     expect([...queries].flatMap(plan).join("\n")).not.toMatch(/TEMP B-TREE|AUTOMATIC/);
     const slow = [...queries].filter((sql) => plan(sql).some((step) => !step.startsWith("SEARCH")));
-    // Four queries stop at their first row. The other two begin to read a whole table.
+    // Five queries stop at their first row. The other two begin to read a whole table.
     expect(slow).toEqual([
       "SELECT 1 FROM members LIMIT 1",
       expect.stringMatching(/FROM outcomes +ORDER BY serial LIMIT/),
       "SELECT 1 FROM rules LIMIT 1",
+      "SELECT 1 FROM limit_states LIMIT 1",
       "SELECT 1 FROM events LIMIT 1",
       "SELECT 1 FROM sums LIMIT 1",
       expect.stringMatching(/FROM settings ORDER BY name LIMIT/),

@@ -149,7 +149,7 @@ describe("a scan of state.db", () => {
   });
 
   it("is neither refused nor delayed by the scans with which another caller has filled the queue", async () => {
-    const state = await open();
+    const state = await open({ longScanMs: 600_000 });
     await state.apply([new LogMaker(4).adds("k", 0, 10)], false);
     const served: string[] = [];
     const sum = async (caller: string): Promise<void> => {
@@ -158,6 +158,62 @@ describe("a scan of state.db", () => {
     await Promise.all([..."a".repeat(50), "b", "b"].map(sum));
     // One scan was running, and 32 were waiting.
     expect(served.join("")).toBe(`abab${"a".repeat(29)}`);
+  });
+
+  it("is overtaken by others while it is long, and is aborted by a restore", {
+    timeout: 120_000,
+  }, async () => {
+    const state = await open({ longScanMs: 0, scanMs: 600_000 });
+    const snapshots = await SnapshotStore.open({
+      directory: join(directory, "snapshots"),
+      clusterId: CLUSTER,
+    });
+    opened.unshift(snapshots);
+    const keys = Array.from({ length: 3_000 }, (_, at) => `${"a".repeat(500)}${at}`);
+    await state.apply([new LogMaker(4).commands([...keys.map((key) => run(key)), run("b", 7n)])], false);
+    const manifest = await snapshots.take(state);
+    // These patterns take minutes for all keys.
+    const globs = Array(2_000).fill(`*${"?".repeat(250)}x*`);
+    const long = state.query([{ kind: "select", keys: [], globs, limit: 1 }]);
+    expect(totalOf(await state.query([{ ...SUM, prefix: "b" }]))).toBe(7n);
+    await state.restore(snapshots.hold(manifest.meta) ?? "", manifest);
+    expect((await long).answers).toMatchObject([{ kind: "tooMuch", busy: true }]);
+    expect(totalOf(await state.query([SUM]))).toBe(3_007n);
+    snapshots.release(manifest.meta);
+  });
+
+  it("reads pages of many counters with their exact values and expiry times", async () => {
+    const log = new LogMaker(4);
+    const state = await open();
+    const [huge, at] = [2n ** 62n + 1n, 4_000_000_000_000];
+    const expiring = { kind: "add", key: "k0004000", by: 5n, expiry: { at } } as const;
+    await state.apply(
+      [log.adds("k", 0, 5_000), log.commands([run("k0000200", huge), run("j"), run("l")])],
+      false,
+    );
+    await state.apply([log.commands([{ kind: "command", command: { operation: expiring } }])], false);
+    const sum = await state.query([{ ...SUM, prefix: "k" }]);
+    expect(sum.answers).toMatchObject([{ total: { sum: 5_005n + huge, counters: 5_000 } }]);
+    const order = { order: "-value", after: undefined, limit: 2 } as const;
+    const largest = await state.query([{ kind: "scan", prefix: "k", match: undefined, ...order }]);
+    expect(largest.answers).toMatchObject([
+      { rows: [{ value: huge + 1n }, { key: expiring.key, value: 6n, expiresAt: at }] },
+    ]);
+  });
+
+  it("leaves out expired counters that no entry has removed yet", async () => {
+    const log = new LogMaker(4);
+    const state = await open();
+    const expiring = Array.from({ length: 3_000 }, (_, at): Item => {
+      const operation = { kind: "add", key: `k${at}`, by: 1n, expiry: { afterMs: 10 } } as const;
+      return { kind: "command", command: { operation } };
+    });
+    const { totals } = await state.apply(
+      [log.commands(expiring), log.commands([run("kept", 5n)], 20)],
+      false,
+    );
+    expect(totals.counters).toBeGreaterThan(1);
+    expect(totalOf(await state.query([SUM]))).toBe(5n);
   });
 
   it("fails the state for good when it meets damage", async () => {

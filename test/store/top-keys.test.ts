@@ -23,9 +23,6 @@ it("ranks keys like a naive implementation, even if their counters interleave", 
       periods,
       limit: random.between(1, 9),
     } as const;
-    expect(
-      runScan(query, memorySource(rows), () => false),
-      `seed ${seed}`,
-    ).toEqual(answerMany(rows, query));
+    expect(runScan(query, memorySource(rows)), `seed ${seed}`).toEqual(answerMany(rows, query));
   }
 });

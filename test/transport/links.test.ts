@@ -102,12 +102,12 @@ describe("a link", () => {
     expect(indexes(b).filter((at) => at >= 0)).toHaveLength(199);
   });
 
-  it("writes what one turn queued together, in one write", async () => {
+  it("writes the first frame of a turn at once, and the others in one write", async () => {
     const [a, b] = await pair();
     const writes = vi.spyOn(Socket.prototype as unknown as { _writev(chunks: unknown[]): void }, "_writev");
     for (let at = 0; at < 50; at++) a.transport.send(b.id, digest(at));
     await until(() => b.heard.packets.length === 50);
-    expect(writes.mock.calls.map(([chunks]) => chunks.length)).toContain(50);
+    expect(writes.mock.calls.map(([chunks]) => chunks.length)).toContain(49);
     writes.mockRestore();
   });
 

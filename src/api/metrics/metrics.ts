@@ -33,6 +33,7 @@ interface MetricsOptions {
   readonly droppedLogLines?: () => number | Promise<number>;
   /** Returns when the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs?: () => number | undefined;
+  readonly memoryLimitBytes?: number | undefined;
   /** Fetches the request counts and resource use of the other front-end threads. */
   readonly others?: () => Promise<readonly HttpUse[]>;
   /** Delegates the scrape to another thread, so that per-thread metrics always describe the same thread. */
@@ -49,6 +50,7 @@ export class Metrics {
   readonly #others: NonNullable<MetricsOptions["others"]>;
   readonly #elsewhere: MetricsOptions["elsewhere"];
   readonly #certificateEndsMs: () => number | undefined;
+  readonly #memoryLimitBytes: number | undefined;
   #onLeftOut: MetricsOptions["onLeftOut"];
   #redis: (() => RedisUse) | undefined;
   #keyCounts: IdempotencyKeyCounts | undefined;
@@ -60,6 +62,7 @@ export class Metrics {
       onLeftOut,
       droppedLogLines = () => 0,
       certificateEndsMs = () => undefined,
+      memoryLimitBytes,
       others = () => Promise.resolve([]),
       elsewhere,
     }: MetricsOptions = {},
@@ -69,6 +72,7 @@ export class Metrics {
     this.#onLeftOut = onLeftOut;
     this.#droppedLogLines = droppedLogLines;
     this.#certificateEndsMs = certificateEndsMs;
+    this.#memoryLimitBytes = memoryLimitBytes;
     this.#others = others;
     this.#elsewhere = elsewhere;
   }
@@ -130,6 +134,7 @@ export class Metrics {
     const policies = http.flatMap(({ limits }) => limits.policies);
     const text = await registry.text({
       ...{ ...measures, droppedLogLines, certificateEndsMs, http },
+      memoryLimitBytes: this.#memoryLimitBytes,
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
       backupDueMs: await backupDueMs(this.#service),

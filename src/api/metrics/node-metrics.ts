@@ -17,6 +17,7 @@ export interface Scrape extends NodeMeasures {
   readonly backupDueMs: number | undefined;
   /** When the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs: number | undefined;
+  readonly memoryLimitBytes: number | undefined;
   readonly http: readonly HttpUse[];
   /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
   readonly recentKeys: KeysByToken;
@@ -307,6 +308,12 @@ const HEALTH: readonly NodeMetric[] = [
     "The Unix time at which the TLS certificate expires. Absent if the node runs without --tls-cert.",
     ({ certificateEndsMs }) =>
       certificateEndsMs === undefined ? [] : [{ labels: {}, value: certificateEndsMs / 1_000 }],
+  ),
+  gauge(
+    "memory_limit_bytes",
+    "The memory that this node is sized for: --memory-mb, or the limit of its container. Absent without a limit.",
+    ({ memoryLimitBytes }) =>
+      memoryLimitBytes === undefined ? [] : [{ labels: {}, value: memoryLimitBytes }],
   ),
   gauge(
     "disk_used_bytes",

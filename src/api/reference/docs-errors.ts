@@ -85,8 +85,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   QUERY_TOO_LARGE: explain(
     "The query scans so many counters that it takes too long.",
-    "Use a narrower prefix or glob pattern, or list the counters in key order, one page at a time.",
-    "The query could not scan all matching counters within the time limit.",
+    "Use a narrower prefix or glob pattern, list the counters in key order, or raise `--scan-timeout` on the nodes.",
+    "The query could not read everything that matches within the time limit. Raise --scan-timeout, or use a narrower prefix.",
   ),
   FOREIGN_ORIGIN: explain(
     "A web page from another origin tried to change data. Only pages served by the cluster's nodes, and " +

@@ -10,7 +10,8 @@ import { jsonContent, POSITION } from "./content.ts";
 
 const TOP_DEFAULT = 10;
 
-const RANGE_RULE = `A range can have at most ${PERIODS_MAX.toLocaleString("en")} periods.`;
+// `toLocaleString` would load the locale data at every start.
+const RANGE_RULE = `A range can have at most ${`${PERIODS_MAX}`.replace(/\d{3}$/, ",$&")} periods.`;
 const TWO_DAYS = { from: "2026-12-23T00:00:00.000Z", to: "2026-12-25T00:00:00.000Z" };
 
 const readHistory = route({

@@ -1,10 +1,11 @@
 import { z } from "zod";
 import { LIMITS_MAX } from "../../base/index.ts";
-import { type CheckLimits, type Limit, ruleProblem } from "../../counter/index.ts";
+import { type CheckLimits, type Limit, POLICY_NAME, ruleProblem } from "../../counter/index.ts";
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
-import { jsonBody } from "../request/body.ts";
+import { check, customBody } from "../request/body.ts";
 import { counterKey, eventId, expiry, int64 } from "../request/fields.ts";
+import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { encodePeriod, periodOptions, periodProblem } from "../request/period.ts";
 import { policyName, ruleFields, toRule } from "../request/rules.ts";
@@ -46,12 +47,23 @@ const limitBody = limitFields.extend({
   dryRun: z.boolean().describe("Respond as usual, but count nothing").optional(),
 });
 
+/** Matches the usual body: a policy, a subject without escapes, and perhaps a cost. */
+const COMMON_BODY =
+  /^\{"policy": ?"([\w.-]+)", ?"subject": ?"([ !#-[\]-~]*)"(?:, ?"cost": ?(0|[1-9][0-9]{0,14}))?\}$/;
+
+function parseLimitBody(text: string): z.output<typeof limitBody> {
+  const common = COMMON_BODY.exec(text);
+  if (common === null || !POLICY_NAME.test(common[1] ?? "")) return check(limitBody, parseJson(text));
+  return { policy: common[1], subject: common[2], cost: BigInt(common[3] ?? 1) };
+}
+
 type LimitFields = z.output<typeof limitFields>;
 type Where = { readonly position?: number };
 
 /** @throws {ProblemError} INVALID_BODY, INVALID_KEY. */
-function toCheck({ dryRun: _, event, hold, ...fields }: z.output<typeof limitBody>): CheckLimits {
-  const limits = toLimits(fields, event !== undefined);
+function toCheck(body: z.output<typeof limitBody>): CheckLimits {
+  const { event, hold } = body;
+  const limits = toLimits(body, event !== undefined);
   if (event === undefined && hold === undefined) return { kind: "limit", limits };
   if (event === undefined)
     throw new ProblemError("INVALID_BODY", "hold needs event, which gives the hold its ID");
@@ -60,13 +72,13 @@ function toCheck({ dryRun: _, event, hold, ...fields }: z.output<typeof limitBod
   return { kind: "limit", limits: limits.map((limit) => ({ ...limit, event })), ...(hold && { hold }) };
 }
 
-function toLimits(
-  { limits, ...fields }: LimitFields & { readonly limits?: readonly LimitFields[] | undefined },
-  isEvent: boolean,
-): Limit[] {
-  if (limits === undefined) return [toLimit(fields, isEvent, {})];
-  const { subject, cost, at, ...others } = fields;
-  const [misplaced] = Object.keys(others);
+/** The fields that describe a rule in the request. */
+const RULE_FIELDS: ReadonlySet<string> = new Set(["key", ...Object.keys(ruleFields)]);
+
+function toLimits(body: z.output<typeof limitBody>, isEvent: boolean): Limit[] {
+  const { limits, subject, cost, at } = body;
+  if (limits === undefined) return [toLimit(body, isEvent, {})];
+  const misplaced = Object.keys(body).find((name) => name === "policy" || RULE_FIELDS.has(name));
   if (misplaced !== undefined)
     throw new ProblemError("INVALID_BODY", `${misplaced} belongs in the items of limits`);
   return limits.map((item, position) =>
@@ -74,23 +86,20 @@ function toLimits(
   );
 }
 
-function toLimit(
-  { policy, subject, cost = 1n, at, ...inline }: LimitFields,
-  isEvent: boolean,
-  where: Where,
-): Limit {
+function toLimit(fields: LimitFields, isEvent: boolean, where: Where): Limit {
+  const { policy, subject, cost = 1n, at } = fields;
   const invalid = (detail: string): ProblemError => new ProblemError("INVALID_BODY", detail, where);
   if (policy !== undefined) {
-    const [misplaced] = Object.keys(inline);
+    const misplaced = Object.keys(fields).find((name) => RULE_FIELDS.has(name));
     if (misplaced !== undefined)
       throw invalid(`${misplaced} does not go together with policy, which has the rule`);
     if (subject === undefined) throw invalid("subject is missing");
     return { policy, subject: escapeSubject(subject), cost, at };
   }
-  const { key, max, per: unit, zone, anchor } = inline;
+  const { key, max, per: unit, zone, anchor } = fields;
   if (key === undefined || max === undefined || subject !== undefined)
     throw invalid("specify either policy and subject, or key and max");
-  const rule = toRule({ ...inline, max });
+  const rule = toRule({ ...fields, max });
   const problem =
     ruleProblem(rule, unit !== undefined) ??
     periodProblem({ per: unit, zone, anchor, at: isEvent ? undefined : at });
@@ -134,25 +143,28 @@ export const checkLimit = route({
     "A rule in the request, a negative cost and `at` need the `count` permission.",
   help: '{"policy":"api","subject":"acme"}, or {"key":"logins","max":5,"window":"1m"}',
   headers: IDEMPOTENT,
-  body: jsonBody({
-    name: "LimitBody",
-    schema: limitBody,
-    missing: 'a limit check needs a body such as {"policy":"api","subject":"acme"}',
-    examples: {
-      policy: { policy: "api", subject: "acme" },
-      rule: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding" },
-      reservation: {
-        key: "tokens:acme",
-        max: 1_000_000,
-        per: "month",
-        cost: 4_000,
-        event: "req-17",
-        hold: "5m",
+  body: customBody(
+    {
+      name: "LimitBody",
+      schema: limitBody,
+      missing: 'a limit check needs a body such as {"policy":"api","subject":"acme"}',
+      examples: {
+        policy: { policy: "api", subject: "acme" },
+        rule: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding" },
+        reservation: {
+          key: "tokens:acme",
+          max: 1_000_000,
+          per: "month",
+          cost: 4_000,
+          event: "req-17",
+          hold: "5m",
+        },
+        dryRun: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding", dryRun: true },
+        several: { subject: "acme", limits: [{ policy: "api" }, { policy: "tokens", cost: 1_200 }] },
       },
-      dryRun: { key: "logins:ada", max: 5, window: "15m", algorithm: "sliding", dryRun: true },
-      several: { subject: "acme", limits: [{ policy: "api" }, { policy: "tokens", cost: 1_200 }] },
     },
-  }),
+    parseLimitBody,
+  ),
   responses: {
     200: {
       description: "The call is allowed or refused.",

@@ -41,7 +41,7 @@ interface LimitRequest {
 export async function performLimit(request: LimitRequest, node: RouteServices): Promise<Response> {
   const { call, operation, idempotency, isDryRun = false, responder } = request;
   const { service } = node;
-  await requireLimiter(service);
+  if (service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(service);
   const command = idempotency === undefined || isDryRun ? { operation } : { operation, idempotency };
   const done: WriteResponder["done"] = (_, outcome, at) => {
     const isCall = !isDryRun && operation.resets !== true && operation.isUsage !== true;
@@ -54,7 +54,7 @@ export async function performLimit(request: LimitRequest, node: RouteServices): 
       command,
       responder: { ...responder, done },
       async submit(owned, accessVersion, forward) {
-        const check = limiterOf(node).check({ ...owned, operation }, isDryRun);
+        const check = limiterOf(node).check(owned as LimitCommand, isDryRun);
         const result = await runCheck(service, check, accessVersion, forward);
         if (result.kind !== "applied" || result.outcome.kind !== "done") return result;
         if (result.outcome.verdicts?.some(waitsForHolds) !== true) return result;
@@ -157,6 +157,7 @@ function verdictFields(verdict: Verdict, time: number, isExceeded: boolean): str
 /** The response to `POST /v1/limit`. @param isList - whether the request had `limits`. */
 export function limitText({ verdicts, time }: Checked, isList: boolean): string {
   const deciding = decidingVerdict(verdicts);
+  if (!isList && verdicts.length === 1) return `{${verdictFields(deciding, time, deciding.isExceeded)}}`;
   // The limit with the least left may be one without events.
   const events = verdicts.flatMap(({ event }) => event ?? []);
   const event = events.find(({ isHeld }) => !isHeld) ?? events[0];

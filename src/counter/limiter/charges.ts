@@ -58,7 +58,10 @@ export function counterKeys(limit: Limit): string[] {
   const key = limitKey(limit);
   if (limit.periods === undefined) return ["policy" in limit ? key + WINDOW_SUFFIX : key];
   const { candidates, others = [] } = limit.periods;
-  return [...candidates, ...others].flatMap((period) => periodKeys(key, period));
+  const keys: string[] = [];
+  for (const period of candidates) keys.push(...periodKeys(key, period));
+  for (const period of others) keys.push(...periodKeys(key, period));
+  return keys;
 }
 
 /** Why a request with usage is refused as a whole, before any of its events is recorded. */

@@ -1,9 +1,13 @@
 /** Reads of policies, and checks that change nothing. */
 
+import { assert } from "../../base/index.ts";
+import { type Bundle, joinBundles } from "../bundle.ts";
+import { decodePayload } from "../codec.ts";
 import type { Command } from "../commands.ts";
 import { idSetName } from "../id-sets.ts";
 import { mayBeRetry } from "../idempotency.ts";
 import type { CheckLimits } from "../operations/limit.ts";
+import { type PackedOutcomes, packOutcomes } from "../outcome-columns.ts";
 import { refused } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import { type OverridePage, RULES } from "../working-set/rule-rows.ts";
@@ -21,6 +25,8 @@ export interface LimitCommand extends Command {
 /** The node sets `time` to the running cluster time, because the time of an idle log stands still. */
 export type LimiterQuery =
   | { readonly kind: "limit"; readonly command: LimitCommand; readonly time?: number | undefined }
+  /** Several queries of the kind `limit`, encoded as in the log, which is cheaper to pass between threads. */
+  | { readonly kind: "limits"; readonly bundle: Bundle; readonly time?: number | undefined }
   | {
       readonly kind: "rules";
       readonly subjects: readonly { readonly policy: string; readonly subject?: string }[];
@@ -44,6 +50,7 @@ export interface SubjectRules {
 export type LimiterAnswer =
   /** `isCertain` is false if the command could have another outcome in the log, even at the same time. */
   | { readonly kind: "limit"; readonly outcome: Outcome; readonly isCertain: boolean }
+  | { readonly kind: "limits"; readonly outcomes: PackedOutcomes; readonly areCertain: readonly boolean[] }
   /** `policies` is the number of all policies. No later entry has a time before `appliedTime`, unless the clock is reset. */
   | {
       readonly kind: "rules";
@@ -64,7 +71,12 @@ const HOLDS_READ_MAX = 100;
 export function isLimiterQuery(query: { readonly kind: string }): query is LimiterQuery {
   const { kind } = query;
   return (
-    kind === "limit" || kind === "rules" || kind === "policies" || kind === "claims" || kind === "overrides"
+    kind === "limit" ||
+    kind === "limits" ||
+    kind === "rules" ||
+    kind === "policies" ||
+    kind === "claims" ||
+    kind === "overrides"
   );
 }
 
@@ -87,6 +99,12 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     const answer = preview(workingSet, query.command, time);
     return query.time === undefined ? { ...answer, isCertain: false } : answer;
   }
+  if (query.kind === "limits") {
+    const answers = decodeChecks(query.bundle).map((command) => preview(workingSet, command, time));
+    const outcomes = packOutcomes(answers.map(({ outcome }) => ({ kind: "command", outcome })));
+    const areCertain = answers.map(({ isCertain }) => isCertain && query.time !== undefined);
+    return { kind: "limits", outcomes, areCertain };
+  }
   const found = query.subjects.map(({ policy: name, subject }) => {
     const policy = rules.policy(name);
     return {
@@ -95,6 +113,16 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     };
   });
   return { kind: "rules", rules: found, policies: rules.policyCount, time, appliedTime };
+}
+
+function decodeChecks(bundle: Bundle): LimitCommand[] {
+  return decodePayload(joinBundles({ elapsed: 0 }, [bundle])).items.map((item) => {
+    assert(
+      item.kind === "command" && item.command.operation.kind === "limit",
+      "limits: each item is a check",
+    );
+    return item.command as LimitCommand;
+  });
 }
 
 function preview(

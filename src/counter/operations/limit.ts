@@ -55,7 +55,8 @@ export const LIMIT: Definition<CheckLimits> = {
     firstProblem(
       limits,
       (limit) =>
-        firstProblem([limitKey(limit), ...counterKeys(limit)], (key) => badKey({ key })) ??
+        badKey({ key: limitKey(limit) }) ??
+        firstProblem(counterKeys(limit), (key) => badKey({ key })) ??
         badId(limit.event),
     ),
   ...tupleCodec(
@@ -77,9 +78,12 @@ export const LIMIT: Definition<CheckLimits> = {
 
 /** The outcome of a limit names its counter twice. */
 function limitBytes(limit: Limit): number {
-  const { candidates = [], others = [] } = limit.periods ?? {};
-  const periods = sumBytes([...candidates, ...others], ({ name }) => PERIOD_BYTES + name.length);
+  const periods = periodBytes(limit.periods?.candidates) + periodBytes(limit.periods?.others);
   return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + utf8Bytes(limit.event ?? "") + periods;
+}
+
+function periodBytes(periods: readonly CandidatePeriod[] | undefined): number {
+  return periods === undefined ? 0 : sumBytes(periods, ({ name }) => PERIOD_BYTES + name.length);
 }
 
 function neededAccess(limit: Limit, { resets, isUsage }: Check): Access<never> {
@@ -92,11 +96,18 @@ function neededAccess(limit: Limit, { resets, isUsage }: Check): Access<never> {
 
 function encodeLimit(limit: Limit): Wire {
   const { cost, at, periods } = limit;
-  const target =
-    "policy" in limit
-      ? [limit.policy, wire.wireString(limit.subject)]
-      : [wire.wireString(limit.key), limit.per, ...encodeRule(limit.rule)];
-  return wire.wireTuple([wire.wireInt64(cost), at, periods && encodePeriods(periods), ...target]);
+  const amount = wire.wireInt64(cost);
+  const resolved = periods && encodePeriods(periods);
+  if ("policy" in limit)
+    return wire.wireTuple([amount, at, resolved, limit.policy, wire.wireString(limit.subject)]);
+  return wire.wireTuple([
+    amount,
+    at,
+    resolved,
+    wire.wireString(limit.key),
+    limit.per,
+    ...encodeRule(limit.rule),
+  ]);
 }
 
 function encodePeriods({ serial, from, until, candidates, others = [] }: ResolvedPeriods): Wire {
@@ -183,7 +194,8 @@ function decodePeriods(value: unknown): ResolvedPeriods {
     candidates.some((period) => period.from > periods.from || period.until < periods.until)
   )
     throw new MalformedBytes("a period of a limit does not cover its time");
-  return others.length === 0 ? { ...periods, candidates } : { ...periods, candidates, others };
+  if (others.length > 0) return { ...periods, candidates, others };
+  return { serial: periods.serial, from: periods.from, until: periods.until, candidates };
 }
 
 function decodeCandidate(value: unknown): CandidatePeriod {

@@ -10,6 +10,11 @@ import type { EventState } from "../types.ts";
 import * as wire from "../wire.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
 
+interface EventChange {
+  readonly event?: EventState | undefined;
+  readonly storedEvent?: EventState | undefined;
+}
+
 export class EventRows extends PackedRows {
   event(set: string, id: string): EventState | undefined {
     const fields = this.fields(set, `:${id}`);
@@ -21,8 +26,10 @@ export class EventRows extends PackedRows {
   }
 
   /** Stores, replaces or deletes an event. A recorded event is never replaced. */
-  put(totals: Digest, set: string, id: string, event: EventState | undefined): void {
-    this.replace(totals, set, `:${id}`, event && encodeEvent(event));
+  put(totals: Digest, set: string, id: string, { event, storedEvent }: EventChange): void {
+    if (storedEvent === undefined && event !== undefined)
+      this.insert(totals, set, `:${id}`, encodeEvent(event));
+    else this.replace(totals, set, `:${id}`, event && encodeEvent(event));
     if (event?.record !== undefined)
       this.insert(totals, set, positionId(event.record.position), [wire.wireString(id)]);
   }

@@ -148,7 +148,11 @@ export class KeyedRows<Values extends AnyValues> {
 
   get(set: string, id: string): Values | undefined {
     if (!this.#mayHaveIds) return undefined;
-    return (this.#unflushed(set, id) ?? this.#stored.get(this.table, set, id)?.values) || undefined;
+    return (this.#unflushed(set, id) ?? this.read(set, id)) || undefined;
+  }
+
+  protected read(set: string, id: string): Values | undefined {
+    return this.#stored.get(this.table, set, id)?.values;
   }
 
   has(set: string, id: string): boolean {

@@ -34,8 +34,9 @@ export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
   write({ deleted, keys, amounts, numbers }, writer) {
     for (const key of deleted) writer.delete(key);
     writer.put(sortedPositions(keys), (at, to) => {
-      const [since, due, hash] = numbers.subarray(3 * at, 3 * at + 3);
-      to.push(keys[at], since, ...amounts.subarray(3 * at, 3 * at + 3), due, hash);
+      const first = 3 * at;
+      to.push(keys[at], numbers[first], amounts[first], amounts[first + 1], amounts[first + 2]);
+      to.push(numbers[first + 1], numbers[first + 2]);
     });
   },
 };
@@ -61,9 +62,14 @@ interface StateChanges {
 export class LimitStateRows {
   readonly #stored: StoredRows;
   readonly #rows: TimedRows<string, LimitState>;
+  /** False until the first row. Fixed windows and periods rarely have one, and would read the disk for each check. */
+  #mayHaveRows: boolean;
+  /** The latest read from the disk, because a check reads its row again when it stores it. */
+  #latest: { readonly key: string; readonly row: LimitState | undefined } | undefined;
 
   constructor(stored: StoredRows) {
     this.#stored = stored;
+    this.#mayHaveRows = stored.hasRows(LIMIT_STATES);
     this.#rows = new TimedRows({
       key: ({ key }) => key,
       time: ({ at }) => at,
@@ -88,12 +94,15 @@ export class LimitStateRows {
 
   /** Returns the row even if it has expired. */
   get(key: string): LimitState | undefined {
+    if (!this.#mayHaveRows) return undefined;
     const change = this.#rows.unflushed(key);
-    if (change === undefined) return this.#stored.get(LIMIT_STATES, key);
-    return change.isDeleted ? undefined : change.row;
+    if (change !== undefined) return change.isDeleted ? undefined : change.row;
+    if (this.#latest?.key !== key) this.#latest = { key, row: this.#stored.get(LIMIT_STATES, key) };
+    return this.#latest.row;
   }
 
   put(row: LimitState): void {
+    this.#mayHaveRows = true;
     this.#rows.put(row);
   }
 
@@ -109,13 +118,23 @@ export class LimitStateRows {
   beginFlush(): StateChanges {
     const changes = this.#rows.beginFlush();
     const kept = changes.filter(({ isDeleted }) => !isDeleted).map(({ row }) => row);
-    const amounts = BigInt64Array.from(kept.flatMap(({ used, rest, rate = 0n }) => [used, rest, rate]));
-    const numbers = Float64Array.from(kept.flatMap((row) => [row.since, row.at, stateHash(row)]));
+    const amounts = new BigInt64Array(3 * kept.length);
+    const numbers = new Float64Array(3 * kept.length);
+    let at = 0;
+    for (const row of kept) {
+      amounts[at] = row.used;
+      numbers[at++] = row.since;
+      amounts[at] = row.rest;
+      numbers[at++] = row.at;
+      amounts[at] = row.rate ?? 0n;
+      numbers[at++] = stateHash(row);
+    }
     const deleted = changes.filter(({ isDeleted }) => isDeleted).map(({ row }) => row.key);
     return { deleted, keys: kept.map(({ key }) => key), amounts, numbers };
   }
 
   endFlush(): void {
+    this.#latest = undefined;
     this.#rows.endFlush();
   }
 }

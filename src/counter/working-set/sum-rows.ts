@@ -35,7 +35,30 @@ export const SUMS: Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows)
   open: (stored) => new SumRows(SUMS, stored),
 };
 
+const RECENT_MAX = 1_024;
+
 export class SumRows extends KeyedRows<Values> {
+  /** Recent reads from the disk, because an entry reads a sum for each command, and again when it stores the sum. */
+  readonly #recent: Readonly<Record<SumKind, Map<string, Values | false>>> = {
+    holds: new Map(),
+    events: new Map(),
+  };
+
+  protected override read(kind: SumKind, key: string): Values | undefined {
+    const recent = this.#recent[kind];
+    const known = recent.get(key);
+    if (known !== undefined) return known || undefined;
+    if (recent.size >= RECENT_MAX) recent.clear();
+    const values = super.read(kind, key);
+    recent.set(key, values ?? false);
+    return values;
+  }
+
+  override endFlush(): void {
+    for (const recent of Object.values(this.#recent)) recent.clear();
+    super.endFlush();
+  }
+
   sum(kind: SumKind, key: string): Sum {
     const values = this.get(kind, key);
     return values === undefined ? NO_AMOUNTS : { count: values[0], amount: BigInt(values[1]) };

@@ -2,7 +2,7 @@
  * Tracks the batches of entries that the state machine has been given and has not applied yet. The queue limits the
  * number of such batches, and measures how long they wait so that a stall can be detected.
  *
- * If no request is waiting for the state, as on most followers, all entries committed within one tick are applied as
+ * If no request is waiting for the state, as on most followers, the entries of several ticks are applied as
  * one batch. Applying each entry separately would cost about as much as writing the log.
  */
 
@@ -17,8 +17,8 @@ const IN_FLIGHT_MAX = 2;
 export class ApplyQueue {
   readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
-  /** Whether a tick has passed since the last batch was handed to the state machine. */
-  #due = true;
+  /** The ticks since the last batch was handed to the state machine. */
+  #ticks = Number.POSITIVE_INFINITY;
 
   constructor(applied: number) {
     this.#handedOut = applied;
@@ -30,21 +30,22 @@ export class ApplyQueue {
   }
 
   tick(): void {
-    this.#due = true;
+    this.#ticks++;
   }
 
   /**
    * Whether another batch may be handed to the state machine now.
-   * @param awaited - whether any request is waiting for the state.
+   * @param afterTicks - how many ticks must have passed since the previous batch.
    */
-  hasRoom(awaited: boolean): boolean {
-    return this.#inFlight.length < IN_FLIGHT_MAX && (awaited || this.#due);
+  hasRoom(afterTicks: number): boolean {
+    return this.#inFlight.length < IN_FLIGHT_MAX && this.#ticks >= afterTicks;
   }
 
   handOut(entries: readonly Entry[], nowMs: number): void {
     const last = entries.at(-1);
     if (last === undefined) return;
-    const commands = entries.filter(({ kind }) => kind === "command").map(({ index }) => index);
+    const commands: number[] = [];
+    for (const { kind, index } of entries) if (kind === "command") commands.push(index);
     this.#push(last.index, commands, nowMs);
   }
 
@@ -59,7 +60,7 @@ export class ApplyQueue {
 
   #push(last: number, commands: readonly number[], nowMs: number): void {
     this.#handedOut = last;
-    this.#due = false;
+    this.#ticks = 0;
     this.#inFlight.push({ commands, atMs: nowMs });
   }
 

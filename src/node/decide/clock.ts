@@ -12,6 +12,7 @@
  * Only an operator's reset sets the time back (counter/operations/reset-clock.ts). Each node follows when it applies that entry.
  */
 
+import { insertSorted } from "../../base/index.ts";
 import { hasClockReset, type Totals } from "../../counter/index.ts";
 import { index, majority, type NodeId, type Raft } from "../../raft/index.ts";
 
@@ -115,9 +116,13 @@ export class ClusterClock {
     nowMs: number,
   ): { readonly least: number; readonly most: number } | undefined {
     const needed = majority(voters.length);
-    const clocks = voters.flatMap((id) => this.#fresh(id, nowMs) ?? []).map(({ aheadMs }) => aheadMs + nowMs);
-    clocks.sort((a, b) => a - b);
-    const [least, most] = [clocks[clocks.length - needed], clocks[needed - 1]];
+    const clocks: number[] = [];
+    for (const id of voters) {
+      const reading = this.#fresh(id, nowMs);
+      if (reading !== undefined) insertSorted(clocks, reading.aheadMs + nowMs);
+    }
+    const least = clocks[clocks.length - needed];
+    const most = clocks[needed - 1];
     return least === undefined || most === undefined ? undefined : { least, most };
   }
 

@@ -3,6 +3,7 @@
  * automatic removal of silent members.
  */
 
+import { joined } from "../../base/index.ts";
 import {
   index as indexOf,
   type Member,
@@ -241,7 +242,7 @@ export class ClusterChanges {
         configurationIndex,
       });
     }
-    return [...this.#changes.takeResponses(), ...this.#transfers.takeResponses()];
+    return joined(this.#changes.takeResponses(), this.#transfers.takeResponses());
   }
 
   takeTrace(): readonly NodeTrace[] {

@@ -1,4 +1,4 @@
-import { LEADER_WAIT_MS } from "../../base/index.ts";
+import { LEADER_WAIT_MS, SCAN_MS } from "../../base/index.ts";
 import type { Bundle, BundleTag } from "../../counter/index.ts";
 import type {
   EntriesToLoad,
@@ -191,6 +191,10 @@ export interface NodeSettings {
   readonly writeMs: number;
   /** A read is refused if it has no result after this many ms. */
   readonly readMs: number;
+  /** A scan that has been handed to the state machine may take this many ms longer than another read. */
+  readonly scanMs: number;
+  /** A node on which no request waits applies the committed entries of this many ticks as one batch. */
+  readonly applyBatchTicks: number;
   /** New writes are refused while the pending commands take up this many bytes. */
   readonly pendingBytesMax: number;
   /** The maximum size in bytes of the forwarded bundles that have no result yet. Further bundles wait. */
@@ -233,6 +237,8 @@ export const NODE_SETTINGS: NodeSettings = {
   holdMs: LEADER_WAIT_MS,
   writeMs: 5_000,
   readMs: 3_000,
+  scanMs: SCAN_MS,
+  applyBatchTicks: 5,
   pendingBytesMax: 67_108_864,
   forwardedBytesMax: 4_194_304,
   pendingReadsMax: 20_000,

@@ -10,7 +10,7 @@ import { findResolved, keyInPeriod } from "../../counter/index.ts";
 import type { Raft, ReadId, Ready } from "../../raft/index.ts";
 import type { AccessVersion, NodeRefusal, PeriodAt, ReadResult } from "../../service/index.ts";
 import type { Query, QueryAnswers } from "../../store/index.ts";
-import type { RequestId, Response } from "./events.ts";
+import type { NodeSettings, RequestId, Response } from "./events.ts";
 import { ACCESS_CHANGED } from "./refusals.ts";
 
 interface WaitingRead {
@@ -29,6 +29,8 @@ interface WaitingRead {
   ageMs: number | undefined;
   readonly isStale: boolean;
   readonly accessVersion?: AccessVersion;
+  /** Whether the read is a scan that has been handed to the state machine. */
+  isScanning?: boolean;
   hasResponse: boolean;
 }
 
@@ -149,6 +151,7 @@ export class ReadQueue {
    * @returns the attempt's ID, or undefined if no read is waiting and the attempt is not forced.
    */
   beginAttempt(isForced: boolean): ReadId | undefined {
+    if (this.#waiting.length === 0 && !isForced) return undefined;
     const open = this.#stillOpen(this.#waiting);
     this.#waiting = [];
     if (open.length === 0 && !isForced) return undefined;
@@ -180,6 +183,11 @@ export class ReadQueue {
     this.#waiting.push(...reads);
   }
 
+  /** Whether {@link takeQueries} has anything to consider. */
+  get hasQueries(): boolean {
+    return this.#confirmed.length > 0 || this.#ready.length > 0;
+  }
+
   /**
    * Returns the queries that may run once the log is applied up to `handedOut`. They share one ticket, except that each
    * scan gets its own, because scans are slow.
@@ -197,8 +205,11 @@ export class ReadQueue {
     const open = this.#stillOpen(this.#ready);
     this.#ready = [];
     if (open.length === 0) return NO_TICKETS;
-    for (const read of open) if (read.isStale) read.ageMs = node.ageMs();
-    const scans = open.filter(({ query }) => IS_SCAN[query.kind]).map((read) => this.#ticket([read]));
+    for (const read of open) {
+      if (read.isStale) read.ageMs = node.ageMs();
+      if (IS_SCAN[read.query.kind]) read.isScanning = true;
+    }
+    const scans = open.filter(({ isScanning }) => isScanning).map((read) => this.#ticket([read]));
     if (scans.length === open.length) return scans;
     const quick = scans.length === 0 ? open : open.filter(({ query }) => !IS_SCAN[query.kind]);
     return [this.#ticket(quick), ...scans];
@@ -210,7 +221,7 @@ export class ReadQueue {
    */
   #applyTime(read: WaitingRead, node: NodeState): void {
     const { query } = read;
-    if (query.kind === "limit" || query.kind === "rules")
+    if (query.kind === "limit" || query.kind === "limits" || query.kind === "rules")
       read.query = { ...query, time: read.time ?? node.time() };
     if (query.kind !== "get" || query.per === undefined) return;
     const time = read.time ?? node.time();
@@ -243,9 +254,11 @@ export class ReadQueue {
   }
 
   /** Refuses the reads that have timed out, at whatever stage they are. */
-  expire(nowMs: number, readMs: number, position: LogPosition): void {
+  expire(nowMs: number, limits: Pick<NodeSettings, "readMs" | "scanMs">, position: LogPosition): void {
     for (const reads of this.#all()) {
       for (const read of reads) {
+        const readMs =
+          limits.readMs + (read.isScanning === true && mayBeLong(read.query) ? limits.scanMs : 0);
         if (nowMs - read.arrivedMs < readMs) continue;
         const isBehind = read.minIndex > position.applied;
         this.#respond(read, isBehind ? behind(read.minIndex, readMs, position) : timedOut(readMs));
@@ -287,10 +300,19 @@ export class ReadQueue {
   }
 }
 
+/** False for the scans that read only a few counters (see `boundedRows` in the store). */
+function mayBeLong(query: Query): boolean {
+  if (query.kind === "select") return query.globs.length > 0;
+  return query.kind !== "periodCounters" && (query.kind !== "scan" || query.limitsExamined !== true);
+}
+
 function needsNodeTime({ query, time }: WaitingRead): boolean {
   if (time !== undefined) return false;
   return (
-    query.kind === "limit" || query.kind === "rules" || (query.kind === "get" && query.per !== undefined)
+    query.kind === "limit" ||
+    query.kind === "limits" ||
+    query.kind === "rules" ||
+    (query.kind === "get" && query.per !== undefined)
   );
 }
 
@@ -300,6 +322,7 @@ function totalRequestCount(reads: readonly WaitingRead[]): number {
 
 /** Returns the number of client requests that were combined into a query. */
 function requestCount(query: Query): number {
+  if (query.kind === "limits") return query.bundle.items;
   return query.kind === "getMany" ? query.keys.length : 1;
 }
 
@@ -312,6 +335,7 @@ const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   settings: false,
   holds: false,
   limit: false,
+  limits: false,
   rules: false,
   policies: false,
   overrides: false,

@@ -5,7 +5,14 @@
  * Writes use group commit: all writes that arrive while one entry is being synced to disk share the next entry.
  */
 
-import { CLOCK_RESET_VERSION, defined, FORWARDING_VERSION, TIMED_VERSION } from "../../base/index.ts";
+import {
+  CLOCK_RESET_VERSION,
+  defined,
+  FORWARDING_VERSION,
+  joined,
+  TIMED_VERSION,
+  takeAll,
+} from "../../base/index.ts";
 import {
   type Configuration,
   type Entry,
@@ -120,7 +127,7 @@ export class NodeReducer {
   #stopping = false;
   /** False after a read index request has failed, so that it is retried at the next tick instead of immediately. */
   #mayRequestReadIndex = true;
-  #trace: NodeTrace[] = [];
+  readonly #trace: NodeTrace[] = [];
 
   constructor(options: ReducerOptions) {
     this.#raft = new Raft(options.raft);
@@ -161,7 +168,7 @@ export class NodeReducer {
         this.#raft.step(event);
         this.#applies.tick();
         this.#writes.expire(nowMs, this.#settings);
-        this.#reads.expire(nowMs, this.#settings.readMs, this.#raft);
+        this.#reads.expire(nowMs, this.#settings, this.#raft);
         this.#clusterChanges.tick(nowMs);
         this.#mayRequestReadIndex = true;
         return;
@@ -236,31 +243,23 @@ export class NodeReducer {
     this.#requestReadIndex(nowMs);
     this.#clusterChanges.advance(this.#fitness(nowMs), nowMs);
     const proposed = this.#propose(nowMs);
-    const applyBytesMax = this.#applies.hasRoom(this.#isStateAwaited) ? this.#settings.applyBytesMax : 0;
+    const applyBytesMax = this.#applies.hasRoom(this.#ticksBetweenApplies) ? this.#settings.applyBytesMax : 0;
     const ready = this.#raft.ready(
       Math.min(applyBytesMax, this.#disk.applyBytesMax(this.#applies.handedOut)),
     );
     this.#disk.wrote(ready.write);
-    this.#trace.push(...this.#disk.takeTrace());
     if (proposed && ready.write !== undefined) this.#entrySeq = ready.write.seq;
     this.#clusterChanges.sent(ready.send);
     for (const outcome of ready.outcomes) {
       if (!this.#clusterChanges.settle(outcome)) this.#writes.settle(outcome);
     }
     const apply = this.#handOut(ready, nowMs);
-    const queries = this.#reads.takeQueries(this.#applies.handedOut, {
-      ageMs: () => this.ageMs(nowMs),
-      time: () => this.#timeAt(this.#applies.handedOut, nowMs),
-      isResetting: () => this.#awaitsClockReset(this.#applies.handedOut),
-      isOutdated: (version) => this.#access.isOutdatedInState(version),
-    });
-    const trace: NodeTrace[] = [...this.#trace, ...this.#clusterChanges.takeTrace(), ...ready.trace];
-    this.#trace = [];
+    const queries = this.#reads.hasQueries ? this.#takeQueries(nowMs) : [];
+    const ownTrace = joined(takeAll(this.#trace), this.#disk.takeTrace());
+    const trace = joined(joined(ownTrace, this.#clusterChanges.takeTrace()), ready.trace);
     return {
       write: ready.write,
-      send: ready.send
-        .filter((message) => this.#versions.maySend(message, this.configuration))
-        .map((message) => this.#withTime(message, nowMs)),
+      send: this.#sendable(ready.send, nowMs),
       forward: this.#writes.takeForwards(),
       restore: ready.restore,
       apply,
@@ -273,6 +272,15 @@ export class NodeReducer {
       loadEntries: ready.loadEntries,
       trace,
     };
+  }
+
+  #takeQueries(nowMs: number): Effects["queries"] {
+    return this.#reads.takeQueries(this.#applies.handedOut, {
+      ageMs: () => this.ageMs(nowMs),
+      time: () => this.#timeAt(this.#applies.handedOut, nowMs),
+      isResetting: () => this.#awaitsClockReset(this.#applies.handedOut),
+      isOutdated: (version) => this.#access.isOutdatedInState(version),
+    });
   }
 
   get self(): NodeId {
@@ -291,6 +299,13 @@ export class NodeReducer {
   get nextTick(): number {
     if (!this.isIdle) return 1;
     return this.#raft.isLeader ? Math.min(LEADER_IDLE_TICKS, this.#raft.nextTick) : this.#raft.nextTick;
+  }
+
+  /** Like {@link nextTick}, while entries are arriving. */
+  get nextBusyTick(): number {
+    return this.#raft.isLeader || this.leader === undefined
+      ? 1
+      : Math.min(this.#settings.applyBatchTicks, this.nextTick);
   }
 
   status(): RaftStatus {
@@ -477,10 +492,11 @@ export class NodeReducer {
     return unappliedBytes >= this.#settings.unappliedBytesMax && applied < committed;
   }
 
-  /** Whether committed entries must be applied immediately, instead of in one batch per tick. */
-  get #isStateAwaited(): boolean {
-    const piledUp = this.#raft.unappliedBytes >= this.#settings.applyBytesMax;
-    return this.#raft.isLeader || this.#writes.hasLocal || !this.#reads.isEmpty || piledUp;
+  /** 0 if a request waits for the state. A forwarded write needs the state only if the leader fails. */
+  get #ticksBetweenApplies(): number {
+    const piledUp = this.#raft.unappliedBytes >= this.#settings.applyBytesMax || this.#isFull;
+    if (this.#raft.isLeader || this.#writes.hasLocal || !this.#reads.isEmpty || piledUp) return 0;
+    return this.#writes.isEmpty ? this.#settings.applyBatchTicks : 1;
   }
 
   #fitness(nowMs: number): Fitness {
@@ -492,11 +508,19 @@ export class NodeReducer {
     };
   }
 
+  #sendable(messages: readonly Message[], nowMs: number): readonly Message[] {
+    const sendable: Message[] = [];
+    for (const message of messages)
+      if (this.#versions.maySend(message, this.configuration)) sendable.push(this.#withTime(message, nowMs));
+    return sendable;
+  }
+
   /**
    * Returns the snapshot transfers that may start. A transfer is reported to Raft as failed if this node's state has
    * diverged, or if the peer's version is too old to read the snapshot.
    */
   #sendableSnapshots(wanted: Ready["sendSnapshot"]): Ready["sendSnapshot"] {
+    if (wanted.length === 0) return wanted;
     return wanted.filter(({ to }) => {
       const isStateValid = !this.#divergence.diverged && this.#versions.understands(to, this.configuration);
       if (!isStateValid) this.#raft.step({ kind: "snapshotSent", to, ok: false });
@@ -732,17 +756,14 @@ export class NodeReducer {
   }
 
   #responses(): readonly Response[] {
-    return [
-      ...this.#clusterChanges.takeResponses(),
-      ...this.#writes.takeResponses(),
-      ...this.#reads.takeResponses(),
-    ];
+    const changes = this.#clusterChanges.takeResponses();
+    return joined(joined(changes, this.#writes.takeResponses()), this.#reads.takeResponses());
   }
 }
 
 /** Returns the voters, including the outgoing voters of a joint configuration. */
 function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
-  return [...new Set([...voters, ...outgoing])];
+  return outgoing.length === 0 ? voters : [...new Set([...voters, ...outgoing])];
 }
 
 /**

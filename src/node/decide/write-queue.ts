@@ -277,21 +277,23 @@ export class WriteQueue {
     }
     this.#waiting = rest;
     const bundles = group.map(({ bundle }) => bundle);
-    const later = time === undefined ? {} : { time, ...this.#periodsAt(time, bundles) };
-    const reset = bundles.some(({ resetsClock }) => resetsClock) ? { resetTo: resetTo?.() } : {};
-    const data = joinBundles(
-      { ...later, ...reset, format: payloadFormat(clusterVersion), elapsed: elapsedMs },
-      bundles,
-      tagsOf(group),
-    );
+    const head = {
+      format: payloadFormat(clusterVersion),
+      elapsed: elapsedMs,
+      time,
+      periods: time === undefined ? undefined : this.#periodsAt(time, bundles),
+      resetTo: bundles.some(({ resetsClock }) => resetsClock) ? resetTo?.() : undefined,
+    };
+    const data = joinBundles(head, bundles, tagsOf(group));
     const id = ++this.#proposals;
     this.#proposed.set(id, { group, term });
     return { id, data, crc: crc32c(data), commands };
   }
 
-  #periodsAt(time: number, bundles: readonly Bundle[]): Pick<Payload, "periods"> {
+  #periodsAt(time: number, bundles: readonly Bundle[]): Payload["periods"] {
+    if (bundles.every(({ periods }) => periods === undefined)) return undefined;
     const all = bundles.flatMap(({ periods = [] }) => periods);
-    return all.length === 0 ? {} : { periods: entryPeriods(all, time, this.#periodAt) };
+    return all.length === 0 ? undefined : entryPeriods(all, time, this.#periodAt);
   }
 
   settle(outcome: ProposalOutcome): void {

@@ -15,9 +15,12 @@ export class CommitClock {
 
   /** Returns the commit latency, in ms, of each pending entry up to `index`. */
   committed(index: number, nowMs: number): readonly number[] {
-    const open = this.#open.findIndex((entry) => entry.index > index);
-    const done = open === -1 ? this.#open.splice(0) : this.#open.splice(0, open);
-    return done.map(({ atMs }) => nowMs - atMs);
+    const latencies: number[] = [];
+    for (let first = this.#open[0]; first !== undefined && first.index <= index; first = this.#open[0]) {
+      latencies.push(nowMs - first.atMs);
+      this.#open.shift();
+    }
+    return latencies;
   }
 
   /** Drops the pending entries after a loss of leadership, because another leader decides whether they commit. */

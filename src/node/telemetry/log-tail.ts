@@ -22,8 +22,8 @@ export class LogTail {
   }
 
   #append(entries: readonly Entry[]): void {
-    for (const { index, term, kind } of entries.slice(-ENTRIES_SHOWN))
-      this.#entries.push({ index, term, kind });
+    const shown = entries.length > ENTRIES_SHOWN ? entries.slice(-ENTRIES_SHOWN) : entries;
+    for (const { index, term, kind } of shown) this.#entries.push({ index, term, kind });
     if (this.#entries.length > 4 * ENTRIES_SHOWN) this.#entries = this.#entries.slice(-ENTRIES_SHOWN);
   }
 }

@@ -7,6 +7,7 @@ import type { Member, NodeId } from "../../raft/index.ts";
 import { type Disk, realDisk } from "../disk.ts";
 import { IdentityError, StorageFailure } from "../errors.ts";
 import { createLog } from "../log/wal.ts";
+import type { StateLimits } from "../state/state-store.ts";
 import type { Identity, JoiningIdentity, NodeStore } from "../types.ts";
 import {
   IdentityFile,
@@ -23,11 +24,9 @@ import {
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { openStore } from "./open.ts";
 
-interface StoreOptions {
+interface StoreOptions extends StateLimits {
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure: (failure: Error) => void;
-  /** The memory for the state machine's working set; 128 MiB by default. */
-  readonly cacheBytes?: number | undefined;
 }
 
 interface OpenDirectoryOptions {

@@ -24,7 +24,7 @@ import { Wal } from "../log/wal.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { chainAt } from "../log/wal-shape.ts";
 import { SnapshotStore } from "../snapshots/snapshot-store.ts";
-import { StateStore } from "../state/state-store.ts";
+import { type StateLimits, StateStore } from "../state/state-store.ts";
 import type {
   Identity,
   IncomingSnapshot,
@@ -44,7 +44,7 @@ import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { CHUNK_ENTRIES } from "./replay.ts";
 import { findPendingSkip, readSkips } from "./skip-list.ts";
 
-interface OpenStoreOptions {
+interface OpenStoreOptions extends StateLimits {
   readonly directory: string;
   /** The identity that `loadIdentity` or `initIdentity` returned for this directory. */
   readonly identity: Identity;
@@ -52,8 +52,6 @@ interface OpenStoreOptions {
   readonly lock?: DirectoryLock;
   /** Called once when the store fails, even if no call is waiting. The process must exit. */
   readonly onFailure?: (failure: Error) => void;
-  /** The memory for the state machine's working set; 128 MiB by default. */
-  readonly cacheBytes?: number | undefined;
   /** The segment size in bytes at which the log starts a new segment file; 8 MiB by default. */
   readonly segmentBytes?: number;
   /** The file system used for the log and the snapshot folder. Tests pass their own. */
@@ -152,6 +150,8 @@ class OpenStore implements NodeStore {
         clusterId,
         initial,
         cacheBytes: options.cacheBytes,
+        scanMs: options.scanMs,
+        reserveBytes: options.reserveBytes,
         onFailure,
       });
       opened.push(state);

@@ -226,15 +226,17 @@ export class Wal {
   /** Writes until the queue is empty. Never rejects: errors are passed to the queued writes. */
   async #writeAll(): Promise<void> {
     let writes: PendingWrite[] = [];
-    let action = "";
+    let isRotating = false;
+    let segment = 0;
     try {
       while (this.#queue.length > 0) {
         writes = this.#nextWrites();
         const bytes = writes.reduce((sum, waiting) => sum + waiting.bytes, 0);
-        action = `begin segment ${this.#current.segment + 1} of the log`;
-        if (this.#isFullFor(bytes)) await this.#rotate();
+        isRotating = this.#isFullFor(bytes);
+        segment = this.#current.segment + Number(isRotating);
+        if (isRotating) await this.#rotate();
+        isRotating = false;
         const current = this.#current;
-        action = `write ${LOG_FOLDER}/${segmentName(current.segment)}`;
         const append = this.#encode(writes);
         await current.file.write(this.#withPreallocation(append), current.bytes);
         if (this.#failure !== undefined) throw this.#failure;
@@ -246,6 +248,9 @@ export class Wal {
         this.#releaseUnneeded();
       }
     } catch (cause) {
+      const action = isRotating
+        ? `begin segment ${segment} of the log`
+        : `write ${LOG_FOLDER}/${segmentName(segment)}`;
       this.#fail(action, cause);
       for (const { reject } of writes) reject(this.#failure ?? new StorageFailure(action, cause));
     }

@@ -22,12 +22,14 @@ export interface FlushReply {
 export interface FlushWorkerOptions {
   readonly path: string;
   readonly walBytesMax: number;
+  /** The memory of the working set, of which the page cache takes a share. */
+  readonly cacheBytes?: number | undefined;
   readonly port: MessagePort;
   /** A 32-bit counter of the requests that the flush thread has completed. */
   readonly answered: SharedArrayBuffer;
 }
 
-interface FlushThreadOptions extends Pick<FlushWorkerOptions, "path" | "walBytesMax"> {
+interface FlushThreadOptions extends Pick<FlushWorkerOptions, "path" | "walBytesMax" | "cacheBytes"> {
   /** Called for an error that no caller is waiting for. */
   readonly onFailure: (error: unknown) => void;
   /** Overrides {@link POLL_MS} in tests. */
@@ -110,10 +112,10 @@ export class FlushThread {
   }
 
   #start(): MessagePort {
-    const { path, walBytesMax, onFailure } = this.#options;
+    const { path, walBytesMax, cacheBytes, onFailure } = this.#options;
     const { port1, port2 } = new MessageChannel();
     const answered = this.#answered.buffer as SharedArrayBuffer;
-    const workerData = { path, walBytesMax, port: port2, answered } satisfies FlushWorkerOptions;
+    const workerData = { path, walBytesMax, cacheBytes, port: port2, answered } satisfies FlushWorkerOptions;
     const worker = startThread("state/flush-worker", {
       name: "raftally-flush",
       workerData,

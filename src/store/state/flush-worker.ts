@@ -6,7 +6,16 @@ import type { FlushReply, FlushRequest, FlushWorkerOptions } from "./flush-threa
 import { Flusher } from "./flusher.ts";
 import { openToWrite } from "./sqlite-schema.ts";
 
-const { path, walBytesMax, port, answered } = workerData as FlushWorkerOptions;
+const {
+  path,
+  walBytesMax,
+  cacheBytes = Number.POSITIVE_INFINITY,
+  port,
+  answered,
+} = workerData as FlushWorkerOptions;
+
+/** Rows are written in key order, so few pages are revisited. */
+const PAGE_CACHE_BYTES_MAX = 16_777_216;
 
 interface Opened {
   readonly database: Database;
@@ -22,9 +31,7 @@ let opened: Opened | undefined;
 const CHECKPOINT_WAIT_MS = 100;
 
 function open(): Opened {
-  const database = openToWrite(path);
-  // A 16 MiB page cache is enough: rows are written in key order, so few pages are revisited.
-  database.pragma("cache_size = -16384");
+  const database = openToWrite(path, Math.min(cacheBytes / 8, PAGE_CACHE_BYTES_MAX));
   return { database, flusher: new Flusher(database, walBytesMax, CHECKPOINT_WAIT_MS) };
 }
 

@@ -27,5 +27,8 @@ export function withHeldAmounts(source: RowSource, database: Database, reader: R
     *rows(prefix, after) {
       for (const row of source.rows(prefix, after)) yield withHeld(row);
     },
+    *manyRows(prefix, after) {
+      for (const row of source.manyRows?.(prefix, after) ?? source.rows(prefix, after)) yield withHeld(row);
+    },
   };
 }

@@ -1,15 +1,18 @@
 /**
- * Queues scans and runs them in the scan thread, with the callers taking turns. That thread is started by the first
- * scan. The queue has a maximum length, and no scan runs while state.db is being replaced.
+ * Queues scans and runs them in the scan thread, with the callers taking turns. While a long scan runs, a second thread
+ * serves the others, with a short time limit. Each thread starts when it is first needed. The queue has a maximum length,
+ * and no scan runs while state.db is being replaced.
  */
 
-import { FairQueue } from "../../base/index.ts";
+import { FairQueue, SCAN_MS } from "../../base/index.ts";
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
+import { SHORT_SCAN_MS } from "./scan-limits.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
 import type { ScanRows } from "./state-protocol.ts";
 
-const SCAN_MS = 2_000;
+/** A scan counts as long once it has read for this time. */
+const LONG_MS = 500;
 /** The maximum number of queued scans. In a full queue, a scan evicts the newest scan of the caller with the most scans. */
 const WAITING_MAX = 32;
 /** A scan that has been queued for longer than this is refused, because its client has already given up. */
@@ -20,8 +23,11 @@ const GAP_EVERY_MS = 1_000;
 interface ScanQueueOptions {
   readonly path: string;
   readonly clusterId: string;
-  /** The time limit for one scan; 2 s by default. */
-  readonly scanMs?: number;
+  /** The time limit for one scan. */
+  readonly scanMs?: number | undefined;
+  readonly reserveBytes?: number | undefined;
+  /** Overrides {@link LONG_MS} in tests. */
+  readonly longScanMs?: number | undefined;
   /** Called between two scans, when no scan is reading state.db and a WAL checkpoint can therefore complete. */
   readonly onGap: () => Promise<unknown>;
   /** Called if the scan thread fails, which is fatal. */
@@ -36,15 +42,25 @@ interface WaitingScan {
   /** Resolves to the scan's rows, or to undefined once all earlier applies are flushed to state.db. Never rejects. */
   readonly ready: Promise<ScanRows | undefined>;
   readonly sinceMs: number;
+  /** A postponed scan's time limit includes its wait, because the read queue gives up soon after that limit. */
+  readonly isPostponed?: true;
   readonly resolve: (result: ScanResult) => void;
   readonly reject: (error: Error) => void;
 }
 
+type Lane = "main" | "overtaking";
+
 export class ScanQueue {
   readonly #options: ScanQueueOptions;
-  readonly #stop = new SharedArrayBuffer(4);
+  readonly #stop = new Int32Array(new SharedArrayBuffer(4));
   readonly #queue = new FairQueue<WaitingScan>();
-  #worker: WorkerClient<ScanCalls> | undefined;
+  /** The scans that were too slow to overtake, and wait for the main lane. */
+  readonly #postponed = new FairQueue<WaitingScan>();
+  readonly #workers = new Map<Lane, WorkerClient<ScanCalls>>();
+  /** Whether the main lane has a long scan. */
+  #isLong = false;
+  /** Like `#round`, for the scans that overtake a long scan. */
+  #overtaking: Promise<void> | undefined;
   /** Resolves when the running scans have finished. Undefined while no scan is running. */
   #round: Promise<void> | undefined;
   #isPaused = false;
@@ -74,11 +90,14 @@ export class ScanQueue {
     });
   }
 
-  /** Stops starting scans, and closes the scan thread's connection to state.db once the current scan has finished. */
+  /** Stops starting scans, and closes the connections to state.db once the running scans have ended. A long scan is aborted. */
   async pause(): Promise<void> {
     this.#isPaused = true;
+    this.#work();
     await this.#round;
-    if (this.#failure === undefined) await this.#worker?.call("release", []);
+    if (this.#failure !== undefined) return;
+    Atomics.store(this.#stop, 0, 0);
+    await Promise.all([...this.#workers.values()].map((worker) => worker.call("release", [])));
   }
 
   resume(): void {
@@ -86,59 +105,96 @@ export class ScanQueue {
     this.#work();
   }
 
-  /** Aborts the current scan, rejects the queued ones, and stops the thread. */
+  /** Aborts the running scans, rejects the queued ones, and stops the threads. */
   async close(why: Error): Promise<void> {
     this.#failure ??= why;
-    Atomics.store(new Int32Array(this.#stop), 0, 1);
-    for (const { reject } of this.#queue.drain()) reject(this.#failure);
+    Atomics.store(this.#stop, 0, 1);
+    for (const { reject } of [...this.#queue.drain(), ...this.#postponed.drain()]) reject(this.#failure);
     await this.#round;
-    // Ignore errors from closing: the scan thread only reads state.db, so no data can be lost.
-    await this.#worker?.close().catch(() => undefined);
+    // Ignore errors from closing: the scan threads only read state.db, so no data can be lost.
+    await Promise.allSettled([...this.#workers.values()].map((worker) => worker.close()));
   }
 
   #work(): void {
-    if (this.#round !== undefined || this.#isPaused || this.#queue.size === 0) return;
-    this.#round = this.#runAll().finally(() => {
+    if (this.#isPaused && this.#isLong) Atomics.store(this.#stop, 0, 1);
+    if (this.#isPaused || this.#queue.size + this.#postponed.size === 0) return;
+    this.#round ??= this.#runAll("main").finally(() => {
       this.#round = undefined;
+      this.#work();
+    });
+    if (!this.#isLong || this.#queue.size === 0) return;
+    this.#overtaking ??= this.#runAll("overtaking").finally(() => {
+      this.#overtaking = undefined;
       this.#work();
     });
   }
 
-  async #runAll(): Promise<void> {
-    while (!this.#isPaused && this.#failure === undefined) {
-      const next = this.#queue.shift();
+  async #runAll(lane: Lane): Promise<void> {
+    while (!this.#isPaused && this.#failure === undefined && (lane === "main" || this.#isLong)) {
+      const next = (lane === "main" ? this.#postponed.shift() : undefined) ?? this.#queue.shift();
       if (next === undefined) return;
       try {
-        next.resolve(await this.#runScan(next));
+        const result = await this.#runScan(next, lane);
+        if (result !== undefined) next.resolve(result);
+        else this.#postponed.push(next.query.caller ?? "", { ...next, isPostponed: true });
       } catch (error) {
         next.reject(error instanceof Error ? error : new Error(String(error)));
       }
+      // A gap needs both lanes to be empty.
+      if (lane === "main" && this.#overtaking !== undefined) await this.#overtaking;
     }
   }
 
-  async #runScan({ query, ready, sinceMs }: WaitingScan): Promise<ScanResult> {
+  /** Resolves with undefined if the scan needs the main lane. */
+  async #runScan(
+    { query, ready, sinceMs, isPostponed }: WaitingScan,
+    lane: Lane,
+  ): Promise<ScanResult | undefined> {
     // Check the age first, because only the wait for other scans is a reason to refuse this one.
-    const isLate = performance.now() - sinceMs > WAIT_MS_MAX;
+    const waitedMs = performance.now() - sinceMs;
+    const { scanMs: fullMs = SCAN_MS } = this.#options;
+    const scanMs = isPostponed === true ? fullMs - waitedMs : fullMs;
+    const isLate = isPostponed === true ? scanMs < SHORT_SCAN_MS : waitedMs > WAIT_MS_MAX;
     const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
-    if (isLate) return refused("The query timed out while it waited for other scans.");
+    if (isLate) return LATE;
+    const mayBeLong = lane === "main" && rows === undefined;
     // A checkpoint waits for the running flush, so do not delay a scan that does not read state.db.
-    if (rows === undefined && performance.now() - this.#gapMs > GAP_EVERY_MS) {
+    if (mayBeLong && performance.now() - this.#gapMs > GAP_EVERY_MS) {
       await this.#options.onGap();
       this.#gapMs = performance.now();
     }
-    const limitMs = this.#options.scanMs ?? SCAN_MS;
-    this.#worker ??= this.#start();
-    return this.#worker.call("scan", [query, limitMs, rows]);
+    const worker = this.#workers.get(lane) ?? this.#start();
+    this.#workers.set(lane, worker);
+    const limit = { ms: mayBeLong ? scanMs : Math.min(scanMs, SHORT_SCAN_MS), isConfigured: mayBeLong };
+    const scanning = worker.call("scan", [query, limit, rows]);
+    const result = await (mayBeLong ? this.#allowOvertaking(scanning) : scanning);
+    if (result.answers[0]?.kind !== "tooMuch") return result;
+    if (this.#failure !== undefined) throw this.#failure;
+    if (Atomics.load(this.#stop, 0) !== 0) return refused("This node is installing a snapshot.");
+    return mayBeLong || rows !== undefined ? result : undefined;
+  }
+
+  async #allowOvertaking(scanning: Promise<QueryAnswers>): Promise<QueryAnswers> {
+    const timer = setTimeout(() => {
+      this.#isLong = true;
+      this.#work();
+    }, this.#options.longScanMs ?? LONG_MS);
+    try {
+      return await scanning;
+    } finally {
+      clearTimeout(timer);
+      this.#isLong = false;
+    }
   }
 
   #start(): WorkerClient<ScanCalls> {
-    const { path, clusterId } = this.#options;
+    const { path, clusterId, reserveBytes } = this.#options;
     return new WorkerClient({
       module: "state/scan-worker",
       name: "raftally-scan",
       subject: "the scans of state.db",
-      workerData: { path, clusterId, stop: this.#stop } satisfies ScanWorkerOptions,
+      workerData: { path, clusterId, reserveBytes, stop: this.#stop.buffer } satisfies ScanWorkerOptions,
       onFailure: (failure) => this.#fail(failure),
     });
   }
@@ -146,10 +202,12 @@ export class ScanQueue {
   #fail(failure: Error): void {
     const isFirst = this.#failure === undefined;
     this.#failure ??= failure;
-    for (const { reject } of this.#queue.drain()) reject(this.#failure);
+    for (const { reject } of [...this.#queue.drain(), ...this.#postponed.drain()]) reject(this.#failure);
     if (isFirst) this.#options.onFailure(failure);
   }
 }
+
+const LATE = refused("The query timed out while it waited for other scans.");
 
 function refused(detail: string): ScanResult {
   return { refused: { kind: "tooMuch", detail, busy: true } };

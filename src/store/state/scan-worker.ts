@@ -1,4 +1,4 @@
-/** The scan thread. It reads state.db concurrently with the apply thread, and each scan sees one consistent state. */
+/** A scan thread. It reads state.db concurrently with the apply thread, and each scan sees one consistent state. */
 
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
@@ -6,7 +6,9 @@ import { stateFailure } from "../errors.ts";
 import type { QueryAnswers, ScanQuery } from "../types.ts";
 import { serveCalls } from "../worker.ts";
 import { withHeldAmounts } from "./held-amounts.ts";
+import { packedCounters } from "./packed-counters.ts";
 import { boundedSource, type RowSource, runScan } from "./scan.ts";
+import { realEnvironment, type ScanLimit, watchLimits } from "./scan-limits.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
 import type { ScanRows } from "./state-protocol.ts";
@@ -15,13 +17,14 @@ import { VisibleCounters } from "./visible-counters.ts";
 export interface ScanWorkerOptions {
   readonly path: string;
   readonly clusterId: string;
+  readonly reserveBytes: number | undefined;
   /** A 32-bit flag. A non-zero value aborts the running scan. */
   readonly stop: SharedArrayBuffer;
 }
 
 export interface ScanCalls {
   /** @param given - the rows to scan instead of state.db. */
-  readonly scan: (query: ScanQuery, limitMs: number, given: ScanRows | undefined) => QueryAnswers;
+  readonly scan: (query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined) => QueryAnswers;
   /** Closes state.db, so that a snapshot can replace the file. */
   readonly release: () => void;
   readonly close: () => void;
@@ -40,16 +43,18 @@ let opened: Opened | undefined;
 function open(): Opened {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
+  // A scan reads most pages only once, and each flush empties this cache.
+  database.pragma("cache_size = -1024");
   // RowReader checks every row against its hash, so that a damaged row cannot end up in a scan's result.
   return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
 }
 
-function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): QueryAnswers {
-  const deadlineMs = performance.now() + limitMs;
-  const isTimedOut = (): boolean => performance.now() >= deadlineMs || Atomics.load(stop, 0) !== 0;
+function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): QueryAnswers {
+  const passedLimit = watchLimits(limit, realEnvironment(options.path, options.reserveBytes));
+  const whyStop = (): string | undefined => (Atomics.load(stop, 0) === 0 ? passedLimit() : "aborted");
   if (given !== undefined) {
     const { rows, index, term } = given;
-    return { answers: [runScan(query, boundedSource(rows), isTimedOut)], index, term };
+    return { answers: [runScan(query, boundedSource(rows), whyStop)], index, term };
   }
   opened ??= open();
   const { database, counters } = opened;
@@ -60,6 +65,7 @@ function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): Q
       const stored: RowSource = {
         row: (key) => counters.row(key, totals),
         rows: (prefix, after) => counters.rows(prefix, after, totals),
+        manyRows: (prefix, after) => packedCounters({ database, counters, totals }, prefix, after),
         holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };
       const source = totals.heldCounters
@@ -70,7 +76,7 @@ function scan(query: ScanQuery, limitMs: number, given: ScanRows | undefined): Q
         const total = { prefix: query.prefix, sum: 0n, counters: counters.count(query.prefix, totals) };
         return { answers: [{ kind: "sum", total, groups: [], more: false }], index, term };
       }
-      return { answers: [runScan(query, source, isTimedOut)], index, term };
+      return { answers: [runScan(query, source, whyStop)], index, term };
     })
     .deferred();
 }

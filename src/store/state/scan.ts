@@ -16,6 +16,8 @@ export interface RowSource {
   row(key: string): CounterRow | undefined;
   /** Lazily yields the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order. */
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
+  /** Like `rows`, but faster for many rows. The rows may lack `expiresAt`. */
+  manyRows?(prefix: string, after: string | undefined): Iterable<CounterRow>;
   /** Missing if the source has only counters. */
   holds?(key: string): Omit<HoldSource, "row">;
 }
@@ -28,7 +30,9 @@ const ROWS_PER_CHECK = 32;
 
 const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top", "periodCounters"];
 
-class ScanTimeout extends Error {}
+class ScanStopped extends Error {}
+
+type Source = Required<RowSource>;
 
 export function isScanQuery(query: Query): query is ScanQuery {
   return SCANS.includes(query.kind);
@@ -54,36 +58,38 @@ export function boundedSource(rows: readonly CounterRow[]): RowSource {
 }
 
 /**
- * Runs a scan. Returns `tooMuch` if it times out.
- * @param isTimedOut - polled periodically during the scan.
+ * Runs a scan. Returns `tooMuch` if it is stopped.
+ * @param whyStop - polled during the scan. A text stops the scan, and becomes the `detail` of the result.
  */
-export function runScan(query: ScanQuery, source: RowSource, isTimedOut: () => boolean): QueryAnswer {
+export function runScan(
+  query: ScanQuery,
+  source: RowSource,
+  whyStop: () => string | undefined = () => undefined,
+): QueryAnswer {
   const { limit } = query;
   const least = query.kind === "scanHolds" ? 0 : 1;
   assert(Number.isSafeInteger(limit) && limit >= least, "scan: the limit is at least 1, except for holds");
   try {
-    return evaluate(query, withTimeout(source, isTimedOut));
+    return evaluate(query, stoppable(source, whyStop));
   } catch (error) {
-    if (!(error instanceof ScanTimeout)) throw error;
-    const rows = query.kind === "scanHolds" ? "holds" : "counters";
-    return {
-      kind: "tooMuch",
-      detail: `The query could not scan all matching ${rows} within the time limit.`,
-    };
+    if (!(error instanceof ScanStopped)) throw error;
+    return { kind: "tooMuch", detail: error.message };
   }
 }
 
-function withTimeout(source: RowSource, isTimedOut: () => boolean): Required<RowSource> {
+function stoppable(source: RowSource, whyStop: () => string | undefined): Source {
   let read = 0;
   function* limited<Row>(rows: Iterable<Row>): Iterable<Row> {
     for (const row of rows) {
-      if (++read % ROWS_PER_CHECK === 0 && isTimedOut()) throw new ScanTimeout();
+      const reason = ++read % ROWS_PER_CHECK === 0 ? whyStop() : undefined;
+      if (reason !== undefined) throw new ScanStopped(reason);
       yield row;
     }
   }
   return {
     row: (key) => source.row(key),
     rows: (prefix, after) => limited(source.rows(prefix, after)),
+    manyRows: (prefix, after) => limited(source.manyRows?.(prefix, after) ?? source.rows(prefix, after)),
     holds(key) {
       const { holds, time } = defined(source.holds?.(key), "scan: holds are read from state.db");
       return { holds: limited(holds), time };
@@ -91,7 +97,16 @@ function withTimeout(source: RowSource, isTimedOut: () => boolean): Required<Row
   };
 }
 
-function evaluate(query: ScanQuery, source: Required<RowSource>): QueryAnswer {
+/** Returns the first `limit` rows with their expiry times, and whether there are more. */
+function page(
+  source: Source,
+  rows: readonly CounterRow[],
+  limit: number,
+): { rows: CounterRow[]; more: boolean } {
+  return { rows: rows.slice(0, limit).map((row) => source.row(row.key) ?? row), more: rows.length > limit };
+}
+
+function evaluate(query: ScanQuery, source: Source): QueryAnswer {
   switch (query.kind) {
     case "scan":
       if (query.limitsExamined === true) return scanPage(query, source);
@@ -106,7 +121,7 @@ function evaluate(query: ScanQuery, source: Required<RowSource>): QueryAnswer {
         page: pageOfHolds(query, { row: source.row(query.key), ...source.holds(query.key) }),
       };
     case "top":
-      return topKeys(query, source.rows(query.prefix, undefined));
+      return topKeys(query, source.manyRows(query.prefix, undefined));
     case "periodCounters":
       return periodCounters(query, (after) => source.rows(query.prefix, after));
     default:
@@ -116,13 +131,13 @@ function evaluate(query: ScanQuery, source: Required<RowSource>): QueryAnswer {
 
 type ScanByOrder = Extract<ScanQuery, { readonly kind: "scan" }>;
 
-function scanByKey({ prefix, match, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
+function scanByKey({ prefix, match, after, limit }: ScanByOrder, source: Source): QueryAnswer {
   const rows = takeFirst(matching(source, { prefix, match, after: after?.key }), limit + 1);
-  return { kind: "scan", rows: rows.slice(0, limit), more: rows.length > limit };
+  return { kind: "scan", ...page(source, rows, limit) };
 }
 
 /** Examines the next `limit` counters, and returns those whose keys match the glob `match`. */
-function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
+function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, source: Source): QueryAnswer {
   assert(order === "key", "scan: pages of examined counters are in key order");
   const glob = compileGlob(match);
   const rows: CounterRow[] = [];
@@ -137,13 +152,13 @@ function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, sou
   return { kind: "scan", rows, more: false };
 }
 
-function scanByValue({ prefix, match, order, after, limit }: ScanByOrder, source: RowSource): QueryAnswer {
+function scanByValue({ prefix, match, order, after, limit }: ScanByOrder, source: Source): QueryAnswer {
   const best = new TopRows<CounterRow>(limit + 1, order === "value" ? "lowest" : "highest");
   for (const row of matching(source, { prefix, match, after: undefined })) {
     if (after === undefined || isLater(row, after, order)) best.add(row);
   }
   const rows = best.sorted();
-  return { kind: "scan", rows: rows.slice(0, limit), more: rows.length > limit };
+  return { kind: "scan", ...page(source, rows, limit) };
 }
 
 /** Whether a row sorts after the cursor `after` when ordering by value. */
@@ -158,14 +173,14 @@ function isLater(
 
 /** Yields the counters whose key starts with `prefix` and matches the glob `match`, in key order. */
 function* matching(
-  source: RowSource,
+  source: Source,
   {
     prefix,
     match,
     after,
   }: { readonly prefix: string; readonly match: string | undefined; readonly after: string | undefined },
 ): Iterable<CounterRow> {
-  if (match === undefined) return yield* source.rows(prefix, after);
+  if (match === undefined) return yield* source.manyRows(prefix, after);
   const glob = compileGlob(match);
   const start = glob.prefix.startsWith(prefix) ? glob.prefix : prefix;
   // If the glob's literal prefix and `prefix` diverge, no key can match both.
@@ -174,14 +189,14 @@ function* matching(
 }
 
 function* globbed(
-  source: RowSource,
+  source: Source,
   glob: Glob,
   { start, after }: { readonly start: string; readonly after: string | undefined },
 ): Iterable<CounterRow> {
-  for (const row of source.rows(start, after)) if (glob.matches(row.key)) yield row;
+  for (const row of source.manyRows(start, after)) if (glob.matches(row.key)) yield row;
 }
 
-function takeFirst(rows: Iterable<CounterRow>, limit: number): CounterRow[] {
+export function takeFirst(rows: Iterable<CounterRow>, limit: number): CounterRow[] {
   const found: CounterRow[] = [];
   for (const row of rows) {
     found.push(row);
@@ -194,14 +209,14 @@ type OpenGroup = { -readonly [Field in keyof GroupSum]: GroupSum[Field] };
 
 function sum(
   { prefix, depth, limit }: Extract<ScanQuery, { readonly kind: "sum" }>,
-  source: RowSource,
+  source: Source,
 ): QueryAnswer {
   const total: OpenGroup = { prefix, sum: 0n, counters: 0 };
   const groups: OpenGroup[] = [];
   let more = false;
   // The counters of a group are adjacent in key order, so it is enough to remember the last group.
   let last = "";
-  for (const { key, value, expiresAt: ends, held } of source.rows(prefix, undefined)) {
+  for (const { key, value, held } of source.manyRows(prefix, undefined)) {
     total.sum += value;
     addHeld(total, held);
     total.counters++;
@@ -211,8 +226,10 @@ function sum(
     last = name;
     if (!isSame && groups.length === limit) more = true;
     if (more) continue;
-    const own = name === key && ends !== undefined ? { ends } : {};
-    if (!isSame) groups.push({ prefix: name, sum: 0n, counters: 0, ...own });
+    if (!isSame) {
+      const ends = name === key ? source.row(key)?.expiresAt : undefined;
+      groups.push({ prefix: name, sum: 0n, counters: 0, ...(ends !== undefined && { ends }) });
+    }
     const group = groups.at(-1);
     if (group === undefined) continue;
     group.sum += value;
@@ -235,7 +252,7 @@ function groupPrefix(key: string, prefix: string, depth: number): string {
 
 function select(
   { keys, globs, limit }: Extract<ScanQuery, { readonly kind: "select" }>,
-  source: RowSource,
+  source: Source,
 ): QueryAnswer {
   const found = new Map<string, CounterRow>();
   for (const key of keys) {
@@ -250,7 +267,7 @@ function select(
     for (const row of rows) found.set(row.key, row);
   }
   const rows = [...found.values()].sort((a, b) => compareKeys(a.key, b.key));
-  return { kind: "select", rows: rows.slice(0, limit), more: rows.length > limit };
+  return { kind: "select", ...page(source, rows, limit) };
 }
 
 /** Returns the lower bound of the keys that start with `prefix` and sort after `after`. */

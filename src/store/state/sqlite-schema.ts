@@ -104,6 +104,8 @@ export interface StateMeta {
   readonly totals: Totals;
 }
 
+const PAGE_CACHE_BYTES_MAX = 67_108_864;
+
 /** Opens an existing database read-only. Creates no files, unless the database is in WAL mode. */
 export function openToRead(file: string): Database {
   const database = new Sqlite(file, { readonly: true, fileMustExist: true, timeout: BUSY_MS });
@@ -114,8 +116,9 @@ export function openToRead(file: string): Database {
 /**
  * Opens state.db for writing. If the file is missing, creates an empty one, which {@link createState} must then
  * initialise.
+ * @param pageCacheBytes - the size of this connection's page cache.
  */
-export function openToWrite(file: string): Database {
+export function openToWrite(file: string, pageCacheBytes: number = PAGE_CACHE_BYTES_MAX): Database {
   const database = new Sqlite(file, { timeout: BUSY_MS });
   database.pragma("trusted_schema = OFF");
   database.pragma("cell_size_check = ON");
@@ -126,7 +129,7 @@ export function openToWrite(file: string): Database {
   // Turn off automatic checkpoints, which would run inside a flush. `Flusher` runs checkpoints between flushes
   // instead.
   database.pragma("wal_autocheckpoint = 0");
-  database.pragma("cache_size = -65536");
+  database.pragma(`cache_size = -${Math.ceil(Math.min(pageCacheBytes, PAGE_CACHE_BYTES_MAX) / 1_024)}`);
   return database;
 }
 

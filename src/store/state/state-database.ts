@@ -289,7 +289,7 @@ export class StateDatabase {
 
   #open(): Opened {
     const { path, clusterId, initial, walBytesMax, cacheBytes = CACHE_BYTES } = this.#options;
-    const database = openToWrite(path);
+    const database = openToWrite(path, cacheBytes / 2);
     try {
       if (isBlank(database)) createState(database, clusterId, initial);
       const { position, totals } = readMeta(database, clusterId);

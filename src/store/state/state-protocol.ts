@@ -1,7 +1,7 @@
 /** The calls to the state worker, and the format in which entries are sent to it. */
 
 import type { CounterRow, Totals } from "../../counter/index.ts";
-import type { Configuration, Entry, SnapshotMeta } from "../../raft/index.ts";
+import { type Configuration, type Entry, index, type SnapshotMeta, term } from "../../raft/index.ts";
 import type {
   PackedApplied,
   Query,
@@ -25,14 +25,11 @@ export interface StateWorkerOptions {
 
 type CommandEntry = Extract<Entry, { kind: "command" }>;
 
-/** An entry without its payload. The payloads are concatenated in `PackedEntries.bytes`, in entry order. */
-type PackedEntry = Exclude<Entry, CommandEntry> | (Omit<CommandEntry, "data"> & { readonly length: number });
+/** The numbers before each entry's payload: the index, the term, the chain hash, the CRC and the payload's length. */
+const HEAD_BYTES = 5 * 8;
 
-/** Entries with all payloads in one buffer, which is transferred to the worker instead of copied. */
-interface PackedEntries {
-  readonly entries: readonly PackedEntry[];
-  readonly bytes: Uint8Array<ArrayBuffer>;
-}
+/** Entries in one buffer, which is cheaper to send to a thread than objects. Entries without a command are rare. */
+type PackedEntries = readonly [commands: ArrayBuffer, ...others: Exclude<Entry, CommandEntry>[]];
 
 /** All rows that a scan reads, and the entry that was applied last when they were read. */
 export interface ScanRows extends Pick<QueryAnswers, "index" | "term"> {
@@ -61,33 +58,48 @@ export interface StateCalls {
   readonly close: () => void;
 }
 
-/**
- * Copies the payloads of `entries` into one buffer. A payload is often a view on a larger buffer, and sending such a
- * view to another thread would copy all of that buffer.
- */
 export function packEntries(entries: readonly Entry[]): PackedEntries {
   let total = 0;
-  for (const entry of entries) if (entry.kind === "command") total += entry.data.length;
-  const bytes = new Uint8Array(total);
+  for (const entry of entries) if (entry.kind === "command") total += HEAD_BYTES + entry.data.length;
+  const buffer = new ArrayBuffer(total);
+  const packed: [ArrayBuffer, ...Exclude<Entry, CommandEntry>[]] = [buffer];
+  const bytes = new Uint8Array(buffer);
+  const view = new DataView(buffer);
   let at = 0;
-  const packed = entries.map((entry): PackedEntry => {
-    if (entry.kind !== "command") return entry;
-    const { data, ...head } = entry;
-    bytes.set(data, at);
-    at += data.length;
-    return { ...head, length: data.length };
-  });
-  return { entries: packed, bytes };
+  for (const entry of entries) {
+    if (entry.kind !== "command") {
+      packed.push(entry);
+      continue;
+    }
+    view.setFloat64(at, entry.index, true);
+    view.setFloat64(at + 8, entry.term, true);
+    view.setFloat64(at + 16, entry.chain, true);
+    view.setFloat64(at + 24, entry.crc, true);
+    view.setFloat64(at + 32, entry.data.length, true);
+    bytes.set(entry.data, at + HEAD_BYTES);
+    at += HEAD_BYTES + entry.data.length;
+  }
+  return packed;
 }
 
-/** The inverse of {@link packEntries}. The returned payloads share memory with `bytes`. */
-export function unpackEntries({ entries, bytes }: PackedEntries): Entry[] {
-  let at = 0;
-  return entries.map((entry): Entry => {
-    if (entry.kind !== "command") return entry;
-    const { length, ...head } = entry;
-    const data = bytes.subarray(at, at + length);
-    at += length;
-    return { ...head, data };
-  });
+/** The inverse of {@link packEntries}. The returned payloads share memory with `packed`. */
+export function unpackEntries(packed: PackedEntries): Entry[] {
+  const buffer = packed[0];
+  const view = new DataView(buffer);
+  const entries: Entry[] = [];
+  for (let at = 0; at < buffer.byteLength; ) {
+    const data = new Uint8Array(buffer, at + HEAD_BYTES, view.getFloat64(at + 32, true));
+    entries.push({
+      kind: "command",
+      data,
+      crc: view.getFloat64(at + 24, true),
+      index: index(view.getFloat64(at, true)),
+      term: term(view.getFloat64(at + 8, true)),
+      chain: view.getFloat64(at + 16, true),
+    });
+    at += HEAD_BYTES + data.length;
+  }
+  if (packed.length === 1) return entries;
+  const [, ...others] = packed;
+  return [...entries, ...others].sort((a, b) => a.index - b.index);
 }

@@ -25,7 +25,19 @@ import { packEntries, type StateCalls, type StateWorkerOptions } from "./state-p
 
 export const WAL_BYTES_MAX = 16_777_216;
 
-export interface StateStoreOptions {
+/** Copying a smaller buffer to the worker is cheaper than transferring it. */
+const TRANSFER_BYTES_MIN = 16_384;
+
+export interface StateLimits {
+  /** The memory for cached and unflushed rows; 128 MiB by default. */
+  readonly cacheBytes?: number | undefined;
+  /** The time limit for one scan; `SCAN_MS` by default. */
+  readonly scanMs?: number | undefined;
+  /** The disk space that a scan leaves free, if it is not the default reserve. */
+  readonly reserveBytes?: number | undefined;
+}
+
+export interface StateStoreOptions extends StateLimits {
   /** The path of state.db. The parent directory must exist. */
   readonly path: string;
   readonly clusterId: string;
@@ -33,10 +45,8 @@ export interface StateStoreOptions {
   readonly initial: Configuration;
   /** The size of SQLite's WAL that triggers a checkpoint after a flush; 16 MiB by default. */
   readonly walBytesMax?: number;
-  /** The memory for cached and unflushed rows; 128 MiB by default. */
-  readonly cacheBytes?: number | undefined;
-  /** The time limit for one scan; 2 s by default. */
-  readonly scanMs?: number;
+  /** The time after which other scans may overtake a scan. Only tests set it. */
+  readonly longScanMs?: number;
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure?: (failure: Error) => void;
 }
@@ -87,14 +97,16 @@ export class StateStore {
   }
 
   private constructor(worker: WorkerClient<StateCalls>, options: StateStoreOptions, opened: SnapshotMeta) {
-    const { path, clusterId, scanMs } = options;
+    const { path, clusterId, scanMs, reserveBytes, longScanMs } = options;
     this.#worker = worker;
     this.#path = path;
     this.opened = opened;
     this.#scans = new ScanQueue({
       path,
       clusterId,
-      ...(scanMs === undefined ? {} : { scanMs }),
+      scanMs,
+      reserveBytes,
+      longScanMs,
       onGap: () => worker.call("checkpoint", []),
       onFailure: (failure) => worker.fail(failure),
     });
@@ -111,7 +123,12 @@ export class StateStore {
    */
   apply(entries: readonly Entry[], wantOutcomes: boolean, skip?: number): Promise<PackedApplied> {
     const packed = packEntries(entries);
-    return this.#call("apply", [packed, wantOutcomes, skip], [packed.bytes.buffer]);
+    const [buffer] = packed;
+    return this.#call(
+      "apply",
+      [packed, wantOutcomes, skip],
+      buffer.byteLength < TRANSFER_BYTES_MIN ? [] : [buffer],
+    );
   }
 
   /**
@@ -223,7 +240,7 @@ export class StateStore {
 
   async #shutDown(): Promise<void> {
     await this.#serial.drain();
-    // Close the scan thread first, so that the apply thread has the last connection to state.db. SQLite removes its WAL
+    // Close the scan threads first, so that the apply thread has the last connection to state.db. SQLite removes its WAL
     // when the last connection closes.
     await this.#scans.close(new StorageFailure("use state.db", "it has been closed"));
     await this.#worker.close();

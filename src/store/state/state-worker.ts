@@ -41,7 +41,7 @@ serveCalls<StateCalls>(
         const applied = state.apply(entries, wantOutcomes, skip);
         const outcomes = withEntries(entries, () => applied.outcomes.map(packOutcomes));
         flushes.applied(performance.now() - startMs);
-        return { ...applied, outcomes };
+        return { index: applied.index, outcomes, digests: applied.digests, totals: applied.totals };
       },
       query: (queries) => state.query(queries),
       totals: () => state.totals(),

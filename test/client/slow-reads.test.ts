@@ -1,0 +1,50 @@
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { RaftallyClient } from "../../src/client/index.ts";
+
+beforeEach(
+  () =>
+    void vi.useFakeTimers({
+      toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "performance"],
+    }),
+);
+afterEach(() => void vi.useRealTimers());
+
+/** Each node needs 4 s for a sum. The first node answers probes until `pausedMs`. Resolves with the nodes that were asked. */
+async function sum(pausedMs: number): Promise<string[]> {
+  const startMs = performance.now();
+  const asked: string[] = [];
+  const sums: { dueMs: number; respond: () => void }[] = [];
+  const fetchFn: typeof fetch = (input, init) =>
+    new Promise((resolve, reject) => {
+      const { hostname, pathname } = new URL(String(input));
+      const isSum = pathname === "/v1/sum";
+      if (isSum) asked.push(hostname);
+      init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));
+      const respond = (): void => {
+        if (hostname === "a" && performance.now() - startMs >= pausedMs) return;
+        resolve(
+          Response.json({ prefix: "", sum: 7, counters: 1, groups: [], more: false, index: 1, term: 1 }),
+        );
+      };
+      if (isSum) sums.push({ dueMs: performance.now() + 4_000, respond });
+      else respond();
+    });
+  const summing = new RaftallyClient({ urls: ["http://a", "http://b"], fetch: fetchFn, discoverMs: 0 }).sum();
+  while (performance.now() - startMs < Math.min(pausedMs, 4_000) + 1_500 + 4_000 + 20) {
+    await vi.advanceTimersByTimeAsync(10);
+    for (const { dueMs, respond } of sums) if (dueMs <= performance.now()) respond();
+  }
+  expect(await summing).toMatchObject({ sum: 7n });
+  return asked;
+}
+
+it("waits for a slow scan while its node is ready", async () => {
+  expect(await sum(Number.POSITIVE_INFINITY)).toEqual(["a"]);
+});
+
+it.each([0, 2_200])(
+  "moves on within the attempt timeout if the node pauses after %i ms",
+  async (pausedMs) => {
+    expect(await sum(pausedMs)).toEqual(["a", "b"]);
+  },
+);

@@ -1,0 +1,30 @@
+import { expect, it } from "vitest";
+import { SHORT_SCAN_MS, watchLimits } from "../../src/store/state/scan-limits.ts";
+
+function begin(ms: number) {
+  const machine = { now: 500, wal: 16, free: 400 };
+  const environment = {
+    nowMs: () => machine.now,
+    walBytes: () => machine.wal,
+    spareBytes: () => machine.free,
+  };
+  return { machine, whyStop: watchLimits({ ms, isConfigured: true }, environment) };
+}
+
+it("stops a scan at its time limit, and names the option", () => {
+  const { machine, whyStop } = begin(30_000);
+  machine.now += 29_999;
+  expect(whyStop()).toBeUndefined();
+  machine.now += 1;
+  expect(whyStop()).toContain("--scan-timeout");
+});
+
+it("stops a long scan once the WAL has taken a quarter of the spare disk space", () => {
+  const { machine, whyStop } = begin(30_000);
+  machine.now += SHORT_SCAN_MS;
+  expect(whyStop()).toBeUndefined();
+  Object.assign(machine, { now: 5_000, wal: 116, free: 300 });
+  expect(whyStop()).toBeUndefined();
+  Object.assign(machine, { now: 6_000, wal: 117 });
+  expect(whyStop()).toBeMessage("scan fills the disk");
+});
