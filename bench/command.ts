@@ -57,6 +57,7 @@ const OPTIONS = {
   "baseline-seconds": { type: "string" },
   "fsync-ms": { type: "string" },
   "rtt-ms": { type: "string" },
+  "memory-mb": { type: "string" },
 } as const;
 
 const HELP: string = `Usage: npm run bench -- [options]
@@ -75,9 +76,10 @@ Options:
                    become slower: ${QUICK.rounds} rounds of ${QUICK.seconds} s each, and no result files unless --out
                    says where. Its figures are rough.
   --install        First install what is missing of etcd, PostgreSQL, Redis and wrk from
-                   Debian's packages (needs root). Their services are not started.
-  --main           Only the main rows: 100,000 random keys at Raftally and at Redis, and the
-                   CPU time of the state machine.
+                   Debian's packages (needs root). Their services are not started. With
+                   micromamba, also install Redis 8 from conda-forge, which has WAITAOF.
+  --main           Only the main rows: 100,000 random keys at Raftally and at Redis, limits,
+                   scripts, and the CPU time of the state machine.
   --only WHAT      Only this contender, or only this workload of one: etcd, raftally/hot-key.
                    May be given several times, or with commas. --list shows them all.
   --list           Show who is measured and at what, and whether this machine has them.
@@ -96,13 +98,14 @@ Options:
                    measured. Removed at the end. (default: the system's temporary directory)
   --fsync-ms MS    Make each sync of Raftally's nodes so much slower, up to ${SLOW_MS_MAX}.
   --rtt-ms MS      Make the way from one node of Raftally to another and back so much longer.
+  --memory-mb MIB  Give each node of Raftally this memory limit, and fail if a node exceeds it.
   --sockets        Make the load over HTTP with the sockets of this process, also where wrk
                    is installed. (They cost more CPU, which the systems then lack.)
   --help           Show this text.
 
 Examples:
   npm run bench -- --install
-  npm run bench -- --main --baseline d00d9b88 --baseline-seconds 4 --seconds 4 --warmup 1
+  npm run bench -- --main --baseline 39982b0e
   npm run bench -- --quick --only raftally --compare bench/results/DATE.json
   npm run bench -- --only raftally/hot-key --only raftally/sessions --fsync-ms 5 --rtt-ms 50
 
@@ -154,6 +157,7 @@ function commandOf(values: Values): Command {
   const quick = values.quick === true;
   const usual = quick ? QUICK : FULL;
   const slow = { min: 0, max: SLOW_MS_MAX };
+  const memory = { min: 1, max: 1_048_576, whole: true } as const;
   const seconds = { min: 0.1, max: SECONDS_MAX };
   // A quick run writes its rough figures only with --out.
   const out = values.out ?? (quick ? undefined : resolve(import.meta.dirname, "results"));
@@ -175,6 +179,9 @@ function commandOf(values: Values): Command {
     world: {
       fsyncMs: numberOf("fsync-ms", values["fsync-ms"], 0, slow),
       rttMs: numberOf("rtt-ms", values["rtt-ms"], 0, slow),
+      ...(values["memory-mb"] !== undefined && {
+        memoryMb: numberOf("memory-mb", values["memory-mb"], 0, memory),
+      }),
     },
   };
 }

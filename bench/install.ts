@@ -1,7 +1,10 @@
-/** Installs the other systems from Debian's packages. */
+/** Installs the other systems from Debian's packages, and a current Redis from conda-forge. */
 
 import { spawnSync } from "node:child_process";
+import { join } from "node:path";
 import type { Contender } from "./types.ts";
+
+export const CONDA_PREFIX: string = join(import.meta.dirname, "../.build/redis");
 
 /** The package of the HTTP generator. */
 const GENERATOR_PACKAGE = "wrk";
@@ -27,5 +30,12 @@ export function install(packages: readonly string[]): string | undefined {
     if (error !== undefined) return `apt-get cannot be run: ${error.message}`;
     if (status !== 0) return `apt-get ${args[0]} ended with exit code ${status}`;
   }
-  return undefined;
+  return packages.includes("redis-server") ? installRedis() : undefined;
+}
+
+/** Without micromamba, the rows that need `WAITAOF` are skipped. */
+function installRedis(): string | undefined {
+  const args = ["create", "-q", "-y", "-p", CONDA_PREFIX, "-c", "conda-forge", "redis-server>=8"];
+  const { error, status } = spawnSync("micromamba", args, { stdio: ["ignore", "inherit", "inherit"] });
+  return error !== undefined || status === 0 ? undefined : `micromamba ended with exit code ${status}`;
 }

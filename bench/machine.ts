@@ -44,6 +44,15 @@ export function machineOf(directory: string): Machine {
   };
 }
 
+/** The CPU time that the hypervisor has withheld from this machine so far, in seconds (proc_stat(5)); 0 outside Linux. */
+export function stolenSeconds(): number {
+  try {
+    return Number(readFileSync("/proc/stat", "utf8").split(/\s+/)[8]) / 100;
+  } catch {
+    return 0;
+  }
+}
+
 /** Reasons to distrust the figures of this run, one sentence each. */
 export function doubtsOf({ filesystem, loadBefore, cores }: Machine): readonly string[] {
   const doubts: string[] = [];

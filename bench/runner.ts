@@ -2,6 +2,8 @@
 
 import { chmod, mkdtemp, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { checkMemory } from "./contenders/raftally-cluster.ts";
+import { stolenSeconds } from "./machine.ts";
 import { sampleText, wrongText } from "./report/format.ts";
 import { type Selected, seriesName } from "./selection.ts";
 import type {
@@ -12,6 +14,7 @@ import type {
   Participant,
   Round,
   Running,
+  Sample,
   Series,
   Timing,
   WorkloadInfo,
@@ -175,8 +178,9 @@ class Turn {
     };
     this.#listener.status(`${where} ${workload.about}`);
     try {
-      const sample = await running.run(workload.id, timing);
+      const sample = await withStolenTime(() => running.run(workload.id, timing));
       signal.throwIfAborted();
+      checkMemory(this.#plan.world);
       // A workload with a rate must have done something: no work at all would also count right.
       const isIdle =
         sample.figures.rate === 0 || (sample.figures.rate !== undefined && sample.check.acknowledged === 0n);
@@ -194,6 +198,18 @@ class Turn {
   #where(what: string): string {
     return `${this.#round}/${this.#plan.rounds}  ${what.padEnd(WIDTH)}`;
   }
+}
+
+/** Less stolen time than this, in cores, does not disturb a row. */
+const STOLEN_MIN = 0.05;
+
+async function withStolenTime(run: () => Promise<Sample>): Promise<Sample> {
+  const [before, beganMs] = [stolenSeconds(), performance.now()];
+  const sample = await run();
+  const seconds = (performance.now() - beganMs) / 1_000;
+  const stolen = (stolenSeconds() - before) / seconds;
+  // The kernel counts in hundredths of a second.
+  return seconds < 1 || stolen < STOLEN_MIN ? sample : { ...sample, figures: { ...sample.figures, stolen } };
 }
 
 /** About the length of the longest name of a series. */

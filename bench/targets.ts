@@ -1,6 +1,5 @@
 /** The targets of the main rows, and those that compare Raftally with other systems. The others are in `rows/`. */
 
-import { NOISE } from "./report/compare.ts";
 import { type Bar, baselineName, type FigureName, type FigureRef, type Target } from "./types.ts";
 
 function rate(series: string): FigureRef {
@@ -33,76 +32,77 @@ function sooner(figure: FigureName, least: number, aim: number): Bar {
   };
 }
 
-/** The rate of a main row must be at least `least` times that of another series. */
-function mainRate(id: string, times: string, least: number, aim: number): Bar {
-  return { figure: rate(`raftally-main/${id}`), is: "at least", times: rate(times), least, aim };
+/** The rate of a series must be at least `least` times that of another. */
+export function keeps(series: string, times: string, least: number, aim: number): Bar {
+  return { figure: rate(series), is: "at least", times: rate(times), least, aim };
 }
 
-/** A figure must be at most a third of the baseline's. The aim is a tenth. */
-function cutToThird(series: string, figure: FigureName): Bar {
-  const times = { series: baselineName(series), figure };
-  return { figure: { series, figure }, is: "at most", times, least: 1 / 3, aim: 1 / 10 };
+/** A figure must be at most `least` times the baseline's. */
+function cuts(series: string, figure: FigureName, least: number, aim: number): Bar {
+  return {
+    figure: { series, figure },
+    is: "at most",
+    times: { series: baselineName(series), figure },
+    least,
+    aim,
+  };
 }
 
-/** A figure must be no worse than the baseline's, within the noise. */
-function noWorse(series: string, figure: FigureName): Bar {
-  const compared = { figure: { series, figure }, times: { series: baselineName(series), figure } };
-  return figure === "rate"
-    ? { ...compared, is: "at least", least: 1 - NOISE }
-    : { ...compared, is: "at most", least: 1 + NOISE };
-}
-
-/** The ratios to the baseline are meant for `--baseline d00d9b88`. */
+/** The ratios to the baseline are meant for `--baseline 39982b0e`. */
 export const MAIN_TARGETS: readonly Target[] = [
   {
-    id: "apply",
-    about: "apply thread's CPU per increment: plain; limit and TTL; idempotency key",
-    bars: ["plain", "limit-ttl", "keyed"].map((kind) => cutToThird(`raftally-apply/${kind}`, "applyCost")),
+    id: "incr",
+    about: "INCR of 100,000 random keys, one at a time, beside Redis with WAITAOF",
+    bars: [keeps("raftally-main/incr", "redis-durable/incr", 1, 1.4)],
   },
   {
     id: "incr-pipelined",
-    about: "INCR of 100,000 random keys, pipelined by 16",
-    bars: [mainRate("incr-pipelined", "redis-main/incr-pipelined", 0.4, 1)],
+    about: "the same, pipelined by 16",
+    bars: [keeps("raftally-main/incr-pipelined", "redis-durable/incr-pipelined", 0.8, 1.2)],
   },
   {
-    id: "incr",
-    about: "INCR of 100,000 random keys, one at a time",
-    bars: [mainRate("incr", "redis-main/incr", 0.4, 0.7)],
+    id: "incr-alone",
+    about: "median latency of one client's INCR",
+    bars: [cuts("raftally-main/incr-alone", "p50", 0.75, 0.5)],
   },
   {
     id: "incr-follower",
-    about: "the same at a follower",
-    bars: [mainRate("incr-follower", "raftally-main/incr", 0.75, 0.9)],
+    about: "INCR at a follower, beside the leader",
+    bars: [keeps("raftally-main/incr-follower", "raftally-main/incr", 0.75, 0.9)],
   },
   {
-    id: "scripts",
-    about: "a limiter script, one at a time: 100,000 random keys; one key",
-    bars: ["random-keys", "hot-key"].map((id) => ({
-      figure: rate(`raftally-scripts/${id}`),
-      is: "at least",
-      times: rate("raftally-scripts/incr"),
-      least: 0.5,
-      aim: 1,
-    })),
+    id: "limit",
+    about: "/v1/limit beside a plain increment: fixed window; sliding window; bucket; period",
+    bars: ["fixed", "sliding", "bucket", "period"].map((id) =>
+      keeps(`limiter/${id}`, "limiter/plain", 0.75, 0.95),
+    ),
+  },
+  {
+    id: "blocked",
+    about: "checks of blocked subjects, beside allowed checks",
+    bars: [keeps("limiter/blocked", "limiter/few", 1.5, 3)],
   },
   {
     id: "limit-ttl",
     about: "HTTP with a limit and a TTL",
-    bars: [mainRate("limit-ttl", "raftally-main/plain", 0.85, 0.95)],
+    bars: [keeps("raftally-main/limit-ttl", "raftally-main/plain", 0.85, 0.95)],
   },
   {
-    id: "period-keyed",
-    about: "HTTP with a period and an idempotency key",
-    bars: [mainRate("period-keyed", "raftally-main/plain", 0.85, 0.95)],
+    id: "billing",
+    about: "HTTP with a period and an idempotency key; with an event",
+    bars: [
+      keeps("raftally-main/period-keyed", "raftally-main/plain", 0.7, 0.9),
+      keeps("limiter/event", "limiter/plain", 0.7, 0.9),
+    ],
   },
-  { id: "once", about: "HTTP with `once`, 64 connections", bars: [cutToThird("raftally-main/once", "p99")] },
-  { id: "hot-key-kept", about: "HTTP on one hot key", bars: [noWorse("raftally-main/hot-key", "rate")] },
-  { id: "restart", about: "restart after SIGKILL", bars: [noWorse("raftally-main/restart", "ready")] },
   {
-    id: "memory-kept",
-    about: "memory under load: after the plain increments; after all HTTP workloads",
-    bars: [noWorse("raftally-main/plain", "memoryLoaded"), noWorse("raftally-main/once", "memoryLoaded")],
+    id: "scripts",
+    about: "a limiter script beside INCR, one at a time: 100,000 random keys; one key",
+    bars: ["random-keys", "hot-key"].map((id) =>
+      keeps(`raftally-scripts/${id}`, "raftally-scripts/incr", 0.45, 0.7),
+    ),
   },
+  { id: "restart", about: "restart after SIGKILL", bars: [cuts("raftally-main/restart", "ready", 0.7, 0.4)] },
 ];
 
 export const PEER_TARGETS: readonly Target[] = [

@@ -32,6 +32,7 @@ export type FigureName =
   | "loopCost"
   | "httpBusy"
   | "clusterCost"
+  | "stolen"
   | "nodeCpu"
   | "followerCpu"
   | "syncs"
@@ -94,6 +95,7 @@ export const FIGURES: Readonly<Record<FigureName, FigureInfo>> = {
     about: "what the leader's thread for HTTP used: 1 is all it can",
   },
   clusterCost: { unit: "µs", better: "lower", about: "CPU of all nodes together for an operation" },
+  stolen: { unit: "cores", better: "neither", about: "CPU time that the hypervisor gave to other machines" },
   nodeCpu: { unit: "cores", better: "neither", about: "what the busiest node used" },
   followerCpu: { unit: "cores", better: "neither", about: "what the busier follower used" },
   syncMs: { unit: "ms", better: "lower", about: "what a write of the leader's log took, on average" },
@@ -151,12 +153,14 @@ export interface Timing {
   readonly progress: (text: string) => void;
 }
 
-/** How the nodes of Raftally are slowed down. */
+/** How the nodes of Raftally are slowed down or limited. */
 export interface World {
   /** Added to each fsync, ms. */
   readonly fsyncMs: number;
   /** Added to the round trip between two nodes, ms. */
   readonly rttMs: number;
+  /** The memory limit of each node, MiB. */
+  readonly memoryMb?: number;
 }
 
 /** The surroundings of a contender. */

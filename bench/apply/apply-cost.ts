@@ -14,8 +14,8 @@ import type { ThreadCost, ThreadOptions, ThreadRequest } from "./thread.ts";
 const INCREMENTS_PER_SECOND = 20_000;
 /** The number of increments between two flushes. */
 const FLUSH_INCREMENTS = 100_000;
-/** Three times the size of a semi-space, to match the flags of a node (src/base/node-flags.ts). */
-const YOUNG_GENERATION_MB = 96;
+/** Three times the size of a semi-space, as in a node's apply thread (src/server/memory.ts). */
+const YOUNG_GENERATION_MB = 12;
 
 const KINDS: Readonly<Record<IncrementKind, string>> = {
   plain: "plain increments",

@@ -1,8 +1,10 @@
 /** All contenders, in the order of a round. */
 
 import { applyCost } from "../apply/apply-cost.ts";
+import { limiterRows } from "../rows/limiter.ts";
 import { beyondCache, mainRows, scriptRows } from "../rows/main.ts";
 import { ROW_CONTENDERS } from "../rows/rows.ts";
+import { scanRows } from "../rows/scans.ts";
 import { seriesName } from "../selection.ts";
 import type { Contender } from "../types.ts";
 import { bare } from "./bare.ts";
@@ -10,12 +12,19 @@ import { disk } from "./disk.ts";
 import { etcd } from "./etcd.ts";
 import { postgres } from "./postgres.ts";
 import { raftally } from "./raftally.ts";
-import { redis, redisAlone, redisMain } from "./redis.ts";
+import { redis, redisAlone, redisDurable, redisMain } from "./redis.ts";
 import { sqlite } from "./sqlite.ts";
 
 const MAIN_KEYS = 100_000;
 /** Redis runs first, so that its INCR rows are measured right before those of Raftally. */
-const MAIN: readonly Contender[] = [redisMain(MAIN_KEYS), mainRows(MAIN_KEYS), applyCost(MAIN_KEYS)];
+const MAIN: readonly Contender[] = [
+  redisMain(MAIN_KEYS),
+  redisDurable(MAIN_KEYS),
+  mainRows(MAIN_KEYS),
+  applyCost(MAIN_KEYS),
+  limiterRows(MAIN_KEYS),
+  scriptRows(MAIN_KEYS),
+];
 
 /** The series that `--main` selects. */
 export const MAIN_SERIES: readonly string[] = MAIN.flatMap((one) =>
@@ -24,7 +33,6 @@ export const MAIN_SERIES: readonly string[] = MAIN.flatMap((one) =>
 
 export const CONTENDERS: readonly Contender[] = [
   ...MAIN,
-  scriptRows(MAIN_KEYS),
   raftally,
   etcd,
   postgres,
@@ -36,4 +44,6 @@ export const CONTENDERS: readonly Contender[] = [
   ...ROW_CONTENDERS,
   beyondCache("raftally-1m", 1_000_000, 16),
   beyondCache("raftally-10m", 10_000_000, 128),
+  scanRows("scans-1m", 1_000_000),
+  scanRows("scans-10m", 10_000_000),
 ];

@@ -28,6 +28,11 @@ export function installProgram(source: string, place: string): string {
   return join(place, "bin", "raftally.js");
 }
 
+/** The flags of Node.js with which a program starts its nodes. They differ between commits. */
+export function nodeFlags(program: string): readonly string[] {
+  return JSON.parse(/^const FLAGS = (.*);$/m.exec(readFileSync(program, "utf8"))?.[1] ?? "[]");
+}
+
 /** The abbreviated hash of a commit, or undefined if this clone does not contain it. */
 export function findCommit(name: string): string | undefined {
   const args = ["rev-parse", "--verify", "--quiet", "--short", "--end-of-options", `${name}^{commit}`];

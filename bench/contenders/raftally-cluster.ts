@@ -2,12 +2,13 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Cluster, type ClusterOptions, Cluster as Clusters } from "../../chaos/index.ts";
+import { type Cluster, type ClusterOptions, Cluster as Clusters, mergedLaunch } from "../../chaos/index.ts";
 import { type RaftallyClient, Refused } from "../../src/client/index.ts";
 import type { LoadResult } from "../load/closed-loop.ts";
 import { slowed } from "../slow/world.ts";
-import type { Check, Sample, StartContext } from "../types.ts";
-import { installProgram, sourceOf } from "./installed.ts";
+import type { Check, Sample, StartContext, World } from "../types.ts";
+import { installProgram, nodeFlags, sourceOf } from "./installed.ts";
+import { checkMemoryLimit } from "./memory-limit.ts";
 
 /** Time to read the sums, ms. The node may still be busy with the rest of the load. */
 const SUM_MS = 30_000;
@@ -30,6 +31,11 @@ process.on("exit", () => {
   }
 });
 
+/** @throws {Error} if a node of any running cluster has exceeded the limit */
+export function checkMemory({ memoryMb }: World): void {
+  if (memoryMb !== undefined) for (const cluster of clusters) checkMemoryLimit(cluster, memoryMb);
+}
+
 /** Starts a cluster with this number of nodes. */
 export async function startRaftally(
   context: StartContext,
@@ -38,15 +44,19 @@ export async function startRaftally(
 ): Promise<Raftally> {
   const slow = await slowed(context.world);
   const program = installProgram(sourceOf(context), join(context.directory, "program"));
+  const { memoryMb } = context.world;
+  const env = memoryMb === undefined ? {} : { RAFTALLY_MEMORY_MB: `${memoryMb}` };
+  const own = { program, env, node: nodeFlags(program) };
   const cluster = await Clusters.start({
     size,
     ...slow,
     ...options,
     // The data lies on the measured disk; the cluster's own directory holds only the nodes' output.
     launch: (id, directory) => ({
-      program,
-      ...slow.launch?.(id, directory),
-      ...options.launch?.(id, directory),
+      ...[slow.launch?.(id, directory) ?? {}, options.launch?.(id, directory) ?? {}].reduce(
+        mergedLaunch,
+        own,
+      ),
       data: join(context.directory, id),
     }),
   });

@@ -1,18 +1,16 @@
 /**
- * Redis with two replicas, and `appendfsync always`: every write is durable on the primary's own disk. The load comes
- * from redis-benchmark, except for increments that wait for a replica (`WAIT 1`), because redis-benchmark sends only
- * one kind of command.
- *
- * A replica that has answered `WAIT` holds the write in memory. That is less than the other systems promise.
+ * Redis with two replicas and `appendfsync always`. By itself, the primary acknowledges a write that only its own disk has.
+ * After `WAIT 1` a replica has the write in memory, and after `WAITAOF 1 1` on its disk, like a majority of Raftally.
  */
 
+import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { freePorts } from "../../chaos/index.ts";
 import { Child, output, versionOf } from "../child.ts";
-import { closedLoop } from "../load/closed-loop.ts";
-import { PIPELINE, REDIS_CONNECTIONS, type RedisWork, redisBenchmark } from "../load/redis-benchmark.ts";
-import { RespCaller } from "../load/resp-caller.ts";
+import { CONDA_PREFIX } from "../install.ts";
+import { incr, PIPELINE, REDIS_CONNECTIONS, type RespWork, respLoad } from "../load/resp-load.ts";
+import { compilerLack } from "../programs.ts";
 import {
   type Contender,
   contender,
@@ -24,6 +22,14 @@ import {
 
 const CONNECTIONS = 64;
 const REPLICAS = 2;
+const WAIT = { words: ["WAIT", "1", "0"], lines: 1 };
+const WAITAOF = { words: ["WAITAOF", "1", "1", "0"], lines: 3 };
+
+/** Prefers the Redis that `--install` gets from conda-forge, because that of Debian 12 has no `WAITAOF`. */
+function program(name: "redis-server" | "redis-cli"): string {
+  const installed = join(CONDA_PREFIX, "bin", name);
+  return existsSync(installed) ? installed : name;
+}
 
 interface Redis {
   readonly children: readonly Child[];
@@ -53,7 +59,7 @@ async function start({ directory, signal }: StartContext, replicas: number): Pro
       ];
       const follows = port === primary ? [] : ["--replicaof", "127.0.0.1", String(primary)];
       const sync = ["--appendfsync", "always", "--repl-diskless-sync-delay", "0"];
-      const child = new Child("redis-server", [...files, ...sync, ...follows]);
+      const child = new Child(program("redis-server"), [...files, ...sync, ...follows]);
       children.push(child);
       await child.until("ready", async () => (await cli(port, "PING").catch(() => "")) === "PONG", signal);
     }
@@ -70,7 +76,7 @@ async function start({ directory, signal }: StartContext, replicas: number): Pro
 }
 
 async function cli(port: number, ...words: readonly string[]): Promise<string> {
-  return (await output("redis-cli", ["-h", "127.0.0.1", "-p", String(port), ...words])).trim();
+  return (await output(program("redis-cli"), ["-h", "127.0.0.1", "-p", String(port), ...words])).trim();
 }
 
 /** Sums all counters in the server, because there are too many keys for a command line. There are no other keys. */
@@ -85,8 +91,8 @@ async function increments({ port }: Redis, work: Work, timing: Timing): Promise<
   await cli(port, "FLUSHALL");
   // As in Raftally's rows, every counter exists before the load begins.
   const create = 'for at = 0, ARGV[1] - 1 do redis.call("SET", string.format("key:%012d", at), 0) end';
-  if (work.keys > 1) await cli(port, "EVAL", create, "0", String(work.keys));
-  const done = await redisBenchmark(port, { ...work, key: "key" }, timing);
+  await cli(port, "EVAL", create, "0", String(work.keys));
+  const done = await respLoad(port, { ...work, command: incr("key") }, timing);
   return {
     figures: { rate: done.rate, ...done.figures },
     check: {
@@ -98,29 +104,7 @@ async function increments({ port }: Redis, work: Work, timing: Timing): Promise<
   };
 }
 
-async function waiting({ port }: Redis, timing: Timing): Promise<Sample> {
-  await cli(port, "FLUSHALL");
-  const commands = [
-    ["INCR", "key"],
-    ["WAIT", "1", "0"],
-  ];
-  const connections = Array.from({ length: CONNECTIONS }, () => ({
-    port,
-    caller: new RespCaller(commands, (replicas) => replicas >= 1),
-  }));
-  const done = await closedLoop(connections, timing);
-  return {
-    figures: { rate: done.rate, ...done.figures },
-    check: {
-      about: "the sum of the keys",
-      acknowledged: BigInt(done.acknowledged),
-      found: await sumOf(port),
-      underway: done.underway,
-    },
-  };
-}
-
-type Work = Omit<RedisWork, "key">;
+type Work = Omit<RespWork, "command">;
 
 const ONE: Work = { keys: 1, connections: CONNECTIONS, pipeline: 1 };
 
@@ -134,39 +118,61 @@ function workload(id: string, about: string, work: Work): WorkloadOf<Redis> {
   };
 }
 
-async function probe(): ReturnType<Contender["probe"]> {
-  const version = await versionOf("redis-server", "--version");
-  const tools = (await versionOf("redis-benchmark", "--version")) !== undefined;
-  return version === undefined || !tools
-    ? { available: false, reason: "Redis is not installed (Debian: redis-server)" }
-    : { available: true, version: version.replace(/^Redis server v=(\S+).*/, "Redis $1") };
+async function probe(needsWaitAof: boolean): ReturnType<Contender["probe"]> {
+  const version = /v=(\S+)/.exec((await versionOf(program("redis-server"), "--version")) ?? "")?.[1];
+  const lack = compilerLack();
+  if (version === undefined)
+    return { available: false, reason: "Redis is not installed (Debian: redis-server)" };
+  if (lack !== undefined) return { available: false, reason: `its load needs ${lack}` };
+  if (needsWaitAof && version.localeCompare("7.2", "en", { numeric: true }) < 0)
+    return { available: false, reason: `Redis ${version} has no WAITAOF (conda-forge: redis-server)` };
+  return { available: true, version: `Redis ${version}` };
 }
 
 const COMMON = {
-  packages: ["redis-server", "redis-tools"],
-  probe,
+  packages: ["redis-server", "redis-tools", "gcc"],
+  probe: () => probe(false),
   stop: async ({ children }: Redis): Promise<void> => {
     await Promise.all(children.map((child) => child.stop()));
   },
 } as const;
 
-/** The counterpart of Raftally's main rows. */
+function mainWorkloads(keys: number, synced: string, barrier?: Work["barrier"]): WorkloadOf<Redis>[] {
+  const work = { keys, connections: REDIS_CONNECTIONS, pipeline: 1, barrier };
+  return [
+    workload("incr-pipelined", `INCR of random keys, pipelined by ${PIPELINE}, ${synced}`, {
+      ...work,
+      pipeline: PIPELINE,
+    }),
+    workload("incr", `INCR of random keys, one at a time, ${synced}`, work),
+    // Without other traffic, a replica reports its sync only once a second, so a single client with WAITAOF says nothing.
+    ...(barrier === undefined
+      ? [workload("incr-alone", `INCR of random keys by one client, ${synced}`, { ...work, connections: 1 })]
+      : []),
+  ];
+}
+
+/** The counterpart of Raftally's main rows, with the same durability. */
+export function redisDurable(keys: number): Contender {
+  return contender<Redis>({
+    ...COMMON,
+    id: "redis-durable",
+    name: "Redis with WAITAOF",
+    about: `a primary and two replicas, ${keys.toLocaleString("en")} random keys; appendfsync always, and WAITAOF 1 1 0 after each pipeline`,
+    probe: () => probe(true),
+    start: (context) => start(context, REPLICAS),
+    workloads: mainWorkloads(keys, "synced by a majority", WAITAOF),
+  });
+}
+
 export function redisMain(keys: number): Contender {
-  const synced = "synced by the primary alone";
-  const work = { keys, connections: REDIS_CONNECTIONS };
   return contender<Redis>({
     ...COMMON,
     id: "redis-main",
     name: "Redis, main rows",
     about: `a primary and two replicas, ${keys.toLocaleString("en")} random keys; appendfsync always, but replication is asynchronous, so a failover can lose acknowledged writes`,
     start: (context) => start(context, REPLICAS),
-    workloads: [
-      workload("incr-pipelined", `INCR of random keys, pipelined by ${PIPELINE}, ${synced}`, {
-        ...work,
-        pipeline: PIPELINE,
-      }),
-      workload("incr", `INCR of random keys, one at a time, ${synced}`, { ...work, pipeline: 1 }),
-    ],
+    workloads: mainWorkloads(keys, "synced by the primary alone"),
   });
 }
 
@@ -178,13 +184,10 @@ export const redis: Contender = contender<Redis>({
   start: (context) => start(context, REPLICAS),
   workloads: [
     workload("incr", "INCR of one key, acknowledged by the primary alone", ONE),
-    {
-      id: "incr-wait",
-      about: "INCR of one key and WAIT 1: a replica has it in memory",
-      connections: CONNECTIONS,
-      keys: 1,
-      run: waiting,
-    },
+    workload("incr-wait", "INCR of one key and WAIT 1: a replica has it in memory", {
+      ...ONE,
+      barrier: WAIT,
+    }),
   ],
 });
 

@@ -8,7 +8,7 @@ export type Numbered =
   | { readonly kind: "key"; readonly prefix: string }
   | { readonly kind: "session"; readonly sessions: readonly number[] };
 
-/** In a path, stands for a random number below {@link HttpWork.keys}. redis-benchmark uses the same placeholder. */
+/** In a request, stands for a random number below {@link HttpWork.keys}. */
 export const KEY_MARK = "__rand_int__";
 /** In the body of a load with random keys, stands for an ID that no other request of the load has. */
 export const ID_MARK = "__fresh_id__";
@@ -25,7 +25,7 @@ export interface HttpWork {
   readonly method: "GET" | "POST";
   /** Paths, requested in turn. */
   readonly paths: readonly string[];
-  /** The number of random keys. If set, there is one path, and it contains {@link KEY_MARK}. */
+  /** The number of random keys. If set, there is one path, and it or the body contains {@link KEY_MARK}. */
   readonly keys?: number;
   /** JSON. */
   readonly body?: string;

@@ -46,7 +46,8 @@ export async function wrkLoad(
   timing: Pick<Timing, "warmupSeconds" | "seconds" | "signal">,
   directory: string,
 ): Promise<LoadResult> {
-  const warm = await runOnce(work, timing.warmupSeconds, timing.signal, directory, "w");
+  // A signal at the very start would kill wrk.
+  const warm = await runOnce(work, Math.max(0.1, timing.warmupSeconds), timing.signal, directory, "w");
   const { requests, durationUs, cpuSeconds, ...latency } = await runOnce(
     work,
     timing.seconds,

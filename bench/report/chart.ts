@@ -21,6 +21,7 @@ function mainBars(id: string, label: string): Group["bars"] {
 function incrBars(id: string): Group["bars"] {
   return [
     ...mainBars(id, "synced by a majority"),
+    [`redis-durable/${id}`, "Redis with WAITAOF, synced by a majority"],
     [`redis-main/${id}`, "Redis, synced by the primary alone"],
   ];
 }

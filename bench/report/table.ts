@@ -148,6 +148,7 @@ function headText(result: Result): string {
   const slow = [
     world.fsyncMs > 0 ? `each sync ${world.fsyncMs} ms slower` : "",
     world.rttMs > 0 ? `${world.rttMs} ms between nodes and back` : "",
+    world.memoryMb === undefined ? "" : `a memory limit of ${world.memoryMb} MiB`,
   ].filter((text) => text !== "");
   const lines = [
     `${result.began}, ${numberText(result.tookSeconds)} s, \`${result.command}\``,

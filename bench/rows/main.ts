@@ -2,21 +2,18 @@
 
 import { CONNECTIONS, increments, probeRaftally } from "../contenders/raftally.ts";
 import { startRaftally } from "../contenders/raftally-cluster.ts";
-import { PIPELINE, REDIS_CONNECTIONS } from "../load/redis-benchmark.ts";
+import { PIPELINE, REDIS_CONNECTIONS } from "../load/resp-load.ts";
 import { type Contender, contender, type WorkloadOf } from "../types.ts";
 import { fastOnly } from "./nodes.ts";
 import { RandomKeys } from "./random-keys.ts";
 
 const NODES = 3;
 /** A node flushes to SQLite at least this often, so a workload of this length includes a flush. */
-const FLUSH_SECONDS = 10;
+export const FLUSH_SECONDS = 10;
 /** The load before a restart ends before {@link FLUSH_SECONDS} have passed, so that there is much to replay. */
 const RESTART_SECONDS = 7;
 
-/**
- * The hot key precedes the other HTTP workloads because it warms up the HTTP code: the plain increments, to which the
- * others are compared, must not run colder than they do. The restarts come last because they empty every cache.
- */
+/** The restarts come last because they empty every cache. */
 function mainWorkloads(keys: number): readonly WorkloadOf<RandomKeys>[] {
   const http = { connections: CONNECTIONS, keys, seconds: FLUSH_SECONDS };
   const redis = { ...http, connections: REDIS_CONNECTIONS };
@@ -26,19 +23,26 @@ function mainWorkloads(keys: number): readonly WorkloadOf<RandomKeys>[] {
       ...redis,
       id: "incr-pipelined",
       about: `INCR of random keys, pipelined by ${PIPELINE}, synced by a majority`,
-      run: (system, timing) => system.incr(PIPELINE, timing),
+      run: (system, timing) => system.incr({ pipeline: PIPELINE }, timing),
     },
     {
       ...redis,
       id: "incr",
       about: "INCR of random keys, one at a time, synced by a majority",
-      run: (system, timing) => system.incr(1, timing),
+      run: (system, timing) => system.incr({}, timing),
     },
     {
       ...redis,
       id: "incr-follower",
       about: "INCR of random keys, one at a time, sent to a follower",
-      run: (system, timing) => system.incr(1, timing, "follower"),
+      run: (system, timing) => system.incr({ at: "follower" }, timing),
+    },
+    {
+      id: "incr-alone",
+      about: "INCR of random keys by one client, synced by a majority",
+      connections: 1,
+      keys,
+      run: (system, timing) => system.incr({ connections: 1 }, timing),
     },
     {
       ...hot,
@@ -95,7 +99,7 @@ export function scriptRows(keys: number): Contender {
     id: "raftally-scripts",
     name: "Raftally, Lua scripts",
     about: `three nodes with their defaults, ${keys.toLocaleString("en")} keys; a fixed-window limiter script with INCR and PTTL`,
-    packages: ["redis-tools"],
+    packages: ["redis-tools", "gcc"],
     probe: probeRaftally,
     start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
     stop: ({ raftally }) => raftally.cluster.stop(),
@@ -124,7 +128,7 @@ export function mainRows(keys: number): Contender {
     id: "raftally-main",
     name: "Raftally, main rows",
     about: `three nodes with their defaults, ${keys.toLocaleString("en")} random keys; a majority syncs each write before it is acknowledged`,
-    packages: ["redis-tools"],
+    packages: ["redis-tools", "gcc"],
     probe: probeRaftally,
     start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
     stop: ({ raftally }) => raftally.cluster.stop(),
@@ -140,7 +144,7 @@ export function beyondCache(id: string, keys: number, cacheMb: number): Contende
     id,
     name: `Raftally, ${counters}`,
     about: `three nodes with a cache of ${cacheMb} MB each, random increments over all ${counters}`,
-    packages: ["redis-tools"],
+    packages: ["redis-tools", "gcc"],
     rounds: 1,
     fullOnly: true,
     probe: fastOnly,

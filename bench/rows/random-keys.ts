@@ -7,7 +7,7 @@ import { leaderUrl, type Raftally, sumBelow, whileOneLeads } from "../contenders
 import type { LoadResult } from "../load/closed-loop.ts";
 import { httpLoad } from "../load/http.ts";
 import { type HttpWork, ID_MARK, KEY_MARK, markDigits } from "../load/http-work.ts";
-import { REDIS_CONNECTIONS, redisBenchmark } from "../load/redis-benchmark.ts";
+import { incr, PIPELINE, REDIS_CONNECTIONS, respLoad } from "../load/resp-load.ts";
 import type { Check, Sample, Timing } from "../types.ts";
 import { inBatches } from "./batches.ts";
 import { memory, scrapeAll } from "./costs.ts";
@@ -39,13 +39,18 @@ const LIMITER_SCRIPT = `
   return {count, ttl}`;
 
 type KeySet = keyof typeof OPTIONS;
-type Role = "leader" | "follower";
+
+interface IncrWork {
+  readonly pipeline?: number;
+  readonly connections?: number;
+  readonly at?: "leader" | "follower";
+}
 
 /** Options of a workload over HTTP. */
 export interface KeysWork {
   readonly set: KeySet;
-  /** Gives every request a new idempotency key or a new `once` ID. */
-  readonly unique?: "key" | "once";
+  /** Gives every request a new idempotency key, `once` ID or event. */
+  readonly unique?: "key" | "once" | "event";
 }
 
 /** A cluster with sets of counters. The first workload that uses a set creates its counters. */
@@ -54,6 +59,7 @@ export class RandomKeys {
   readonly #keys: number;
   /** The sum of each set that exists, as of its last check. */
   readonly #sums = new Map<KeySet, bigint>();
+  #isWarm = false;
 
   /** @param keys the number of counters in a set: a multiple of 1,000 */
   constructor(raftally: Raftally, keys: number) {
@@ -66,9 +72,8 @@ export class RandomKeys {
     return await this.#measure(work.set, timing, () => this.#httpLoad(work, timing));
   }
 
-  /** Sends INCR to the Redis port of the leader or of one follower, `pipeline` commands at a time. */
-  async incr(pipeline: number, timing: Timing, at: Role = "leader"): Promise<Sample> {
-    return await this.#measure("plain", timing, () => this.#incrLoad(pipeline, timing, at));
+  async incr(work: IncrWork, timing: Timing): Promise<Sample> {
+    return await this.#measure("plain", timing, () => this.#incrLoad(work, timing));
   }
 
   /** Sends a limiter script to the leader's Redis port, one at a time, for one key or for random keys. */
@@ -78,15 +83,14 @@ export class RandomKeys {
       const { redisPort } = cluster.node(await cluster.leader());
       const load = ["-h", "127.0.0.1", "-p", String(redisPort), "SCRIPT", "LOAD", LIMITER_SCRIPT];
       const script = (await output("redis-cli", load, { signal: timing.signal })).trim();
-      const where =
-        keys === "one"
-          ? { key: `scripted:${markDigits(0)}`, keys: 1 }
-          : { key: "scripted", keys: this.#keys };
-      return await redisBenchmark(
-        redisPort,
-        { ...where, connections: REDIS_CONNECTIONS, pipeline: 1, script },
-        timing,
-      );
+      const command = { words: ["EVALSHA", script, "1", `scripted:${KEY_MARK}`], lines: 3 };
+      const work = {
+        command,
+        keys: keys === "one" ? 1 : this.#keys,
+        connections: REDIS_CONNECTIONS,
+        pipeline: 1,
+      };
+      return await respLoad(redisPort, work, timing);
     });
   }
 
@@ -99,7 +103,9 @@ export class RandomKeys {
     const { cluster } = this.raftally;
     await this.fill("plain", timing);
     const done = await whileOneLeads(this.raftally, () =>
-      pipeline === undefined ? this.#httpLoad({ set: "plain" }, timing) : this.#incrLoad(pipeline, timing),
+      pipeline === undefined
+        ? this.#httpLoad({ set: "plain" }, timing)
+        : this.#incrLoad({ pipeline }, timing),
     );
     await stopAll(cluster, "killed");
     const beganMs = performance.now();
@@ -126,7 +132,25 @@ export class RandomKeys {
     this.#sums.set(set, BigInt(created));
   }
 
+  /** V8 optimizes the code for a log entry only after thousands of entries, and a single client makes them fastest. */
+  async warmUp(timing: Timing): Promise<void> {
+    if (this.#isWarm) return;
+    this.#isWarm = true;
+    await this.fill("plain", timing);
+    const turn = { ...timing, warmupSeconds: 0, seconds: Math.max(0.1, timing.warmupSeconds) };
+    for (const work of [
+      { connections: 1 },
+      { connections: 1 },
+      { connections: 4 },
+      {},
+      { pipeline: PIPELINE },
+    ])
+      await this.#incrLoad(work, turn);
+    await this.#check("plain", await this.#httpLoad({ set: "plain" }, turn));
+  }
+
   async #measure(set: KeySet, timing: Timing, load: () => Promise<LoadResult>): Promise<Sample> {
+    await this.warmUp(timing);
     await this.fill(set, timing);
     const before = await scrapeAll(this.raftally, timing.signal);
     const done = await whileOneLeads(this.raftally, load);
@@ -144,7 +168,10 @@ export class RandomKeys {
   }
 
   async #httpLoad({ set, unique }: KeysWork, timing: Timing): Promise<LoadResult> {
-    const body = JSON.stringify({ ...OPTIONS[set], ...(unique === "once" ? { once: ID_MARK } : {}) });
+    const body = JSON.stringify({
+      ...OPTIONS[set],
+      ...(unique === undefined || unique === "key" ? {} : { [unique]: ID_MARK }),
+    });
     const work: HttpWork = {
       urls: [await leaderUrl(this.raftally)],
       connections: CONNECTIONS,
@@ -158,13 +185,19 @@ export class RandomKeys {
     return await httpLoad(work, timing, this.raftally.directory);
   }
 
-  async #incrLoad(pipeline: number, timing: Timing, at: Role = "leader"): Promise<LoadResult> {
+  async #incrLoad(
+    { pipeline = 1, connections = REDIS_CONNECTIONS, at = "leader" }: IncrWork,
+    timing: Timing,
+  ): Promise<LoadResult> {
     const { cluster } = this.raftally;
     const leader = await cluster.leader();
     const follower = cluster.nodes.find(({ id }) => id !== leader)?.id ?? leader;
     const { redisPort } = cluster.node(at === "leader" ? leader : follower);
-    const work = { key: "plain", keys: this.#keys, connections: REDIS_CONNECTIONS, pipeline };
-    return await redisBenchmark(redisPort, work, timing);
+    return await respLoad(
+      redisPort,
+      { command: incr("plain"), keys: this.#keys, connections, pipeline },
+      timing,
+    );
   }
 
   /** Compares the growth of a set's sum since its last check with the acknowledged increments. */

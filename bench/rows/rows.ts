@@ -1,5 +1,6 @@
 /** Measurements of Raftally alone: failover, start, memory, disk, and scaling. */
 
+import { keeps } from "../targets.ts";
 import type { Bar, Contender, FigureName, Target } from "../types.ts";
 import { MORE_CALLERS, SLOW_WORLD } from "./connections.ts";
 import { ENDURANCE } from "./endurance.ts";
@@ -23,17 +24,6 @@ export const ROW_CONTENDERS: readonly Contender[] = [
 
 function atMost(series: string, figure: FigureName, least: number, aim?: number): Bar {
   return { figure: { series, figure }, is: "at most", least, ...(aim === undefined ? {} : { aim }) };
-}
-
-/** The rate of a series must be at least `least` times that of another. */
-function keeps(series: string, times: string, least: number, aim: number): Bar {
-  return {
-    figure: { series, figure: "rate" },
-    is: "at least",
-    times: { series: times, figure: "rate" },
-    least,
-    aim,
-  };
 }
 
 export const ROW_TARGETS: readonly Target[] = [

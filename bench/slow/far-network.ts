@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface, type Interface } from "node:readline";
 import { freePorts, type Launch, type Network, type Place } from "../../chaos/index.ts";
-import { compiledProgram } from "./programs.ts";
+import { compiledProgram } from "../programs.ts";
 
 export class FarNetwork implements Network {
   readonly #process: ChildProcess;
@@ -25,7 +25,7 @@ export class FarNetwork implements Network {
    * @throws {Error} if there is no compiler (see `compilerLack`)
    */
   static async open(rttMs: number): Promise<FarNetwork> {
-    const program = await compiledProgram("far-link");
+    const program = await compiledProgram("slow/far-link");
     const child = spawn(program, [String(Math.round(rttMs * 500))], { stdio: ["pipe", "pipe", "inherit"] });
     await once(child, "spawn");
     return new FarNetwork(child, createInterface({ input: child.stdout }));

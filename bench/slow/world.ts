@@ -1,9 +1,9 @@
 /** Simulates slow disks and networks for the nodes of Raftally, so that every machine can measure them. */
 
 import type { ClusterOptions } from "../../chaos/index.ts";
+import { compiledProgram, compilerLack } from "../programs.ts";
 import type { World } from "../types.ts";
 import { FarNetwork } from "./far-network.ts";
-import { compiledProgram, compilerLack } from "./programs.ts";
 
 /** Nothing is slowed down. */
 export const FAST_WORLD: World = { fsyncMs: 0, rttMs: 0 };
@@ -28,7 +28,7 @@ export async function slowed(world: World): Promise<ClusterOptions> {
 /** The environment that makes each sync of a process take `ms` longer. */
 export async function slowDisk(ms: number): Promise<Readonly<Record<string, string>>> {
   return {
-    LD_PRELOAD: await compiledProgram("slow-sync"),
+    LD_PRELOAD: await compiledProgram("slow/slow-sync"),
     RAFTALLY_SLOW_SYNC_US: String(Math.round(ms * 1_000)),
     // io_uring would sync without a call that can be slowed down.
     UV_USE_IO_URING: "0",

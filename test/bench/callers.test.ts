@@ -4,7 +4,6 @@ import { Histogram } from "../../bench/load/histogram.ts";
 import { HttpCaller } from "../../bench/load/http-caller.ts";
 import type { HttpWork } from "../../bench/load/http-work.ts";
 import { Decoded, encode } from "../../bench/load/protobuf.ts";
-import { RespCaller, respOf } from "../../bench/load/resp-caller.ts";
 
 const WORK: HttpWork = {
   urls: ["http://127.0.0.1:6000"],
@@ -97,36 +96,6 @@ describe("a caller of HTTP", () => {
     ["more than was asked", ANSWER + ANSWER],
   ])("does not take %s for an answer", (_, answer) => {
     expect(() => new HttpCaller(WORK, 0).hear(Buffer.from(answer))).toThrow(/answered/);
-  });
-});
-
-describe("a caller of Redis", () => {
-  const commands = [
-    ["INCR", "key"],
-    ["WAIT", "1", "0"],
-  ];
-  const caller = (): RespCaller => new RespCaller(commands, (replicas) => replicas >= 1);
-
-  it("sends its commands together", () => {
-    expect(respOf("INCR", "é")).toBe("*2\r\n$4\r\nINCR\r\n$2\r\né\r\n");
-    expect(textOf(caller().request())).toBe(respOf("INCR", "key") + respOf("WAIT", "1", "0"));
-  });
-
-  it("waits for all answers, however they are cut", () => {
-    const answer = ":12\r\n:2\r\n";
-    for (let cut = 1; cut < answer.length; cut++) {
-      const one = caller();
-      one.request();
-      expect(one.hear(Buffer.from(answer.slice(0, cut)))).toBe("wait");
-      expect(one.hear(Buffer.from(answer.slice(cut)))).toBe("done");
-    }
-  });
-
-  it("does not count what no replica has, nor an error", () => {
-    const [none, error] = [caller(), caller()];
-    for (const one of [none, error]) one.request();
-    expect(() => none.hear(Buffer.from(":12\r\n:0\r\n"))).toThrow("not enough");
-    expect(() => error.hear(Buffer.from("-ERR no\r\n"))).toThrow("ERR no");
   });
 });
 

@@ -9,7 +9,6 @@ import { GrpcCaller } from "../../bench/load/grpc-caller.ts";
 import { HttpCaller } from "../../bench/load/http-caller.ts";
 import type { HttpWork } from "../../bench/load/http-work.ts";
 import { encode } from "../../bench/load/protobuf.ts";
-import { csvIn } from "../../bench/load/redis-benchmark.ts";
 import { resultIn, scriptOf } from "../../bench/load/wrk.ts";
 
 const SHORT = { warmupSeconds: 0.02, seconds: 0.1, signal: new AbortController().signal };
@@ -157,14 +156,6 @@ describe("what other generators print", () => {
       "pgbench",
     );
     expect(() => benchIn("could not connect")).toThrow("could not connect");
-  });
-
-  it("is read of redis-benchmark by the names of its columns", () => {
-    const head =
-      '"test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms","p99_latency_ms","max_latency_ms"';
-    const printed = `${head}\n"INCR key","5574.14","10.9","0.2","5.663","40.1","84.927","175.103"\n`;
-    expect(csvIn(printed)).toEqual({ rate: 5574.14, p50: 5.663, p99: 84.927, max: 175.103 });
-    expect(() => csvIn("Could not connect")).toThrow("Could not connect");
   });
 });
 

@@ -7,9 +7,11 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { applyCost } from "../../bench/apply/apply-cost.ts";
 import { withBaseline } from "../../bench/baseline.ts";
 import { CONTENDERS } from "../../bench/contenders/all.ts";
+import { limiterRows } from "../../bench/rows/limiter.ts";
 import { mainRows, scriptRows } from "../../bench/rows/main.ts";
 import { manyKeys, manyKeysAlone } from "../../bench/rows/many-keys.ts";
 import { ROW_CONTENDERS, ROW_TARGETS } from "../../bench/rows/rows.ts";
+import { scanRows } from "../../bench/rows/scans.ts";
 import { selected } from "../../bench/selection.ts";
 import { FAST_WORLD } from "../../bench/slow/world.ts";
 import { MAIN_TARGETS, PEER_TARGETS } from "../../bench/targets.ts";
@@ -33,14 +35,14 @@ describe("the rows", () => {
 
   it("of Raftally alone are repeated for the baseline, right after them and no longer than its limit", () => {
     const ids = all.map(({ contender: { id } }) => id);
-    expect(ids.slice(0, 5)).toEqual([
-      "redis-main",
+    expect(ids.slice(1, 6)).toEqual([
+      "redis-durable",
       "raftally-main",
       "baseline-main",
       "raftally-apply",
       "baseline-apply",
     ]);
-    const [ours, baseline] = [all[1], all[2]].map((one) => one?.workloads.find(({ id }) => id === "plain"));
+    const [ours, baseline] = [all[2], all[3]].map((one) => one?.workloads.find(({ id }) => id === "plain"));
     expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
   });
 
@@ -146,7 +148,7 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
   });
 
   it("count every kind of increment of random keys, and have them all after SIGKILL", async (context) => {
-    requires(context, "patience", "redis-tools");
+    requires(context, "patience", "redis-tools", "compiler");
     const samples = await perform(mainRows(1_000));
     expectCounted(samples);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
@@ -154,8 +156,18 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
   });
 
   it("count every run of the limiter script", async (context) => {
-    requires(context, "patience", "redis-tools");
+    requires(context, "patience", "redis-tools", "compiler");
     const samples = await perform(scriptRows(1_000), FAST_WORLD, ["random-keys", "hot-key"]);
+    expectCounted(samples);
+    for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
+  });
+
+  it("count every limit check and event, and scan every counter", async (context) => {
+    requires(context, "patience", "compiler");
+    const samples = new Map([
+      ...(await perform(limiterRows(1_000), FAST_WORLD, ["bucket", "blocked", "event"])),
+      ...(await perform(scanRows("scans", 5_000), FAST_WORLD, ["sum", "top-loaded"])),
+    ]);
     expectCounted(samples);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });

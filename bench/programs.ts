@@ -1,9 +1,9 @@
-/** Compiles the two small C programs that slow down disks and networks. */
+/** Compiles the small C programs of the benchmark. */
 
 import { execFile, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { promisify } from "node:util";
 
 const FLAGS = ["-O2", "-Wall", "-Wextra", "-Werror"];
@@ -11,8 +11,9 @@ const FLAGS = ["-O2", "-Wall", "-Wextra", "-Werror"];
 /** Extra compiler flags of each source. */
 const PROGRAMS = {
   /** For LD_PRELOAD. */
-  "slow-sync": ["-shared", "-fPIC"],
-  "far-link": [],
+  "slow/slow-sync": ["-shared", "-fPIC"],
+  "slow/far-link": [],
+  "load/resp-load": [],
 } as const;
 
 type Program = keyof typeof PROGRAMS;
@@ -41,7 +42,7 @@ async function compile(program: Program): Promise<string> {
   const into = folder ?? mkdtempSync(join(tmpdir(), "raftally-bench-"));
   if (folder === undefined) process.once("exit", () => rmSync(into, { recursive: true, force: true }));
   folder = into;
-  const path = join(into, program);
+  const path = join(into, basename(program));
   const source = join(import.meta.dirname, `${program}.c`);
   await promisify(execFile)("gcc", [...FLAGS, ...PROGRAMS[program], "-o", path, source]);
   return path;

@@ -1,0 +1,109 @@
+/** `/v1/limit` with policies, beside plain increments on the same cluster. Releases before 0.4 cannot run these rows. */
+
+import type { PolicySettings } from "../../src/client/index.ts";
+import { CONNECTIONS, probeRaftally } from "../contenders/raftally.ts";
+import { leaderUrl, patientClient, startRaftally, whileOneLeads } from "../contenders/raftally-cluster.ts";
+import { httpLoad } from "../load/http.ts";
+import { KEY_MARK } from "../load/http-work.ts";
+import { type Contender, contender, type Sample, type Timing, type WorkloadOf } from "../types.ts";
+import { memory, scrapeAll } from "./costs.ts";
+import { FLUSH_SECONDS } from "./main.ts";
+import { RandomKeys } from "./random-keys.ts";
+
+const NODES = 3;
+const AMPLE = 1_000_000_000;
+/** A front end remembers at least 25,000 blocked subjects. */
+const FEW_SUBJECTS = 1_000;
+
+const POLICIES = {
+  fixed: { max: AMPLE, window: "1h" },
+  sliding: { max: AMPLE, window: "1h", algorithm: "sliding" },
+  // The bucket refills so slowly that each subject keeps its row.
+  bucket: { max: 1, burst: AMPLE, window: "1m", algorithm: "bucket" },
+  period: { max: AMPLE, per: "month" },
+  few: { max: AMPLE, window: "1d" },
+  blocked: { max: 1, window: "1d" },
+} as const satisfies Record<string, PolicySettings>;
+
+type Policy = keyof typeof POLICIES;
+
+/** Checks random subjects, and compares the responses with the leader's metrics. */
+async function checkLimits(
+  system: RandomKeys,
+  policy: Policy,
+  keys: number,
+  timing: Timing,
+): Promise<Sample> {
+  const { raftally } = system;
+  await system.warmUp(timing);
+  await patientClient(raftally).policies.put(policy, POLICIES[policy]);
+  const work = {
+    urls: [await leaderUrl(raftally)],
+    connections: CONNECTIONS,
+    method: "POST",
+    paths: ["/v1/limit"],
+    body: JSON.stringify({ policy, subject: KEY_MARK }),
+    keys,
+    weight: 1,
+  } as const;
+  const done = await whileOneLeads(raftally, () => httpLoad(work, timing, raftally.directory));
+  const metrics = await scrapeAll(raftally, timing.signal);
+  const checks = (outcome: string): number =>
+    [...metrics.values()].reduce(
+      (sum, own) =>
+        sum + (own.get(`raftally_limit_checks_total{policy="${policy}",outcome="${outcome}"}`) ?? 0),
+      0,
+    );
+  const found =
+    policy === "blocked" ? checks("refused") + Math.min(keys, checks("allowed")) : checks("allowed");
+  return {
+    figures: { rate: done.rate, ...done.figures, memoryLoaded: memory(metrics) },
+    check: {
+      about: "the checks that had the expected outcome",
+      acknowledged: BigInt(done.acknowledged),
+      found: BigInt(found),
+      underway: done.underway,
+    },
+  };
+}
+
+/** @param keys a multiple of 1,000 */
+export function limiterRows(keys: number): Contender {
+  const http = { connections: CONNECTIONS, keys, seconds: FLUSH_SECONDS };
+  const checks = (id: Policy, about: string, subjects: number = keys): WorkloadOf<RandomKeys> => ({
+    ...http,
+    id,
+    about,
+    keys: subjects,
+    run: (system, timing) => checkLimits(system, id, subjects, timing),
+  });
+  return contender<RandomKeys>({
+    id: "limiter",
+    name: "Raftally, limits and events",
+    about: `three nodes with their defaults, ${keys.toLocaleString("en")} random subjects`,
+    packages: ["gcc"],
+    probe: probeRaftally,
+    start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
+    stop: ({ raftally }) => raftally.cluster.stop(),
+    workloads: [
+      {
+        ...http,
+        id: "plain",
+        about: "HTTP increments of random keys",
+        run: (system, timing) => system.http({ set: "plain" }, timing),
+      },
+      checks("fixed", "allowed checks of a fixed window"),
+      checks("sliding", "allowed checks of a sliding window"),
+      checks("bucket", "allowed checks of a bucket"),
+      checks("period", "allowed checks of a monthly quota"),
+      checks("few", "allowed checks of a fixed window, for as many subjects as are blocked", FEW_SUBJECTS),
+      checks("blocked", "checks of subjects that are over their limit", FEW_SUBJECTS),
+      {
+        ...http,
+        id: "event",
+        about: "HTTP increments with a new `event` each",
+        run: (system, timing) => system.http({ set: "plain", unique: "event" }, timing),
+      },
+    ],
+  });
+}
