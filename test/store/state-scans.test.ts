@@ -1,7 +1,7 @@
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import type { Item } from "../../src/counter/index.ts";
 import { SnapshotStore } from "../../src/store/snapshots/snapshot-store.ts";
 import { StateStore, type StateStoreOptions } from "../../src/store/state/state-store.ts";
@@ -84,6 +84,19 @@ describe("a scan of state.db", () => {
       { kind: "scan", rows: [{ key: "a2", value: 5n, revision: 5 }, added], more: true, last: "a32" },
       { kind: "select", rows: [added, { key: "c2", value: 1n, revision: 4 }], more: false },
     ]);
+  });
+
+  it("starts no thread for a selection without globs", async () => {
+    const state = await open();
+    await state.apply([new LogMaker(1).commands([run("a")])], false);
+    const onWorker = vi.fn();
+    process.on("worker", onWorker);
+    onTestFinished(() => void process.off("worker", onWorker));
+    const { answers } = await state.query([{ kind: "select", keys: ["a"], globs: [], limit: 1 }]);
+    expect(answers).toMatchObject([{ rows: [{ key: "a", value: 1n }] }]);
+    expect(onWorker).not.toHaveBeenCalled();
+    await state.query([{ kind: "select", keys: [], globs: ["a*"], limit: 1 }]);
+    expect(onWorker).toHaveBeenCalled();
   });
 
   it("is answered among other queries, in order, at an index that all of them had reached", async () => {
