@@ -76,6 +76,9 @@ services:
       RAFTALLY_URL: http://n1:4000,http://n2:4000,http://n3:4000
       # For Redis clients. Once access is required, the API token is the password.
       REDIS_URL: redis://raftally:4300
+      # For Redis clients in Sentinel mode, with the master name "raftally". For such clients on the host, set each node's
+      # RAFTALLY_ADVERTISE_REDIS to its published port instead.
+      REDIS_SENTINELS: n1:4300,n2:4300,n3:4300
 
   # A fourth node. It joins the running cluster, catches up, and becomes a voter.
   #

@@ -55,6 +55,7 @@ export type ErrorCode =
   | "POLICY_CHANGED"
   | "GATEWAY_MISCONFIGURED"
   | "SETTINGS_LIMIT"
+  | "WRONG_TYPE"
   | "COUNTER_OVERFLOW"
   | "LIMIT_REACHED"
   | "REVISION_MISMATCH"
@@ -124,6 +125,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   POLICY_CHANGED: later(503, "The policy kept changing during the request."),
   GATEWAY_MISCONFIGURED: refused(500, "The gateway's request for a limit check is not valid."),
   SETTINGS_LIMIT: decided(409, "The setting is too long, or there are too many settings."),
+  WRONG_TYPE: decided(409, "The key holds a Redis string or hash."),
   COUNTER_OVERFLOW: decided(409, "The counter would leave the signed 64-bit range."),
   LIMIT_REACHED: decided(409, "The counter would exceed its limit."),
   REVISION_MISMATCH: decided(412, "The counter has changed since the given revision."),

@@ -31,5 +31,8 @@ export const TOKEN_NAME: RegExp = /^[a-z0-9][a-z0-9._-]{0,63}$/;
 /** The syntax of a bearer token (RFC 6750, section 2.1). */
 export const BEARER_TOKEN: RegExp = /^[A-Za-z0-9._~+/-]+=*$/;
 
+/** An import from Redis takes expiries this close as equal, because it computes them from the remaining TTL. */
+export const REDIS_EXPIRY_TOLERANCE_MS = 2_000;
+
 /** The default time limit for a read of many counters, ms. */
 export const SCAN_MS = 12_000;

@@ -31,6 +31,7 @@ interface Counted {
   rows: number;
   readonly withHolds: Affected;
   readonly withOnceIds: Affected;
+  readonly smallValues: Affected;
 }
 
 export async function exportCounters(
@@ -45,7 +46,12 @@ export async function exportCounters(
   return explainingErrors(parsed, terminal, "export the counters", async () => {
     if (file !== undefined && existsSync(file)) throw fileExistsError(file, "an export");
     const folder = mkdtempSync(join(tmpdir(), "raftally-export-"));
-    const counted: Counted = { rows: 0, withHolds: { count: 0 }, withOnceIds: { count: 0 } };
+    const counted: Counted = {
+      rows: 0,
+      withHolds: { count: 0 },
+      withOnceIds: { count: 0 },
+      smallValues: { count: 0 },
+    };
     let rows: AsyncGenerator<ExportedCounter, void, void> | undefined;
     const beside = fromBackup === undefined ? folder : makeScratchFolder(fromBackup, folder);
     const scratch = join(beside, "unpacked");
@@ -61,11 +67,19 @@ export async function exportCounters(
       if (file === undefined) for await (const line of lines) terminal.out(line);
       else await writeLines(lines, file, target.isGzip);
       if (file !== undefined) terminal.error(`Exported ${countOf(counted.rows, "counter")} to ${file}.`);
-      for (const line of describeOmissions(counted)) terminal.error(line);
+      for (const line of [...describeSmallValues(counted), ...describeOmissions(counted)])
+        terminal.error(line);
       return EXIT.done;
       // Close the `rows` generator, so that it deletes the unpacked backup even if it was not read to the end.
     }).finally(() => rows?.return());
   });
+}
+
+function describeSmallValues({ smallValues: { count, firstKey = "" } }: Counted): readonly string[] {
+  const which = `${countOf(count, "key")} (${visible(firstKey)}${count > 1 ? ", ..." : ""})`;
+  return count === 0
+    ? []
+    : [`Warning: the export omits ${which} with a Redis string or hash. A backup includes them.`];
 }
 
 /** The warnings about holds and `once` IDs, which an import of the exported file would not restore. */
@@ -107,9 +121,13 @@ async function* matchingRows(
 ): AsyncGenerator<ExportedCounter, void, void> {
   const glob = match === undefined ? undefined : compileGlob(match);
   const start = glob !== undefined && glob.prefix.length > prefix.length ? glob.prefix : prefix;
+  const isSelected = (key: string): boolean => key.startsWith(prefix) && glob?.matches(key) !== false;
+  const onSmallValue = (key: string): void => {
+    if (isSelected(key)) addKey(counted.smallValues, key);
+  };
   try {
-    for await (const row of countersIn(backup, start, scratch)) {
-      if (!row.key.startsWith(prefix) || glob?.matches(row.key) === false) continue;
+    for await (const row of countersIn(backup, start, scratch, onSmallValue)) {
+      if (!isSelected(row.key)) continue;
       counted.rows += 1;
       if (row.hasHolds) addKey(counted.withHolds, row.key);
       if (row.hasOnceIds) addKey(counted.withOnceIds, row.key);

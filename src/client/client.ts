@@ -83,6 +83,7 @@ import { periodFields } from "./period.ts";
 import { Policies } from "./policies.ts";
 import { randomId } from "./random-id.ts";
 import { Sessions } from "./session.ts";
+import { copySmallValues, listSmallValues, type SmallValueCopy } from "./small-values.ts";
 import { decodeStatement, type EventsOptions, type Statement } from "./statement.ts";
 import { clusterEvents, watch } from "./stream.ts";
 import { withToken } from "./token.ts";
@@ -129,7 +130,7 @@ import type {
   WriteOptions,
 } from "./types.ts";
 import { Usage } from "./usage.ts";
-import type { ClockReset } from "./wire.ts";
+import type { ClockReset, SmallValueKeys, SmallValuesCopied } from "./wire.ts";
 
 type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation | EventHoldOperation;
 
@@ -614,6 +615,16 @@ export class RaftallyClient {
   async enableDatabases(options: CallOptions = {}): Promise<void> {
     OPTIONS.call.check(options);
     return enableDatabases(this.#caller, callLimits(options));
+  }
+
+  /** For `raftally import`: replaces the Redis strings and hashes that differ. Repeating the call is safe. */
+  async copySmallValues(values: readonly SmallValueCopy[], dryRun = false): Promise<SmallValuesCopied> {
+    return copySmallValues(this.#caller, callLimits({}), { values, dryRun });
+  }
+
+  /** For `raftally import`: returns a page of the keys that hold Redis strings and hashes. */
+  async smallValueKeys(prefix: string, cursor?: string): Promise<SmallValueKeys> {
+    return listSmallValues(this.#caller, callLimits({}), { prefix, cursor });
   }
 
   /**

@@ -228,6 +228,8 @@ export interface Sum {
   readonly held?: bigint;
   /** The number of counters */
   readonly counters: number;
+  /** The number of Redis strings and hashes that were left out; absent if it is 0 */
+  readonly skipped?: number;
   readonly groups: readonly GroupSum[];
   /** True if there are more results than this response contains */
   readonly more: boolean;
@@ -245,12 +247,43 @@ export const Sum: Readers<Sum> = {
   sum: int64,
   held: optional(int64),
   counters: number,
+  skipped: optional(number),
   groups: list(object(GroupSum)),
   more: boolean,
   index: number,
   term: number,
   ageMs: optional(number),
   hint: optional(string),
+};
+
+export interface SmallValuesCopied {
+  /** `hasIds` means that the key is a counter with IDs or holds, which is not replaced */
+  readonly results: readonly ("created" | "updated" | "unchanged" | "hasIds" | "needsUpgrade")[];
+}
+export const SmallValuesCopied: Readers<SmallValuesCopied> = {
+  results: list(oneOf("created", "updated", "unchanged", "hasIds", "needsUpgrade")),
+};
+
+export interface SmallValueKey {
+  readonly key: string;
+  readonly revision: number;
+  /** When the counter expires. Absent if the counter has no expiry */
+  readonly expiresAt?: string;
+}
+export const SmallValueKey: Readers<SmallValueKey> = {
+  key: string,
+  revision: number,
+  expiresAt: optional(string),
+};
+
+export interface SmallValueKeys {
+  readonly keys: readonly SmallValueKey[];
+  /** The cursor of the next page; absent on the last page */
+  readonly next?: string;
+}
+export const SmallValueKeys: Readers<SmallValueKeys> = {
+  keys: list(object(SmallValueKey)),
+  next: optional(string),
 };
 
 export interface Selection {
@@ -1145,6 +1178,8 @@ export interface NodeStatus {
   readonly revision: number;
   /** The number of counters */
   readonly counters: number;
+  /** The number of Redis strings and hashes; absent before the first */
+  readonly smallValues?: number;
   /** The number of counters and holds that are scheduled to expire */
   readonly ends: number;
   /** A checksum of all replicated data. All nodes with the same `applied` index have the same checksum. Shown only to callers who may read every counter */
@@ -1170,6 +1205,8 @@ export interface NodeStatus {
   readonly redisRefusals?: readonly RedisRefusal[];
   /** The host and port on which this node listens for Redis clients; absent if that port is closed */
   readonly redisAddress?: string;
+  /** The value of `--advertise-redis` */
+  readonly advertisedRedis?: string;
   /** The value of `--writes`, which sets how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
   /** How far this node's clock is ahead of the cluster's time, in ms. The cluster's time determines when counters expire */
@@ -1199,6 +1236,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   snapshot: number,
   revision: number,
   counters: number,
+  smallValues: optional(number),
   ends: number,
   digest: optional(number),
   rememberedKeys: number,
@@ -1212,6 +1250,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   electionTimeoutMs: optional(number),
   redisRefusals: optional(list(object(RedisRefusal))),
   redisAddress: optional(string),
+  advertisedRedis: optional(string),
   writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),
@@ -1290,7 +1329,7 @@ export interface LastBackup {
   readonly at: string;
   /** The index of the last log entry that the backup includes */
   readonly index: number;
-  /** The number of counters in the backup */
+  /** The number of keys in the backup */
   readonly counters: number;
 }
 export const LastBackup: Readers<LastBackup> = {

@@ -112,6 +112,14 @@ export const SERVE_OPTIONS = {
   tlsCa: SHARED.tlsCa,
   advertise: SHARED.advertise,
   advertisePeer: SHARED.advertisePeer,
+  advertiseRedis: optional("advertise-redis", {
+    env: "RAFTALLY_ADVERTISE_REDIS",
+    placeholder: "HOST:PORT",
+    help:
+      "The address at which Redis clients in Sentinel mode reach this node. The default is --listen-redis, " +
+      "with the host of the peer address in place of a wildcard.",
+    read: address,
+  }),
   dial: optional("dial", {
     env: "RAFTALLY_DIAL",
     placeholder: "ADDRESS=TARGET[,…]",

@@ -11,6 +11,7 @@ import { loadPlainBatch } from "./operations/batch.ts";
 import { resetClock } from "./operations/reset-clock.ts";
 import { overflow, unchanged, withHeld } from "./results.ts";
 import { expireSessions, storeSessions } from "./sessions.ts";
+import { refuseType } from "./small-value.ts";
 import { storedKey } from "./tenants.ts";
 import { beginTransaction, refused, type Transaction } from "./transaction.ts";
 import type { ItemOutcome, Limits, Outcome } from "./types.ts";
@@ -83,6 +84,9 @@ function finish(transaction: Transaction): void {
 function applyRun(transaction: Transaction, key: string, by: bigint, count: number): ItemOutcome {
   assert(by !== 0n && count > 0, "run: adds something at least once");
   const counter = transaction.writeSet.at(key);
+  const wrongType = refuseType(counter.small);
+  if (wrongType !== undefined)
+    return { kind: "run", first: unchanged(counter), by, applied: 0, refusal: wrongType };
   const before = counter.value;
   const value = before + by;
   const isSingle = count === 1 && value === BigInt.asIntN(64, value);

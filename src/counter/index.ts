@@ -92,10 +92,12 @@ export type { CheckLimits } from "./operations/limit.ts";
 export {
   LIST_BYTES_MAX,
   LIST_MAX,
+  LIST_VALUE_BYTES_MAX,
   type List,
   type ListedOperation,
   listBytes,
   listLength,
+  SMALL_READS_MAX,
   type Watched,
 } from "./operations/list.ts";
 export type { PutOverride, PutPolicy } from "./operations/policy.ts";
@@ -104,6 +106,7 @@ export type { ResizeHold } from "./operations/resize-hold.ts";
 export type { ResolveHold } from "./operations/resolve-hold.ts";
 export type { SetValue } from "./operations/set.ts";
 export type { SetSetting } from "./operations/setting.ts";
+export type { SetSmall } from "./operations/small.ts";
 export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
 export {
   countOutcomes,
@@ -124,6 +127,20 @@ export {
   takesAnchor,
 } from "./periods.ts";
 export { ScratchView } from "./scratch.ts";
+export {
+  type Accepts,
+  decodeHash,
+  encodeHash,
+  encodeString,
+  isSmallValue,
+  isTooLarge,
+  parseCanonicalInteger,
+  parseSmallRefusal,
+  SMALL_BYTES_MAX,
+  SMALL_REFUSALS,
+  type SmallRefusal,
+  valueType,
+} from "./small-value.ts";
 export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./statement.ts";
 export { tenantProblem, withTenant } from "./tenants.ts";
 export {
@@ -144,7 +161,9 @@ export {
   type RememberedOutcome,
   type RequiredRange,
   type SessionRow,
+  type SmallValue,
   type Totals,
+  type ValueType,
 } from "./types.ts";
 export {
   clampToInt64,

@@ -1,7 +1,7 @@
 /** The counters as operations see and change them, whether in a log entry or in a script. */
 
 import { assert } from "../base/index.ts";
-import { type EventState, type ExpiryRow, NO_AMOUNTS, type Sum } from "./types.ts";
+import { type EventState, type ExpiryRow, NO_AMOUNTS, type SmallValue, type Sum } from "./types.ts";
 import type { SumKind } from "./working-set/sum-rows.ts";
 
 /**
@@ -34,6 +34,10 @@ export interface OpenCounter {
   exists: boolean;
   /** 0 if the counter does not exist. */
   value: bigint;
+  /** Set if the key holds a small value instead of a counter. `value` is then 0. */
+  small: SmallValue | undefined;
+  /** Whether the key held a small value when it was last removed. */
+  wasSmall: boolean;
   /** The revision of the latest change, deletions included; 0 if there was none. */
   revision: number;
   /** Whether the counter was deleted during this log entry. If so, its stored `once` IDs no longer count. */
@@ -71,6 +75,9 @@ export abstract class OpenCounters {
   /** The state of an ID before the current log entry. */
   protected abstract storedId(counter: OpenCounter, name: string): IdState;
 
+  /** Whether the counter had more IDs than this before the current log entry. */
+  protected abstract hasMoreIdsThan(counter: OpenCounter, count: number): boolean;
+
   /** A sum before the current log entry. */
   protected abstract storedSum(counter: OpenCounter, kind: SumKind): Sum;
 
@@ -87,11 +94,12 @@ export abstract class OpenCounters {
   }
 
   /** Sets the value and revision of a counter, and creates the counter if it does not exist. */
-  write(counter: OpenCounter, value: bigint, revision: number): void {
+  write(counter: OpenCounter, value: bigint, revision: number, small?: SmallValue): void {
     assert(revision > 0, "counter: a change has a revision");
     this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
     counter.exists = true;
     counter.value = value;
+    counter.small = small;
     counter.revision = revision;
   }
 
@@ -101,6 +109,8 @@ export abstract class OpenCounters {
     this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
     counter.exists = false;
     counter.value = 0n;
+    counter.wasSmall = counter.small !== undefined;
+    counter.small = undefined;
     counter.revision = revision;
     counter.expiry = undefined;
     counter.expired = false;
@@ -121,6 +131,16 @@ export abstract class OpenCounters {
     return (
       counter.ids?.get(name) ?? (counter.existed && !counter.cleared ? this.storedId(counter, name) : ABSENT)
     );
+  }
+
+  hasIds(counter: OpenCounter): boolean {
+    if (!counter.exists || counter.small !== undefined) return false;
+    let removed = 0;
+    for (const { isPresent, isStored } of counter.ids?.values() ?? []) {
+      if (isPresent) return true;
+      if (isStored) removed++;
+    }
+    return counter.existed && !counter.cleared && this.hasMoreIdsThan(counter, removed);
   }
 
   sum(counter: OpenCounter, kind: SumKind): Sum {

@@ -7,7 +7,7 @@
  *               [format, 2, [outcome ...], time]                       list
  *               [format, 3, [verdict ...], [[key, value, revision, expiry?] ...], time]   limit check
  *     hold      the index of a result, the held amount, and the hold's expiry
- *     extra     [index, held?, applied?, event?]                       `applied` only for an add that does not saturate
+ *     extra     [index, held?, applied?, event?, small?]               no `applied` for a saturating add, no `small` for a read
  *
  * There is one `applied` per saturating add, and one `expiry` per result (null for none). Only the keys of periods are stored: an
  * outcome is only returned for the operation that produced it, which has the other keys. The digest covers these bytes, so equal
@@ -22,7 +22,7 @@ import type { Change } from "./operations/changes.ts";
 import { encodeAmount } from "./operations/fields.ts";
 import type { Read } from "./operations/read.ts";
 import { hasPer } from "./period-choice.ts";
-import type { Changed, Outcome, RefusalCode } from "./types.ts";
+import type { Changed, Outcome, RefusalCode, SmallValue } from "./types.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes } from "./wire.ts";
 import { WireWriter } from "./wire-writer.ts";
@@ -54,6 +54,7 @@ const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   POLICY_CONFLICT: 16,
   POLICY_CHANGED: 17,
   EVENT_CONFLICT: 18,
+  WRONG_TYPE: 19,
 };
 
 const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
@@ -140,12 +141,19 @@ function writeDone(
   for (let at = 0; at < results.length; at++) {
     const { applied, expiresAt, hold, held, event } = results[at] as Changed;
     const counted = applied === undefined || isAmount(at) ? undefined : applied;
+    const small = changes[at] && results[at]?.small;
     if (hold !== undefined) holds++;
     if (applied !== counted) amounts++;
     if (expiresAt !== undefined) hasExpiries = true;
-    if ((held ?? counted ?? event) !== undefined)
+    if ((held ?? counted ?? event ?? small) !== undefined)
       extras.push(
-        wire.wireTuple([at, encodeAmount(held), encodeAmount(counted), event && encodeEventResult(event)]),
+        wire.wireTuple([
+          at,
+          encodeAmount(held),
+          encodeAmount(counted),
+          event && encodeEventResult(event),
+          small,
+        ]),
       );
   }
   for (const change of changes) if (hasPer(change)) keys++;
@@ -293,7 +301,7 @@ function decodeDone(
     const hold = { by: wire.decodeInt64(holds[at + 1]), expiresAt: wire.decodeCount(holds[at + 2]) };
     results[index] = { ...result, hold };
   }
-  for (const [position, held, applied, event] of extras.map(wire.decodeArray)) {
+  for (const [position, held, applied, event, small] of extras.map(wire.decodeArray)) {
     const index = wire.decodeCount(position);
     const result = results[index];
     if (result === undefined) throw new OutcomeMismatch();
@@ -302,6 +310,7 @@ function decodeDone(
       ...(wire.isSet(held) && { held: wire.decodeInt64(held) }),
       ...(wire.isSet(applied) && { applied: wire.decodeInt64(applied) }),
       ...(wire.isSet(event) && { event: decodeEventResult(event) }),
+      ...(wire.isSet(small) && { small: wire.decodeString(small) as SmallValue }),
     };
   }
   if (opened === undefined) return { kind: "done", results, replayed: true };

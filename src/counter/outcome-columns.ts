@@ -13,7 +13,7 @@
  *               (length, outcome ...)?
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?, (time, length, range ...)?
  *     range     key, value, held, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
- *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?, held?, event?
+ *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?, small?, held?, event?
  *     verdict   isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter   -1 or "" if absent
  *               and then flags, held?, event?
  *     event     flags, at, by?
@@ -27,7 +27,15 @@ import { assert, defined } from "../base/index.ts";
 import type { Item } from "./commands.ts";
 import type { Verdict } from "./limiter/verdict.ts";
 import { changesOf } from "./operations/all.ts";
-import type { Changed, ItemOutcome, MetLimit, Outcome, RefusalCode, RequiredRange } from "./types.ts";
+import type {
+  Changed,
+  ItemOutcome,
+  MetLimit,
+  Outcome,
+  RefusalCode,
+  RequiredRange,
+  SmallValue,
+} from "./types.ts";
 import type { Draft } from "./wire.ts";
 
 export interface PackedOutcomes {
@@ -85,6 +93,7 @@ const HAS_RANGES = 16_384;
 const HAS_HELD = 32_768;
 const HAS_EVENT = 65_536;
 const IS_HELD = 131_072;
+const HAS_SMALL = 262_144;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -217,9 +226,12 @@ class Packer {
   }
 
   #result(result: Changed): void {
-    const { value, revision, changed, expiresAt, applied, hold, held, event } = result;
+    const { value, revision, changed, expiresAt, applied, hold, held, event, small } = result;
     const fields =
-      flagIfSet(expiresAt, HAS_EXPIRY) | flagIfSet(applied, HAS_AMOUNT) | flagIfSet(hold, HAS_HOLD);
+      flagIfSet(expiresAt, HAS_EXPIRY) |
+      flagIfSet(applied, HAS_AMOUNT) |
+      flagIfSet(hold, HAS_HOLD) |
+      flagIfSet(small, HAS_SMALL);
     this.#number((changed ? CHANGED : 0) | fields | flagIfSet(held, HAS_HELD) | flagIfSet(event, HAS_EVENT));
     this.#int64(value);
     this.#number(revision);
@@ -229,6 +241,7 @@ class Packer {
       this.#int64(hold.by);
       this.#number(hold.expiresAt);
     }
+    if (small !== undefined) this.#string(small);
     this.#heldAndEvent(result);
   }
 
@@ -398,6 +411,7 @@ class Unpacker {
     if ((flags & HAS_EXPIRY) !== 0) result.expiresAt = this.#number();
     if ((flags & HAS_AMOUNT) !== 0) result.applied = this.#int64();
     if ((flags & HAS_HOLD) !== 0) result.hold = { by: this.#int64(), expiresAt: this.#number() };
+    if ((flags & HAS_SMALL) !== 0) result.small = this.#string() as SmallValue;
     return this.#withHeldAndEvent<Changed>(result, flags);
   }
 

@@ -70,6 +70,15 @@ export interface PayloadHead {
   readonly periods?: ReadonlyMap<string, Period> | undefined;
 }
 
+export type ValueType = "string" | "hash";
+
+/**
+ * A type tag followed by the content, with one character per byte. A string is never the canonical text of a 64-bit
+ * integer, because that is a counter. A hash has at least one field, and each name and value follows its length in two
+ * characters of 7 bits.
+ */
+export type SmallValue = `s${string}` | `h${string}`;
+
 export interface Changed {
   readonly key: string;
   /** The value after the change; 0 for a deleted counter. */
@@ -88,6 +97,8 @@ export interface Changed {
   readonly held?: bigint;
   /** For an add with `event`. */
   readonly event?: EventResult;
+  /** For a read of a small value: that value. `value` is then 0. */
+  readonly small?: SmallValue;
 }
 
 /** What an ID remembers if it was used as an event. A reservation has no `record` yet. */
@@ -134,6 +145,7 @@ interface HeldAmount {
  */
 export type RefusalCode = Extract<
   ErrorCode,
+  | "WRONG_TYPE"
   | "COUNTER_OVERFLOW"
   | "LIMIT_REACHED"
   | "REVISION_MISMATCH"
@@ -247,6 +259,12 @@ export interface CounterRow {
   readonly expiresAt?: number;
   /** The part of `value` that is held; absent if that is 0. Set only in the results of reads. */
   readonly held?: bigint;
+  /** Set if the key holds a small value instead of a counter. `value` is then 0. Only reads that ask for them have such rows. */
+  readonly type?: ValueType;
+  /** The small value. Lists leave it out. */
+  readonly small?: SmallValue;
+  /** Set only for scripts: whether the counter has IDs, and so cannot become a small value. */
+  readonly hasIds?: true;
 }
 
 /**
@@ -320,6 +338,7 @@ export interface Totals {
   readonly logTime: number;
   /** The sum of the hashes of all rows, see digestAdd. */
   readonly digest: Hash52;
+  /** The number of keys, including those that hold small values. */
   readonly counters: number;
   readonly rememberedKeys: number;
   /** The serial of the latest remembered outcome; 0 before the first. */
@@ -356,6 +375,8 @@ export interface Totals {
   readonly heldCounters?: number;
   /** The number of policies with `lateEvents`; absent before the first. While there is one, the leader keeps `time` current. */
   readonly closingPolicies?: number;
+  /** The number of small values; absent before the first. */
+  readonly smallValues?: number;
 }
 
 export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };

@@ -3,6 +3,7 @@
 import { assert, digestAdd, digestRemove } from "../base/index.ts";
 import { idSetName, NOTHING_LEFT } from "./id-sets.ts";
 import { type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
+import { valueType } from "./small-value.ts";
 import { type ExpiryRow, NO_AMOUNTS, type OpenTotals, type Sum } from "./types.ts";
 import type { CounterRows } from "./working-set/counter-rows.ts";
 import { expiryRowHash } from "./working-set/expiry-rows.ts";
@@ -58,6 +59,8 @@ export class WriteSet extends OpenCounters {
       existed: exists,
       exists,
       value: rows.value(slot),
+      small: rows.type(slot) && this.#workingSet.smallRows.value(key),
+      wasSmall: false,
       revision: exists ? rows.revision(slot) : 0,
       cleared: false,
       ids: undefined,
@@ -83,6 +86,10 @@ export class WriteSet extends OpenCounters {
       isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
     const storedEvent = isStored ? eventRows.event(this.#setOf(counter), name) : undefined;
     return { isPresent: isStored, hold: storedHold, event: storedEvent, isStored, storedHold, storedEvent };
+  }
+
+  protected hasMoreIdsThan(counter: OpenCounter, count: number): boolean {
+    return this.#workingSet.idRows.page(this.#setOf(counter), "", count + 1).length > count;
   }
 
   protected storedSum(counter: OpenCounter, kind: SumKind): Sum {
@@ -233,8 +240,9 @@ export class WriteSet extends OpenCounters {
     totals.ends++;
   }
 
-  /** Updates a counter's row and its expiry. Returns whether the counter has changed. */
-  #storeRow({ key, slot, existed, exists, value, revision, expiry, cleared }: OpenCounter): boolean {
+  /** Updates a key's row and its expiry. Returns whether a counter has changed, which watches must report. */
+  #storeRow(counter: OpenCounter): boolean {
+    const { key, slot, existed, exists, value, small, revision, expiry, cleared } = counter;
     const rows = this.#rows;
     const totals = this.#totals;
     // Every change takes a new revision, so an equal revision means that the counter did not change.
@@ -245,14 +253,19 @@ export class WriteSet extends OpenCounters {
       totals.digest = digestRemove(totals.digest, rows.hash(slot));
       totals.counters--;
     }
-    // Delete the row even if the counter was created again. Lists skip a stored row that has expired, and find the new
-    // counter only among those that were created.
-    if (cleared) rows.delete(slot, revision);
+    const isStoredSmall = rows.type(slot) !== undefined;
+    if (isStoredSmall || small !== undefined)
+      this.#workingSet.smallRows.put(totals, key, isStoredSmall, small);
+    const isWatched = (existed && !isStoredSmall) || (exists ? small === undefined : !counter.wasSmall);
+    // Delete the row even if the counter was created again. Lists skip a stored row that has expired or is not a counter,
+    // and find the new counter only among those that were created.
+    if (cleared || (isStoredSmall && small === undefined)) rows.delete(slot, isWatched ? revision : 0);
     if (exists) {
+      rows.setType(slot, small && valueType(small));
       totals.digest = digestAdd(totals.digest, rows.put(slot, value, revision, expiry));
       totals.counters++;
-    }
-    return true;
+    } else if (!isWatched) this.#workingSet.history.recordSmallDeletion(revision);
+    return isWatched;
   }
 }
 

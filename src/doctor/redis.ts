@@ -19,7 +19,7 @@ const TEXTS: Readonly<
     code: "redis-unsupported-command",
     noun: "unsupported command",
     consequence: UNLIMITED,
-    todo: "Only integer counters are stored. Choose a library or strategy that docs/reference/redis.md lists as working.",
+    todo: "Sorted sets, lists and sets are not stored. Use POST /v1/limit, or a library that docs/reference/redis.md lists as working.",
   },
   failed_script: {
     code: "redis-failed-script",
@@ -29,10 +29,10 @@ const TEXTS: Readonly<
   },
   non_integer_value: {
     code: "redis-non-integer",
-    noun: "non-integer value",
+    noun: "refused value",
     consequence:
-      "Nothing was stored, so a rate limiter that keeps its state as text or as a float admits every request.",
-    todo: "Only integer counters are stored. Keep caches and other values in Redis, and use Raftally for the counters.",
+      "A value exceeded 4 KiB, or an argument was not an integer. A rate limiter whose state is not stored admits every request.",
+    todo: "Keep caches in Redis. If a rate limiter needs larger values, use POST /v1/limit instead.",
   },
   refused_select: {
     code: "redis-refused-select",

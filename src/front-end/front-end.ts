@@ -16,6 +16,8 @@ export interface FrontEndOptions
   extends Pick<FrontEndSettings, "api" | "server" | "redis" | "tls" | "authorities" | "memoryLimitBytes"> {
   readonly hooks: FrontEndHooks;
   readonly operatorTokens?: readonly string[];
+  /** The host and port at which Redis clients reach this node. */
+  readonly advertisedRedis?: string | undefined;
   /**
    * The number of front-end threads; 1 by default. More than one requires an OS that distributes a port's connections
    * among listeners (SO_REUSEPORT).
@@ -66,6 +68,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
   const { id, version } = service;
   const scriptEngine = new ThreadedScriptEngine();
   service.scriptEngine = scriptEngine;
+  service.advertisedRedis = options.advertisedRedis;
   const hasSeveralThreads = threads > 1;
   const server = hasSeveralThreads
     ? { ...options.server, port: await unusedPort(options.server), reusePort: true }

@@ -79,6 +79,11 @@ export function combineGets(keys: readonly string[]): Batch {
         const [value, revision = 0] = [answer.values[at], answer.revisions[at]];
         const expiresAt = answer.ends?.[at];
         const held = answer.held?.[at];
+        const small = answer.small?.[at];
+        if (small !== undefined) {
+          const smallRow = { key, value: 0n, revision, small, ...(expiresAt !== undefined && { expiresAt }) };
+          return { kind: "get", row: undefined, smallRow };
+        }
         const plain = value === undefined ? undefined : { key, value, revision };
         const found = plain === undefined || held === undefined ? plain : { ...plain, held };
         const row = found === undefined || expiresAt === undefined ? found : { ...found, expiresAt };

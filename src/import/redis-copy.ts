@@ -1,12 +1,10 @@
 /** Compares the counters of a Redis scan with those in the cluster, and writes the ones that differ. */
 
-import { BATCH_MAX } from "../base/index.ts";
+import { BATCH_MAX, REDIS_EXPIRY_TOLERANCE_MS } from "../base/index.ts";
 import { type Counter, type Operation, type RaftallyClient, Refused } from "../client/index.ts";
 import { knownCounters } from "./known.ts";
 import type { RedisCounter } from "./redis-scan.ts";
 
-/** Expiries this close count as equal, because an expiry is computed from the remaining TTL at every read. */
-export const EXPIRY_TOLERANCE_MS = 2_000;
 const EXAMPLES_MAX = 20;
 
 export interface Difference {
@@ -81,7 +79,7 @@ export function isSameExpiry(
   { expiresAt: inCluster }: Counter,
 ): boolean {
   if (inRedis === undefined || inCluster === undefined) return inRedis === inCluster;
-  return Math.abs(inRedis - Date.parse(inCluster)) < EXPIRY_TOLERANCE_MS;
+  return Math.abs(inRedis - Date.parse(inCluster)) < REDIS_EXPIRY_TOLERANCE_MS;
 }
 
 /** A counter that has expired since the scan is deleted, because the cluster refuses to set an expiry in the past. */
@@ -91,11 +89,12 @@ async function write(differences: readonly Difference[], client: RaftallyClient)
       await client.batch(differences.map(({ inRedis }) => toOperation(inRedis, now)));
       return;
     } catch (error) {
-      const position =
-        error instanceof Refused && error.code === "EXPIRY_PASSED" ? error.position : undefined;
-      const expiresAt = position === undefined ? undefined : differences[position]?.inRedis.expiresAt;
-      if (expiresAt === undefined) throw error;
-      now = expiresAt;
+      if (!(error instanceof Refused)) throw error;
+      const { key, expiresAt } = differences[error.position ?? -1]?.inRedis ?? {};
+      // The key was a string or a hash at an earlier run.
+      if (error.code === "WRONG_TYPE" && key !== undefined) await client.delete(key);
+      else if (error.code === "EXPIRY_PASSED" && expiresAt !== undefined) now = expiresAt;
+      else throw error;
     }
   }
 }

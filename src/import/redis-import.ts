@@ -1,5 +1,5 @@
 /**
- * `raftally import redis://…`: copies the integers of a Redis database. Users repeat this import until their programs
+ * `raftally import redis://…`: copies the integers and small values of a Redis database. Users repeat this import until their programs
  * have migrated, so it sets counters, never adds to them, and writes only the counters that differ.
  */
 
@@ -25,12 +25,14 @@ import {
   describeKept,
   describeMissing,
   describeSkipped,
+  describeSmallValues,
   describeSource,
   formatJson,
   formatSummary,
   type Outcome,
 } from "./redis-report.ts";
-import { RedisScan, type RedisSelection } from "./redis-scan.ts";
+import { type RedisCounter, RedisScan, type RedisSelection } from "./redis-scan.ts";
+import { SmallValueCopier } from "./redis-small-values.ts";
 
 interface Run {
   readonly source: RedisSource;
@@ -127,14 +129,23 @@ async function copy(run: Run, client: RaftallyClient | undefined): Promise<Outco
   const scan = new RedisScan(run.source.redis, run.selection);
   const progress = new Progress(Math.max(run.source.size, 1));
   const onBatch = ({ created, updated }: Copied): void => {
-    run.hasWritten = !run.values.dryRun && created + updated > 0;
+    run.hasWritten ||= !run.values.dryRun && created + updated > 0;
     progress.show(Math.min(scan.keys, run.source.size));
   };
   const options = { client, dryRun: run.values.dryRun, onBatch };
-  const copied = await copyCounters(scan.counters(), options).finally(() => progress.end());
+  const copier = new SmallValueCopier(scan, client, run.values.dryRun);
+  async function* counters(): AsyncGenerator<readonly RedisCounter[], void, void> {
+    for await (const group of scan.counters()) {
+      await copier.copy();
+      run.hasWritten ||= !run.values.dryRun && copier.copied.written > 0;
+      yield group;
+    }
+  }
+  const copied = await copyCounters(counters(), options).finally(() => progress.end());
   const missing = client && (await listMissing(run, client));
   return {
     copied,
+    smallValues: copier.copied,
     skipped: scan.skipped,
     matchingKeys: scan.keys,
     isCompared: client !== undefined,
@@ -167,10 +178,12 @@ function checkDeletion({ source, values }: Run, { matchingKeys, missing }: Outco
   );
 }
 
-function printDetails({ selection, values, terminal }: Run, { copied, skipped, missing }: Outcome): void {
+function printDetails({ selection, values, terminal }: Run, outcome: Outcome): void {
   if (values.json) return;
+  const { copied, skipped, missing } = outcome;
   const lines = [
     ...(values.dryRun ? describeDifferences(copied) : []),
+    ...describeSmallValues(outcome, values.dryRun),
     ...describeSkipped(skipped),
     ...(missing === undefined ? [] : describeMissing(missing, selection, values.deleteMissing)),
   ];

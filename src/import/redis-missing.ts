@@ -4,24 +4,27 @@
  */
 
 import type { Redis } from "ioredis";
-import { BATCH_MAX, compileGlob } from "../base/index.ts";
+import { BATCH_MAX, compileGlob, REDIS_EXPIRY_TOLERANCE_MS } from "../base/index.ts";
 import { type Counter, escapeGlob, type RaftallyClient, Refused } from "../client/index.ts";
 import { DATABASE_PREFIX } from "../counter/index.ts";
-import { EXPIRY_TOLERANCE_MS } from "./redis-copy.ts";
 import { RedisLookup, splitsOf } from "./redis-lookup.ts";
 import type { RedisSelection } from "./redis-scan.ts";
+import { ignoreOldNode } from "./redis-small-values.ts";
 
 /** The prefix of the counters that record the progress of a file import. */
 const MARKER_PREFIX = "raftally-import:";
 
+/** A counter or a small value. */
+export type StoredKey = Pick<Counter, "key" | "revision" | "expiresAt">;
+
 export interface Missing {
   /** The counters that start with the key prefix and whose remaining name fits --match. Only these may be deleted. */
-  readonly inside: readonly Counter[];
+  readonly inside: readonly StoredKey[];
   /** The counters that do not fit --match themselves, but are named like a field of a hash that does. */
-  readonly outside: readonly Counter[];
+  readonly outside: readonly StoredKey[];
 }
 
-/** Lists the selected counters for which Redis has neither a string key nor a hash field. */
+/** Lists the selected counters for which Redis has neither a string key nor a hash field, and the small values that it lacks. */
 export async function findMissing(
   redis: Redis,
   client: RaftallyClient,
@@ -29,9 +32,9 @@ export async function findMissing(
 ): Promise<Missing> {
   const glob = compileGlob(match);
   const reserved = [DATABASE_PREFIX, MARKER_PREFIX].filter((prefix) => !keyPrefix.startsWith(prefix));
-  const nameInRedis = ({ key }: Counter): string => key.slice(keyPrefix.length);
-  const isInside = (counter: Counter): boolean => glob.matches(nameInRedis(counter));
-  const isSelected = (counter: Counter): boolean =>
+  const nameInRedis = ({ key }: StoredKey): string => key.slice(keyPrefix.length);
+  const isInside = (counter: StoredKey): boolean => glob.matches(nameInRedis(counter));
+  const isSelected = (counter: StoredKey): boolean =>
     !reserved.some((prefix) => counter.key.startsWith(prefix)) &&
     (isInside(counter) ||
       (hashFields && splitsOf(nameInRedis(counter)).some(({ key }) => glob.matches(key))));
@@ -40,7 +43,7 @@ export async function findMissing(
     match: `${escapeGlob(keyPrefix)}${match}${hashFields ? "*" : ""}`,
     limit: BATCH_MAX,
   };
-  const missing: Counter[] = [];
+  const missing: StoredKey[] = [];
   let cursor: string | undefined;
   do {
     const page = await client.list({ ...listing, ...(cursor === undefined ? {} : { cursor }) });
@@ -50,12 +53,22 @@ export async function findMissing(
     missing.push(...selected.filter((counter, at) => exists[at] === false && !isExpiring(counter)));
     cursor = page.cursor;
   } while (cursor !== undefined);
+  const readPage = (): Promise<{ keys: readonly StoredKey[]; next?: string } | undefined> =>
+    client.smallValueKeys(listing.prefix, cursor).catch(ignoreOldNode);
+  do {
+    const page = await readPage();
+    const selected = page?.keys.filter((one) => isSelected(one) && isInside(one)) ?? [];
+    const lookup = new RedisLookup(redis);
+    const types = await Promise.all(selected.map((one) => lookup.type(nameInRedis(one))));
+    missing.push(...selected.filter((one, at) => types[at] === "none" && !isExpiring(one)));
+    cursor = page?.next;
+  } while (cursor !== undefined);
   return { inside: missing.filter(isInside), outside: missing.filter((counter) => !isInside(counter)) };
 }
 
 /** A key may expire in Redis slightly before its counter does. That is not a deletion. */
-function isExpiring({ expiresAt }: Counter): boolean {
-  return expiresAt !== undefined && Date.parse(expiresAt) < Date.now() + EXPIRY_TOLERANCE_MS;
+function isExpiring({ expiresAt }: StoredKey): boolean {
+  return expiresAt !== undefined && Date.parse(expiresAt) < Date.now() + REDIS_EXPIRY_TOLERANCE_MS;
 }
 
 /** Hashes are checked even without --hash-fields, so that forgetting the option does not delete their counters. */
@@ -70,11 +83,11 @@ async function mayExist(name: string, lookup: RedisLookup): Promise<boolean> {
  * @returns the counters that were not deleted.
  */
 export async function deleteUnchanged(
-  counters: readonly Counter[],
+  counters: readonly StoredKey[],
   client: RaftallyClient,
   onDeleted?: () => void,
-): Promise<readonly Counter[]> {
-  const changed: Counter[] = [];
+): Promise<readonly StoredKey[]> {
+  const changed: StoredKey[] = [];
   for (let at = 0; at < counters.length; at += BATCH_MAX) {
     const batch = counters.slice(at, at + BATCH_MAX);
     while (batch.length > 0) {

@@ -1,20 +1,28 @@
 /** The messages of an import from Redis. */
 
 import { countOf, visible } from "../base/index.ts";
-import { type Counter, printExact } from "../client/index.ts";
+import { printExact } from "../client/index.ts";
 import { shellWord } from "../command/index.ts";
 import { DATABASE_PREFIX } from "../counter/index.ts";
 import type { RedisSource } from "./redis-connection.ts";
 import { type Copied, type Difference, isSameExpiry } from "./redis-copy.ts";
-import type { Missing } from "./redis-missing.ts";
-import { IS_HASH, NOT_INTEGER, type RedisSelection, type Skipped } from "./redis-scan.ts";
+import type { Missing, StoredKey } from "./redis-missing.ts";
+import { IS_HASH, LONG_STRING, NOT_INTEGER, type RedisSelection, type Skipped } from "./redis-scan.ts";
+import type { SmallValuesCopied } from "./redis-small-values.ts";
 
 const LISTED_MAX = 20;
+/** Scripts may match these words in the JSON output. */
+const RELEASED_REASONS: ReadonlyMap<string, string> = new Map([
+  [NOT_INTEGER, "no integer"],
+  [LONG_STRING, "no integer"],
+  [IS_HASH, "a hash"],
+]);
 /** The highest database number that the Redis port of a node accepts. */
 const DATABASE_MAX = 15;
 
 export interface Outcome {
   readonly copied: Copied;
+  readonly smallValues: SmallValuesCopied;
   readonly skipped: readonly Skipped[];
   /** The number of keys in Redis that fit --match, of any type. */
   readonly matchingKeys: number;
@@ -65,6 +73,14 @@ function describeDifference({ inRedis, inCluster }: Difference): string {
   return `Would update ${visible(key)}: ${change}${isSameExpiry(inRedis, inCluster) ? "" : `, ${expiry}`}`;
 }
 
+export function describeSmallValues(
+  { smallValues: { found, written } }: Outcome,
+  dryRun: boolean,
+): readonly string[] {
+  const changes = dryRun ? "" : `, ${written.toLocaleString("en")} of them written`;
+  return found === 0 ? [] : [`Found ${countOf(found, "key")} with a string or a hash${changes}.`];
+}
+
 export function describeSkipped(skipped: readonly Skipped[]): readonly string[] {
   const lines = listSome(skipped, "Skipped", ({ name, reason }) => `${name}: ${reason}`);
   const hasHashes = skipped.some(({ reason }) => reason === IS_HASH);
@@ -94,11 +110,11 @@ export function describeMissing(
   return lines;
 }
 
-export function describeKept(changed: readonly Counter[]): readonly string[] {
+export function describeKept(changed: readonly StoredKey[]): readonly string[] {
   return listSome(changed, "Not deleted, because it changed or expired during the import:", counterName);
 }
 
-function counterName({ key }: Counter): string {
+function counterName({ key }: StoredKey): string {
   return visible(key);
 }
 
@@ -115,7 +131,7 @@ interface Mode {
 
 /** The result line. Scripts parse it, so its wording for a real run without --delete-missing must not change. */
 export function formatSummary(
-  { copied: { found, created, updated }, isCompared, missing }: Outcome,
+  { copied: { found, created, updated }, smallValues, isCompared, missing }: Outcome,
   deleted: number,
   { dryRun, deleteMissing }: Mode,
 ): string {
@@ -127,21 +143,22 @@ export function formatSummary(
   if (!isCompared) return `Dry run: ${countOf(found, "integer")}, not compared with the cluster`;
   const parts = [`${number(created)} to create`, `${number(updated)} to update`];
   parts.push(`${number(found - created - updated)} unchanged`);
+  if (smallValues.found > 0) parts.push(`${number(smallValues.written)} strings and hashes to write`);
   if (deleteMissing) parts.push(`${number(missing?.inside.length ?? 0)} to delete`);
   return `Dry run: ${countOf(found, "integer")}, ${parts.join(", ")}`;
 }
 
 /** Fields that could not be determined are left out. */
 export function formatJson(
-  { copied: { found, created, updated }, skipped, isCompared, missing }: Outcome,
+  { copied: { found, created, updated }, smallValues, skipped, isCompared, missing }: Outcome,
   deleted: number,
   { dryRun, otherDatabases }: Pick<Mode, "dryRun"> & Pick<RedisSource, "otherDatabases">,
 ): string {
   return printExact({
     found,
     written: dryRun ? 0 : created + updated,
-    // "no integer" is the released wording, which scripts may match.
-    skipped: skipped.map(({ name, reason }) => `${name}: ${reason === NOT_INTEGER ? "no integer" : reason}`),
+    ...(smallValues.found > 0 && { smallValues: { ...smallValues } }),
+    skipped: skipped.map(({ name, reason }) => `${name}: ${RELEASED_REASONS.get(reason) ?? reason}`),
     ...(isCompared ? { new: created, changed: updated } : {}),
     missing: missing && [...missing.inside, ...missing.outside].map(({ key }) => key),
     deleted,

@@ -1,9 +1,9 @@
-/** Scans a Redis database. Every matching key and hash field is either yielded as a counter or reported as skipped. */
+/** Scans a Redis database. Every matching key and hash field is a counter, a small value, or reported as skipped. */
 
 import { isUtf8 } from "node:buffer";
 import type { Redis } from "ioredis";
 import { INT64_MAX, INT64_MIN, TIMESTAMP_MS_MAX, visible } from "../base/index.ts";
-import { keyProblem } from "../counter/index.ts";
+import { encodeHash, isSmallValue, keyProblem, SMALL_BYTES_MAX } from "../counter/index.ts";
 import { RedisLookup } from "./redis-lookup.ts";
 
 /** The number of keys or hash fields to read with one command. */
@@ -15,7 +15,8 @@ const TTL_MISSING = -2;
 const INTEGER = /^-?(?:0|[1-9][0-9]{0,18})$/;
 
 export const NOT_INTEGER = "not a 64-bit integer";
-export const IS_HASH = "a hash";
+export const LONG_STRING = "a string of more than 4 KiB";
+export const IS_HASH = "a hash of more than 4 KiB";
 
 /** Which keys to import, and how to name their counters. */
 export interface RedisSelection {
@@ -29,6 +30,17 @@ export interface RedisCounter {
   /** The counter's key, which includes the key prefix. */
   readonly key: string;
   readonly value: bigint;
+  /** Unix ms. */
+  readonly expiresAt: number | undefined;
+}
+
+export interface RedisSmallValue {
+  /** Includes the key prefix. */
+  readonly key: string;
+  /** The name for reports. */
+  readonly label: string;
+  /** A string, or the fields of a hash, with one character per byte. */
+  readonly value: string | readonly (readonly [name: string, value: string])[];
   /** Unix ms. */
   readonly expiresAt: number | undefined;
 }
@@ -61,6 +73,8 @@ export class RedisScan {
   readonly skipped: Skipped[] = [];
   /** The number of matching keys that the scan has seen, of any type. */
   keys = 0;
+  /** The small values that the scan has found. The caller takes them out. */
+  readonly smallValues: RedisSmallValue[] = [];
   readonly #redis: Redis;
   readonly #selection: RedisSelection;
   /** Hash fields have their own TTLs since Redis 7.4. This becomes false once the server has rejected HPTTL. */
@@ -92,27 +106,55 @@ export class RedisScan {
   async *#readKeys(keys: readonly string[]): AsyncGenerator<readonly RedisCounter[], void, void> {
     const redis = this.#redis;
     const [texts, ttls] = await Promise.all([
-      redis.mget([...keys]),
+      redis.mgetBuffer([...keys]),
       Promise.all(keys.map((key) => redis.pttl(key))),
     ]);
     const readAt = Date.now();
     yield keys.flatMap((name, at) => {
-      const text = texts[at];
-      if (typeof text !== "string") return [];
-      return this.#toCounter({ name, label: visible(name), text, ttls: [ttls[at] ?? -1], readAt });
+      const text = texts[at]?.toString("latin1");
+      if (text === undefined) return [];
+      const source = { name, label: visible(name), ttls: [ttls[at] ?? -1], readAt };
+      if (text.length > SMALL_BYTES_MAX) return this.#skip(source.label, LONG_STRING);
+      return isSmallValue(`s${text}`)
+        ? this.#addSmallValue(source, text)
+        : this.#toCounter({ ...source, text });
     });
-    const others = keys.filter((_, at) => typeof texts[at] !== "string");
+    const others = keys.filter((_, at) => texts[at] === null);
     const types = await Promise.all(others.map((key) => redis.type(key)));
     const hashes: string[] = [];
     for (const [at, key] of others.entries()) {
       const type = types[at];
-      if (type === "hash" && this.#selection.hashFields) hashes.push(key);
-      else if (type === "hash") this.#skip(visible(key), IS_HASH);
+      if (type === "hash") hashes.push(key);
       else if (type === "string") this.#skip(visible(key), "changed while it was read; run the import again");
       else if (type !== "none") this.#skip(visible(key), `a ${type}`);
     }
-    for (let at = 0; at < hashes.length; at += HASHES_MAX)
-      yield* this.#readHashes(hashes.slice(at, at + HASHES_MAX));
+    for (let at = 0; at < hashes.length; at += HASHES_MAX) {
+      const some = hashes.slice(at, at + HASHES_MAX);
+      if (this.#selection.hashFields) yield* this.#readHashes(some);
+      else await Promise.all(some.map((key) => this.#readSmallHash(key)));
+    }
+    yield [];
+  }
+
+  async #readSmallHash(name: string): Promise<readonly never[]> {
+    const redis = this.#redis;
+    const label = visible(name);
+    // Each field takes at least four bytes.
+    if ((await redis.hlen(name)) > SMALL_BYTES_MAX / 4) return this.#skip(label, IS_HASH);
+    const [texts, ttl] = await Promise.all([
+      redis.callBuffer("HGETALL", name) as Promise<readonly Buffer[]>,
+      redis.pttl(name),
+    ]);
+    const readAt = Date.now();
+    const names = texts.filter((_, at) => at % 2 === 0);
+    const fields = names.map(
+      (one, at) => [one.toString("latin1"), texts[2 * at + 1]?.toString("latin1") ?? ""] as const,
+    );
+    if (fields.length === 0) return [];
+    if (!isSmallValue(encodeHash(fields))) return this.#skip(label, IS_HASH);
+    if ((await this.#fieldTtls(name, names)).some((ms) => ms >= 0))
+      return this.#skip(label, "a hash whose fields have TTLs");
+    return this.#addSmallValue({ name, label, ttls: [ttl], readAt }, fields);
   }
 
   async *#readHashes(keys: readonly string[]): AsyncGenerator<readonly RedisCounter[], void, void> {
@@ -156,18 +198,32 @@ export class RedisScan {
   }
 
   /** Returns a list with one counter, or an empty list if the value is skipped or has expired. */
-  #toCounter({ name, label, text, ttls, readAt }: Candidate): readonly RedisCounter[] {
+  #toCounter({ text, ...source }: Candidate): readonly RedisCounter[] {
+    const value = INTEGER.test(text) ? BigInt(text) : undefined;
+    return this.#toTarget(source).flatMap((target) =>
+      value === undefined || value < INT64_MIN || value > INT64_MAX
+        ? this.#skip(source.label, NOT_INTEGER)
+        : { ...target, value },
+    );
+  }
+
+  #addSmallValue(source: Omit<Candidate, "text">, value: RedisSmallValue["value"]): readonly never[] {
+    for (const target of this.#toTarget(source))
+      this.smallValues.push({ ...target, label: source.label, value });
+    return [];
+  }
+
+  /** Returns an empty list if the key is skipped or has expired. */
+  #toTarget({ name, label, ttls, readAt }: Omit<Candidate, "text">): readonly Omit<RedisCounter, "value">[] {
     // The key has expired since its value was read. Importing it would create a counter that never expires.
     if (ttls.includes(TTL_MISSING)) return [];
     const key = this.#selection.keyPrefix + name;
     const problem = keyProblem(key);
     if (problem !== undefined) return this.#skip(label, `the key ${problem}`);
-    const value = INTEGER.test(text) ? BigInt(text) : undefined;
-    if (value === undefined || value < INT64_MIN || value > INT64_MAX) return this.#skip(label, NOT_INTEGER);
     const running = ttls.filter((ms) => ms >= 0);
     const expiresAt =
       running.length === 0 ? undefined : Math.min(readAt + Math.min(...running), TIMESTAMP_MS_MAX);
-    return [{ key, value, expiresAt }];
+    return [{ key, expiresAt }];
   }
 
   #skip(name: string, reason: string): readonly never[] {

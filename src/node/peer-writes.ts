@@ -9,8 +9,12 @@ import { term } from "../raft/index.ts";
 import { type BundleResult, isTimeZone, type NodeRefusal } from "../service/index.ts";
 import type { Responder, Transport } from "../transport/index.ts";
 import type { Forward, NodeEvent, Origin } from "./decide/events.ts";
+import { unknown } from "./decide/refusals.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
+
+/** Reads of small values can make the outcomes of a bundle too large for a frame. */
+const OUTCOME_CHARACTERS_MAX = 2_000_000;
 
 /** Sends a bundle to the leader. A lost request needs no handling here, because the reducer resends it or consults the log. */
 export function sendWrite(
@@ -86,6 +90,9 @@ export function withKnownCode(result: BundleResult, clusterVersion: number): Bun
 export function respondToWrite(responder: Pick<Responder, "end">, result: BundleResult): void {
   if (result.kind !== "applied") return responder.end(result);
   const { outcomes, ...position } = result;
+  // The follower then takes the outcomes from its own log.
+  if (outcomes.text.length > OUTCOME_CHARACTERS_MAX)
+    return responder.end(unknown("the response is too large"));
   // The records count the text in UTF-16 code units. As a MessagePack string, the text could lose a leading byte order mark.
   const text = Buffer.from(outcomes.text, "utf16le");
   responder.end({ ...position, records: new Uint8Array(outcomes.records), text });

@@ -85,6 +85,8 @@ export class LocalService implements NodeService, NodeView {
   collectLimitActivity: (() => Promise<readonly LimitActivity[]>) | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;
+  /** The value of `--advertise-redis`. It is set by the front end. */
+  advertisedRedis: string | undefined;
   /** Runs Lua. It is set by the front end, which has the Redis commands. */
   scriptEngine: ScriptEngine | undefined;
   readonly scriptCache: ScriptCache = new ScriptCache(this.cluster, (message) =>
@@ -368,7 +370,8 @@ export class LocalService implements NodeService, NodeView {
       first: raft.first,
       snapshot: raft.snapshot ?? 0,
       revision: totals.revision,
-      counters: totals.counters,
+      counters: totals.counters - (totals.smallValues ?? 0),
+      smallValues: totals.smallValues,
       ends: totals.ends,
       digest: totals.digest,
       rememberedKeys: totals.rememberedKeys,
@@ -384,6 +387,7 @@ export class LocalService implements NodeService, NodeView {
       electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
       writes: this.#options.writes,
       redisAddress: this.redisAddress,
+      advertisedRedis: this.advertisedRedis,
       redisRefusals: this.telemetry.redisRefusals.list(),
       uptimeMs,
     };

@@ -1,8 +1,6 @@
-/**
- * `SUBSCRIBE` and related commands, for clients that require them: StackExchange.Redis keeps a subscriber connection open. No
- * message is ever published.
- */
+/** `SUBSCRIBE` and related commands. Only sentinel.ts publishes messages. */
 
+import { compileGlob } from "../base/index.ts";
 import { CommandError, type CommandInput } from "./plan.ts";
 import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, integer, nil, type Protocol } from "./replies.ts";
@@ -19,7 +17,7 @@ const SUBSCRIBER_COMMANDS: ReadonlySet<string> = new Set([
 const NAMES_MAX = 10_000;
 const NAME_BYTES_MAX = 512;
 
-type Kind = "channels" | "patterns";
+export type Kind = "channels" | "patterns";
 
 export class Channels {
   readonly #names: Readonly<Record<Kind, Set<string>>> = { channels: new Set(), patterns: new Set() };
@@ -64,6 +62,14 @@ export class Channels {
       return message(protocol, [bulk(word), bulk(name), integer(this.#count)]);
     });
     return replies.join("");
+  }
+
+  /** The messages that this client gets if `text` is published; "" if it has no subscription for the channel. */
+  messages(channel: string, text: string, protocol: Protocol): string {
+    const matching = [...this.#names.patterns].filter((pattern) => compileGlob(pattern).matches(channel));
+    const heads = matching.map((pattern) => ["pmessage", pattern]);
+    if (this.#names.channels.has(channel)) heads.unshift(["message"]);
+    return heads.map((head) => message(protocol, [...head, channel, text].map(bulk))).join("");
   }
 
   clear(): void {

@@ -5,6 +5,7 @@
 
 import type { Permission } from "../access/index.ts";
 import * as counting from "./counting.ts";
+import * as hashes from "./hashes.ts";
 import {
   arityError,
   CommandError,
@@ -19,7 +20,7 @@ import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, bytesOf, integer, map, type Protocol, simple } from "./replies.ts";
 import * as scripts from "./script-commands.ts";
 import type { Session } from "./session.ts";
-import { findDataType, ONLY_INTEGERS } from "./unsupported.ts";
+import { findDataType, ONLY_COUNTERS } from "./unsupported.ts";
 
 type Planner = (input: CommandInput, session: Session) => Plan;
 
@@ -39,7 +40,7 @@ export interface CommandRow<P extends Planner = Planner> {
   readonly plan: P;
 }
 
-type Group = "counting" | "keys" | "connection" | "transactions" | "server";
+type Group = "counting" | "hashes" | "keys" | "connection" | "transactions" | "server";
 
 const ONE_KEY = [1, 1, 1] as const;
 const ALL_KEYS = [1, -1, 1] as const;
@@ -85,6 +86,7 @@ const COUNTING: readonly CommandRow<CounterPlanner>[] = [
     "Adds an amount, and returns the new value and the amount added. Options: `BYINT LBOUND UBOUND SATURATE EX PX EXAT PXAT PERSIST ENX IDMP`. You need the `count` permission to set a limit or a TTL, or to add an amount below 1 or above 100.",
     counting.increx,
   ),
+  row("incrbyfloat", 3, count, "Adds a [decimal number](#strings-floats-and-hashes).", counting.incrbyfloat),
   row("get", 2, read, "Returns the value.", counting.get),
   row("set", -3, write, "Sets the value. Options: `NX XX GET EX PX EXAT PXAT KEEPTTL`.", counting.set),
   row("setnx", 3, write, "Sets the value if the key does not exist.", counting.setnx),
@@ -102,13 +104,23 @@ const COUNTING: readonly CommandRow<CounterPlanner>[] = [
   row("mget", -2, [READ, ALL_KEYS, "read"], "Reads several keys atomically.", counting.mget),
   row("mset", -3, [WRITE, PAIRS, "write"], "Sets several keys atomically.", counting.mset),
   row("msetnx", -3, [WRITE, PAIRS, "write"], "Sets several keys if none of them exists.", counting.msetnx),
-  row(
-    "strlen",
-    2,
-    read,
-    "Returns the number of characters in the value, including any minus sign.",
-    counting.strlen,
-  ),
+  row("strlen", 2, read, "Returns the length of the value.", counting.strlen),
+];
+
+const ON_HASHES: readonly CommandRow<CounterPlanner>[] = [
+  row("hget", 3, read, "Returns a field.", hashes.hget),
+  row("hmget", -3, read, "Returns several fields.", hashes.hmget),
+  row("hgetall", 2, read, "Returns all names and values.", hashes.hgetall),
+  row("hkeys", 2, read, "Returns all names.", hashes.hkeys),
+  row("hvals", 2, read, "Returns all values.", hashes.hvals),
+  row("hlen", 2, read, "Counts the fields.", hashes.hlen),
+  row("hexists", 3, read, "Tests for a field.", hashes.hexists),
+  row("hset", -4, write, "Sets fields.", hashes.hset("hset")),
+  row("hmset", -4, write, "Sets fields.", hashes.hset("hmset")),
+  row("hsetnx", 4, write, "Sets a new field.", hashes.hset("hsetnx")),
+  row("hdel", -3, [["write", "fast"], ONE_KEY, "write"], "Deletes fields.", hashes.hdel),
+  row("hincrby", 4, count, "Adds an integer to a field.", hashes.hincrby),
+  row("hincrbyfloat", 4, count, "Adds a decimal number to a field.", hashes.hincrbyfloat),
 ];
 
 const ON_KEYS: readonly CommandRow<CounterPlanner>[] = [
@@ -116,7 +128,7 @@ const ON_KEYS: readonly CommandRow<CounterPlanner>[] = [
   row("unlink", -2, [["write", "fast"], ALL_KEYS, "write"], "Deletes keys, like `DEL`.", counting.del),
   row("exists", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
   row("touch", -2, [READ, ALL_KEYS, "read"], "Returns how many of the keys exist.", counting.existing),
-  row("type", 2, read, "Returns `string`, or `none` if the key does not exist.", counting.type),
+  row("type", 2, read, "Returns `string`, `hash` or `none`.", counting.type),
   row(
     "expire",
     -3,
@@ -147,11 +159,12 @@ const ON_KEYS: readonly CommandRow<CounterPlanner>[] = [
 ];
 
 export const COUNTER_COMMANDS: ReadonlyMap<string, CommandRow<CounterPlanner>> = new Map(
-  [...COUNTING, ...ON_KEYS].map((command) => [command.name, command]),
+  [...COUNTING, ...ON_HASHES, ...ON_KEYS].map((command) => [command.name, command]),
 );
 
 export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
   counting: COUNTING,
+  hashes: ON_HASHES,
   keys: [
     ...ON_KEYS,
     row(
@@ -237,18 +250,14 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       "subscribe",
       -2,
       free,
-      "Subscribes to channels, but no message is ever published.",
-      (input, { channels }) => channels.add("channels", input),
+      "Subscribes to channels. Only [Sentinel](#sentinel) messages are published.",
+      (input, session) => session.subscribe("channels", input),
     ),
     row("unsubscribe", -1, free, "Unsubscribes from channels.", (input, { channels }) =>
       channels.remove("channels", input),
     ),
-    row(
-      "psubscribe",
-      -2,
-      free,
-      "Subscribes to channel patterns, but no message is ever published.",
-      (input, { channels }) => channels.add("patterns", input),
+    row("psubscribe", -2, free, "Subscribes to channel patterns.", (input, session) =>
+      session.subscribe("patterns", input),
     ),
     row("punsubscribe", -1, free, "Unsubscribes from channel patterns.", (input, { channels }) =>
       channels.remove("patterns", input),
@@ -281,6 +290,13 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
     }),
     row("role", 1, free, "Returns `master`, because every node accepts writes.", () =>
       array([bulk("master"), integer(0), array([])]),
+    ),
+    row(
+      "sentinel",
+      -2,
+      free,
+      "[Names the leader](#sentinel). Subcommands: `GET-MASTER-ADDR-BY-NAME MASTER MASTERS SENTINELS REPLICAS SLAVES`.",
+      (input, session) => session.sentinel.plan(input),
     ),
     row(
       "wait",
@@ -317,7 +333,7 @@ export function findCommand(request: readonly string[]): CommandRow {
     const type = findDataType(name.toLowerCase());
     if (type !== undefined)
       throw new CommandError(
-        `ERR unknown command '${name}': ${ONLY_INTEGERS}, not ${type}`,
+        `ERR unknown command '${name}': ${ONLY_COUNTERS}, not ${type}`,
         "unknownCommand",
         true,
       );

@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { assert } from "../base/index.ts";
-import { LIST_BYTES_MAX, listBytes } from "../counter/index.ts";
+import { LIST_BYTES_MAX, listBytes, SMALL_READS_MAX } from "../counter/index.ts";
 import { isSelect } from "./databases.ts";
 import { ErrorTracker, type Faults, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
@@ -136,6 +136,14 @@ export class Connection {
     // Socket errors need no handling here, because a `close` event follows each of them.
     socket.on("error", () => undefined);
     this.#startAuthTimer();
+  }
+
+  /** Sends a message to a subscriber, after the pending replies. */
+  publish(channel: string, text: string): void {
+    const messages = this.#parts.session.messages(channel, text);
+    if (messages === "" || this.#isEnding || this.#isOver) return;
+    this.#push(messages);
+    this.#begin();
   }
 
   /** Closes the connection once all pending replies are written. */
@@ -379,15 +387,22 @@ export class Connection {
     let size = 0;
     let bytes = 0;
     let replyBytes = 0;
+    // Any read may return a small value, so their number limits the size of the replies.
+    let reads = 0;
     for (const plan of this.#plans) {
       if (!isBatchable(plan) || replyBytes >= QUEUED_REPLY_BYTES_MAX) break;
       replyBytes += replyBytesOf(plan);
       if (typeof plan === "object") {
         size += plan.operations.length;
         bytes += listBytes(plan.operations);
+        for (const { kind } of plan.operations) if (kind === "read") reads++;
       }
       // The first command is always taken, even if it alone exceeds the limits of a batch.
-      if (group.length > 0 && (size > BATCH_OPERATIONS_MAX || bytes > LIST_BYTES_MAX)) break;
+      if (
+        group.length > 0 &&
+        (size > BATCH_OPERATIONS_MAX || bytes > LIST_BYTES_MAX || reads > SMALL_READS_MAX)
+      )
+        break;
       group.push(plan);
       this.#waiting -= weightOf(plan);
     }

@@ -1,42 +1,38 @@
 import { createHash } from "node:crypto";
 import { BATCH_MAX } from "../base/index.ts";
-import type {
-  Add,
-  Delete,
-  Expiry,
-  IdempotencyToken,
-  ListedOperation,
-  Outcome,
-  Read,
-  SetExpiry,
-  SetValue,
+import {
+  type Accepts,
+  type Add,
+  type Delete,
+  type Expiry,
+  encodeString,
+  type IdempotencyToken,
+  type Outcome,
+  type Read,
+  type SetExpiry,
+  type SetSmall,
+  type SetValue,
+  valueType,
 } from "../counter/index.ts";
 import { inSeconds, isUnit, leftMs, parseAnyExpiry, parseExpiry } from "./expiry.ts";
 import { parseKey } from "./keys.ts";
 import {
   CommandError,
   type CommandInput,
+  count,
   firstResult,
   type OperationPlan,
+  parseBytes,
   parseInt64,
-  parseValue,
+  refusalReply,
 } from "./plan.ts";
 import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, error, integer, nil, OK, type Protocol, simple } from "./replies.ts";
 
-const OVERFLOW = error(REDIS_ERRORS.overflow);
+const WRONG_TYPE = error(REDIS_ERRORS.wrongType);
 
 function read(key: string): Read {
   return { kind: "read", key };
-}
-
-function refusalReply(outcome: Outcome | undefined): string {
-  if (outcome?.kind !== "refused") return error("ERR the operation returned no result");
-  return outcome.code === "COUNTER_OVERFLOW" ? OVERFLOW : error(`${outcome.code} ${outcome.detail}`);
-}
-
-function count(operations: readonly ListedOperation[], reply: OperationPlan["reply"]): OperationPlan {
-  return { kind: "count", operations, reply };
 }
 
 /* Adding. */
@@ -72,6 +68,16 @@ export function decrby(input: CommandInput): OperationPlan {
   const by = parseInt64(input.args[1]);
   if (by === -(2n ** 63n)) throw new CommandError(REDIS_ERRORS.decrementOverflow);
   return addCommand(input, -by);
+}
+
+export function incrbyfloat({ args, database }: CommandInput): OperationPlan {
+  return count(
+    [{ kind: "addFloat", key: parseKey(args[0], database), by: parseBytes(args[1]) }],
+    ([outcome]) => {
+      const sum = firstResult(outcome)?.small;
+      return sum === undefined ? refusalReply(outcome) : bulk(sum.slice(1));
+    },
+  );
 }
 
 /**
@@ -150,17 +156,35 @@ interface SetOptions {
   readonly ifRevision?: SetValue["ifRevision"];
   readonly expiry?: Expiry | undefined;
   readonly keepExpiry?: boolean;
+  readonly accepts?: Accepts;
 }
 
-function makeSet(key: string, value: bigint, { ifRevision, expiry, keepExpiry }: SetOptions = {}): SetValue {
+export function makeSet(
+  key: string,
+  bytes: string,
+  { ifRevision, expiry, keepExpiry, accepts = "all" }: SetOptions = {},
+): SetValue | SetSmall {
+  const value = encodeString(bytes);
   return {
-    kind: "set",
+    ...(typeof value === "bigint" ? { kind: "set", value } : { kind: "setSmall", small: value }),
     key,
-    value,
+    accepts,
     ...(ifRevision === undefined ? {} : { ifRevision }),
     ...(expiry === undefined ? {} : { expiry }),
     ...(keepExpiry === true ? { keepExpiry } : {}),
   };
+}
+
+/** The error of a set; undefined if the set was done, or its condition has failed. */
+function setError(outcome: Outcome | undefined): string | undefined {
+  return outcome?.kind === "done" || outcome?.code === "REVISION_MISMATCH"
+    ? undefined
+    : refusalReply(outcome);
+}
+
+/** The reply to a set that has no condition, or whose failed condition gives nil. */
+export function setReply(outcome: Outcome | undefined, protocol: Protocol): string {
+  return outcome?.kind === "done" ? OK : (setError(outcome) ?? nil(protocol));
 }
 
 export function set({ args, protocol, database }: CommandInput): OperationPlan {
@@ -186,25 +210,25 @@ export function set({ args, protocol, database }: CommandInput): OperationPlan {
     } else throw new CommandError(REDIS_ERRORS.syntax);
   }
   const parsedExpiry = unit === undefined ? undefined : parseExpiry(unit, expiry, "set");
-  const change = makeSet(key, parseValue(args[1]), {
+  const change = makeSet(key, parseBytes(args[1]), {
     ifRevision: condition,
     expiry: parsedExpiry,
     keepExpiry,
+    accepts: isGet ? "strings" : "all",
   });
-  if (!isGet)
-    return count([change], ([outcome]) => (firstResult(outcome) === undefined ? nil(protocol) : OK));
-  return count([read(key), change], ([before]) => valueReply(before, protocol));
+  if (!isGet) return count([change], ([outcome]) => setReply(outcome, protocol));
+  return count([read(key), change], ([before, outcome]) => setError(outcome) ?? valueReply(before, protocol));
 }
 
 export function setnx({ args, database }: CommandInput): OperationPlan {
-  const change = makeSet(parseKey(args[0], database), parseValue(args[1]), { ifRevision: 0 });
+  const change = makeSet(parseKey(args[0], database), parseBytes(args[1]), { ifRevision: 0 });
   return count([change], ([outcome]) => integer(firstResult(outcome) === undefined ? 0 : 1));
 }
 
 function setWithExpiry(unit: "EX" | "PX", command: string): (input: CommandInput) => OperationPlan {
   return ({ args, database }) => {
     const expiry = parseExpiry(unit, args[1], command);
-    return count([makeSet(parseKey(args[0], database), parseValue(args[2]), { expiry })], ([outcome]) =>
+    return count([makeSet(parseKey(args[0], database), parseBytes(args[2]), { expiry })], ([outcome]) =>
       firstResult(outcome) === undefined ? refusalReply(outcome) : OK,
     );
   };
@@ -215,20 +239,24 @@ export const psetex: (input: CommandInput) => OperationPlan = setWithExpiry("PX"
 
 export function getset({ args, protocol, database }: CommandInput): OperationPlan {
   const key = parseKey(args[0], database);
-  return count([read(key), makeSet(key, parseValue(args[1]))], ([before]) => valueReply(before, protocol));
+  const change = makeSet(key, parseBytes(args[1]), { accepts: "strings" });
+  return count([read(key), change], ([before, outcome]) => setError(outcome) ?? valueReply(before, protocol));
 }
 
-function parsePairs({ args, database }: CommandInput, command: string): readonly SetValue[] {
+function parsePairs({ args, database }: CommandInput, command: string): readonly (SetValue | SetSmall)[] {
   if (args.length % 2 !== 0) throw new CommandError(REDIS_ERRORS.arity(command), "arity");
   // If a key is repeated, its last value wins.
-  const values = new Map<string, bigint>();
+  const values = new Map<string, string>();
   for (let at = 0; at < args.length; at += 2)
-    values.set(parseKey(args[at], database), parseValue(args[at + 1]));
+    values.set(parseKey(args[at], database), parseBytes(args[at + 1]));
   return [...values].map(([key, value]) => makeSet(key, value));
 }
 
 export function mset(input: CommandInput): OperationPlan {
-  return count(parsePairs(input, "mset"), () => OK);
+  return count(parsePairs(input, "mset"), (outcomes) => {
+    const refusal = outcomes.find(({ kind }) => kind === "refused");
+    return refusal === undefined ? OK : refusalReply(refusal);
+  });
 }
 
 export function msetnx(input: CommandInput): OperationPlan {
@@ -242,9 +270,27 @@ export function msetnx(input: CommandInput): OperationPlan {
 
 /* Reading. */
 
-function valueReply(outcome: Outcome | undefined, protocol: Protocol): string {
+/** The Redis type of the key that was read. */
+export function readType(outcome: Outcome | undefined): "string" | "hash" | "none" {
+  const { revision = 0, small } = firstResult(outcome) ?? {};
+  if (small !== undefined) return valueType(small);
+  return revision === 0 ? "none" : "string";
+}
+
+/** Only for a key whose type is "string". */
+function readBytes(outcome: Outcome | undefined): string {
   const result = firstResult(outcome);
-  return result === undefined || result.revision === 0 ? nil(protocol) : bulk(`${result.value}`);
+  return result?.small?.slice(1) ?? `${result?.value}`;
+}
+
+export function valueReply(
+  outcome: Outcome | undefined,
+  protocol: Protocol,
+  ifHash: string = WRONG_TYPE,
+): string {
+  const found = readType(outcome);
+  if (found === "string") return bulk(readBytes(outcome));
+  return found === "hash" ? ifHash : nil(protocol);
 }
 
 export function get({ args, protocol, database }: CommandInput): OperationPlan {
@@ -253,12 +299,16 @@ export function get({ args, protocol, database }: CommandInput): OperationPlan {
 
 export function mget({ args, protocol, database }: CommandInput): OperationPlan {
   const reads = args.map((argument) => read(parseKey(argument, database)));
-  return count(reads, (outcomes) => array(outcomes.map((outcome) => valueReply(outcome, protocol))));
+  return count(reads, (outcomes) =>
+    array(outcomes.map((outcome) => valueReply(outcome, protocol, nil(protocol)))),
+  );
 }
 
 export function getdel({ args, protocol, database }: CommandInput): OperationPlan {
   const key = parseKey(args[0], database);
-  return count([read(key), { kind: "delete", key }], ([before]) => valueReply(before, protocol));
+  return count([read(key), { kind: "delete", key, accepts: "strings" }], ([before]) =>
+    valueReply(before, protocol),
+  );
 }
 
 export function getex({ args, protocol, database }: CommandInput): OperationPlan {
@@ -267,16 +317,19 @@ export function getex({ args, protocol, database }: CommandInput): OperationPlan
   const reply: OperationPlan["reply"] = ([before]) => valueReply(before, protocol);
   if (args.length === 1) return count([read(key)], reply);
   if (word === "PERSIST" && args.length === 2)
-    return count([read(key), { kind: "expire", key, expiry: undefined }], reply);
+    return count([read(key), { kind: "expire", key, expiry: undefined, accepts: "strings" }], reply);
   if (!isUnit(word) || args.length !== 3) throw new CommandError(REDIS_ERRORS.syntax);
   try {
-    return count([read(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex") }], reply);
+    return count(
+      [read(key), { kind: "expire", key, expiry: parseExpiry(word, args[2], "getex"), accepts: "strings" }],
+      reply,
+    );
   } catch (refusal) {
     if (!(refusal instanceof CommandError)) throw refusal;
     // Redis looks the key up before it validates the expiry, so a missing key returns nil instead of the error.
     const refused = error(refusal.message);
     const plan = count([read(key)], ([before]) =>
-      before !== undefined && exists(before) ? refused : nil(protocol),
+      readType(before) === "string" ? refused : valueReply(before, protocol),
     );
     return { ...plan, error: refusal };
   }
@@ -284,8 +337,8 @@ export function getex({ args, protocol, database }: CommandInput): OperationPlan
 
 export function strlen({ args, database }: CommandInput): OperationPlan {
   return count([read(parseKey(args[0], database))], ([outcome]) => {
-    const result = firstResult(outcome);
-    return integer(result === undefined || result.revision === 0 ? 0 : `${result.value}`.length);
+    const found = readType(outcome);
+    return found === "hash" ? WRONG_TYPE : integer(found === "none" ? 0 : readBytes(outcome).length);
   });
 }
 
@@ -306,9 +359,7 @@ export function del({ args, database }: CommandInput): OperationPlan {
 }
 
 export function type({ args, database }: CommandInput): OperationPlan {
-  return count([read(parseKey(args[0], database))], ([outcome]) =>
-    simple(outcome !== undefined && exists(outcome) ? "string" : "none"),
-  );
+  return count([read(parseKey(args[0], database))], ([outcome]) => simple(readType(outcome)));
 }
 
 /* Expiry. */
@@ -342,6 +393,7 @@ export function expire(
       kind: "expire",
       key,
       expiry,
+      accepts: "all",
       ...(ifExpiry === undefined ? {} : { ifExpiry }),
     };
     return count([change], ([outcome]) => integer(outcome?.kind === "done" ? 1 : 0));
@@ -349,8 +401,9 @@ export function expire(
 }
 
 export function persist({ args, database }: CommandInput): OperationPlan {
-  return count([{ kind: "expire", key: parseKey(args[0], database), expiry: undefined }], ([outcome]) =>
-    integer(firstResult(outcome)?.changed === true ? 1 : 0),
+  return count(
+    [{ kind: "expire", key: parseKey(args[0], database), expiry: undefined, accepts: "all" }],
+    ([outcome]) => integer(firstResult(outcome)?.changed === true ? 1 : 0),
   );
 }
 

@@ -13,7 +13,7 @@ const REUSE_FACTOR = 30;
 /** Counts the counters whose name starts with `prefix`. The cost is proportional to their number. */
 export async function countKeys(read: Runner["read"], prefix: string): Promise<number> {
   // A short listing is much cheaper than a scan, which waits for a flush to state.db.
-  const page = await read({ kind: "list", prefix, after: undefined, limit: 100 });
+  const page = await read({ kind: "list", prefix, after: undefined, limit: 100, withSmall: true });
   if (page.kind === "list" && !page.more) return page.rows.length;
   const answer = await read({ kind: "sum", prefix, depth: 0, limit: 1, countsOnly: true });
   if (answer.kind !== "sum") throw new CommandError("ERR counting the keys took too long; use SCAN");
@@ -52,7 +52,13 @@ export class DatabaseSizes {
       return result.answer;
     };
     try {
-      const first = await read({ kind: "list", prefix: DATABASE_PREFIX, after: undefined, limit: 1 });
+      const first = await read({
+        kind: "list",
+        prefix: DATABASE_PREFIX,
+        after: undefined,
+        limit: 1,
+        withSmall: true,
+      });
       const sizes: number[] = [];
       if (first.kind === "list" && first.rows.length > 0)
         for (let database = 1; database < DATABASE_COUNT; database++)

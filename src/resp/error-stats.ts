@@ -2,7 +2,7 @@
 
 import type { NodeService, RedisRefusal } from "../service/index.ts";
 import type { Fault } from "./error-tracker.ts";
-import { parseErrorCode, parseScriptError } from "./redis-errors.ts";
+import { parseErrorCode, parseScriptError, REDIS_ERRORS } from "./redis-errors.ts";
 import { refusalLabel } from "./unsupported.ts";
 
 /** As in Redis, further error codes are not listed, because a script can invent them. */
@@ -58,7 +58,7 @@ export class ErrorStats implements ErrorCounts {
     const calls = this.byCommand.get(command) ?? { rejected: 0, failed: 0 };
     calls[REJECTED.has(code) || kind === "arity" ? "rejected" : "failed"]++;
     this.byCommand.set(command, calls);
-    if (client !== undefined) this.#countRefusal(findCause(command, code, fault), client);
+    if (client !== undefined) this.#countRefusal(findCause(command, message, fault), client);
   }
 
   /** Counts the error of a command inside a script, which the script may have caught. @param name - in any case. */
@@ -87,13 +87,15 @@ export class ErrorStats implements ErrorCounts {
   }
 }
 
-function findCause(command: string, code: string, fault: Fault | undefined): Cause | undefined {
+function findCause(command: string, message: string, fault: Fault | undefined): Cause | undefined {
+  const code = parseErrorCode(message);
   if (SCRIPT_COMMAND.test(command))
     return NOT_THE_SCRIPT.has(code) ? undefined : { kind: "failed_script", command };
   if (command === "select") return REJECTED.has(code) ? undefined : { kind: "refused_select", command };
   if (fault?.kind === "script") return { kind: "failed_script", command };
   if (fault?.kind === "unknownCommand") return unsupported(fault.command.toLowerCase());
-  return fault?.kind === "notInteger" ? { kind: "non_integer_value", command } : undefined;
+  const isRefusedValue = fault?.kind === "notInteger" || message === REDIS_ERRORS.tooLarge;
+  return isRefusedValue ? { kind: "non_integer_value", command } : undefined;
 }
 
 function unsupported(name: string): Cause | undefined {

@@ -76,7 +76,10 @@ export async function infoText(
       `count=${count}`,
     ]),
     Cluster: PUBLIC.Cluster,
-    Keyspace: keyspaceSection(await use.keyspace.sizes(status.counters), status.ends),
+    Keyspace: keyspaceSection(
+      await use.keyspace.sizes(status.counters + (status.smallValues ?? 0)),
+      status.ends,
+    ),
   };
   return formatSections(sections, requested);
 }

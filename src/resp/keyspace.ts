@@ -30,6 +30,8 @@ interface Pattern {
   readonly prefix: string;
   /** Undefined if every key with the prefix matches, so that the index of keys is enough. */
   readonly match: string | undefined;
+  /** The Redis type that the keys must have. */
+  readonly type?: string | undefined;
 }
 
 /** Sorts after every name with the reserved prefix, and before all later names. */
@@ -63,7 +65,8 @@ export class Keyspace {
         // The result of this read is not used. After a linearizable read, this node has applied every acknowledged
         // write, so the number of counters in its status is current.
         await readPage(runner, parsePattern("*", database), undefined, 1);
-        const { counters } = await this.#service.status();
+        const status = await this.#service.status();
+        const counters = status.counters + (status.smallValues ?? 0);
         return integer(
           database === 0 ? Math.max(0, counters - (await countKeys(read, DATABASE_PREFIX))) : counters,
         );
@@ -95,12 +98,13 @@ export class Keyspace {
   scan({ args, database }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
     if (!Number.isSafeInteger(cursor)) throw new CommandError(REDIS_ERRORS.invalidCursor);
-    let [pattern, count, matchesType] = [parsePattern("*", database), PAGE_DEFAULT, true];
+    let [pattern, count] = [parsePattern("*", database), PAGE_DEFAULT];
+    let type: string | undefined;
     for (let at = 1; at < args.length; at += 2) {
       const [word, value] = [(args[at] ?? "").toUpperCase(), args[at + 1]];
       if (value === undefined) throw new CommandError(REDIS_ERRORS.syntax);
       if (word === "MATCH") pattern = parsePattern(value, database);
-      else if (word === "TYPE") matchesType = value.toLowerCase() === "string";
+      else if (word === "TYPE") type = value.toLowerCase();
       else if (word === "COUNT" && /^[1-9][0-9]{0,9}$/.test(value)) count = Math.min(Number(value), PAGE_MAX);
       else throw new CommandError(REDIS_ERRORS.syntax);
     }
@@ -108,12 +112,9 @@ export class Keyspace {
       kind: "ask",
       ask: async () => {
         const after = cursor === 0 ? undefined : await this.#keyAt(cursor, runner, pattern);
-        const { keys, last } = await readPage(runner, pattern, after, count);
+        const { keys, last } = await readPage(runner, { ...pattern, type }, after, count);
         const next = last === undefined ? 0 : this.#remember(last);
-        return array([
-          bulk(`${next}`),
-          array(matchesType ? keys.map((key) => formatKey(key, database)) : []),
-        ]);
+        return array([bulk(`${next}`), array(keys.map((key) => formatKey(key, database)))]);
       },
     };
   }
@@ -162,15 +163,24 @@ interface Page {
  */
 async function readPage(
   runner: Reader,
-  { database, prefix, match }: Pattern,
+  { database, prefix, match, type }: Pattern,
   after: string | undefined,
   limit: number,
 ): Promise<Page> {
   const position = after === undefined ? undefined : { key: after, value: 0n };
   const answer = await runner.read(
     match === undefined
-      ? { kind: "list", prefix, after, limit }
-      : { kind: "scan", prefix, match, order: "key", after: position, limit, limitsExamined: true },
+      ? { kind: "list", prefix, after, limit, withSmall: true }
+      : {
+          kind: "scan",
+          prefix,
+          match,
+          order: "key",
+          after: position,
+          limit,
+          limitsExamined: true,
+          withSmall: true,
+        },
   );
   if (answer.kind === "tooMuch")
     throw new CommandError(
@@ -178,8 +188,10 @@ async function readPage(
     );
   if (answer.kind !== "list" && answer.kind !== "scan")
     throw new CommandError("ERR the node returned an unexpected result");
-  const keys = answer.rows.map(({ key }) => key);
-  const lastListed = answer.more ? keys.at(-1) : undefined;
+  const keys = answer.rows
+    .filter((row) => type === undefined || type === (row.type ?? "string"))
+    .map(({ key }) => key);
+  const lastListed = answer.more ? answer.rows.at(-1)?.key : undefined;
   const last = answer.kind === "scan" ? answer.last : lastListed;
   if (database !== 0) return { keys, last };
   // Database 0 skips the keys of all other databases in one step.

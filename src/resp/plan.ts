@@ -3,12 +3,20 @@
  * with a function that formats their outcomes.
  */
 
-import { INT64_MAX, INT64_MIN } from "../base/index.ts";
-import type { IdempotencyToken, ListedOperation, Outcome } from "../counter/index.ts";
+import {
+  type IdempotencyToken,
+  type ListedOperation,
+  type Outcome,
+  parseCanonicalInteger,
+  parseSmallRefusal,
+  SMALL_BYTES_MAX,
+  SMALL_READS_MAX,
+  type SmallRefusal,
+  type SmallValue,
+} from "../counter/index.ts";
 import { REDIS_ERRORS } from "./redis-errors.ts";
-import type { Protocol } from "./replies.ts";
+import { error, type Protocol } from "./replies.ts";
 import type { ScriptCall } from "./scripting/job.ts";
-import { ONLY_INTEGERS } from "./unsupported.ts";
 
 /** A command as a list of operations on counters. The operations may share a log entry with those of other commands. */
 export interface OperationPlan {
@@ -82,19 +90,52 @@ export interface CommandInput {
   readonly database: number;
 }
 
-const CANONICAL = /^(?:0|-?[1-9][0-9]{0,18})$/;
+export function count(operations: readonly ListedOperation[], reply: OperationPlan["reply"]): OperationPlan {
+  return { kind: "count", operations, reply };
+}
 
 /** @throws {CommandError} unless the argument is a 64-bit integer in canonical form, as Redis requires. */
-export function parseInt64(argument = "", otherwise: string = REDIS_ERRORS.notInteger): bigint {
-  const value = CANONICAL.test(argument) ? BigInt(argument) : undefined;
-  if (value === undefined || value < INT64_MIN || value > INT64_MAX)
-    throw new CommandError(otherwise, "notInteger");
+export function parseInt64(argument = ""): bigint {
+  const value = parseCanonicalInteger(argument);
+  if (value === undefined) throw new CommandError(REDIS_ERRORS.notInteger, "notInteger");
   return value;
 }
 
-/** Parses a value to store. Redis would store any text, so the error explains the difference. */
-export function parseValue(argument: string | undefined): bigint {
-  return parseInt64(argument, `${REDIS_ERRORS.notInteger}: ${ONLY_INTEGERS}`);
+/** @throws {CommandError} if the argument is too large for a small value. */
+export function parseBytes(argument = ""): string {
+  if (argument.length > SMALL_BYTES_MAX) throw new CommandError(REDIS_ERRORS.tooLarge);
+  return argument;
+}
+
+export const SMALL_VALUES_NEED_UPGRADE =
+  "UPGRADEPENDING Strings, floats and hashes work once every member has been upgraded";
+export const TOO_MANY_READS: string = `ERR too much for one step: at most ${SMALL_READS_MAX} reads of strings and hashes`;
+
+const SMALL_ERRORS: Readonly<Record<SmallRefusal, string>> = {
+  string: REDIS_ERRORS.notInteger,
+  hash: REDIS_ERRORS.wrongType,
+  notHash: REDIS_ERRORS.wrongType,
+  hasIds: "WRONGTYPE The counter has IDs or holds, so it must stay an integer",
+  badIncrement: REDIS_ERRORS.notFloat,
+  notFloat: REDIS_ERRORS.notFloat,
+  fieldNotFloat: REDIS_ERRORS.fieldNotFloat,
+  fieldNotInteger: REDIS_ERRORS.fieldNotInteger,
+  fieldOverflow: REDIS_ERRORS.overflow,
+  floatOverflow: REDIS_ERRORS.floatOverflow,
+  tooLarge: REDIS_ERRORS.tooLarge,
+  tooManyReads: TOO_MANY_READS,
+};
+
+/** The text of the error for an operation that the state machine has refused. */
+export function refusalText(outcome: Outcome | undefined): string {
+  if (outcome?.kind !== "refused") return "ERR the operation returned no result";
+  const small = parseSmallRefusal(outcome.detail);
+  if (small !== undefined) return SMALL_ERRORS[small];
+  return outcome.code === "COUNTER_OVERFLOW" ? REDIS_ERRORS.overflow : `${outcome.code} ${outcome.detail}`;
+}
+
+export function refusalReply(outcome: Outcome | undefined): string {
+  return error(refusalText(outcome));
 }
 
 /** The first counter in an operation's outcome; undefined if the operation was refused. */
@@ -109,6 +150,7 @@ interface CounterResult {
   readonly changed: boolean;
   readonly applied?: bigint;
   readonly expiresAt?: number;
+  readonly small?: SmallValue;
 }
 
 export const SHOWN_MAX = 128;

@@ -14,6 +14,14 @@ export const REDIS_ERRORS = {
   unknownSetting: (name: string): string =>
     `ERR Unknown option or number of arguments for CONFIG SET - '${name}'`,
 
+  wrongType: "WRONGTYPE Operation against a key holding the wrong kind of value",
+  notFloat: "ERR value is not a valid float",
+  fieldNotInteger: "ERR hash value is not an integer",
+  fieldNotFloat: "ERR hash value is not a float",
+  floatOverflow: "ERR increment would produce NaN or Infinity",
+  tooLarge:
+    "ERR value too large: a string or a hash can have at most 4096 bytes, because Raftally stores counters and is not a cache",
+
   overflow: "ERR increment or decrement would overflow",
   decrementOverflow: "ERR decrement would overflow",
   appliedOverflow: "ERR applied increment would overflow",
@@ -24,6 +32,7 @@ export const REDIS_ERRORS = {
   nxWithOthers: "ERR NX and XX, GT or LT options at the same time are not compatible",
   gtWithLt: "ERR GT and LT options at the same time are not compatible",
   invalidCursor: "ERR invalid cursor",
+  noSuchMaster: "ERR No such master with that name",
   noSuchDatabase: "ERR DB index is out of range",
 
   noAuth: "NOAUTH Authentication required.",
@@ -85,5 +94,7 @@ export function parseScriptError(
   if (text.startsWith("ERR wrong number of arguments")) return "arity";
   if (/^(?:NOPERM|NOAUTH)|not allowed from/.test(text)) return "forbidden";
   if (/unknown (?:redis )?command/i.test(text)) return "unknownCommand";
-  return text.startsWith("ERR value is not an integer") ? "notInteger" : undefined;
+  return text.startsWith("ERR value is not an integer") || text === REDIS_ERRORS.tooLarge
+    ? "notInteger"
+    : undefined;
 }

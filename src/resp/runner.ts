@@ -12,7 +12,13 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Need, needsOfOperation, needsOfQuery } from "../access/index.ts";
-import { defined, LEADER_WAIT_MS, SCRIPTS_VERSION, TENANTS_VERSION } from "../base/index.ts";
+import {
+  defined,
+  LEADER_WAIT_MS,
+  SCRIPTS_VERSION,
+  SMALL_VALUES_VERSION,
+  TENANTS_VERSION,
+} from "../base/index.ts";
 import {
   addsData,
   type Command,
@@ -24,6 +30,7 @@ import {
   type Outcome,
   outcomeOf,
   type Read,
+  SMALL_READS_MAX,
   type Watched,
   withTenant,
 } from "../counter/index.ts";
@@ -39,7 +46,13 @@ import {
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
-import { CommandError, type OperationPlan } from "./plan.ts";
+import {
+  CommandError,
+  type OperationPlan,
+  refusalText,
+  SMALL_VALUES_NEED_UPGRADE,
+  TOO_MANY_READS,
+} from "./plan.ts";
 import { error } from "./replies.ts";
 
 type Query = Parameters<NodeService["read"]>[0];
@@ -292,11 +305,14 @@ export class Runner {
   async #readCounters(keys: readonly string[]): Promise<readonly Outcome[]> {
     const [first] = keys;
     if (keys.length === 1 && first !== undefined) return [await this.#readCounter(first)];
-    const answer = await this.#query({ kind: "getMany", keys });
+    const answer = await this.#query({ kind: "getMany", keys, smallMax: SMALL_READS_MAX });
+    if (answer.kind === "tooMuch") throw new CommandError(TOO_MANY_READS);
     if (answer.kind !== "getMany") throw new CommandError("ERR the node returned an unexpected result");
     return keys.map((key, at) => {
       const expiresAt = answer.ends?.[at];
-      const row = { key, value: answer.values[at] ?? 0n, revision: answer.revisions[at] ?? 0 };
+      const small = answer.small?.[at];
+      const plain = { key, value: answer.values[at] ?? 0n, revision: answer.revisions[at] ?? 0 };
+      const row = small === undefined ? plain : { ...plain, small };
       return readOutcome(expiresAt === undefined ? row : { ...row, expiresAt });
     });
   }
@@ -373,8 +389,7 @@ export class Runner {
   async #readCounter(key: string): Promise<Outcome> {
     const answer = await this.#query({ kind: "get", key });
     if (answer.kind !== "get") throw new CommandError("ERR the node returned an unexpected result");
-    const { row = { key, value: 0n, revision: 0 } } = answer;
-    return readOutcome(row);
+    return readOutcome(answer.row ?? answer.smallRow ?? { key, value: 0n, revision: 0 });
   }
 
   /**
@@ -416,6 +431,9 @@ export class Runner {
     const result = await this.#withRetries(async (): Promise<WritesResult> => {
       const isSupported = cluster.view.clusterVersion >= required;
       const refusal = isSupported ? undefined : await checkClusterVersion(cluster, required, 0);
+      const lacksLeader = refusal?.kind === "failed" && refusal.code === "NO_LEADER";
+      if (refusal !== undefined && !lacksLeader && required >= SMALL_VALUES_VERSION)
+        throw new Inadmissible(SMALL_VALUES_NEED_UPGRADE);
       return refusal ?? (await this.#service.writeNow(commands, this.#accessVersion));
     });
     if (result.kind === "redirect") return undefined;
@@ -554,7 +572,7 @@ function errorReplies(plans: readonly OperationPlan[], refusal: unknown): readon
 }
 
 function listResult(outcome: Outcome): ListDone {
-  if (outcome.kind === "refused") throw new CommandError(`${outcome.code} ${outcome.detail}`);
+  if (outcome.kind === "refused") throw new CommandError(refusalText(outcome));
   return { parts: outcome.parts ?? [], time: outcome.time ?? 0 };
 }
 

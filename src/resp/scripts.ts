@@ -6,7 +6,7 @@
 
 import { countOf } from "../base/index.ts";
 import type { Expiry, ListedOperation } from "../counter/index.ts";
-import { makeAdd } from "./counting.ts";
+import { makeAdd, makeSet, setReply, valueReply } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
 import { parseKey } from "./keys.ts";
 import {
@@ -15,10 +15,11 @@ import {
   firstResult,
   type OperationPlan,
   type Plan,
+  parseBytes,
   parseInt64,
+  refusalReply,
 } from "./plan.ts";
-import { REDIS_ERRORS } from "./redis-errors.ts";
-import { array, bulk, error, integer, nil, OK, type Protocol } from "./replies.ts";
+import { array, integer, type Protocol } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import { acquireInWindow, slidingWindow } from "./sliding-window.ts";
 
@@ -57,9 +58,8 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     "6aeb97ed6086dcdeafdc6fda3999a0d0e38ec96a",
     (key, _, protocol) =>
       counted([{ kind: "read", key }], ([outcome], time) => {
-        const result = firstResult(outcome);
-        const value = result === undefined || result.revision === 0 ? nil(protocol) : bulk(`${result.value}`);
-        return array([value, integer(leftMs(result, time))]);
+        const value = valueReply(outcome, protocol);
+        return value.startsWith("-") ? value : array([value, integer(leftMs(firstResult(outcome), time))]);
       }),
   ],
   [
@@ -68,7 +68,7 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     (key, [seconds, by]) =>
       counted([{ ...makeAdd(key, parseInt64(by)), expiry: until("EX", seconds) }], ([outcome]) => {
         const result = firstResult(outcome);
-        return result === undefined ? overflow() : integer(result.value);
+        return result === undefined ? refusalReply(outcome) : integer(result.value);
       }),
   ],
   [
@@ -76,19 +76,17 @@ const SCRIPTS: ReadonlyMap<string, Script> = new Map<string, Script>([
     "a08c9c69b7c07ae2485190873b90d128a23e502d",
     (key, [value, seconds], protocol) =>
       counted(
-        [{ kind: "set", key, value: parseInt64(value), ifRevision: 0, expiry: until("EX", seconds) }],
-        ([outcome]) => (firstResult(outcome) === undefined ? nil(protocol) : OK),
+        [makeSet(key, parseBytes(value), { ifRevision: 0, expiry: until("EX", seconds) })],
+        ([outcome]) => setReply(outcome, protocol),
       ),
   ],
 ]);
 
 function valueAndTtl([outcome]: Parameters<OperationPlan["reply"]>[0], time: number): string {
   const result = firstResult(outcome);
-  return result === undefined ? overflow() : array([integer(result.value), integer(leftMs(result, time))]);
-}
-
-function overflow(): string {
-  return error(REDIS_ERRORS.overflow);
+  return result === undefined
+    ? refusalReply(outcome)
+    : array([integer(result.value), integer(leftMs(result, time))]);
 }
 
 /** The sliding-window scripts of the Python package `limits`, which take two keys. */

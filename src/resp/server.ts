@@ -15,6 +15,7 @@ import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
 import { ScriptRunner } from "./script-runner.ts";
 import { ScriptTexts } from "./script-texts.ts";
+import { Sentinel } from "./sentinel.ts";
 import { Session } from "./session.ts";
 
 export interface RedisOptions extends ListenerOptions {
@@ -61,6 +62,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
   const parts = { service, forwardOverHttp, leadership: new Leadership(service) };
   const keyspace = new Keyspace(service);
   const texts = new ScriptTexts(service);
+  const sentinel = new Sentinel(service, options.onError);
   const serve = (socket: Socket): void => {
     accepted += 1;
     const address = socket.remoteAddress ?? "";
@@ -82,8 +84,10 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       scripts,
       keyspace,
       info,
+      sentinel,
+      onSubscribe: () => void (socket.destroyed || sentinel.subscribe(connection)),
     });
-    const connection = new Connection(socket, {
+    const connection: Connection = new Connection(socket, {
       session,
       runner,
       limiter: new RateLimiter(socket.remoteAddress, options.rateLimit, identity, options.access),
@@ -99,7 +103,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
       authTimeoutMs: options.authTimeoutMs,
     });
     open.set(socket, connection);
-    socket.on("close", () => open.delete(socket));
+    socket.on("close", () => open.delete(socket)).on("close", () => sentinel.unsubscribe(connection));
   };
   const secure = options.tls && securePort(options.tls, serve);
   // `allowHalfOpen` is set, because a client that has half-closed the connection may still read replies.

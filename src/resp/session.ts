@@ -1,7 +1,7 @@
 /** The state of a connection: its protocol version, its name and its open transaction. */
 
 import type { Watched } from "../counter/index.ts";
-import { Channels } from "./channels.ts";
+import { Channels, type Kind } from "./channels.ts";
 import type { Fault, Faults } from "./error-tracker.ts";
 import type { Identity } from "./identity.ts";
 import { parseKey, SINGLE_DATABASE } from "./keys.ts";
@@ -19,6 +19,7 @@ import { REDIS_ERRORS } from "./redis-errors.ts";
 import { array, bulk, error, integer, map, nil, nilArray, OK, type Protocol, simple } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import type { ScriptRunner } from "./script-runner.ts";
+import type { Sentinel } from "./sentinel.ts";
 
 /** The maximum number of operations in a transaction. Every command counts as at least one operation. */
 const TRANSACTION_MAX = 10_000;
@@ -37,6 +38,9 @@ export interface SessionParts {
   readonly runner: Runner;
   readonly scripts: ScriptRunner;
   readonly keyspace: Keyspace;
+  readonly sentinel: Sentinel;
+  /** Called after each subscription. */
+  readonly onSubscribe: () => void;
   /** Looks up a request's command in the table of commands.ts. @throws {CommandError} if the name or arity is wrong. */
   readonly findCommand: (request: readonly string[]) => {
     readonly name: string;
@@ -57,6 +61,7 @@ export class Session {
   readonly runner: Runner;
   readonly scripts: ScriptRunner;
   readonly identity: Identity;
+  readonly sentinel: Sentinel;
   readonly channels: Channels = new Channels();
   readonly #parts: SessionParts;
   #protocol: Protocol = 2;
@@ -85,6 +90,7 @@ export class Session {
     this.runner = parts.runner;
     this.scripts = parts.scripts;
     this.identity = parts.identity;
+    this.sentinel = parts.sentinel;
   }
 
   /** The name that the client gave itself, or else that of its library; "" if neither is known. */
@@ -347,6 +353,17 @@ export class Session {
     if (this.#queued === undefined) this.#database = database;
     else this.#queuedDatabase = database;
     return OK;
+  }
+
+  subscribe(kind: Kind, input: CommandInput): string {
+    const reply = this.channels.add(kind, input);
+    this.#parts.onSubscribe();
+    return reply;
+  }
+
+  /** See {@link Channels.messages}. A client whose token was revoked gets none. */
+  messages(channel: string, text: string): string {
+    return this.identity.needsAuth ? "" : this.channels.messages(channel, text, this.#protocol);
   }
 
   auth({ args }: CommandInput): Plan {

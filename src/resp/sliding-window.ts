@@ -7,8 +7,16 @@
 import { makeAdd } from "./counting.ts";
 import { leftMs, parseExpiry } from "./expiry.ts";
 import { parseKey } from "./keys.ts";
-import { type CommandInput, firstResult, type OperationPlan, type Plan, parseInt64 } from "./plan.ts";
-import { bulk, integer, nil } from "./replies.ts";
+import {
+  CommandError,
+  type CommandInput,
+  firstResult,
+  type OperationPlan,
+  type Plan,
+  parseInt64,
+} from "./plan.ts";
+import { REDIS_ERRORS } from "./redis-errors.ts";
+import { bulk, error, integer, nil } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 
 type Seen = ReturnType<typeof firstResult>;
@@ -57,6 +65,7 @@ export function slidingWindow(
     kind: "count",
     operations: keys.map((key) => ({ kind: "read", key: parseKey(key, database) })),
     reply: (outcomes, time) => {
+      if (outcomes.some((outcome) => firstResult(outcome)?.small)) return error(REDIS_ERRORS.wrongType);
       const { before, current } = computeWindows(outcomes.map(firstResult), lengthMs, time);
       return `*4\r\n${shown(before)}${shown(current)}`;
     },
@@ -80,6 +89,7 @@ export function acquireInWindow(
   const [max, by, lengthMs] = [parseInt64(limit), parseInt64(amount), parseLengthMs(seconds)];
   const attempt = async (): Promise<boolean | undefined> => {
     const seen = (await runner.readCounters([beforeKey, key])).map(firstResult);
+    if (seen.some((one) => one?.small)) throw new CommandError(REDIS_ERRORS.wrongType);
     const { before, isShifted } = computeWindows(seen, lengthMs, await runner.time());
     const weight = Math.floor((Number(before.count ?? 0n) * Math.max(0, before.leftMs)) / lengthMs);
     const room = max - BigInt(weight);

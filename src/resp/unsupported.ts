@@ -1,11 +1,7 @@
 /** The Redis commands that this port lacks and that applications use for their data. */
 
 const BY_TYPE: Readonly<Record<string, string>> = {
-  floats: "incrbyfloat",
-  strings: "append getrange setrange substr lcs",
-  hashes:
-    "hdel hexists hexpire hget hgetall hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire " +
-    "hpttl hrandfield hscan hset hsetex hsetnx hstrlen httl hvals",
+  "parts of strings": "append getrange setrange substr lcs",
   "sorted sets":
     "bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop " +
     "zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem zremrangebylex " +
@@ -27,20 +23,21 @@ const TYPES: ReadonlyMap<string, string> = new Map(
 );
 
 const OTHERS: ReadonlySet<string> = new Set(
-  "cl.throttle copy dump fcall fcall_ro flushall flushdb move publish randomkey rename renamenx restore sort swapdb".split(
-    " ",
-  ),
+  (
+    "cl.throttle copy dump fcall fcall_ro flushall flushdb hexpire hgetdel hgetex hpersist hpexpire hpttl hrandfield " +
+    "hscan hsetex hstrlen httl move publish randomkey rename renamenx restore sort swapdb"
+  ).split(" "),
 );
 
 /** Commands about the server, which clients and monitoring tools try and can do without. */
 const PROBES: ReadonlySet<string> = new Set(
   (
     "acl client cluster command config debug function lastsave latency memory module object readonly readwrite " +
-    "sentinel slowlog"
+    "slowlog"
   ).split(" "),
 );
 
-export const ONLY_INTEGERS = "only integer counters are stored";
+export const ONLY_COUNTERS = "only counters, short strings and small hashes are stored";
 
 /** The data type of a command, in the plural, if that is why the command is missing. @param name - in lower case. */
 export function findDataType(name: string): string | undefined {

@@ -117,6 +117,9 @@ const sum = z.object({
   sum: bigInteger.describe("The exact sum of all counters with the prefix, which may exceed 64 bits"),
   held,
   counters: whole.describe("The number of counters"),
+  skipped: whole
+    .describe("The number of Redis strings and hashes that were left out; absent if it is 0")
+    .optional(),
   groups: z.array(group),
   more,
   ...position,
@@ -346,6 +349,7 @@ const status = z.object({
   snapshot: whole.describe("The index of the last log entry that the latest snapshot includes"),
   revision: whole.describe("The revision of the latest change to any counter"),
   counters: whole.describe("The number of counters"),
+  smallValues: whole.describe("The number of Redis strings and hashes; absent before the first").optional(),
   ends: whole.describe("The number of counters and holds that are scheduled to expire"),
   digest: z
     .number()
@@ -382,6 +386,7 @@ const status = z.object({
     .string()
     .describe("The host and port on which this node listens for Redis clients; absent if that port is closed")
     .optional(),
+  advertisedRedis: z.string().describe("The value of `--advertise-redis`").optional(),
   writes: z
     .enum(["redirect", "forward"])
     .meta({
@@ -516,7 +521,7 @@ const backupDue = z.object({ due: timestamp.describe("When the next backup is du
 const lastBackup = z.object({
   at: timestamp.describe("When the backup was reported as complete"),
   index: whole.describe("The index of the last log entry that the backup includes"),
-  counters: whole.describe("The number of counters in the backup"),
+  counters: whole.describe("The number of keys in the backup"),
 });
 const backupStatus = z.object({
   last: lastBackup.optional(),
@@ -585,6 +590,15 @@ export const RESPONSE_SCHEMAS = {
   Allocated: allocated,
   Page: page,
   Sum: sum,
+  SmallValuesCopied: z.object({
+    results: z
+      .array(z.enum(["created", "updated", "unchanged", "hasIds", "needsUpgrade"]))
+      .describe("`hasIds` means that the key is a counter with IDs or holds, which is not replaced"),
+  }),
+  SmallValueKeys: z.object({
+    keys: z.array(z.object({ key: z.string(), revision: whole, expiresAt })),
+    next: z.string().describe("The cursor of the next page; absent on the last page").optional(),
+  }),
   Selection: selection,
   Holds: holds,
   Statement: statement,

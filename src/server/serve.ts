@@ -282,6 +282,7 @@ class Server {
       },
       server: this.#config.listen,
       redis: redisAddress(this.#values),
+      advertisedRedis: this.#values.advertiseRedis && formatAddress(this.#values.advertiseRedis),
       operatorTokens: secret === "" ? [] : acceptedSecrets([], secret, nextSecret).map(operatorToken),
       threads: httpThreads,
       memoryLimitBytes: this.#memory.limitBytes,

@@ -25,6 +25,7 @@ export {
   type JobResult,
   SCRIPT_KEY_BYTES_MAX,
   SCRIPT_KEYS_MAX,
+  SCRIPT_VALUE_BYTES_MAX,
   type ScriptEngine,
   type ScriptJob,
   type ScriptRound,

@@ -287,10 +287,15 @@ export interface NodeStatus
       | "electionTimeoutMs"
       | "writes"
       | "redisAddress"
+      | "advertisedRedis"
+      | "smallValues"
       | "redisRefusals"
       | "accessRequired"
     >,
-    Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes" | "redisAddress" | "redisRefusals"> {
+    Pick<
+      ResponseBody<"NodeStatus">,
+      "electionTimeoutMs" | "writes" | "redisAddress" | "advertisedRedis" | "smallValues" | "redisRefusals"
+    > {
   readonly digest: number;
   readonly configuration: Configuration;
 }

@@ -10,6 +10,7 @@ import type {
   Outcome,
   PackedOutcomes,
   Period,
+  SmallValue,
   Statement,
   StatementQuery,
   Totals,
@@ -95,6 +96,10 @@ export type Query =
       readonly keys: readonly string[];
       /** Also asks whether one of these counters has changed after this revision of the state. */
       readonly since?: { readonly revision: number; readonly keys: readonly string[] } | undefined;
+      /** Also asks which of the counters have IDs. */
+      readonly withIds?: true;
+      /** The result is `tooMuch` if more keys than this hold small values. */
+      readonly smallMax?: number;
     }
   /** Lists the counters whose key starts with `prefix` and sorts after `after`, in UTF-8 byte order. */
   | {
@@ -102,6 +107,8 @@ export type Query =
       readonly prefix: string;
       readonly after: string | undefined;
       readonly limit: number;
+      /** Includes the keys of small values. */
+      readonly withSmall?: true;
     }
   /** Reads a counter's holds, unless it has so many that `scanHolds` is needed. */
   | ({ readonly kind: "holds" } & HoldsRequest)
@@ -140,6 +147,8 @@ type Scan =
        * matches, like COUNT in a Redis SCAN. Requires key order.
        */
       readonly limitsExamined?: true;
+      /** Includes the keys of small values. Requires `limitsExamined`. */
+      readonly withSmall?: true;
     }
   /**
    * Sums and counts the counters under `prefix`, grouped by the next `depth` colon-separated key
@@ -150,7 +159,7 @@ type Scan =
       readonly prefix: string;
       readonly depth: number;
       readonly limit: number;
-      /** Set if only `total.counters` is needed. SQLite then counts the rows, which is much faster than reading them. */
+      /** Set if only the number of keys is needed, with those of small values, in `total.counters`. SQLite then counts the rows, which is much faster than reading them. */
       readonly countsOnly?: true;
     }
   /** Selects the counters whose key is in `keys` or matches one of `globs`, in key order and without duplicates. */
@@ -232,6 +241,8 @@ export type QueryAnswer =
   | {
       readonly kind: "get";
       readonly row: CounterRow | undefined;
+      /** Set instead of `row` if the key holds a small value. */
+      readonly smallRow?: CounterRow;
       /** The key of the counter that was read, if the query selected the counter by calendar period (`per`). */
       readonly key?: string;
     }
@@ -248,6 +259,10 @@ export type QueryAnswer =
       readonly ends?: readonly (number | undefined)[];
       /** The held part of each value. Absent if none of the counters has one. */
       readonly held?: readonly (bigint | undefined)[];
+      /** The small value of each key. Such a key has a revision and may have an expiry, but has no value. Absent if there is none. */
+      readonly small?: readonly (SmallValue | undefined)[];
+      /** Absent if no counter has IDs, or the query did not ask. */
+      readonly hasIds?: readonly boolean[];
     }
   /** `more` is true if there are further counters after the last row. */
   | { readonly kind: "list"; readonly rows: readonly CounterRow[]; readonly more: boolean }
@@ -265,6 +280,8 @@ export type QueryAnswer =
       readonly groups: readonly GroupSum[];
       /** Whether there were more groups than `limit`. */
       readonly more: boolean;
+      /** The number of small values under the prefix. Absent if it is 0. */
+      readonly skipped?: number;
     }
   | { readonly kind: "select"; readonly rows: readonly CounterRow[]; readonly more: boolean }
   | {

@@ -123,7 +123,9 @@ const decides =
       detail: `because of ${code}`,
       position: 0,
       // Again the outcome of a first attempt, where that is remembered.
-      replayed: /_(?:OVERFLOW|REACHED|MISMATCH|NOT_FOUND|TOO_SMALL|PASSED|TOO_LATE)$|^EVENT_/.test(code),
+      replayed: /_(?:OVERFLOW|REACHED|MISMATCH|NOT_FOUND|TOO_SMALL|PASSED|TOO_LATE)$|^EVENT_|^WRONG_/.test(
+        code,
+      ),
     } as never;
     bench.service.instead = { kind: "applied", outcome, index: 1, term: 3 };
     return sent;
@@ -248,6 +250,17 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   ROUTE_NOT_FOUND: (_bench, sent) => ({ ...sent, path: `${sent.path}-missing` }),
   COUNTER_NOT_FOUND: (bench, sent, operation) =>
     sent.method === "GET" ? sent : decides("COUNTER_NOT_FOUND")(bench, sent, operation),
+  WRONG_TYPE: (bench, sent, operation) => {
+    const read = bench.service.read.bind(bench.service);
+    const smallRow = { key: "k", value: 0n, revision: 1, small: "stext" } as const;
+    bench.service.read = async (query, ...rest) => {
+      const result = await read(query, ...rest);
+      return query.kind === "get"
+        ? ({ ...result, answer: { kind: "get", row: undefined, smallRow } } as never)
+        : result;
+    };
+    return decides("WRONG_TYPE")(bench, sent, operation);
+  },
   INTERNAL: (bench, sent, operation) => {
     if (["Pages", "Health and metrics"].includes(operation.tag) || /events|members$/.test(operation.path))
       return undefined;

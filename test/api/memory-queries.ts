@@ -26,7 +26,8 @@ export function answerMany(
   counters: Iterable<CounterRow>,
   query: ListQuery | Exclude<ScanQuery, HoldsQuery>,
 ): QueryAnswer {
-  const rows = [...counters].sort((a, b) => compareBytes(a.key, b.key));
+  const all = [...counters].sort((a, b) => compareBytes(a.key, b.key));
+  const rows = all.filter(({ type }) => type === undefined || "withSmall" in query || "countsOnly" in query);
   switch (query.kind) {
     case "list": {
       const { prefix, after, limit } = query;
@@ -44,11 +45,11 @@ export function answerMany(
       const last = examined.more ? { last: examined.rows.at(-1)?.key ?? "" } : {};
       return { kind: "scan", rows: scanned(examined.rows, query), more: examined.more, ...last };
     }
-    case "sum":
-      return sumOf(
-        rows.filter(({ key }) => key.startsWith(query.prefix)),
-        query,
-      );
+    case "sum": {
+      const isInside = ({ key }: CounterRow): boolean => key.startsWith(query.prefix);
+      const skipped = all.filter(isInside).length - rows.filter(isInside).length;
+      return { ...sumOf(rows.filter(isInside), query), ...(skipped > 0 && { skipped }) };
+    }
     case "top": {
       const groups = new Map<string, CounterRow[]>();
       for (const row of rows) {
@@ -57,12 +58,17 @@ export function answerMany(
         if (base !== "" && base.startsWith(query.prefix))
           groups.set(base, [...(groups.get(base) ?? []), row]);
       }
-      const all = [...groups].map(([key, own]) => ({ key, value: totalOf(own), ...heldOf(own) }));
-      all.sort((a, b) => Number(b.value - a.value) || compareBytes(a.key, b.key));
+      const summed = [...groups].map(([key, own]) => ({ key, value: totalOf(own), ...heldOf(own) }));
+      summed.sort((a, b) => Number(b.value - a.value) || compareBytes(a.key, b.key));
       // test/store/top-anchors.test.ts checks this number.
       const { leftOut } = topKeys(query, rows) as { leftOut?: number };
-      const totals = { total: totalOf(all), ...heldOf(all), count: all.length, ...(leftOut && { leftOut }) };
-      return { kind: "top", rows: all.slice(0, query.limit), ...totals };
+      const totals = {
+        total: totalOf(summed),
+        ...heldOf(summed),
+        count: summed.length,
+        ...(leftOut && { leftOut }),
+      };
+      return { kind: "top", rows: summed.slice(0, query.limit), ...totals };
     }
     case "periodCounters":
       return periodCounters(query, (after) =>

@@ -2,6 +2,7 @@
 
 import { defined } from "../../src/base/index.ts";
 import type { Change, CounterRow } from "../../src/counter/index.ts";
+import { assertCounters, toRows } from "../../src/node/scripts/keys.ts";
 import type { NodeService, ScriptEngine, ScriptJob, ScriptResult } from "../../src/service/index.ts";
 
 type Node = Pick<NodeService, "read" | "writeNow"> & { readonly time: number };
@@ -26,9 +27,10 @@ async function run(
     const { time } = node;
     const counters: CounterRow[] = [];
     for (const key of keys) {
-      const read = await node.read({ kind: "get", key }, "stale");
+      const read = await node.read({ kind: "getMany", keys: [key], withIds: true }, "stale");
       if (read.kind === "failed") return read;
-      const row = read.answer.kind === "get" ? read.answer.row : undefined;
+      assertCounters(read.answer);
+      const [row] = toRows([key], read.answer);
       const isLive = row !== undefined && (row.expiresAt ?? time + 1) > time;
       counters.push(isLive ? row : { key, value: 0n, revision: 0 });
     }

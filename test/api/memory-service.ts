@@ -52,6 +52,7 @@ import type {
 } from "../../src/service/index.ts";
 import { ClusterWatch, periodAt, withUpgradeGate } from "../../src/service/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
+import { readMany, toGetAnswer } from "../../src/store/state/read-many.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { answerHolds, answerMany } from "./memory-queries.ts";
 import { runInMemory } from "./memory-scripts.ts";
@@ -214,29 +215,18 @@ export class MemoryService implements NodeService {
       const { per, resolved } = query;
       const period = resolved === undefined ? periodAt(per, this.time) : findResolved(resolved, this.time)[0];
       const key = keyInPeriod(query.key, defined(period, "the test's clock is near the service's time"));
-      return { kind: "get", row: this.#table.read(key), key };
+      return { ...toGetAnswer(this.#table.readKey(key)), key };
     }
-    if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
+    if (query.kind === "get") return toGetAnswer(this.#table.readKey(query.key));
     if (query.kind === "changes")
       return { kind: "changes", ...this.#table.changes(query.after, query.limit) };
     if (query.kind === "statement") return readStatement(this.#table, query);
-    if (query.kind === "getMany") {
-      const rows = query.keys.map((key) => this.#table.read(key));
-      const [values, ends] = [rows.map((row) => row?.value), rows.map((row) => row?.expiresAt)];
-      return {
-        kind: "getMany",
-        values,
-        revisions: rows.map((row) => row?.revision ?? 0),
-        revision: this.#table.totals().revision,
-        ends,
-        held: rows.map((row) => row?.held),
-      };
-    }
+    if (query.kind === "getMany") return readMany(this.#table, query);
     if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };
     if (isLimiterQuery(query)) return runLimiterQuery(this.#table, Object.assign({ time: this.time }, query));
-    return this.insteadOfAnswers ?? answerMany(this.#table.shown(), query);
+    return this.insteadOfAnswers ?? answerMany(this.#table.shown(true), query);
   }
 
   /** Forgets all changes so far, like a node that was restarted or has received a snapshot. */
@@ -268,7 +258,8 @@ export class MemoryService implements NodeService {
       first: 1,
       snapshot: 0,
       revision: totals.revision,
-      counters: totals.counters,
+      counters: totals.counters - (totals.smallValues ?? 0),
+      smallValues: totals.smallValues,
       ends: totals.ends,
       digest: totals.digest,
       rememberedKeys: totals.rememberedKeys,

@@ -13,13 +13,15 @@ import {
 import { cases } from "../support/cases.ts";
 import { add, anyChange, batch, item, periodsAt, ticketAt, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
+import { isSmallChange } from "./naive-small.ts";
 
 /**
  * Revisions depend on when what has ended is removed, so nothing may ask for one. What is held is not held here: that is given back
  * late, and clients see it until then.
  */
 const anyEnding = anyChange.map((change): Change => {
-  if (change.kind === "resolveHold" || change.kind === "resizeHold") return add(change.key);
+  if (change.kind === "resolveHold" || change.kind === "resizeHold" || isSmallChange(change))
+    return add(change.key);
   if (change.kind === "add") {
     const { expiry, ...rest } = change;
     const { holds: _, ...lasting } = expiry ?? { afterMs: 0 };

@@ -46,8 +46,8 @@ export class MemoryTable extends WorkingSet {
   }
 
   /** All counters as readers see them. */
-  shown(): CounterRow[] {
-    return [...this.counters()].flatMap(({ key }) => this.read(key) ?? []);
+  shown(withSmall = false): CounterRow[] {
+    return [...this.counters()].flatMap(({ key }) => (withSmall ? this.readKey(key) : this.read(key)) ?? []);
   }
 
   hasId(set: string, id: string): boolean {

@@ -1,7 +1,7 @@
 /** The counters of the naive model, and the rules for events that increments and limit checks share. */
 
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
-import type { EventResult, ExpiryRow, ListedEvent } from "../../src/counter/index.ts";
+import type { EventResult, ExpiryRow, ListedEvent, SmallValue } from "../../src/counter/index.ts";
 
 /** The rules for events, which the model reports when they decide an outcome. */
 export const ADD_EVENT_CASES = [
@@ -48,6 +48,8 @@ export interface Counter {
   readonly value: bigint;
   readonly revision: number;
   readonly ids: readonly string[];
+  /** Set if the key holds a string or a hash. `value` is then 0. */
+  readonly small?: SmallValue | undefined;
   /** In the cluster's time. */
   readonly expiry?: number | undefined;
   readonly holds?: readonly Hold[];

@@ -43,6 +43,16 @@ import {
   withoutId,
 } from "./naive-events.ts";
 import { type LimiterCase, type LimiterCounters, NaiveLimiter } from "./naive-limiter.ts";
+import {
+  acceptsContent,
+  type Content,
+  editContent,
+  fromSmall,
+  isSmallChange,
+  type SmallCase,
+  type SmallChange,
+  toSmall,
+} from "./naive-small.ts";
 
 /** The rules for quotas, reservations and tenants, which the model reports when they decide an outcome. */
 export const BILLING_CASES = [
@@ -143,6 +153,7 @@ export class NaiveModel {
   readonly #reached: (name: BillingCase) => void;
   /** Reports the rules for events, like `reached` in the constructor. */
   reachedInEvents: (name: EventCase) => void = () => undefined;
+  reachedInSmall: (name: SmallCase) => void = () => undefined;
   #format: Payload["format"];
   #periods: Payload["periods"];
   /** The tenant of the current command. */
@@ -298,8 +309,11 @@ export class NaiveModel {
     if (operation.kind === "setting") return this.#set(operation);
     if (operation.kind === "resetClock") return this.#reset();
     if (operation.kind === "list") return this.#list(operation);
-    if (operation.kind === "read")
-      return { kind: "done", results: [this.#unchanged(operation.key)], replayed: false };
+    if (operation.kind === "read") {
+      const { small } = this.counters.get(operation.key) ?? {};
+      const result = { ...this.#unchanged(operation.key), ...(small && { small }) };
+      return { kind: "done", results: [result], replayed: false };
+    }
     if (!isListed(operation)) return this.limiter.perform(operation, this.time);
     const before = { counters: new Map(this.counters), revision: this.revision };
     this.#changedNow.clear();
@@ -424,6 +438,10 @@ export class NaiveModel {
       return refusal("CLOCK_SKEW");
     }
     const { change, resetsAt, isTooLate } = placed;
+    if (!acceptsContent(change, this.#content(change.key))) {
+      this.reachedInSmall("changes refused for the type of their key");
+      return refusal("WRONG_TYPE");
+    }
     if (isTooLate === true && change.kind === "add") {
       const hasCounted = change.strict !== true && this.#hasId(change.key, change.once);
       this.#note(hasCounted ? "late events that had already counted" : "events refused as too late");
@@ -532,7 +550,54 @@ export class NaiveModel {
     return { kind: "done", results: [], session: this.opened, replayed: false };
   }
 
+  #content(key: string): Content | undefined {
+    const counter = this.counters.get(key);
+    return counter?.small === undefined ? counter?.value : fromSmall(counter.small);
+  }
+
+  #changeSmall(change: SmallChange): Changed | RefusalCode {
+    const { key } = change;
+    const [counter, same] = [this.counters.get(key), this.#unchanged(key)];
+    let expiry = counter?.expiry;
+    if (change.kind === "setSmall") {
+      const { ifRevision = same.revision } = change;
+      if (ifRevision === "any" ? counter === undefined : ifRevision !== same.revision)
+        return "REVISION_MISMATCH";
+      if (change.expiry !== undefined) expiry = this.#momentOf(change.expiry);
+      else if (change.keepExpiry !== true) expiry = undefined;
+    }
+    const edited = editContent(change, this.#content(key));
+    if (edited === "INVALID_BODY") this.reachedInSmall("hashes refused for their size");
+    if (typeof edited === "string") return edited;
+    const { content, reported } = edited;
+    if (content === undefined) {
+      if (counter !== undefined) this.reachedInSmall("hashes deleted with their last field");
+      return { ...(this.#change({ kind: "delete", key }) as Changed), ...reported };
+    }
+    const [value, small] = typeof content === "bigint" ? [content, undefined] : [0n, toSmall(content)];
+    if (counter?.value === value && counter.small === small && counter.expiry === expiry)
+      return { ...same, ...reported };
+    if (small !== undefined && counter?.ids.length) {
+      this.reachedInSmall("counters with IDs that had to stay integers");
+      return "WRONG_TYPE";
+    }
+    if (counter !== undefined && !counter.small !== !small)
+      this.reachedInSmall(small ? "counters that became small values" : "small values that became counters");
+    if (change.kind === "addToField" && typeof change.by === "string")
+      this.reachedInSmall("floats added to a field");
+    const written = this.#write(key, {
+      ids: [],
+      ...counter,
+      value,
+      small,
+      expiry,
+      revision: this.#next(key),
+    });
+    return { ...written, ...reported };
+  }
+
   #change(change: Change): Changed | RefusalCode {
+    if (isSmallChange(change)) return this.#changeSmall(change);
     const { key } = change;
     const counter = this.counters.get(key);
     const value = counter?.value ?? 0n;
@@ -669,10 +734,11 @@ export class NaiveModel {
       const expiry = change.expiry === undefined ? kept : this.#momentOf(change.expiry);
       if (change.refusesPast && this.#format === 4 && (expiry ?? Infinity) <= this.time)
         return "EXPIRY_PASSED";
-      if (counter?.value === change.value && counter.expiry === expiry) return same;
+      if (counter?.value === change.value && counter.expiry === expiry && !counter.small) return same;
+      const { small: _, ...plain } = counter ?? {};
       return this.#write(key, {
         ids: [],
-        ...counter,
+        ...plain,
         value: change.value,
         revision: this.#next(key),
         expiry,
@@ -850,7 +916,8 @@ function asText(operation: Operation): string {
         : operation;
   return JSON.stringify(said, (name, value: unknown) => {
     // Each attempt of a request has its periods resolved again.
-    if (name === "resolved" || name === "periods" || name === "mayCreate") return undefined;
+    if (name === "resolved" || name === "periods" || name === "mayCreate" || name === "accepts")
+      return undefined;
     return typeof value === "bigint" ? `${value}n` : value;
   });
 }

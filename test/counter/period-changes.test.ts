@@ -36,29 +36,30 @@ it("decodes the changes of format 4 as they were encoded, within their estimated
   );
 });
 
-describe.each<Change>([SET, { kind: "expire", key: "a", expiry: undefined }, { kind: "delete", key: "a" }])(
-  "$kind in a period",
-  (change) => {
-    it("needs cluster version 5", () => {
-      expect(commandVersion({ operation: change })).toBeLessThan(5);
-      expect(commandVersion({ operation: { ...change, per: "day utc" } })).toBe(5);
-    });
+describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
+  SET,
+  { kind: "expire", key: "a", expiry: undefined },
+  { kind: "delete", key: "a" },
+])("$kind in a period", (change) => {
+  it("needs cluster version 5", () => {
+    expect(commandVersion({ operation: change })).toBeLessThan(5);
+    expect(commandVersion({ operation: { ...change, per: "day utc" } })).toBe(5);
+  });
 
-    it("has a fingerprint for each period option, whatever the resolved periods", () => {
-      const periods = [{}, { per: "day utc" }, { per: "hour utc" }, EVENT, { ...EVENT, at: 3 }];
-      expect(new Set(periods.map((period) => fingerprintOf({ ...change, ...period }))).size).toBe(5);
-      const later = { ...EVENT, resolved: [{ name: "other", until: 1 }] };
-      expect(fingerprintOf({ ...change, ...later })).toBe(fingerprintOf({ ...change, ...EVENT }));
-    });
+  it("has a fingerprint for each period option, whatever the resolved periods", () => {
+    const periods = [{}, { per: "day utc" }, { per: "hour utc" }, EVENT, { ...EVENT, at: 3 }];
+    expect(new Set(periods.map((period) => fingerprintOf({ ...change, ...period }))).size).toBe(5);
+    const later = { ...EVENT, resolved: [{ name: "other", until: 1 }] };
+    expect(fingerprintOf({ ...change, ...later })).toBe(fingerprintOf({ ...change, ...EVENT }));
+  });
 
-    it("does not enter the log with an incomplete period", () => {
-      const { per, at, resolved } = EVENT;
-      expect(commandProblem({ operation: { ...change, ...EVENT } })).toBeUndefined();
-      for (const period of [{ at }, { per, at }, { at, resolved }, { per, resolved }])
-        expect(commandProblem({ operation: { ...change, ...period } })).toBeDefined();
-    });
-  },
-);
+  it("does not enter the log with an incomplete period", () => {
+    const { per, at, resolved } = EVENT;
+    expect(commandProblem({ operation: { ...change, ...EVENT } })).toBeUndefined();
+    for (const period of [{ at }, { per, at }, { at, resolved }, { per, resolved }])
+      expect(commandProblem({ operation: { ...change, ...period } })).toBeDefined();
+  });
+});
 
 describe("a set that refuses a past expiry", () => {
   const operation = { ...SET, refusesPast: true } as const;

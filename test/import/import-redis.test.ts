@@ -49,16 +49,8 @@ it("copies the integers of a Redis with their ends, and then only what differs",
 
   const first = await run();
   expect(first).toMatchObject({ exitCode: 0, out: "2,502 integers, 2,502 of them written" });
-  expect(
-    first.error
-      .split("\n")
-      .filter((line) => line.startsWith("Skipped"))
-      .sort(),
-  ).toEqual([
-    "Skipped hash: a hash",
-    "Skipped name: not a 64-bit integer",
-    "Skipped padded: not a 64-bit integer",
-  ]);
+  expect(first.error).not.toContain("Skipped");
+  expect(service.status().smallValues).toBe(3);
   expect([service.counter("k:0")?.value, service.counter("big")?.value]).toEqual([-1_000n, 2n ** 63n - 1n]);
   const { answer } = (await service.read({ kind: "getMany", keys: ["soon"] }, "stale")) as unknown as {
     answer: { ends: number[] };
@@ -115,7 +107,7 @@ it("deletes a counter that has expired by the cluster's time when it is written,
 
 it("leaves out a key that expires between reading its value and its TTL", async () => {
   const [counters, skipped] = await scanStub(["calls:ann", "calls:bob", "total"], {
-    mget: async () => ["100", "7", "107"],
+    mgetBuffer: async () => ["100", "7", "107"].map((text) => Buffer.from(text)),
     pttl: async (key: string) => ({ "calls:ann": -2, "calls:bob": 60_000 })[key] ?? -1,
   });
   expect(counters).toEqual([
@@ -129,7 +121,7 @@ it("gives a hash field the earlier of its own expiry (Redis 7.4) and that of its
   const hour = 3_600_000;
   const pairs = ["early", "1", "late", "2", "none", "3", "gone", "4"].map((text) => Buffer.from(text));
   const [counters] = await scanStub(["h"], {
-    mget: async () => [null],
+    mgetBuffer: async () => [null],
     pttl: async () => 2 * hour,
     type: async (key: string) => (key === "h" ? "hash" : "none"),
     hscanBuffer: async () => [Buffer.from("0"), pairs],
@@ -225,7 +217,7 @@ describe("databases", () => {
 it("reports every key that it cannot import", async (context) => {
   const { redis, run, counters } = await migration(context);
   await redis.set(Buffer.from([0x61, 0xff]), 1);
-  await redis.mset("tab\t", 2, "k".repeat(511), 3, "huge", "9223372036854775808", "\ufffd", 4);
+  await redis.mset("tab\t", 2, "k".repeat(511), 3, "huge", "9".repeat(4_097), "\ufffd", 4);
   await redis.rpush("list", 1);
   const { skipped } = JSON.parse((await run(REDIS, "--yes --json --key-prefix p:")).out);
   expect(skipped.toSorted()).toEqual([
@@ -258,10 +250,45 @@ it("says that counters have changed if the cluster refuses a later batch", async
   expect(error).toBeMessage("redis: stopped", "the token was revoked");
 });
 
+it("copies strings and hashes, follows changes of their type, and deletes those that are missing", async (context) => {
+  const { redis, client, run, counters } = await migration(context);
+  const json = async (flags = "") =>
+    JSON.parse((await run(REDIS, `--yes --json --match * ${flags}`.trim())).out);
+  await client.increment("ids", { once: "a" });
+  await redis
+    .multi()
+    .set("s", Buffer.of(0xff, 0), "EX", 1_000)
+    .hset("h", "b", "1.5", "a", "")
+    .mset("n", 1, "ids", "x")
+    .exec();
+  expect(await json("--dry-run")).toMatchObject({ smallValues: { found: 2, written: 2 } });
+  expect((await client.smallValueKeys("")).keys).toEqual([]);
+  expect(await json()).toMatchObject({
+    smallValues: { found: 2, written: 2 },
+    skipped: [expect.stringMatching(/^ids: /)],
+  });
+  const copies = [
+    { key: "s", value: "\xff\0", expires: new Date(Number(await redis.pexpiretime("s"))) },
+    {
+      key: "h",
+      value: [
+        ["b", "1.5"],
+        ["a", ""],
+      ] as const,
+    },
+  ];
+  expect((await client.copySmallValues(copies, true)).results).toEqual(["unchanged", "unchanged"]);
+  expect(await json()).toMatchObject({ smallValues: { found: 2, written: 0 } });
+  await redis.multi().mset("s", 5, "n", "text").del("h").exec();
+  expect(await json("--delete-missing")).toMatchObject({ written: 1, deleted: 1, missing: ["h"] });
+  expect(await counters()).toEqual({ ids: 1, s: 5 });
+  expect((await client.smallValueKeys("")).keys).toMatchObject([{ key: "n" }]);
+});
+
 describe("hashes", () => {
   it("imports integer fields only on request, with the TTL of the hash", async (context) => {
     const { redis, client, run, counters } = await migration(context);
-    await redis.hset("user:1", "visits", 5, "name", "ada", Buffer.from([0xff]), 6);
+    await redis.hset("user:1", "visits", 5, "name", "ada".repeat(2_000), Buffer.from([0xff]), 6);
     await redis.expire("user:1", 1_000);
     expect((await run(REDIS)).error).toContain("add --hash-fields");
     expect(await counters()).toEqual({});
@@ -315,7 +342,7 @@ describe("keys that were deleted in Redis", () => {
     const { redis, run, counters } = await migration(context);
     await redis.mset("v:kept", 1, "v:gone", 2, "v:text", 3, "w:gone", 4);
     await run(REDIS);
-    await redis.multi().del("v:gone", "w:gone").set("v:text", "three").exec();
+    await redis.multi().del("v:gone", "w:gone").set("v:text", "three".repeat(1_000)).exec();
     const { error } = await run(REDIS, "--yes --match v:*");
     expect(error.match(/^Not in Redis.*/gm)).toEqual(["Not in Redis: v:gone"]);
     expect(error).toContain("add --delete-missing");

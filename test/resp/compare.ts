@@ -23,7 +23,7 @@ export async function compare(
   for (const client of [ours, theirs]) await client.ask("HELLO", seed % 2 === 0 ? "2" : "3");
   const said: string[] = [];
   for (let turn = 0; turn < turns; turn++) {
-    const group = Array.from({ length: prng.between(1, 6) }, () => randomCommand(prng));
+    const group = Array.from({ length: prng.between(1, 6) }, () => randomCommand(prng, seed % 4 >= 2));
     for (const client of [ours, theirs]) client.send(...group);
     for (const command of group) {
       const replies = [await ours.reply(), await theirs.reply()] as const;

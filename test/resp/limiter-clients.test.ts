@@ -9,7 +9,13 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
-import { CAPABILITIES, type Capability, CONDA_PYTHON, requires } from "../support/capability.ts";
+import {
+  CAPABILITIES,
+  type Capability,
+  CONDA_PYTHON,
+  LITELLM_PYTHON,
+  requires,
+} from "../support/capability.ts";
 import { until } from "../support/until.ts";
 import { balance } from "./balancer.ts";
 import { findRoles, makeLeader, startWithDeadUrls } from "./cluster.ts";
@@ -58,7 +64,36 @@ const RUBY: Runtime = {
   database: 1,
   libraries: ["Rack::Attack"],
 };
-const RUNTIMES = [NODE, PYTHON, CONDA, RUBY];
+const PHP: Runtime = {
+  name: "Debian",
+  command: ["php", "app.php"],
+  needs: ["php-limiters", "phpredis"],
+  database: 0,
+  libraries: [],
+};
+const TRAEFIK: Runtime = {
+  ...NODE,
+  name: "conda-forge",
+  command: [process.execPath, "traefik.mjs"],
+  needs: ["traefik"],
+  libraries: [],
+};
+const LITELLM: Runtime = { ...TRAEFIK, command: [LITELLM_PYTHON, "litellm_app.py"], needs: ["litellm"] };
+const RUNTIMES = [NODE, PYTHON, CONDA, RUBY, PHP, TRAEFIK, LITELLM];
+
+/** The libraries that store strings, floats or hashes. A sequential one reads and writes in two steps, and races on Redis too. */
+const WITH_VALUES = [
+  ["@upstash/ratelimit, token bucket", NODE, "concurrent"],
+  ["redis-gcra", NODE, "concurrent"],
+  ["Traefik", TRAEFIK, "concurrent"],
+  ["Laravel throttle", PHP, "concurrent"],
+  ["Laravel funnel", PHP, "concurrent"],
+  ["LiteLLM", LITELLM, "sequential"],
+  ["Symfony, fixed window", PHP, "sequential"],
+  ["Symfony, sliding window", PHP, "sequential"],
+  ["Symfony, token bucket", PHP, "sequential"],
+  ["Django REST framework", PYTHON, "sequential"],
+] as const;
 
 /** No `id` contains another, so a pattern finds the keys of one case under any prefix that its library adds. */
 const CASES = RUNTIMES.flatMap((runtime, r) =>
@@ -163,6 +198,15 @@ class Deployment {
     return counts;
   }
 
+  /** Makes one call at a time, on each node in turn. */
+  async callInTurn(runtime: Runtime, hit: Hit, calls: number): Promise<Counts> {
+    const apps = this.apps.get(runtime) ?? [];
+    const counts: Counts = {};
+    for (let call = 0; call < calls; call++)
+      record(counts, (await apps[call % apps.length]?.hit(hit)) ?? "failed: no app");
+    return counts;
+  }
+
   /** The values of the keys that contain `text`. */
   read(database: number, text: string): Promise<number[]> {
     return withClient(this.#port, database, async (client) => {
@@ -229,7 +273,7 @@ async function countThroughFailover(deployment: Deployment): Promise<Map<Case, F
 describe.for([
   { name: "Redis", start: startControl, needs: ["redis-server"] as const },
   { name: "Raftally", start: startCluster, needs: [] as const },
-])("on $name", ({ start, needs }) => {
+])("on $name", ({ name, start, needs }) => {
   const deployment = new Deployment();
   const check = (context: TestContext, runtime: Runtime): void => {
     if (!deployment.apps.has(runtime)) requires(context, ...needs, ...runtime.needs);
@@ -244,6 +288,28 @@ describe.for([
     check(context, runtime);
     const counts = await deployment.call(runtime, { library, key: `${id}limit`, limit: 50 }, 12, 8);
     expect(counts).toEqual({ admitted: 50, refused: 46 });
+  });
+
+  // Redis 7.0 refuses a flag of Upstash's scripts.
+  it.for(WITH_VALUES.filter(([library]) => name !== "Redis" || !library.includes("upstash")))(
+    "%s admits exactly the limit with its values",
+    async ([library, runtime, order], context) => {
+      check(context, runtime);
+      if (runtime === PYTHON) requires(context, "rest-framework");
+      const hit = { library, key: library.replace(/\W/g, ""), limit: 20 };
+      const counts = await (order === "concurrent"
+        ? deployment.call(runtime, hit, 6, 6)
+        : deployment.callInTurn(runtime, hit, 36));
+      expect(counts).toEqual({ admitted: 20, refused: 16 });
+    },
+  );
+
+  it("Django REST framework's history of 453 calls is the longest that fits into a value", async (context) => {
+    check(context, PYTHON);
+    requires(context, "rest-framework");
+    const hit = { library: "Django REST framework", key: "largest", limit: 454 };
+    const counts = await deployment.callInTurn(PYTHON, hit, 454);
+    expect(counts.admitted, JSON.stringify(counts)).toBe(name === "Redis" ? 454 : 453);
   });
 
   it.for([PYTHON, CONDA])("django-redis from $name counts 8 × 50 increments", async (runtime, context) => {

@@ -13,6 +13,7 @@ import { Leadership } from "../../src/resp/leadership.ts";
 import { Runner } from "../../src/resp/runner.ts";
 import { ScriptRunner } from "../../src/resp/script-runner.ts";
 import { ScriptTexts } from "../../src/resp/script-texts.ts";
+import { Sentinel } from "../../src/resp/sentinel.ts";
 import { Session } from "../../src/resp/session.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { until } from "../support/until.ts";
@@ -35,6 +36,8 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
     runner,
     scripts: new ScriptRunner(new ScriptTexts(service), runner, () => undefined),
     keyspace: new Keyspace(service),
+    sentinel: new Sentinel(service, () => undefined),
+    onSubscribe: () => undefined,
     info,
   });
   const planned = { commands: 0 };

@@ -13,6 +13,9 @@ import { serveMemory } from "./service.ts";
 const ARGUMENTS: Readonly<Record<string, string>> = {
   incrby: "1",
   decrby: "1",
+  incrbyfloat: "1.5",
+  ...Object.fromEntries(["hget", "hmget", "hexists", "hdel"].map((name) => [name, "f"])),
+  ...Object.fromEntries(["hset", "hmset", "hsetnx", "hincrby", "hincrbyfloat"].map((name) => [name, "f 1"])),
   set: "1",
   setnx: "1",
   setex: "100 1",
@@ -31,7 +34,7 @@ const WHOLE: Readonly<Record<string, string>> = { scan: "0", keys: "*" };
 
 /** These are about the connection and what is in others. */
 const APART =
-  /^(?:multi|exec|discard|unwatch|eval(?:sha)?(?:_ro)?|script|hello|echo|select|auth|client|.*subscribe|reset|quit|config|wait)$/;
+  /^(?:multi|exec|discard|unwatch|eval(?:sha)?(?:_ro)?|script|hello|echo|select|auth|client|.*subscribe|reset|quit|config|wait|sentinel)$/;
 
 const TABLE = Object.values(COMMANDS)
   .flat()

@@ -1,4 +1,4 @@
-/** Random commands on a few counters, right and wrong ones. */
+/** Random commands on a few keys, right and wrong ones. */
 
 import type { Prng } from "../../src/base/index.ts";
 
@@ -18,6 +18,18 @@ function value(prng: Prng): string {
   return prng.chance(0.5) ? String(prng.between(-50, 50)) : prng.pick(VALUES);
 }
 
+/** Binary fractions, whose sums Redis prints exactly. */
+const FLOATS = ["0.5", "-0.25", "1.75", "3", "-2.5e1", "1.0"] as const;
+const TEXTS = [...NO_INTEGERS, ...FLOATS, "text", "\xff\0\r\n"] as const;
+
+function stored(prng: Prng): string {
+  return prng.chance(0.25) ? prng.pick(TEXTS) : value(prng);
+}
+
+function field(prng: Prng): string {
+  return prng.pick(["f", "g", "", "\xfe"]);
+}
+
 function amount(prng: Prng): string {
   return prng.chance(0.1) ? prng.pick(NO_INTEGERS) : value(prng);
 }
@@ -34,7 +46,6 @@ function some(prng: Prng, make: () => string[]): string[] {
   return Array.from({ length: prng.between(1, 4) }, make).flat();
 }
 
-/** A value that Redis would take for text is no value here. */
 function setOptions(prng: Prng): string[] {
   const options: string[] = [];
   if (prng.chance(0.3)) options.push(prng.pick(["NX", "XX", "nx"]));
@@ -49,14 +60,14 @@ const MAKERS: readonly ((prng: Prng) => string[])[] = [
   (prng) => [prng.pick(["INCR", "DECR", "incr"]), key(prng)],
   (prng) => [prng.pick(["INCRBY", "DECRBY"]), key(prng), amount(prng)],
   (prng) => ["GET", key(prng)],
-  (prng) => ["SET", key(prng), value(prng), ...setOptions(prng)],
-  (prng) => ["SETNX", key(prng), value(prng)],
-  (prng) => [prng.pick(["SETEX", "PSETEX"]), key(prng), prng.pick(["1000000", "0", "-5", "x"]), value(prng)],
-  (prng) => ["GETSET", key(prng), value(prng)],
+  (prng) => ["SET", key(prng), stored(prng), ...setOptions(prng)],
+  (prng) => ["SETNX", key(prng), stored(prng)],
+  (prng) => [prng.pick(["SETEX", "PSETEX"]), key(prng), prng.pick(["1000000", "0", "-5", "x"]), stored(prng)],
+  (prng) => ["GETSET", key(prng), stored(prng)],
   (prng) => ["GETDEL", key(prng)],
   (prng) => ["GETEX", key(prng), ...(prng.chance(0.5) ? [] : prng.chance(0.3) ? ["PERSIST"] : end(prng))],
   (prng) => ["MGET", ...some(prng, () => [key(prng)])],
-  (prng) => [prng.pick(["MSET", "MSETNX"]), ...some(prng, () => [key(prng), value(prng)])],
+  (prng) => [prng.pick(["MSET", "MSETNX"]), ...some(prng, () => [key(prng), stored(prng)])],
   (prng) => [prng.pick(["DEL", "UNLINK", "EXISTS", "TOUCH"]), ...some(prng, () => [key(prng)])],
   (prng) => [prng.pick(["TYPE", "STRLEN", "TTL", "PERSIST", "EXPIRETIME"]), key(prng)],
   (prng) => [
@@ -71,6 +82,18 @@ const MAKERS: readonly ((prng: Prng) => string[])[] = [
     prng.pick(["3100000000000", "3200000000000", "1", "-7"]),
     ...(prng.chance(0.6) ? [] : [prng.pick(["NX", "XX", "GT", "LT"])]),
   ],
+  (prng) => ["INCRBYFLOAT", key(prng), prng.pick([...FLOATS, "x", ""])],
+  (prng) => [
+    prng.pick(["HSET", "HMSET"]),
+    key(prng),
+    ...some(prng, () => [field(prng), stored(prng)]).slice(Number(prng.chance(0.05))),
+  ],
+  (prng) => ["HSETNX", key(prng), field(prng), stored(prng)],
+  (prng) => ["HINCRBY", key(prng), field(prng), amount(prng)],
+  (prng) => ["HINCRBYFLOAT", key(prng), field(prng), prng.pick([...FLOATS, "x"])],
+  (prng) => [prng.pick(["HGET", "HEXISTS"]), key(prng), field(prng)],
+  (prng) => [prng.pick(["HMGET", "HDEL"]), key(prng), ...some(prng, () => [field(prng)])],
+  (prng) => [prng.pick(["HGETALL", "HLEN", "HKEYS", "HVALS"]), key(prng)],
   () => ["DBSIZE"],
   (prng) => ["SELECT", prng.pick(["0", "99", "-1"])],
   (prng) => [
@@ -82,6 +105,10 @@ const MAKERS: readonly ((prng: Prng) => string[])[] = [
   (prng) => ["WATCH", ...some(prng, () => [key(prng)])],
 ];
 
-export function randomCommand(prng: Prng): string[] {
-  return prng.pick(MAKERS)(prng);
+/** @param hasFloats - whether to add floats or to use huge numbers. Redis rounds the sum of the two to 64 bits. */
+export function randomCommand(prng: Prng, hasFloats = false): string[] {
+  for (;;) {
+    const command = prng.pick(MAKERS)(prng);
+    if (!command.some((word) => (hasFloats ? /^-?9223/ : /FLOAT$/).test(word))) return command;
+  }
 }

@@ -17,6 +17,8 @@ const COMMANDS = items(`
   'set', K, N, 'PXAT', 4102444800123; 'set', K, N, 'KEEPTTL'; 'set', K, N, 'EX', 0; 'setnx', K, N; 'getset', K, N; 'getdel', K
   'getex', K, 'PERSIST'; 'mget', K, K; 'mset', K, N, K, N; 'msetnx', K, N, K, N; 'strlen', K; 'del', K, K; 'exists', K, K
   'type', K; 'expireat', K, 4102444800; 'expireat', K, 4102444900, 'GT'; 'expire', K, -1; 'persist', K; 'pexpiretime', K
+  'set', K, X; 'getset', K, X; 'hset', K, 'f', X, 'g', N; 'hsetnx', K, 'f', N; 'hincrby', K, 'g', X; 'hdel', K, 'f', 'g'
+  'hget', K, 'f'; 'hmget', K, 'f', 'h'; 'hgetall', K; 'hlen', K; 'incrbyfloat', 'float', 0.25; 'hincrbyfloat', K, 'h', -1.5
   'ping'; 'echo', X; 'get'; 'nosuch', K; 'multi'`);
 
 /** Expressions of the standard libraries, and values of every type that has a conversion. */

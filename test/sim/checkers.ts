@@ -112,7 +112,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     refusalsAreHonest(reference),
     // If outcomes are forgotten within seconds, a late retry is applied again.
     ...(profile.limits.windowMs === LIMITS.windowMs ? [historyIsLinearizable()] : []),
-    ...(seed % MODEL_EVERY === 0 || profile.billing > 0 || profile.resetEveryMs > 0
+    ...(seed % MODEL_EVERY === 0 || profile.billing > 0 || profile.smallValues > 0 || profile.resetEveryMs > 0
       ? [countsLikeTheModel(log, reference, profile.limits, (name) => coverage.count(name))]
       : []),
     counting(coverage, standing),

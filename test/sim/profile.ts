@@ -117,6 +117,8 @@ export interface Profile {
   readonly limiters: number;
   /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
   readonly billers: number;
+  /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
+  readonly smallValues: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -190,6 +192,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     revokeEveryMs: 0,
     limiters: 0,
     billers: 0,
+    smallValues: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -276,6 +279,14 @@ const CHANCE_OF_RESETS = 0.15;
 export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
   if (!prng.chance(CHANCE_OF_BILLING)) return profile;
   return { ...profile, billing: prng.pick([0.2, 0.6]), tenants: prng.chance(0.6) };
+}
+
+/** Mutants are hunted on the seeds up to this one, which therefore keep their runs. */
+const HUNTING_SEEDS = 250;
+
+/** On some of the later seeds, clients use strings and hashes. */
+export function withDrawnSmallValues(prng: Prng, profile: Profile, seed: number): Profile {
+  return seed > HUNTING_SEEDS && prng.chance(0.2) ? { ...profile, smallValues: 0.4 } : profile;
 }
 
 /** On some short runs, clients check limits. */

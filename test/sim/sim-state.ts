@@ -21,7 +21,7 @@ import {
 import type { Entry, Index, SnapshotMeta } from "../../src/raft/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { readFewHolds } from "../../src/store/state/holds.ts";
-import { readMany } from "../../src/store/state/read-many.ts";
+import { readMany, toGetAnswer } from "../../src/store/state/read-many.ts";
 import type { Profile } from "./profile.ts";
 import type { SimDisk } from "./sim-disk.ts";
 import type { StateMeta } from "./state-file.ts";
@@ -119,7 +119,7 @@ export class SimState {
 
   answer(query: Query): QueryAnswer {
     if (this.#running !== undefined) this.#options.count("queries during a write-back");
-    if (query.kind === "get") return { kind: "get", row: this.#table.read(query.key) };
+    if (query.kind === "get") return toGetAnswer(this.#table.readKey(query.key));
     if (query.kind === "getMany") return readMany(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settingRows.all() };
     if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#table, query) };

@@ -74,7 +74,10 @@ class MemoryRows implements FileRows {
       const held = BigInt(this.stored.get(SUMS, "holds", row.key)?.values[1] ?? 0);
       return held === 0n ? row : { ...row, held };
     });
-    return memorySource(rows.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > time));
+    const live = rows.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > time);
+    const smallKeys = (prefix: string): string[] =>
+      live.flatMap(({ key, type }) => (type !== undefined && key.startsWith(prefix) ? key : []));
+    return { ...memorySource(live.filter(({ type }) => type === undefined)), smallKeys };
   }
 
   check({ digest }: Totals): void {
@@ -127,6 +130,7 @@ export class SqliteRows implements FileRows {
     const source: RowSource = {
       row: (key) => counters.row(key, totals),
       rows: (prefix, after) => counters.rows(prefix, after, totals),
+      smallKeys: (prefix) => counters.smallKeys(prefix, totals),
     };
     return totals.heldCounters ? withHeldAmounts(source, database, new RowReader(database.name)) : source;
   }

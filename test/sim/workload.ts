@@ -11,6 +11,7 @@ import {
 } from "../../src/counter/index.ts";
 import type { Query } from "../../src/store/index.ts";
 import { saidOnce } from "../counter/commands.ts";
+import { SMALL_KEYS, smallOperation } from "../counter/small-commands.ts";
 import type { Billing } from "./billing.ts";
 import type { Profile } from "./profile.ts";
 import { START_MS } from "./wall-clock.ts";
@@ -73,9 +74,14 @@ export class Workload {
 
   /** What is rare is counted and not drawn, so that earlier seeds still draw the same. */
   operation(prng: Prng = this.#prng): Operation {
+    if (this.#isSmall(prng)) return smallOperation(prng);
     const operation = this.#counting(prng);
     if (++this.#writes % SETTING_EVERY === 0) return setting(this.#writes / SETTING_EVERY);
     return this.#billing.operation(this.#profile.billing) ?? operation;
+  }
+
+  #isSmall(prng: Prng): boolean {
+    return this.#profile.smallValues > 0 && prng.chance(this.#profile.smallValues);
   }
 
   #counting(prng: Prng): Operation {
@@ -138,6 +144,12 @@ export class Workload {
     const holds = this.#billing.query(this.#profile.billing / 2);
     if (holds !== undefined) return holds;
     const prng = this.#prng;
+    if (this.#isSmall(prng))
+      return prng.pick<Query>([
+        { kind: "get", key: prng.pick(SMALL_KEYS) },
+        { kind: "list", prefix: "v", after: undefined, limit: prng.between(1, 3) },
+        { kind: "sum", prefix: "v", depth: 0, limit: 1 },
+      ]);
     if (prng.chance(CHANCE_OF_PLAIN)) return { kind: "get", key: prng.pick(PLAIN) };
     if (prng.chance(0.8)) {
       const key = this.#key(prng);

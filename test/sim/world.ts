@@ -36,6 +36,7 @@ import {
   withDrawnResets,
   withDrawnRevocations,
   withDrawnScripts,
+  withDrawnSmallValues,
 } from "./profile.ts";
 import { RequestConnections } from "./request-connections.ts";
 import { Revocations } from "./revocations.ts";
@@ -201,7 +202,8 @@ export class World {
     const resets = withDrawnResets(this.#stream("clock resets"), revoking);
     const scripts = withDrawnScripts(this.#stream("scripts"), resets);
     const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), limiters), ...profile };
+    const small = withDrawnSmallValues(this.#stream("small values"), limiters, this.#seed);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), small), ...profile };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, node: { ...drawn.node, ...whole.node } };
   }

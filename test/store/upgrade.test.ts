@@ -126,6 +126,9 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
       { row: { value: 5n, held: 5n }, events: [] },
     ]);
     expect(await store.totals()).toMatchObject({ heldCounters: 2, closingPolicies: 1 });
+    expect((await store.query([{ kind: "get", key: "bucket" }])).answers).toMatchObject([
+      { smallRow: { small: "h\0\x06tokens\0\x034.5" } },
+    ]);
   });
 });
 

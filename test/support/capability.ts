@@ -54,6 +54,9 @@ export type Capability =
   | "redis-py"
   | "limits"
   | "django-redis"
+  | "rest-framework"
+  | "php-limiters"
+  | "litellm"
   | "rack-attack"
   | "oldest-node"
   | "npm-limiters"
@@ -71,6 +74,9 @@ export const CHROMIUM: string = "/usr/bin/chromium";
 
 /** The Python of the conda environment that `.ci/run --all` creates. */
 export const CONDA_PYTHON: string = join(import.meta.dirname, "../../.build/conda/bin/python");
+
+/** The Python of the conda environment with LiteLLM, which `.ci/run --all` creates. */
+export const LITELLM_PYTHON: string = join(import.meta.dirname, "../../.build/litellm/bin/python");
 
 /** Debian has no Traefik, so `.ci/run` installs it from conda-forge. */
 export const TRAEFIK: string = join(import.meta.dirname, "../../.build/traefik/bin/traefik");
@@ -153,6 +159,26 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     lack: "django-redis",
     package: "python3-django-redis",
     probe: () => probeModule("/usr/bin/python3", ["-c", "import django_redis"]),
+  },
+  "rest-framework": {
+    lack: "Django REST framework",
+    package: "python3-djangorestframework",
+    probe: () => probeModule("/usr/bin/python3", ["-c", "import rest_framework"]),
+  },
+  "php-limiters": {
+    lack: "Laravel's Redis component, with php-redis, php-symfony-cache and php-symfony-rate-limiter",
+    package: "php-illuminate-redis",
+    probe: () =>
+      ["Illuminate/Redis", "Symfony/Component/Cache", "Symfony/Component/RateLimiter"].every((name) =>
+        existsSync(`/usr/share/php/${name}`),
+      )
+        ? "present"
+        : "absent",
+  },
+  litellm: {
+    lack: "the LiteLLM from conda-forge that `.ci/run --all` installs with micromamba",
+    package: undefined,
+    probe: () => (existsSync(LITELLM_PYTHON) ? "present" : "refused"),
   },
   "rack-attack": {
     lack: "Rack::Attack",

@@ -40,7 +40,7 @@ export const SLOW: readonly string[] = [
   // Comparisons with the releases.
   "test/{counter/releases,store/differential,store/upgrade}.test.ts",
   // Whole runs of the simulator and the fuzzer.
-  "test/sim/{corpus,faults,filling-disks}.test.ts",
+  "test/sim/{corpus,faults,filling-disks,small-values}.test.ts",
   "test/fuzz/{extreme-values,fuzz}.test.ts",
 ];
 
@@ -56,7 +56,7 @@ export const LONG: readonly string[] = [
   // Tests with other programs or with older releases.
   "test/dashboard/access.test.ts",
   "test/dashboard/{limits,operations}.test.ts",
-  "test/e2e/{billing-upgrade,forwarding-upgrade,full-disk,mixed-versions,oldest-node,upgrade}.test.ts",
+  "test/e2e/{billing-upgrade,forwarding-upgrade,full-disk,mixed-versions,oldest-node,small-values-upgrade,upgrade}.test.ts",
   "test/examples/{gateways,kubernetes-life,llm-gateway,load-balancer,redis-balancer,sharding,systemd,systemd-life}.test.ts",
   "test/e2e/{clock-reset,limits,restored-revisions}.test.ts",
   "test/node/handover-mixed.integration.test.ts",

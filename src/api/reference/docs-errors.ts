@@ -151,6 +151,11 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
       "available.",
     "There is no such hold: it has ended, was given back, or was never made.",
   ),
+  WRONG_TYPE: explain(
+    "A Redis client has stored a string or a hash under this key. Such a key is not a counter.",
+    "Use another key, or delete this one.",
+    "The key holds a Redis hash, which is not a counter.",
+  ),
   HOLD_TOO_SMALL: explain(
     "The `by` of a confirmation is not between 0 and the held amount. The hold is unchanged.",
     "Give `by` the same sign as the hold. To confirm more than the held amount, resize the hold first.",

@@ -282,7 +282,10 @@ function refusalHeaders(codes: readonly ErrorCode[], isWrite: boolean): readonly
     codes.some((code) => mayWait(code)) ? "Retry-After" : undefined,
     codes.includes("METHOD_NOT_ALLOWED") ? "Allow" : undefined,
     codes.includes("TOKEN_REQUIRED") ? "WWW-Authenticate" : undefined,
-    codes.some((code) => REMEMBERED.includes(code) || (isWrite && /^(?:COUNTER|HOLD)_NOT_FOUND$/.test(code)))
+    codes.some(
+      (code) =>
+        REMEMBERED.includes(code) || (isWrite && /^(?:(?:COUNTER|HOLD)_NOT_FOUND|WRONG_TYPE)$/.test(code)),
+    )
       ? "Idempotency-Replayed"
       : undefined,
   ].filter((name) => name !== undefined);

@@ -24,6 +24,7 @@ import { POLICY_ROUTES } from "./policies.ts";
 import { READ_ROUTES } from "./reads.ts";
 import { recordUsage } from "./record-usage.ts";
 import { openSession } from "./sessions.ts";
+import { SMALL_VALUE_ROUTES } from "./small-values.ts";
 import { listEvents } from "./statement.ts";
 import { SUBJECT_ROUTES } from "./subjects.ts";
 import { TOKEN_ROUTES } from "./tokens.ts";
@@ -53,6 +54,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   watchCluster,
   resetClock,
   enableDatabases,
+  ...SMALL_VALUE_ROUTES,
   ...BACKUP_ROUTES,
   ...TOKEN_ROUTES,
   readPermissions,

@@ -13,7 +13,7 @@ import { type BadgeStyle, drawBadge } from "../pages/badge.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
-import { type CallerRead, LINEARIZABLE, READ_ERRORS, readAsCaller } from "../steps/read.ts";
+import { type CallerRead, LINEARIZABLE, READ_ERRORS, readOneCounter } from "../steps/read.ts";
 import { onlyResult, performWrite, toCommand, type WriteResponder } from "../steps/write.ts";
 
 const HIT_PATH = "/hit/";
@@ -79,6 +79,7 @@ export const hitBadge = route({
     },
   },
   errors: [
+    "WRONG_TYPE",
     ...READ_ERRORS,
     "INVALID_HEADER",
     "NOT_LEADER",
@@ -97,7 +98,7 @@ export const hitBadge = route({
       // HEAD requests and prefetches read the counter without incrementing it. They need only the permission to
       // increment it, because an increment reveals the value anyway.
       const read: CallerRead = { ...LINEARIZABLE, needs: () => needsOfOperation(add) };
-      const { answer } = await readAsCaller(call, node.service, { kind: "get", key }, read);
+      const { answer } = await readOneCounter(call, node.service, { key }, read);
       return badge(call, { value: answer.row?.value ?? 0n, replayed: false }, style);
     }
     const done: WriteResponder["done"] = (_, outcome) =>

@@ -231,6 +231,7 @@ export const writeBatch = route({
   errors: [
     "INVALID_KEY",
     "INVALID_BATCH",
+    "WRONG_TYPE",
     "COUNTER_OVERFLOW",
     "LIMIT_REACHED",
     "REVISION_MISMATCH",

@@ -28,6 +28,7 @@ import {
   READ_ERRORS,
   readAsCaller,
   readHeaders,
+  readOneCounter,
   readResponse,
 } from "../steps/read.ts";
 import { changedText, type DoneOutcome, type Position } from "../steps/response-bodies.ts";
@@ -95,7 +96,7 @@ const incrementElsewhere = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "INVALID_KEY"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY"],
   curl: { options: `--json '{"key":"visits","value":1}'`, target: "/increment" },
   handle: ({ call, body: { key, value } }, node) =>
     write(call, [{ kind: "add", key, by: value }], {
@@ -130,7 +131,7 @@ const incrementData = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "INVALID_KEY"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY"],
   curl: { options: `--json '{"key":"visits","value":1}'`, target: "/api/v1/increment" },
   handle({ call, body: input }, node) {
     const errors = problemsByField(keyValueBody, input);
@@ -163,7 +164,7 @@ const readData = route({
       content: jsonContent("DataValue", { one: { data: { value: 5 } } }),
     },
   },
-  errors: READ_ERRORS,
+  errors: [...READ_ERRORS, "WRONG_TYPE"],
   curl: { target: "/api/v1/increment/visits" },
   handle: ({ call, param: key, query: freshness }, { service }) =>
     readValue(call, { service, key, freshness, text: dataText }),
@@ -183,12 +184,7 @@ async function readValue(
     text(value: bigint): string;
   },
 ): Promise<Response> {
-  const { answer, age } = await readAsCaller(
-    call,
-    read.service,
-    { kind: "get", key: read.key },
-    read.freshness,
-  );
+  const { answer, age } = await readOneCounter(call, read.service, { key: read.key }, read.freshness);
   return readResponse(call, age, read.text(answer.row?.value ?? 0n));
 }
 
@@ -274,7 +270,7 @@ const countItems = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
   curl: { options: `--json '[{"id":"order-17","tenant":"acme"}]'`, target: "/items" },
   handle({ call, body: items }, node) {
     const changes = items.map(({ id, tenant }): Change => {
@@ -330,7 +326,7 @@ const readItemCount = route({
       content: jsonContent("ItemCount", { seven: { count: 7 } }),
     },
   },
-  errors: READ_ERRORS,
+  errors: [...READ_ERRORS, "WRONG_TYPE"],
   curl: { target: "/items/acme/count" },
   handle: ({ call, param: key, query: freshness }, { service }) =>
     readValue(call, { service, key, freshness, text: (value) => `{"count":${value}}` }),
@@ -370,7 +366,7 @@ const incrementLabels = route({
       content: jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
+  errors: ["WRONG_TYPE", "COUNTER_OVERFLOW", "INVALID_KEY", "INVALID_BATCH"],
   curl: { options: `--json '{"labels":["a","b"],"increment":1}'`, target: "/metrics" },
   handle({ call, body: { labels, increment } }, node) {
     const changes = labels.map((key): Change => ({ kind: "add", key, by: increment }));

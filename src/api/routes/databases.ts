@@ -46,7 +46,13 @@ export const enableDatabases = route({
 
 /** @throws {ProblemError} UPGRADE_PENDING, PREFIX_IN_USE, or the error with which the node refuses a read. */
 async function checkPreconditions(service: NodeService): Promise<void> {
-  const query = { kind: "list", prefix: DATABASE_PREFIX, after: undefined, limit: 1 } as const;
+  const query = {
+    kind: "list",
+    prefix: DATABASE_PREFIX,
+    after: undefined,
+    limit: 1,
+    withSmall: true,
+  } as const;
   const [used] = (await readState(service, query, LINEARIZABLE)).answer.rows;
   // After the linearizable read, the local state is current.
   if ((await readDatabasesEnabled(service, "stale")) === true) return;

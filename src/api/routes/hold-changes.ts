@@ -109,7 +109,7 @@ export const confirmHold = route({
   responses: {
     200: counterDone("The hold is confirmed.", "Changed", { kept: { ...ROW, changed: true, ...POSITION } }),
   },
-  errors: ["HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: ["WRONG_TYPE", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/confirm" },
   handle({ call, param: key, headers: idempotency, body }, node) {
     const command = toCommand(toResolveHold(key, "confirm", body), idempotency);
@@ -141,7 +141,7 @@ export const releaseHold = route({
   responses: {
     200: counterDone("The hold is released.", "Changed", { given: { ...ROW, changed: true, ...POSITION } }),
   },
-  errors: ["HOLD_NOT_FOUND", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: ["WRONG_TYPE", "HOLD_NOT_FOUND", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/release" },
   handle({ call, param: key, headers: idempotency, body }, node) {
     const command = toCommand(toResolveHold(key, "release", body), idempotency);
@@ -182,6 +182,7 @@ export const resizeHold = route({
     }),
   },
   errors: [
+    "WRONG_TYPE",
     "HOLD_NOT_FOUND",
     "LIMIT_REACHED",
     "COUNTER_OVERFLOW",

@@ -209,6 +209,7 @@ export const incrementCounter = route({
     }),
   },
   errors: [
+    "WRONG_TYPE",
     "COUNTER_OVERFLOW",
     "LIMIT_REACHED",
     "EXPIRY_PASSED",

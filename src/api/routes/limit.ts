@@ -183,6 +183,7 @@ export const checkLimit = route({
     },
   },
   errors: [
+    "WRONG_TYPE",
     ...READ_ERRORS,
     "INVALID_KEY",
     "POLICY_NOT_FOUND",

@@ -7,7 +7,14 @@ import { periodParameters } from "../request/period.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
 import { findPagedCounter } from "../steps/paged-counter.ts";
-import { ageMsOf, FRESHNESS, READ_ERRORS, readAsCaller, readResponse } from "../steps/read.ts";
+import {
+  ageMsOf,
+  FRESHNESS,
+  READ_ERRORS,
+  readAsCaller,
+  readOneCounter,
+  readResponse,
+} from "../steps/read.ts";
 import { holdsText } from "../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
@@ -53,7 +60,7 @@ export const listHolds = route({
       }),
     },
   },
-  errors: [...READ_ERRORS, "QUERY_TOO_LARGE", "UPGRADE_PENDING", "CLOCK_SKEW"],
+  errors: [...READ_ERRORS, "WRONG_TYPE", "QUERY_TOO_LARGE", "UPGRADE_PENDING", "CLOCK_SKEW"],
   curl: { target: "/v1/counters/seats/holds" },
   async handle({ call, param, query: given }, { service }) {
     const isPosition = (id: string): boolean => idProblem(id) === undefined;
@@ -65,6 +72,7 @@ export const listHolds = route({
         ? await readAsCaller(call, service, { kind: "scanHolds", ...request }, given)
         : { ...few, answer: { page: few.answer.page } };
     const { page } = read.answer;
+    if (page.row === undefined) await readOneCounter(call, service, { key }, given);
     const last = page.holds.at(-1);
     const next = page.more && last !== undefined ? pageCursor.encode([key, last.id]) : undefined;
     return readResponse(call, read.age, holdsText({ ...page, key, next }, read, ageMsOf(read)));

@@ -17,6 +17,7 @@ import {
   READ_ERRORS,
   readAsCaller,
   readHeaders,
+  readOneCounter,
   readResponse,
 } from "../steps/read.ts";
 import { counterText, pageText, selectionText, sumText } from "../steps/response-bodies.ts";
@@ -66,11 +67,11 @@ const readCounter = route({
     },
     304: { description: "The counter has not changed.", headers: ["ETag", "Raftally-Age-Ms"] },
   },
-  errors: [...READ_ERRORS, "COUNTER_NOT_FOUND", "UPGRADE_PENDING", "CLOCK_SKEW"],
+  errors: [...READ_ERRORS, "COUNTER_NOT_FOUND", "WRONG_TYPE", "UPGRADE_PENDING", "CLOCK_SKEW"],
   curl: { target: "/v1/counters/visits" },
   async handle({ call, param: key, query: given, headers: ifNoneMatch }, { service }) {
     const counter = periodQuery(key, given);
-    const read = await readAsCaller(call, service, { kind: "get", ...counter }, given);
+    const read = await readOneCounter(call, service, counter, given);
     const { row, key: found = counter.key } = read.answer;
     if (row === undefined) {
       const detail = `${JSON.stringify(found)} has never been written, was deleted, or has expired`;

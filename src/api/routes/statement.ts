@@ -10,7 +10,14 @@ import { periodParameters } from "../request/period.ts";
 import { choice, query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
 import { findPagedCounter } from "../steps/paged-counter.ts";
-import { ageMsOf, FRESHNESS, READ_ERRORS, readAsCaller, readResponse } from "../steps/read.ts";
+import {
+  ageMsOf,
+  FRESHNESS,
+  READ_ERRORS,
+  readAsCaller,
+  readOneCounter,
+  readResponse,
+} from "../steps/read.ts";
 import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
@@ -84,7 +91,7 @@ export const listEvents = route({
       }),
     },
   },
-  errors: [...READ_ERRORS, "UPGRADE_PENDING", "CLOCK_SKEW"],
+  errors: ["WRONG_TYPE", ...READ_ERRORS, "UPGRADE_PENDING", "CLOCK_SKEW"],
   curl: { target: "/v1/counters/visits/events" },
   async handle({ call, param, query: given }, { service }) {
     const { event: id, order, limit } = given;
@@ -102,6 +109,7 @@ export const listEvents = route({
     const wanted = { kind: "statement", ...page, isNewestFirst: order === "newest" } as const;
     const read = await readAsCaller(call, service, wanted, given);
     const { row, recorded, events, more, state } = read.answer;
+    if (row === undefined) await readOneCounter(call, service, { key }, given);
     const { value = 0n, revision = 0, held = 0n, expiresAt } = row ?? {};
     const last = events.at(-1);
     const body = {

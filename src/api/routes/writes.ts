@@ -84,7 +84,7 @@ const setCounter = route({
   responses: {
     200: counterDone("The counter is set.", "Changed", { set: { ...ROW, changed: true, ...POSITION } }),
   },
-  errors: ["REVISION_MISMATCH", "EXPIRY_PASSED", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: ["WRONG_TYPE", "REVISION_MISMATCH", "EXPIRY_PASSED", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"value":5}'`, target: "/v1/counters/visits" },
   handle({ call, param: key, headers, body }, node) {
     const command = toCommand({ ...toSet(key, body), ...revisionCondition(headers) }, headers.idempotency);
@@ -140,7 +140,7 @@ const expireCounter = route({
       ending: { ...ROW, expiresAt: "2030-01-31T12:00:00.000Z", changed: true, ...POSITION },
     }),
   },
-  errors: ["COUNTER_NOT_FOUND", "REVISION_MISMATCH", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: ["WRONG_TYPE", "COUNTER_NOT_FOUND", "REVISION_MISMATCH", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `-X PUT --json '{"expires":"1h"}'`, target: "/v1/counters/visits/expiry" },
   handle({ call, param: key, headers, body }, node) {
     const command = toCommand(
@@ -244,7 +244,14 @@ const allocateNumbers = route({
       }),
     },
   },
-  errors: ["COUNTER_OVERFLOW", "LIMIT_REACHED", "EVENT_CONFLICT", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: [
+    "WRONG_TYPE",
+    "COUNTER_OVERFLOW",
+    "LIMIT_REACHED",
+    "EVENT_CONFLICT",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
   curl: { options: `--json '{"count":100}'`, target: "/v1/counters/orders/allocate" },
   handle({ call, param: key, headers: idempotency, body }, node) {
     const { count, ...options } = body;

@@ -1,5 +1,6 @@
 import { fairnessKey, type Need, needsOfQuery } from "../../access/index.ts";
 import { assert, type ErrorCode, KEY_BYTES_MAX } from "../../base/index.ts";
+import { SMALL_REFUSALS, valueType } from "../../counter/index.ts";
 import { type Consistency, isAccessChanged, type NodeService, type ReadResult } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -88,6 +89,22 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
     result = await service.read(named, consistency, minIndex);
   }
   return toStateRead<Kind>(result, query.kind, consistency);
+}
+
+/**
+ * Reads one counter, like {@link readAsCaller}.
+ * @throws {ProblemError} also WRONG_TYPE.
+ */
+export async function readOneCounter(
+  call: Call,
+  service: NodeService,
+  counter: Omit<Extract<StateQuery, { readonly kind: "get" }>, "kind">,
+  how: CallerRead,
+): Promise<StateRead<"get">> {
+  const read = await readAsCaller(call, service, { kind: "get", ...counter }, how);
+  const small = read.answer.smallRow?.small;
+  if (small !== undefined) throw new ProblemError("WRONG_TYPE", SMALL_REFUSALS[valueType(small)].detail);
+  return read;
 }
 
 /** Names the caller, so that a scan waits for the caller's turn. The frequent reads of one counter are never scans. */

@@ -151,6 +151,7 @@ export function pageText(page: PageFields, at: Position): string {
 interface SumFields {
   readonly total: SumGroup;
   readonly groups: readonly SumGroup[];
+  readonly skipped?: number;
   readonly more: boolean;
 }
 
@@ -164,9 +165,14 @@ interface SumGroup {
 }
 
 /** The response to `GET /v1/sum`. */
-export function sumText({ total, groups, more }: SumFields, at: Position, ageMs: number | undefined): string {
+export function sumText(
+  { total, groups, more, skipped }: SumFields,
+  at: Position,
+  ageMs: number | undefined,
+): string {
   const list = groups.map((group) => `{${groupFields(group)}}`).join(",");
-  return `{${groupFields(total)},"groups":[${list}],"more":${more},${positionFields(at)}${ageField(ageMs)}}`;
+  const others = skipped === undefined ? "" : `,"skipped":${skipped}`;
+  return `{${groupFields(total)}${others},"groups":[${list}],"more":${more},${positionFields(at)}${ageField(ageMs)}}`;
 }
 
 function groupFields({ prefix, sum, held, counters, ends }: SumGroup): string {

@@ -1,6 +1,6 @@
 /** The commands that read and change counters. */
 
-import { PAGE_MAX, visible } from "../../base/index.ts";
+import { countOf, PAGE_MAX, visible } from "../../base/index.ts";
 import { type Counter, type Incremented, printExact } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
@@ -516,6 +516,8 @@ const sum = command({
       }
       if (found.counters === 0)
         terminal.error(prefix === "" ? "There are no counters yet." : `No key begins with "${prefix}".`);
+      if (found.skipped !== undefined)
+        terminal.error(`(${countOf(found.skipped, "key")} with a Redis string or hash left out)`);
       if (found.more) terminal.error("(some groups are not shown; the total includes them)");
       return EXIT.done;
     });

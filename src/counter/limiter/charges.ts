@@ -2,6 +2,7 @@
 
 import { defined } from "../../base/index.ts";
 import { eventTooLate } from "../results.ts";
+import { refuseType } from "../small-value.ts";
 import type { CommandRefusal } from "../transaction.ts";
 import type { Period } from "../types.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
@@ -112,7 +113,11 @@ function findRule(now: number, rules: RuleRows, limit: Limit): FoundRule | Comma
   return { rule, isEnforced: own?.enforce ?? settings.enforce, closings };
 }
 
-function openCounter(view: LimitView, limit: Limit, { rule, isEnforced, closings }: FoundRule): Charge {
+function openCounter(
+  view: LimitView,
+  limit: Limit,
+  { rule, isEnforced, closings }: FoundRule,
+): Charge | CommandRefusal {
   const { periods, event: id, at } = limit;
   const key = limitKey(limit);
   const mayHaveOffset = "policy" in limit;
@@ -131,6 +136,8 @@ function openCounter(view: LimitView, limit: Limit, { rule, isEnforced, closings
       ? undefined
       : findEvent<PlainTarget>(view, { id, given: at }, [chosen, ...existing], closesAt);
   const target: PlainTarget = found?.target ?? chosen;
+  const wrongType = refuseType(view.small(target.key));
+  if (wrongType !== undefined) return wrongType;
   const { period } = target;
   const meter = new CounterMeter(view, { ...target, mayHaveOffset }, rule);
   const lateness = period && findLateness(view.time, period, rule, closesAt(period.until));

@@ -6,7 +6,7 @@
 import { INT64_MAX } from "../../base/index.ts";
 import type { IdState } from "../open-counters.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
-import type { CounterRow, EventRecord } from "../types.ts";
+import type { CounterRow, EventRecord, SmallValue } from "../types.ts";
 import type { CandidatePeriod, LimitState, Rule } from "./types.ts";
 
 export type KnownId = Pick<IdState, "isPresent" | "hold" | "event">;
@@ -23,6 +23,8 @@ interface NewEvent extends Pick<KnownId, "hold"> {
 export interface LimitView {
   readonly time: number;
   counter(key: string): Pick<CounterRow, "value" | "expiresAt" | "held"> | undefined;
+  /** A key that holds a small value has no counter. */
+  small(key: string): SmallValue | undefined;
   id(key: string, id: string): KnownId;
   state(key: string): LimitState | undefined;
 }

@@ -139,6 +139,10 @@ function preview(
       if (mayHaveExpiredHold(workingSet, key, time)) isCertain = false;
       return row;
     },
+    small(key) {
+      const row = workingSet.totals().smallValues ? workingSet.readKey(key) : undefined;
+      return (row?.expiresAt ?? time + 1) > time ? row?.small : undefined;
+    },
     id: (key, id) => (view.counter(key) === undefined ? FREE : storedId(workingSet, key, id)),
     state: (key) => liveState(workingSet, key, time),
   };

@@ -35,6 +35,7 @@ import {
   withHeld,
   withHold,
 } from "../results.ts";
+import { refuseType } from "../small-value.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, Expiry, PeriodChoice } from "../types.ts";
 import { isInt64, utf8Bytes } from "../validate.ts";
@@ -407,6 +408,8 @@ function decodeResolvedPeriod(fields: readonly unknown[]): PeriodChoice {
 function tryAdd(transaction: CounterTransaction, add: Add, base: number): Changed | CommandRefusal {
   const target = findTarget(transaction, add);
   if (target === undefined) return CLOCK_SKEW;
+  const wrongType = refuseType(target.counter.small);
+  if (wrongType !== undefined) return wrongType;
   if (add.event !== undefined) return addEvent(transaction, target, add, base);
   const result = addTo(transaction, target, add, base);
   if (add.expiry?.holds !== true || transaction.format < 3 || "code" in result) return result;

@@ -9,8 +9,9 @@ import { EXPIRE, type SetExpiry } from "./expire.ts";
 import { RESIZE_HOLD, type ResizeHold } from "./resize-hold.ts";
 import { RESOLVE_HOLD, type ResolveHold } from "./resolve-hold.ts";
 import { SET, type SetValue } from "./set.ts";
+import { ADD_FLOAT, ADD_TO_FIELD, DELETE_FIELDS, SET_FIELDS, SET_SMALL, type SmallChange } from "./small.ts";
 
-export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold | ResizeHold;
+export type Change = Add | SetValue | Delete | SetExpiry | ResolveHold | ResizeHold | SmallChange;
 
 type Row<Kind> = ChangeDefinition<Extract<Change, { readonly kind: Kind }>>;
 
@@ -21,6 +22,11 @@ export const CHANGES: { readonly [Kind in Change["kind"]]: Row<Kind> } = {
   expire: EXPIRE,
   resolveHold: RESOLVE_HOLD,
   resizeHold: RESIZE_HOLD,
+  setSmall: SET_SMALL,
+  addFloat: ADD_FLOAT,
+  setFields: SET_FIELDS,
+  deleteFields: DELETE_FIELDS,
+  addToField: ADD_TO_FIELD,
 };
 
 export function changeDefinition<Kind extends Change["kind"]>(change: { readonly kind: Kind }): Row<Kind> {

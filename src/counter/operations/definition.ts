@@ -73,6 +73,8 @@ interface ChangeRules<Change> extends Basics<Change> {
   readonly permission: "count" | "write";
   /** Whether the change may create a counter or an ID. Only the state machine knows which counters exist already. */
   readonly addsData: boolean;
+  /** The part of `bytes` that belongs to a small value. */
+  readonly valueBytes?: (change: Change) => number;
   /** Whether a change with `per` may affect the previous period as well as the current one. */
   usesPreviousPeriod?(change: KeyedChange): boolean;
   /** @param base - the latest revision before the command. A command gives each counter at most one new revision. */

@@ -1,19 +1,22 @@
-/** Deletes a counter and its `once` IDs: `[2, key, ifRevision?]`. Deleting an absent counter changes nothing. */
+/** Deletes a counter and its `once` IDs: `[2, key, ifRevision?, accepts?]`. Deleting an absent counter changes nothing. */
 
 import { FIRST_VERSION } from "../../base/index.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import { type Accepts, refuseType } from "../small-value.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, ExpectedRevision, PeriodChoice } from "../types.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet } from "../wire.ts";
 import type { ChangeDefinition } from "./definition.ts";
-import { decodeExpected, encodeExpected } from "./fields.ts";
+import { decodeAccepts, decodeExpected, encodeAccepts, encodeExpected } from "./fields.ts";
 import { definePeriodChange, type Target } from "./period-change.ts";
 
 export interface Delete extends PeriodChoice {
   readonly kind: "delete";
   readonly key: string;
   readonly ifRevision?: ExpectedRevision;
+  /** "all" by default. */
+  readonly accepts?: Accepts;
 }
 
 const TAG = 2;
@@ -23,24 +26,31 @@ export const DELETE: ChangeDefinition<Delete> = definePeriodChange({
   periodTag: 24,
   version: () => FIRST_VERSION,
   addsData: false,
-  encode: ({ key, ifRevision }) => [TAG, wire.wireString(key), encodeExpected(ifRevision)],
+  encode: ({ key, ifRevision, accepts }) => [
+    TAG,
+    wire.wireString(key),
+    encodeExpected(ifRevision),
+    encodeAccepts(accepts),
+  ],
   decode: decodeDelete,
   fingerprint: ({ key, ifRevision }) => ["delete", key, ifRevision ?? "none"],
   effect: tryDelete,
 });
 
-function decodeDelete([, key, ifRevision]: readonly unknown[]): Delete {
+function decodeDelete([, key, ifRevision, accepts]: readonly unknown[]): Delete {
   const change: Draft<Delete> = { kind: "delete", key: wire.decodeString(key) };
   if (isSet(ifRevision)) change.ifRevision = decodeExpected(ifRevision);
-  return change;
+  return Object.assign(change, decodeAccepts(accepts));
 }
 
 function tryDelete(
   transaction: CounterTransaction,
   { counter }: Target,
-  { ifRevision }: Delete,
+  { ifRevision, accepts = "all" }: Delete,
   base: number,
 ): Changed | CommandRefusal {
+  const wrongType = refuseType(counter.small, accepts);
+  if (wrongType !== undefined) return wrongType;
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   if (!counter.exists) return unchanged(counter);
   transaction.writeSet.remove(counter, nextRevision(transaction, counter, base));

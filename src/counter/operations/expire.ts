@@ -1,14 +1,23 @@
-/** Sets or removes an expiry: `[9, key, expiry?, ifRevision?, ifExpiry?]`. `ifExpiry` is an index into `EXPIRY_CONDITIONS`. */
+/** Sets or removes an expiry: `[9, key, expiry?, ifRevision?, ifExpiry?, accepts?]`. `ifExpiry` is an index into `EXPIRY_CONDITIONS`. */
 
 import { TIMED_VERSION } from "../../base/index.ts";
 import { expiryTime, NEVER } from "../expiry.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import { type Accepts, refuseType } from "../small-value.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../types.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet, type Wire } from "../wire.ts";
 import type { ChangeDefinition } from "./definition.ts";
-import { decodeExpected, decodeExpiry, encodeExpected, encodeExpiry, expiryParts } from "./fields.ts";
+import {
+  decodeAccepts,
+  decodeExpected,
+  decodeExpiry,
+  encodeAccepts,
+  encodeExpected,
+  encodeExpiry,
+  expiryParts,
+} from "./fields.ts";
 import { definePeriodChange, type Target } from "./period-change.ts";
 
 /** Refused with COUNTER_NOT_FOUND if the counter does not exist. With `per`, a TTL starts at the end of the period. */
@@ -24,6 +33,8 @@ export interface SetExpiry extends PeriodChoice {
    * counts as infinitely late. `sooner` is `some` and `earlier` together.
    */
   readonly ifExpiry?: "none" | "some" | "later" | "earlier" | "sooner";
+  /** "counters" by default. */
+  readonly accepts?: Accepts;
 }
 
 const TAG = 9;
@@ -43,9 +54,16 @@ export const EXPIRE: ChangeDefinition<SetExpiry> = definePeriodChange({
   effect: trySetExpiry,
 });
 
-function encodeSetExpiry({ key, expiry, ifRevision, ifExpiry }: SetExpiry): Wire[] {
+function encodeSetExpiry({ key, expiry, ifRevision, ifExpiry, accepts }: SetExpiry): Wire[] {
   const condition = ifExpiry === undefined ? undefined : EXPIRY_CONDITIONS.indexOf(ifExpiry);
-  return [TAG, wire.wireString(key), encodeExpiry(expiry), encodeExpected(ifRevision), condition];
+  return [
+    TAG,
+    wire.wireString(key),
+    encodeExpiry(expiry),
+    encodeExpected(ifRevision),
+    condition,
+    encodeAccepts(accepts),
+  ];
 }
 
 function decodeSetExpiry(fields: readonly unknown[]): SetExpiry {
@@ -59,15 +77,17 @@ function decodeSetExpiry(fields: readonly unknown[]): SetExpiry {
   };
   if (ifRevision !== undefined) change.ifRevision = ifRevision;
   if (ifExpiry !== undefined) change.ifExpiry = ifExpiry;
-  return change;
+  return Object.assign(change, decodeAccepts(fields[5]));
 }
 
 function trySetExpiry(
   transaction: CounterTransaction,
   { counter, period }: Target,
-  { expiry, ifRevision, ifExpiry }: SetExpiry,
+  { expiry, ifRevision, ifExpiry, accepts }: SetExpiry,
   base: number,
 ): Changed | CommandRefusal {
+  const wrongType = refuseType(counter.small, accepts);
+  if (wrongType !== undefined) return wrongType;
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   if (!counter.exists) return { code: "COUNTER_NOT_FOUND", detail: "There is no such counter." };
   const expiresAt = expiry === undefined ? undefined : expiryTime(transaction, expiry, period);
@@ -75,7 +95,7 @@ function trySetExpiry(
     return { code: "REVISION_MISMATCH", detail: "The counter has another end than was expected." };
   }
   if (counter.expiry === expiresAt) return unchanged(counter);
-  transaction.writeSet.write(counter, counter.value, nextRevision(transaction, counter, base));
+  transaction.writeSet.write(counter, counter.value, nextRevision(transaction, counter, base), counter.small);
   transaction.writeSet.setExpiry(counter, expiresAt);
   return changedTo(transaction, counter);
 }

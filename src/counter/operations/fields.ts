@@ -3,8 +3,10 @@
  *
  *     expiry      a timestamp in ms since 1970, or [ms] for a TTL
  *     ifRevision  a revision, 0: must not exist, -1: must exist
+ *     accepts     an index into `ACCEPTS`
  */
 
+import type { Accepts } from "../small-value.ts";
 import type { ExpectedRevision, Expiry } from "../types.ts";
 import { idProblem, keyProblem, utf8Bytes } from "../validate.ts";
 import * as wire from "../wire.ts";
@@ -71,4 +73,16 @@ export function encodeExpected(expected: ExpectedRevision | undefined): Wire | u
 
 export function decodeExpected(value: unknown): ExpectedRevision {
   return value === MUST_EXIST ? "any" : wire.decodeCount(value);
+}
+
+const ACCEPTS: readonly Accepts[] = ["counters", "strings", "all"];
+
+export function encodeAccepts(accepts: Accepts | undefined): Wire | undefined {
+  return accepts && ACCEPTS.indexOf(accepts);
+}
+
+/** Ignores an invalid value, because older releases ignore the whole field. */
+export function decodeAccepts(value: unknown): { readonly accepts: Accepts } | undefined {
+  const accepts = typeof value === "number" ? ACCEPTS[value] : undefined;
+  return accepts && { accepts };
 }

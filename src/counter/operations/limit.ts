@@ -225,9 +225,10 @@ function applyCheck(transaction: Transaction, operation: Check): Outcome {
     time,
     counter(key) {
       const counter = writeSet.at(key);
-      if (!counter.exists) return undefined;
+      if (!counter.exists || counter.small !== undefined) return undefined;
       return { value: counter.value, held: writeSet.held(counter), ...expiryField(counter) };
     },
+    small: (key) => writeSet.at(key).small,
     id: (key, id) => writeSet.id(writeSet.at(key), id),
     state: (key) => liveState(workingSet, key, time),
   };

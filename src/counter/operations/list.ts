@@ -2,13 +2,14 @@
 
 import { TIMED_VERSION } from "../../base/index.ts";
 import { currentRevision, mismatch } from "../results.ts";
+import { SMALL_REFUSALS } from "../small-value.ts";
 import { type CounterTransaction, refused, type Transaction } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
 import { utf8Bytes } from "../validate.ts";
 import * as wire from "../wire.ts";
 import { MalformedBytes } from "../wire.ts";
 import { BATCH, type Batch } from "./batch.ts";
-import { CHANGES, type Change } from "./changes.ts";
+import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
 import { badKey, keyBytes } from "./fields.ts";
@@ -40,6 +41,10 @@ export const LIST_MAX = 10_000;
  * leader's heartbeats.
  */
 export const LIST_BYTES_MAX = 700_000;
+/** The maximum size of the small values that a list writes, in addition to its keys. */
+export const LIST_VALUE_BYTES_MAX = 400_000;
+/** A list or a query that reads more small values is refused, because a short request would get a huge response. */
+export const SMALL_READS_MAX = 1_000;
 /** The overhead that {@link listBytes} counts for each operation, in addition to the bytes of its key. */
 const OPERATION_BYTES = 16;
 
@@ -70,6 +75,8 @@ export const LIST: Definition<List, Change> = {
     if (listLength(operations) > LIST_MAX) return `at most ${LIST_MAX} operations`;
     if (listBytes(operations) + sumBytes(watched, listedKeyBytes) > LIST_BYTES_MAX)
       return `at most ${LIST_BYTES_MAX / 1_000} KB of keys`;
+    if (sumBytes(operations, valueBytes) > LIST_VALUE_BYTES_MAX)
+      return `at most ${LIST_VALUE_BYTES_MAX / 1_000} KB of strings and hashes`;
     return firstProblem(operations, (one) => listedDefinition(one).sizeProblem?.(one));
   },
   textProblem: ({ operations, watched = [] }) =>
@@ -132,6 +139,19 @@ export function listBytes(operations: readonly ListedOperation[]): number {
   );
 }
 
+function valueBytes(operation: ListedOperation): number {
+  if (operation.kind === "batch") return sumBytes(operation.changes, valueBytes);
+  return operation.kind === "read" ? 0 : (changeDefinition(operation).valueBytes?.(operation) ?? 0);
+}
+
+/** Counts the reads of keys that hold a small value, or that the list may give one. */
+function countSmallReads({ writeSet }: Transaction, operations: List["operations"]): number {
+  const changes = operations.flatMap((one) => listedDefinition(one).distinctChanges(one));
+  const written = new Set(changes.filter((change) => valueBytes(change) > 0).map(({ key }) => key));
+  const isSmall = (key: string): boolean => written.has(key) || writeSet.at(key).small !== undefined;
+  return operations.filter((one) => one.kind === "read" && isSmall(one.key)).length;
+}
+
 function listedKeyBytes({ key }: { readonly key: string }): number {
   return OPERATION_BYTES + utf8Bytes(key);
 }
@@ -156,6 +176,9 @@ function applyList(transaction: Transaction, { operations, watched = [] }: List)
     const counter = transaction.writeSet.at(key);
     if (currentRevision(counter) !== revision) return refused(mismatch(counter, revision));
   }
+  const isLong = operations.length > SMALL_READS_MAX && operations.some(({ kind }) => kind === "read");
+  if (isLong && transaction.format >= 4 && countSmallReads(transaction, operations) > SMALL_READS_MAX)
+    return refused(SMALL_REFUSALS.tooManyReads);
   const parts = operations.map((one) => listedDefinition(one).apply(transaction, one));
   return { kind: "done", results: [], parts, time: transaction.totals.time, replayed: false };
 }

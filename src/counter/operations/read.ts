@@ -27,5 +27,9 @@ export const READ: Definition<Read, never, CounterTransaction> = {
   ...NO_KEYS,
   keysRead: ({ key }) => [key],
   needs: ({ key }) => [{ permission: "read", start: key }],
-  apply: ({ writeSet }, { key }) => done([unchanged(writeSet.at(key))]),
+  apply({ writeSet }, { key }) {
+    const counter = writeSet.at(key);
+    const { small } = counter;
+    return done([small === undefined ? unchanged(counter) : { ...unchanged(counter), small }]);
+  },
 };

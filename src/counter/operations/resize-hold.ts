@@ -5,6 +5,7 @@ import { expiryTime } from "../expiry.ts";
 import { CLOCK_SKEW } from "../period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
 import { changedTo, EXPIRY_PASSED, nextRevision, overflow, unchanged, withHold } from "../results.ts";
+import { refuseType } from "../small-value.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, Expiry, PeriodChoice } from "../types.ts";
 import * as wire from "../wire.ts";
@@ -70,6 +71,8 @@ function tryResizeHold(
   const { id, by, expiry } = change;
   const counter = findCounter(transaction, change);
   if (counter === undefined) return CLOCK_SKEW;
+  const wrongType = refuseType(counter.small);
+  if (wrongType !== undefined) return wrongType;
   const { hold } = writeSet.id(counter, id);
   if (hold === undefined || hold.at <= totals.time) return NO_HOLD;
   const at = expiry === undefined ? hold.at : expiryTime(transaction, expiry);

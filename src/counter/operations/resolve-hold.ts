@@ -11,6 +11,7 @@ import { releaseHold } from "../expiry.ts";
 import { CLOCK_SKEW } from "../period-choice.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
 import { changedTo, nextRevision, unchanged } from "../results.ts";
+import { refuseType } from "../small-value.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, PeriodChoice } from "../types.ts";
 import { clampToInt64 } from "../validate.ts";
@@ -84,6 +85,8 @@ function tryResolveHold(
   const { id, confirms } = change;
   const counter = findCounter(transaction, change);
   if (counter === undefined) return CLOCK_SKEW;
+  const wrongType = refuseType(counter.small);
+  if (wrongType !== undefined) return wrongType;
   const { isPresent, hold } = transaction.writeSet.id(counter, id);
   // Repeating a confirm or release changes nothing.
   if (hold === undefined && isPresent === confirms) return unchanged(counter);

@@ -1,20 +1,29 @@
 /**
  * Sets a counter.
  *
- *     [1, key, value, ifRevision?]
- *     [8, key, value, ifRevision?, expiry?, keepExpiry?, refusesPast?]   sets or keeps an expiry
+ *     [1, key, value, ifRevision?, accepts?]
+ *     [8, key, value, ifRevision?, expiry?, keepExpiry?, refusesPast?, accepts?]   sets or keeps an expiry
  */
 
 import { assert, FIRST_VERSION, TIMED_VERSION } from "../../base/index.ts";
 import { expiryTime } from "../expiry.ts";
 import { changedTo, EXPIRY_PASSED, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import { type Accepts, refuseType } from "../small-value.ts";
 import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../types.ts";
 import { isInt64 } from "../validate.ts";
 import * as wire from "../wire.ts";
 import { type Draft, isSet, MalformedBytes, type Wire } from "../wire.ts";
 import type { ChangeDefinition } from "./definition.ts";
-import { decodeExpected, decodeExpiry, encodeExpected, encodeExpiry, expiryParts } from "./fields.ts";
+import {
+  decodeAccepts,
+  decodeExpected,
+  decodeExpiry,
+  encodeAccepts,
+  encodeExpected,
+  encodeExpiry,
+  expiryParts,
+} from "./fields.ts";
 import { definePeriodChange, type Target } from "./period-change.ts";
 
 /** A set removes the expiry, unless `expiry` or `keepExpiry` is given. With `per`, a TTL starts at the end of the period. */
@@ -32,6 +41,8 @@ export interface SetValue extends PeriodChoice {
   readonly refusesPast?: true;
   /** The change is refused with REVISION_MISMATCH if the counter has a different revision. */
   readonly ifRevision?: ExpectedRevision;
+  /** "counters" by default. */
+  readonly accepts?: Accepts;
 }
 
 const BASIC_TAG = 1;
@@ -58,14 +69,22 @@ function isBasic({ expiry, keepExpiry }: SetValue): boolean {
 
 function encodeSet(set: SetValue): Wire[] {
   const fields = [wire.wireString(set.key), wire.wireInt64(set.value), encodeExpected(set.ifRevision)];
-  if (isBasic(set)) return [BASIC_TAG, ...fields];
-  return [EXPIRY_TAG, ...fields, encodeExpiry(set.expiry), set.keepExpiry, set.refusesPast];
+  if (isBasic(set)) return [BASIC_TAG, ...fields, encodeAccepts(set.accepts)];
+  return [
+    EXPIRY_TAG,
+    ...fields,
+    encodeExpiry(set.expiry),
+    set.keepExpiry,
+    set.refusesPast,
+    encodeAccepts(set.accepts),
+  ];
 }
 
 function decodeSet(fields: readonly unknown[]): SetValue {
   const [tag, key, value, ifRevision, written, keepExpiry, refusesPast] = fields;
   const set: Draft<SetValue> = { kind: "set", key: wire.decodeString(key), value: wire.decodeInt64(value) };
   if (isSet(ifRevision)) set.ifRevision = decodeExpected(ifRevision);
+  Object.assign(set, decodeAccepts(fields[tag === BASIC_TAG ? 4 : 7]));
   if (tag === BASIC_TAG) return set;
   if (isSet(written)) set.expiry = decodeExpiry(written);
   if (keepExpiry === true) set.keepExpiry = true;
@@ -77,16 +96,19 @@ function decodeSet(fields: readonly unknown[]): SetValue {
 function trySet(
   transaction: CounterTransaction,
   { counter, period }: Target,
-  { value, ifRevision, expiry, keepExpiry, refusesPast }: SetValue,
+  { value, ifRevision, expiry, keepExpiry, refusesPast, accepts }: SetValue,
   base: number,
 ): Changed | CommandRefusal {
   assert(isInt64(value), "set: the value is in the range of a counter");
+  const wrongType = refuseType(counter.small, accepts);
+  if (wrongType !== undefined) return wrongType;
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
   const kept = keepExpiry === true ? counter.expiry : undefined;
   const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry, period);
   const hasPassed = expiresAt !== undefined && expiresAt <= transaction.totals.time;
   if (hasPassed && refusesPast === true && transaction.format >= 4) return EXPIRY_PASSED;
-  if (counter.exists && counter.value === value && counter.expiry === expiresAt) return unchanged(counter);
+  const isCounter = counter.exists && counter.small === undefined;
+  if (isCounter && counter.value === value && counter.expiry === expiresAt) return unchanged(counter);
   transaction.writeSet.write(counter, value, nextRevision(transaction, counter, base));
   if (counter.expiry !== expiresAt) transaction.writeSet.setExpiry(counter, expiresAt);
   return changedTo(transaction, counter);

@@ -4,6 +4,8 @@
  *
  * Recording a change only appends it to columns. Changes that a later change of the same counter has made obsolete are
  * removed when the columns are full.
+ *
+ * A counter that becomes a small value counts as deleted. The history has no other changes of small values.
  */
 
 import { assert } from "../../base/index.ts";
@@ -51,6 +53,7 @@ export class ChangeHistory {
   #kinds = new Uint8Array(CAPACITY_MIN);
   #length = 0;
   #since: number;
+  #latestSmallDeletion = 0;
 
   /** @param since - the state's revision when the history starts. */
   constructor(rows: CounterRows, since: number, kept: number = COUNTERS_KEPT) {
@@ -69,7 +72,17 @@ export class ChangeHistory {
     this.#slots[at] = slot;
     this.#values[at] = rows.value(slot);
     this.#revisions[at] = rows.revision(slot);
-    this.#kinds[at] = rows.exists(slot) ? CHANGED : hasExpired ? EXPIRED : DELETED;
+    const isCounter = rows.exists(slot) && rows.type(slot) === undefined;
+    this.#kinds[at] = isCounter ? CHANGED : hasExpired && !rows.exists(slot) ? EXPIRED : DELETED;
+  }
+
+  recordSmallDeletion(revision: number): void {
+    this.#latestSmallDeletion = Math.max(this.#latestSmallDeletion, revision);
+  }
+
+  /** Whether a small value of any key was deleted after revision `after`. */
+  hasSmallDeletion(after: number): boolean {
+    return this.#latestSmallDeletion > after;
   }
 
   /**
@@ -111,7 +124,7 @@ export class ChangeHistory {
     return this.#kinds[at] === EXPIRED ? { ...change, expired: true } : change;
   }
 
-  /** The current revision of the counter at this position of the history, or 0 if it is not in memory. */
+  /** The current revision of the counter at this position of the history, or 0 if it is not in memory or is a small value. */
   #latestRevision(at: number): number {
     const before = this.#slots[at] as number;
     const revision = this.#revisions[at] as number;
@@ -119,7 +132,7 @@ export class ChangeHistory {
     if (this.#rows.revision(before) === revision) return revision;
     const key = this.#keys[at] as string;
     const slot = this.#rows.key(before) === key ? before : this.#rows.find(key);
-    return slot < 0 ? 0 : this.#rows.revision(slot);
+    return slot < 0 || this.#rows.type(slot) !== undefined ? 0 : this.#rows.revision(slot);
   }
 
   /** Returns the position of the first change after `revision`. */

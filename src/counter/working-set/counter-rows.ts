@@ -4,11 +4,12 @@
  */
 
 import { type Hash52, hash52 } from "../../base/index.ts";
-import type { CounterRow } from "../types.ts";
+import type { CounterRow, ValueType } from "../types.ts";
 import { utf8Bytes } from "../validate.ts";
 import { KeyIndex } from "./key-index.ts";
 import { type StoredRows, sortedPositions, type Table } from "./table.ts";
 
+/** A key that holds a small value has a negative revision here, and the index of its type as its value. */
 export const COUNTERS: Table<CounterRow, CounterChanges, CounterRows> = {
   name: "counters",
   format: 1,
@@ -23,9 +24,11 @@ export const COUNTERS: Table<CounterRow, CounterChanges, CounterRows> = {
   decode([key, value, revision]) {
     if (typeof key !== "string" || typeof value !== "bigint" || typeof revision !== "bigint")
       return undefined;
-    return { key, value, revision: Number(revision) };
+    if (revision >= 0n) return { key, value, revision: Number(revision) };
+    const type = TYPES[Number(value)];
+    return type && { key, value: 0n, revision: Number(-revision), type };
   },
-  hash: ({ key, value, revision }) => counterHash(key, value, revision),
+  hash: ({ key, value, revision, type }) => rowHash(key, type ?? value, revision),
   open: (stored, { counters }, { seed }) => new CounterRows(stored, counters, seed),
   write({ keys, values, revisions, hashes }, writer) {
     const kept: number[] = [];
@@ -39,7 +42,10 @@ export const COUNTERS: Table<CounterRow, CounterChanges, CounterRows> = {
 
 const HASH_TAG = 1;
 
-function counterHash(key: string, value: bigint, revision: number): Hash52 {
+const TYPES = [undefined, "string", "hash"] as const;
+
+function rowHash(key: string, value: bigint | ValueType, revision: number): Hash52 {
+  if (typeof value === "string") return hash52([HASH_TAG, key, value, revision]);
   const small = Number(value);
   // Hashing the value as a number is faster than hashing its digits, and is exact for safe integers.
   if (Number.isSafeInteger(small))
@@ -75,6 +81,9 @@ const DIRTY = 2;
 const FLUSHING = 4;
 /** The row was used since eviction last passed it. */
 const USED = 8;
+/** The bits from here on hold an index into `TYPES`. */
+const TYPE_SHIFT = 4;
+const TYPE_BITS = 3 << TYPE_SHIFT;
 /** A row with one of these flags must not be evicted, because the disk may have an older version. */
 const UNFLUSHED = DIRTY | FLUSHING;
 
@@ -156,6 +165,17 @@ export class CounterRows {
     return (this.#flags(slot) & EXISTS) !== 0;
   }
 
+  /** Undefined unless the key holds a small value. */
+  type(slot: number): ValueType | undefined {
+    return TYPES[this.#flags(slot) >> TYPE_SHIFT];
+  }
+
+  /** Call this before {@link put}, whose hash covers the type. */
+  setType(slot: number, type: ValueType | undefined): void {
+    const bits = type === undefined ? 0 : TYPES.indexOf(type) << TYPE_SHIFT;
+    this.#setFlags(slot, (this.#flags(slot) & ~TYPE_BITS) | bits);
+  }
+
   value(slot: number): bigint {
     return this.#bigints[slot * WORDS + VALUE] as bigint;
   }
@@ -186,7 +206,9 @@ export class CounterRows {
   /** The counter in a slot, with its expiry even if that has passed; undefined if the counter does not exist. */
   row(slot: number): CounterRow | undefined {
     if (!this.exists(slot)) return undefined;
-    const row = { key: this.#keys[slot] as string, value: this.value(slot), revision: this.revision(slot) };
+    const plain = { key: this.#keys[slot] as string, value: this.value(slot), revision: this.revision(slot) };
+    const type = this.type(slot);
+    const row = type === undefined ? plain : { ...plain, type };
     const expiresAt = this.expiry(slot);
     return expiresAt === undefined ? row : { ...row, expiresAt };
   }
@@ -199,7 +221,7 @@ export class CounterRows {
   }
 
   delete(slot: number, revision: number): void {
-    this.#setFlags(slot, this.#markDirty(slot) & ~EXISTS);
+    this.#setFlags(slot, this.#markDirty(slot) & ~(EXISTS | TYPE_BITS));
     this.#clear(slot, revision);
   }
 
@@ -215,8 +237,9 @@ export class CounterRows {
       const slot = slots[at] as number;
       this.#setFlags(slot, (this.#flags(slot) & ~DIRTY) | FLUSHING);
       if (!this.exists(slot)) continue;
-      values[at] = this.value(slot);
-      revisions[at] = this.revision(slot);
+      const type = this.#flags(slot) >> TYPE_SHIFT;
+      values[at] = type === 0 ? this.value(slot) : BigInt(type);
+      revisions[at] = type === 0 ? this.revision(slot) : -this.revision(slot);
       hashes[at] = this.hash(slot);
     }
     return { keys, values, revisions, hashes };
@@ -263,13 +286,14 @@ export class CounterRows {
     if (stored === undefined) this.#clear(slot, 0);
     else {
       this.#onlyStored--;
+      this.setType(slot, stored.type);
       this.#fill(slot, stored.value, stored.revision, stored.expiresAt);
     }
     return slot;
   }
 
   #fill(slot: number, value: bigint, revision: number, expiry: number | undefined): Hash52 {
-    const hash = counterHash(this.#keys[slot] as string, value, revision);
+    const hash = rowHash(this.#keys[slot] as string, this.type(slot) ?? value, revision);
     const at = slot * WORDS;
     this.#bigints[at + VALUE] = value;
     this.#floats[at + REVISION] = revision;

@@ -134,6 +134,10 @@ export class KeyedRows<Values extends AnyValues> {
     this.#mayHaveIds = stored.hasRows(table);
   }
 
+  get mayHaveRows(): boolean {
+    return this.#mayHaveIds;
+  }
+
   get dirtyRows(): number {
     return this.#dirty.rows;
   }

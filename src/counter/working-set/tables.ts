@@ -7,6 +7,7 @@ import { OUTCOMES } from "./outcome-rows.ts";
 import { RULES } from "./rule-rows.ts";
 import { SESSIONS } from "./session-rows.ts";
 import { SETTINGS } from "./setting-rows.ts";
+import { SMALL_VALUES } from "./small-rows.ts";
 import { SUMS } from "./sum-rows.ts";
 import type { Table } from "./table.ts";
 
@@ -22,4 +23,5 @@ export const TABLES: readonly Table[] = [
   LIMIT_STATES,
   EVENTS,
   SUMS,
+  SMALL_VALUES,
 ];

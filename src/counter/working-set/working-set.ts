@@ -7,6 +7,7 @@
  */
 
 import { assert, defined } from "../../base/index.ts";
+import { idSetName } from "../id-sets.ts";
 import { compareKeys } from "../key-order.ts";
 import type { CounterRow, Totals } from "../types.ts";
 import { ChangeHistory, type ChangesPage } from "./change-history.ts";
@@ -18,6 +19,7 @@ import type { KeyedRows } from "./keyed-rows.ts";
 import { OUTCOMES, type OutcomeRows } from "./outcome-rows.ts";
 import { SESSIONS, type SessionRows } from "./session-rows.ts";
 import { SETTINGS, type SettingRows } from "./setting-rows.ts";
+import { SMALL_VALUES, type SmallRows } from "./small-rows.ts";
 import { SUMS, type SumRows } from "./sum-rows.ts";
 import type { Flush, StoredRows, Table, TableRows, WorkingSetOptions } from "./table.ts";
 import { TABLES } from "./tables.ts";
@@ -33,6 +35,7 @@ export class WorkingSet {
   readonly idRows: KeyedRows<[]>;
   readonly eventRows: EventRows;
   readonly sumRows: SumRows;
+  readonly smallRows: SmallRows;
   readonly outcomeRows: OutcomeRows;
   readonly sessionRows: SessionRows;
   readonly settingRows: SettingRows;
@@ -56,6 +59,7 @@ export class WorkingSet {
     this.idRows = this.rows(IDS);
     this.eventRows = this.rows(EVENTS);
     this.sumRows = this.rows(SUMS);
+    this.smallRows = this.rows(SMALL_VALUES);
     this.outcomeRows = this.rows(OUTCOMES);
     this.sessionRows = this.rows(SESSIONS);
     this.settingRows = this.rows(SETTINGS);
@@ -118,11 +122,24 @@ export class WorkingSet {
     for (const rows of this.#rows) rows.endFlush();
   }
 
-  /** Returns a counter as clients see it, or undefined if it does not exist or has expired. */
+  /** Returns a counter as clients see it, or undefined if it does not exist, has expired or is a small value. */
   read(key: string): CounterRow | undefined {
+    const row = this.readKey(key);
+    return row?.type === undefined ? row : undefined;
+  }
+
+  /** Like {@link read}, but also returns a small value. */
+  readKey(key: string): CounterRow | undefined {
     const row = this.counterRows.row(this.counterRows.load(key));
     this.evict();
-    return this.#isVisible(row) ? this.withHeld(row) : undefined;
+    if (!this.#isVisible(row)) return undefined;
+    return row.type === undefined ? this.withHeld(row) : { ...row, small: this.smallRows.value(key) };
+  }
+
+  /** Only for a counter that exists. */
+  hasIds(key: string): boolean {
+    const { idRows, expiryRows } = this;
+    return idRows.mayHaveRows && idRows.page(idSetName(key, expiryRows.generation(key)), "", 1).length > 0;
   }
 
   /** Adds the counter's current `held` to a row or a change, unless that is 0. */
@@ -140,13 +157,14 @@ export class WorkingSet {
     };
   }
 
-  /** Returns false only if {@link read} gives the same result for each of the keys as it did at `revision`. */
+  /** Returns false only if {@link readKey} gives the same result for each of the keys as it did at `revision`. */
   mayHaveChanged(keys: readonly string[], revision: number): boolean {
-    // A counter that has expired gets its new revision only when it is removed.
+    // The history lacks small values, and a counter that has expired gets its new revision only when it is removed.
     const isHidden = (key: string): boolean => {
       const row = this.counterRows.row(this.counterRows.load(key));
       this.evict();
-      return row !== undefined && !this.#isVisible(row);
+      if (row === undefined) return this.history.hasSmallDeletion(revision);
+      return (row.type !== undefined && row.revision > revision) || !this.#isVisible(row);
     };
     return this.history.mayInclude(new Set(keys), revision) || keys.some(isHidden);
   }
@@ -154,20 +172,23 @@ export class WorkingSet {
   /**
    * Returns the counters whose key starts with `prefix` and sorts after `after`, as clients see them, by key.
    * @param limit - the maximum number of rows; at least 1.
+   * @param withSmall - whether to include the keys of small values.
    */
-  list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
+  list(prefix: string, after: string | undefined, limit: number, withSmall = false): readonly CounterRow[] {
     const rows = this.counterRows;
-    const created = this.#listCreated(prefix, after, limit);
+    const isListed = (row: CounterRow | undefined): row is CounterRow =>
+      this.#isVisible(row) && (withSmall || row.type === undefined);
+    const created = this.#listCreated(prefix, after, limit, isListed);
     const found = new Map(created.map((row) => [row.key, row]));
     // If the new counters alone fill the page, stop at the last of them. Otherwise every page would read the same stored
     // rows whose deletion is unflushed.
     const highest = created[limit - 1]?.key;
     let wanted = limit;
-    for (const stored of this.#stored.counters(prefix, after)) {
+    for (const stored of this.#stored.counters(prefix, after, withSmall)) {
       if (highest !== undefined && compareKeys(stored.key, highest) > 0) break;
       const slot = rows.find(stored.key);
       const row = slot < 0 ? stored : rows.row(slot);
-      if (!this.#isVisible(row)) continue;
+      if (!isListed(row)) continue;
       found.set(row.key, row);
       if (--wanted === 0) break;
     }
@@ -175,7 +196,12 @@ export class WorkingSet {
   }
 
   /** Like {@link list}, for the counters that the disk may not have yet. */
-  #listCreated(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
+  #listCreated(
+    prefix: string,
+    after: string | undefined,
+    limit: number,
+    isListed: (row: CounterRow | undefined) => row is CounterRow,
+  ): readonly CounterRow[] {
     let found: CounterRow[] = [];
     let highest: string | undefined;
     for (const slot of this.counterRows.created) {
@@ -183,7 +209,7 @@ export class WorkingSet {
       if (!key.startsWith(prefix) || (after !== undefined && compareKeys(key, after) <= 0)) continue;
       if (highest !== undefined && compareKeys(key, highest) > 0) continue;
       const row = this.counterRows.row(slot);
-      if (this.#isVisible(row)) found.push(row);
+      if (isListed(row)) found.push(row);
       // Sort only a few rows at a time, because an import may have created a hundred thousand.
       if (found.length < 2 * limit) continue;
       found = lowest(found, limit);

@@ -37,10 +37,13 @@ export function absentRow(key: string): CounterRow {
 }
 
 /** Returns one row for each of the keys that the query named. */
-export function toRows(keys: readonly string[], { values, revisions, ends }: CountersAnswer): CounterRow[] {
-  return keys.map((key, at) => {
-    const [value, revision = 0, expiresAt] = [values[at], revisions[at], ends?.[at]];
-    if (value === undefined) return absentRow(key);
-    return expiresAt === undefined ? { key, value, revision } : { key, value, revision, expiresAt };
+export function toRows(keys: readonly string[], answer: CountersAnswer): CounterRow[] {
+  const { values, revisions, ends } = answer;
+  return keys.map((key, at): CounterRow => {
+    const [value = 0n, revision = 0, expiresAt] = [values[at], revisions[at], ends?.[at]];
+    const row = expiresAt === undefined ? { key, value, revision } : { key, value, revision, expiresAt };
+    const small = answer.small?.[at];
+    if (small !== undefined) return { ...row, small };
+    return answer.hasIds?.[at] === true ? { ...row, hasIds: true } : row;
   });
 }

@@ -10,7 +10,7 @@
  * On every node, rounds also evaluate the jobs of read-only.ts. These carry preloaded counters, and are never proposed.
  */
 
-import { defined } from "../../base/index.ts";
+import { defined, SMALL_VALUES_VERSION } from "../../base/index.ts";
 import {
   type Bundle,
   type Change,
@@ -189,7 +189,7 @@ export class ScriptScheduler {
   #read(groups: readonly Group<Job>[], then: (rows: readonly CounterRow[]) => void): void {
     const keys = groups.flatMap((group) => [...group.keys]);
     if (keys.length === 0) return then([]);
-    this.#host.read({ kind: "getMany", keys }, "stale", (result) => {
+    this.#host.read({ kind: "getMany", keys, withIds: true }, "stale", (result) => {
       if (result.kind === "failed") return this.#refuseRound(groups, result);
       assertCounters(result.answer);
       then(toRows(keys, result.answer));
@@ -217,7 +217,8 @@ export class ScriptScheduler {
       };
     });
     const beganMs = this.#host.nowMs();
-    this.#host.run({ time, groups: inputs }, (results) => {
+    const lacksSmallValues = this.#host.clusterVersion() < SMALL_VALUES_VERSION;
+    this.#host.run({ time, groups: inputs, lacksSmallValues }, (results) => {
       this.#startedMs ??= this.#host.nowMs();
       if (results === undefined) return this.#refuseRound(groups, noLeader(0));
       this.#passTurns(groups, results, this.#host.nowMs() - beganMs >= SLOW_ROUND_MS);

@@ -6,6 +6,7 @@ import {
   type GroupResult,
   type JobResult,
   SCRIPT_KEYS_MAX,
+  SCRIPT_VALUE_BYTES_MAX,
   type ScriptRound,
   threadCpuUsage,
 } from "../../service/index.ts";
@@ -56,7 +57,7 @@ export class Attempt {
   }
 
   *tasks(): Steps<void> {
-    const { groups } = this.#round;
+    const { groups, lacksSmallValues = false } = this.#round;
     this.#deadlineMs = performance.now() + ROUND_MS;
     for (const { counters, requests, seeds, time = this.#round.time } of groups) {
       const view = new ScratchView(counters, time);
@@ -67,7 +68,14 @@ export class Attempt {
       for (const [at, text] of requests.entries()) {
         if (this.#isOver() || view.missing.size >= SCRIPT_KEYS_MAX) jobs.push({ kind: "deferred" });
         else {
-          const job = { view, time, request: decodeJob<ScriptRequest>(text), failures: [] };
+          const job = {
+            view,
+            time,
+            request: decodeJob<ScriptRequest>(text),
+            failures: [],
+            lacksSmallValues,
+            valueBytesMax: 0,
+          };
           jobs.push(yield* this.#runJob(job, seeds[at] ?? 0));
         }
       }
@@ -76,6 +84,7 @@ export class Attempt {
   }
 
   #isOver(): boolean {
+    if ((this.#view?.valueBytes ?? 0) > SCRIPT_VALUE_BYTES_MAX) return true;
     const [next, cutoff] = [this.position + 1, this.#cutoff];
     if (cutoff !== undefined && next >= cutoff.scripts)
       return next > cutoff.scripts || cutoff.error === undefined;
@@ -90,6 +99,7 @@ export class Attempt {
     for (const [at, call] of request.calls.entries()) {
       this.cpuAtStart = threadCpuUsage();
       this.position++;
+      job.valueBytesMax = view.valueBytes + SCRIPT_VALUE_BYTES_MAX;
       const cutoff = this.position === this.#cutoff?.scripts ? this.#cutoff : undefined;
       const reply =
         cutoff === undefined

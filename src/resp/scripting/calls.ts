@@ -1,13 +1,14 @@
 /** Executes the commands that one script calls, on a scratch view. */
 
 import { needsOfListed, refusalText, unmet } from "../../access/index.ts";
-import { commandProblem, type ScratchView } from "../../counter/index.ts";
-import { SCRIPT_KEYS_MAX } from "../../service/index.ts";
+import { SMALL_VALUES_VERSION } from "../../base/index.ts";
+import { commandProblem, requiredVersion, type ScratchView } from "../../counter/index.ts";
+import { SCRIPT_KEYS_MAX, SCRIPT_VALUE_BYTES_MAX } from "../../service/index.ts";
 import { COUNTER_COMMANDS, type CommandRow, findCommand } from "../commands.ts";
-import { arityError, CommandError, type OperationPlan, shown } from "../plan.ts";
+import { arityError, CommandError, type OperationPlan, SMALL_VALUES_NEED_UPGRADE, shown } from "../plan.ts";
 import { REDIS_ERRORS } from "../redis-errors.ts";
 import { array, bulk, bytesOf, error, simple } from "../replies.ts";
-import { findDataType, ONLY_INTEGERS } from "../unsupported.ts";
+import { findDataType, ONLY_COUNTERS } from "../unsupported.ts";
 import type { ScriptFailure, ScriptRequest } from "./job.ts";
 
 /** The number of failures after which a job reports no more. */
@@ -19,6 +20,9 @@ export interface JobContext {
   readonly time: number;
   readonly request: ScriptRequest;
   readonly failures: ScriptFailure[];
+  readonly lacksSmallValues: boolean;
+  /** The limit on the view's `valueBytes` while the current script runs. */
+  valueBytesMax: number;
 }
 
 /** Executes a command, and returns its RESP2 reply. */
@@ -53,7 +57,13 @@ function execute(job: JobContext, request: readonly string[], isReadOnly: boolea
   checkPlan(plan, job.request.caller);
   // The scheduler refuses a job with this many keys, so there is no use in collecting more.
   if (view.missing.size > SCRIPT_KEYS_MAX) throw new CommandError("ERR too many keys");
-  const outcomes = plan.operations.map((operation) => view.perform(operation));
+  if (job.lacksSmallValues && plan.operations.some((one) => requiredVersion(one) >= SMALL_VALUES_VERSION))
+    throw new CommandError(SMALL_VALUES_NEED_UPGRADE);
+  const outcomes = view.performWithin(plan.operations, job.valueBytesMax);
+  if (outcomes === undefined)
+    throw new CommandError(
+      `ERR a script can write at most ${SCRIPT_VALUE_BYTES_MAX / 1_000} KB of strings and hashes`,
+    );
   return plan.reply(outcomes, time);
 }
 
@@ -66,7 +76,7 @@ function findScriptCommand(request: readonly string[]): CommandRow {
     if (!(refusal instanceof CommandError)) throw refusal;
     if (refusal.kind === "arity") throw new CommandError(REDIS_ERRORS.callArity);
     const type = findDataType(request[0]?.toLowerCase() ?? "");
-    const reason = type === undefined ? "" : `: ${ONLY_INTEGERS}, not ${type}.`;
+    const reason = type === undefined ? "" : `: ${ONLY_COUNTERS}, not ${type}.`;
     throw new CommandError(REDIS_ERRORS.callUnknown + reason);
   }
 }

@@ -51,11 +51,13 @@ export async function readBackup(file: string, folder?: string): Promise<BackupM
 /**
  * Verifies a whole backup, then yields its unexpired counters whose keys start with `prefix`, in
  * key order. Throws like {@link readBackup}.
+ * @param onSmallValue - called with the key of each small value under the prefix.
  */
 export async function* countersIn(
   file: string,
   prefix: string,
   folder?: string,
+  onSmallValue?: (key: string) => void,
 ): AsyncGenerator<CounterRow & IdUsage, void, void> {
   await inspectBackup(file);
   const scratch = makeScratch(file, folder);
@@ -68,6 +70,7 @@ export async function* countersIn(
       const reader = new RowReader(path);
       const idUsage = idUsageReader(database, reader);
       const counters = new VisibleCounters(database, reader);
+      for (const key of counters.smallKeys(prefix, totals)) onSmallValue?.(key);
       for (const row of counters.rows(prefix, undefined, totals)) {
         const usage = idUsage(row.key);
         // The holds are added up, because the backups of earlier releases have no stored sums.

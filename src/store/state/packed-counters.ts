@@ -6,7 +6,7 @@
 import type { Database } from "better-sqlite3";
 import { COUNTERS, type CounterRow, type Totals } from "../../counter/index.ts";
 import { lowerBound, takeFirst, upperBound } from "./scan.ts";
-import type { VisibleCounters } from "./visible-counters.ts";
+import { AFTER_ALL_KEYS, IS_KEPT, type VisibleCounters } from "./visible-counters.ts";
 
 /** The first page is short, because a scan may need only a few rows. */
 const PAGE_ROWS = { first: 128, later: 2_048 } as const;
@@ -14,10 +14,8 @@ const PAGE_ROWS = { first: 128, later: 2_048 } as const;
 /* SQLite does not flatten a sorted subquery into an aggregate, so the texts are in key order (optoverview.html, rule 16). */
 const PACKED =
   "SELECT group_concat(key, char(10)), group_concat(value), group_concat(revision), group_concat(hash) " +
-  "FROM (SELECT * FROM counters WHERE key >= ? AND key < CAST(? AS TEXT) ORDER BY key LIMIT +?)";
+  `FROM (SELECT * FROM counters WHERE ${IS_KEPT} AND key >= ? AND key < CAST(? AS TEXT) ORDER BY key LIMIT +?)`;
 const HAS_EXPIRED = "SELECT 1 FROM ends WHERE at <= ? AND member = '' LIMIT 1";
-/** No UTF-8 text has this byte. */
-const AFTER_ALL_KEYS = Buffer.of(0xff);
 
 /** The keys, values, revisions and hashes. All are null if the page is empty. */
 type PackedPage = readonly (string | null)[];
@@ -45,7 +43,7 @@ export function* packedCounters(
     limit = PAGE_ROWS.later
   ) {
     const rows =
-      unpack(select.get(lowerBound(prefix, last), before, limit)) ??
+      unpack(select.get(Number(!totals.smallValues), lowerBound(prefix, last), before, limit)) ??
       takeFirst(counters.rows(prefix, last, totals), limit);
     yield* rows;
     if (rows.length < limit) return;

@@ -66,6 +66,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
         row: (key) => counters.row(key, totals),
         rows: (prefix, after) => counters.rows(prefix, after, totals),
         manyRows: (prefix, after) => packedCounters({ database, counters, totals }, prefix, after),
+        smallKeys: (prefix) => counters.smallKeys(prefix, totals),
         holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };
       const source = totals.heldCounters

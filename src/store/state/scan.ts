@@ -18,6 +18,8 @@ export interface RowSource {
   rows(prefix: string, after: string | undefined): Iterable<CounterRow>;
   /** Like `rows`, but faster for many rows. The rows may lack `expiresAt`. */
   manyRows?(prefix: string, after: string | undefined): Iterable<CounterRow>;
+  /** The keys of the small values that start with `prefix`. */
+  smallKeys?(prefix: string): Iterable<string>;
   /** Missing if the source has only counters. */
   holds?(key: string): Omit<HoldSource, "row">;
 }
@@ -46,7 +48,7 @@ export function boundedRows(query: ScanQuery, source: BoundedSource): readonly C
   if (query.kind === "select" && query.globs.length === 0)
     return query.keys.flatMap((key) => source.read(key) ?? []);
   if (query.kind !== "scan" || query.limitsExamined !== true) return undefined;
-  return source.list(query.prefix, query.after?.key, query.limit + 1);
+  return source.list(query.prefix, query.after?.key, query.limit + 1, query.withSmall);
 }
 
 type BoundedSource = Pick<WorkingSet, "read" | "list">;
@@ -90,6 +92,7 @@ function stoppable(source: RowSource, whyStop: () => string | undefined): Source
     row: (key) => source.row(key),
     rows: (prefix, after) => limited(source.rows(prefix, after)),
     manyRows: (prefix, after) => limited(source.manyRows?.(prefix, after) ?? source.rows(prefix, after)),
+    smallKeys: (prefix) => limited(source.smallKeys?.(prefix) ?? []),
     holds(key) {
       const { holds, time } = defined(source.holds?.(key), "scan: holds are read from state.db");
       return { holds: limited(holds), time };
@@ -236,7 +239,9 @@ function sum(
     addHeld(group, held);
     group.counters++;
   }
-  return { kind: "sum", total, groups, more };
+  let skipped = 0;
+  for (const _ of source.smallKeys(prefix)) skipped++;
+  return { kind: "sum", total, groups, more, ...(skipped > 0 && { skipped }) };
 }
 
 /** Returns the key up to and including the `depth`-th colon after `prefix`, or the whole key if it has fewer colons. */

@@ -230,6 +230,7 @@ function parseTotals(text: string): Totals {
     ...(fields.has("limitStates") && { limitStates: count("limitStates") }),
     ...(fields.has("heldCounters") && { heldCounters: count("heldCounters") }),
     ...(fields.has("closingPolicies") && { closingPolicies: count("closingPolicies") }),
+    ...(fields.has("smallValues") && { smallValues: count("smallValues") }),
   };
 }
 

@@ -38,7 +38,7 @@ import type {
 import type { FlushThread } from "./flush-thread.ts";
 import { Flusher, type StateFlush } from "./flusher.ts";
 import { readFewHolds } from "./holds.ts";
-import { readMany } from "./read-many.ts";
+import { readMany, toGetAnswer } from "./read-many.ts";
 import { boundedRows } from "./scan.ts";
 import {
   createState,
@@ -243,7 +243,7 @@ export class StateDatabase {
   }
 
   #runQuery(query: Query): QueryAnswer {
-    if (query.kind === "get") return { kind: "get", row: this.#opened.workingSet.read(query.key) };
+    if (query.kind === "get") return toGetAnswer(this.#opened.workingSet.readKey(query.key));
     if (query.kind === "getMany") return readMany(this.#opened.workingSet, query);
     if (query.kind === "holds") return { kind: "holds", page: readFewHolds(this.#opened.workingSet, query) };
     if (query.kind === "changes")
@@ -255,7 +255,7 @@ export class StateDatabase {
     assert(query.kind === "list", "state: scans are answered in a thread of their own");
     const { prefix, after, limit } = query;
     assert(Number.isSafeInteger(limit) && limit > 0, "state: a list asks for at least one row");
-    const rows = this.#opened.workingSet.list(prefix, after, limit + 1);
+    const rows = this.#opened.workingSet.list(prefix, after, limit + 1, query.withSmall);
     return { kind: "list", rows: rows.slice(0, limit), more: rows.length > limit };
   }
 

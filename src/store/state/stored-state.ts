@@ -111,8 +111,8 @@ export class StoredState implements StoredRows {
     return columns && this.#rows.counter(columns);
   }
 
-  counters(prefix: string, after: string | undefined): Iterable<CounterRow> {
-    return this.#visible.rows(prefix, after, this.#totals);
+  counters(prefix: string, after: string | undefined, withSmall?: boolean): Iterable<CounterRow> {
+    return this.#visible.rows(prefix, after, this.#totals, withSmall);
   }
 
   #isEmpty(table: Table): boolean {

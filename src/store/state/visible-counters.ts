@@ -1,5 +1,5 @@
 /**
- * Reads counters as clients see them, in key order: expired counters are hidden, and the others
+ * Reads counters as clients see them, in key order: expired counters and small values are hidden, and the others
  * include their expiry time.
  */
 
@@ -28,6 +28,11 @@ const WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
   "WHERE (e.at IS NULL OR e.at > ?) AND";
 
+/** Leaves out small values unless the parameter is 1. Without small values, no row is filtered, so that damage is noticed. */
+export const IS_KEPT = "(? OR revision > 0)";
+/** No UTF-8 text has this byte. */
+export const AFTER_ALL_KEYS: Buffer = Buffer.of(0xff);
+
 export class VisibleCounters {
   readonly #database: Database;
   readonly #reader: RowReader;
@@ -46,17 +51,19 @@ export class VisibleCounters {
   row(key: string, totals: Totals): CounterRow | undefined {
     const { statements, time } = this.#for(totals);
     const columns = statements.one.get(...time, key);
-    return columns === undefined ? undefined : this.#reader.counter(columns);
+    const row = columns && this.#reader.counter(columns);
+    return row?.type === undefined ? row : undefined;
   }
 
   /** Lazily yields the counters whose key starts with `prefix` and sorts after `after`. */
-  *rows(prefix: string, after: string | undefined, totals: Totals): Generator<CounterRow> {
+  *rows(prefix: string, after: string | undefined, totals: Totals, withSmall = false): Generator<CounterRow> {
     const { statements, time } = this.#for(totals);
     const [from, before] = [lowerBound(prefix, after), upperBound(prefix)];
+    const keepsAll = Number(withSmall || !totals.smallValues);
     const found =
       before === undefined
-        ? statements.all.iterate(...time, from)
-        : statements.range.iterate(...time, from, before);
+        ? statements.all.iterate(...time, keepsAll, from)
+        : statements.range.iterate(...time, keepsAll, from, before);
     for (const columns of found) yield this.#reader.counter(columns);
   }
 
@@ -71,7 +78,17 @@ export class VisibleCounters {
       yield this.#reader.row(EXPIRIES, columns);
   }
 
-  /** The number of rows that `rows` yields for a prefix, which must not be empty. */
+  /** Lazily yields the keys of the small values that start with `prefix`. */
+  *smallKeys(prefix: string, { smallValues, time }: Totals): Generator<string> {
+    if (!smallValues) return;
+    const select =
+      "SELECT key FROM small_values s WHERE key >= ? AND key < CAST(? AS TEXT) AND " +
+      "NOT EXISTS (SELECT 1 FROM ends e WHERE e.key = s.key AND e.member = '' AND e.at <= ?)";
+    const keys = this.#database.prepare<unknown[], string>(select).pluck();
+    yield* keys.iterate(prefix, upperBound(prefix) ?? AFTER_ALL_KEYS, time);
+  }
+
+  /** The number of counters and small values with a prefix, which must not be empty. */
   count(prefix: string, { ends, time }: Totals): number {
     const count = (from: string, ...values: readonly number[]): number => {
       const select = `SELECT count(*) FROM ${from} key >= ? AND key < CAST(? AS TEXT)`;
@@ -99,8 +116,8 @@ export class VisibleCounters {
       this.#database.prepare<unknown[], Columns>(`${select} ${where}`).raw().safeIntegers();
     return {
       one: read("c.key = ?"),
-      all: read("c.key >= ? ORDER BY c.key"),
-      range: read("c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key"),
+      all: read(`${IS_KEPT} AND c.key >= ? ORDER BY c.key`),
+      range: read(`${IS_KEPT} AND c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key`),
     };
   }
 }

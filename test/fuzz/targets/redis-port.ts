@@ -15,6 +15,7 @@ import { Runner } from "../../../src/resp/runner.ts";
 import { ScriptRunner } from "../../../src/resp/script-runner.ts";
 import { ScriptTexts } from "../../../src/resp/script-texts.ts";
 import { encodeJob } from "../../../src/resp/scripting/job.ts";
+import { Sentinel } from "../../../src/resp/sentinel.ts";
 import { Session } from "../../../src/resp/session.ts";
 import { MemoryService } from "../../api/memory-service.ts";
 import { Pool } from "../pool.ts";
@@ -98,6 +99,8 @@ function answered(bytes: Buffer): Promise<string> {
     runner,
     scripts: new ScriptRunner(new ScriptTexts(service), runner, () => undefined),
     keyspace: new Keyspace(service),
+    sentinel: new Sentinel(service, () => undefined),
+    onSubscribe: () => undefined,
     info: async () => "",
   });
   return new Promise((resolve, reject) => {

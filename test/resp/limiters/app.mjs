@@ -3,6 +3,7 @@
 import { createInterface } from "node:readline";
 import fastifyRateLimit from "@fastify/rate-limit";
 import { ThrottlerStorageRedisService } from "@nest-lab/throttler-storage-redis";
+import { Ratelimit } from "@upstash/ratelimit";
 import fastify from "fastify";
 import { Hono } from "hono";
 import { RedisStore as HonoStore, rateLimiter } from "hono-rate-limiter";
@@ -12,6 +13,7 @@ import ExpressStore3 from "rate-limit-redis-3";
 import { RedisStore as ExpressStore4 } from "rate-limit-redis-4";
 import { RedisStore as ExpressStore5 } from "rate-limit-redis-5";
 import { RateLimiterRedis, RateLimiterRes } from "rate-limiter-flexible";
+import redisGcra from "redis-gcra";
 
 const WINDOW_MS = 3_600_000;
 
@@ -64,6 +66,22 @@ const LIBRARIES = {
   "rate-limit-redis 4": express(ExpressStore4),
   "rate-limit-redis 5": express(ExpressStore5),
   "rate-limit-redis 6": express(ExpressStore6),
+  "@upstash/ratelimit, token bucket": async (redis, limit) => {
+    // Upstash's own client speaks HTTP, so the library gets an object with the same two methods.
+    const call = (name) => (script, keys, args) => redis.call(name, script, keys.length, ...keys, ...args);
+    const limiter = new Ratelimit({
+      redis: { evalsha: call("EVALSHA"), eval: call("EVAL") },
+      limiter: Ratelimit.tokenBucket(1, "1 h", limit),
+      ephemeralCache: false,
+      timeout: 0,
+    });
+    return async (key) => (await limiter.limit(key)).success;
+  },
+  "redis-gcra": async (redis, burst) => {
+    // The interval of this rate is not a whole number of milliseconds.
+    const limiter = redisGcra({ redis, burst, rate: 7, period: WINDOW_MS });
+    return async (key) => !(await limiter.limit({ key })).limited;
+  },
   "rate-limiter-flexible": async (storeClient, points) => {
     const limiter = new RateLimiterRedis({ storeClient, points, duration: WINDOW_MS / 1000 });
     return async (key) => {

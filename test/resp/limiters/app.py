@@ -1,4 +1,4 @@
-# An application that uses django-redis and limits. See app.ts for its input and output.
+# An application that uses django-redis, limits and Django REST framework. See app.ts for its input and output.
 import json
 import sys
 import threading
@@ -27,7 +27,20 @@ def sliding_window(key, limit):
     return strategies.SlidingWindowCounterRateLimiter(storage).hit(RateLimitItemPerHour(limit), key)
 
 
+def rest_framework(key, limit):
+    from rest_framework.throttling import SimpleRateThrottle
+
+    class Throttle(SimpleRateThrottle):
+        rate = f"{limit}/hour"
+
+        def get_cache_key(self, request, view):
+            return key
+
+    return Throttle().allow_request(None, None)
+
+
 LIBRARIES = {
+    "Django REST framework": rest_framework,
     "django-redis": django_redis,
     "limits, fixed window": fixed_window,
     "limits, sliding window": sliding_window,

@@ -14,7 +14,7 @@ export interface Hit {
 
 export type Outcome = "admitted" | "refused" | `failed: ${string}`;
 
-export class App {
+class Process {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #pending = new Map<number, (outcome: Outcome) => void>();
   /** Resolves when the process has exited, to the outcome of all requests without a response. */
@@ -49,5 +49,24 @@ export class App {
   async stop(): Promise<void> {
     this.#child.kill();
     await this.#exited;
+  }
+}
+
+/** Starts at its first request, because starting all applications at once would starve the cluster of CPU. */
+export class App {
+  readonly #start: () => Process;
+  #process: Process | undefined;
+
+  constructor(program: string, file: string, url: string) {
+    this.#start = () => new Process(program, file, url);
+  }
+
+  hit(hit: Hit): Promise<Outcome> {
+    this.#process ??= this.#start();
+    return this.#process.hit(hit);
+  }
+
+  async stop(): Promise<void> {
+    await this.#process?.stop();
   }
 }

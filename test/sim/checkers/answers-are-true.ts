@@ -39,6 +39,9 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
         told?.value === row?.value && told?.revision === row?.revision && told?.expiresAt === row?.expiresAt;
       if (answer.kind !== "get" || !same || told?.held !== row?.held)
         fail(`${who} read ${told?.value} of ${key} at ${index}, not ${row?.value}`);
+      const smallRow = reference.smallRowsAt(index).find((one) => one.key === key);
+      if (!isDeepStrictEqual(answer.smallRow, smallRow))
+        fail(`${who} read another small value of ${key} at ${index}`);
       return;
     }
     if (query.kind === "settings") {
@@ -54,6 +57,9 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
       const told = answer.kind === "sum" ? answer.total : undefined;
       if (told?.sum !== sum || told.counters !== rows.length || (told.held ?? 0n) !== held)
         fail(`${who} summed other counters at ${index} than there were`);
+      const skipped = reference.smallRowsAt(index).filter(({ key }) => key.startsWith(query.prefix)).length;
+      if (answer.kind === "sum" && (answer.skipped ?? 0) !== skipped)
+        fail(`${who} left out other keys at ${index}`);
       return;
     }
     if (query.kind === "holds") {

@@ -19,6 +19,7 @@ import type { Entry } from "../../../src/raft/index.ts";
 import { decodeValid } from "../../counter/commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
 import { isLimiterOperation } from "../../counter/naive-limiter.ts";
+import { isSmallChange } from "../../counter/naive-small.ts";
 import { SEATS } from "../billing.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
@@ -71,6 +72,19 @@ export class Reference {
 
   /** The value of a key after `index`. */
   rowAt(key: string, index: number): CounterRow | undefined {
+    const row = this.#anyRowAt(key, index);
+    return row?.small === undefined ? row : undefined;
+  }
+
+  /** The strings and hashes after `index`. */
+  smallRowsAt(index: number): readonly CounterRow[] {
+    this.digestAt(index);
+    return [...this.#rows.keys()]
+      .flatMap((key) => this.#anyRowAt(key, index) ?? [])
+      .filter(({ small }) => small);
+  }
+
+  #anyRowAt(key: string, index: number): CounterRow | undefined {
     this.digestAt(index);
     return this.#rows.get(key)?.findLast((change) => change.index <= index)?.row;
   }
@@ -137,7 +151,7 @@ export class Reference {
   #look(key: string, index: number): void {
     const changes = this.#rows.get(key) ?? [];
     this.#rows.set(key, changes);
-    const row = this.table.read(key);
+    const row = this.table.readKey(key);
     const last = changes.at(-1)?.row;
     if (last?.expiresAt !== undefined && last.expiresAt <= this.table.totals().time) this.ended++;
     if (last?.revision !== row?.revision || last?.expiresAt !== row?.expiresAt || last?.held !== row?.held)
@@ -179,6 +193,13 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
     operation.kind === "openSession" || operation.kind === "setting" || operation.kind === "resetClock";
   const changes = isOther ? [operation] : changesOf(operation);
   const words = changes.map((change) => {
+    if (
+      change.kind !== "openSession" &&
+      change.kind !== "setting" &&
+      change.kind !== "resetClock" &&
+      isSmallChange(change)
+    )
+      return canonicalText(change);
     switch (change.kind) {
       case "add":
         return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${endText(change.counterExpiry)} ${periodText(change)} ${canonicalText(change.event)}`;
@@ -255,6 +276,7 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
         hold,
         held,
         event,
+        small,
       } = other.results[at] ?? {};
       return (
         key === result.key &&
@@ -264,6 +286,7 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
         applied === result.applied &&
         ends === result.expiresAt &&
         held === result.held &&
+        small === result.small &&
         isDeepStrictEqual(event, result.event) &&
         hold?.by === result.hold?.by &&
         hold?.expiresAt === result.hold?.expiresAt

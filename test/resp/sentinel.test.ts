@@ -1,0 +1,111 @@
+import { Redis } from "ioredis";
+import { expect, it, onTestFinished } from "vitest";
+import { RedisConnection } from "../../chaos/index.ts";
+import { nodeId } from "../../src/raft/index.ts";
+import type { NodeId, NodeStatus } from "../../src/service/index.ts";
+import { MemoryService, OWN } from "../api/memory-service.ts";
+import { Authority } from "../support/certificates.ts";
+import { until } from "../support/until.ts";
+import { exchange, serveRestricted } from "./restricted.ts";
+import { serveMemory } from "./service.ts";
+
+/** The node n1 of three. A member without a report is unreachable. */
+class Node extends MemoryService {
+  readonly reports = new Map<string, Partial<NodeStatus>>([
+    ["n1", { redisAddress: "0.0.0.0:4300", peerAddress: "pod-1.peers:4100" }],
+    ["n2", { redisAddress: "0.0.0.0:4300", advertisedRedis: "[fd00::2]:6379" }],
+    ["n3", { redisAddress: "10.0.0.3:4300" }],
+  ]);
+  readonly asked: string[] = [];
+
+  lead(id: string): void {
+    const members = ["n1", "n2", "n3"].map((name) => ({ ...OWN, id: nodeId(name) }));
+    const configuration = { ...this.status().configuration, members };
+    this.about = { configuration, leader: { id: nodeId(id), url: "" } };
+  }
+
+  override async memberReport(id: NodeId): ReturnType<MemoryService["memberReport"]> {
+    const report = this.reports.get(id);
+    this.asked.push(id);
+    if (report === undefined)
+      return { kind: "failed", code: "MEMBER_UNREACHABLE", detail: "", retryAfterMs: 0 };
+    return {
+      kind: "report",
+      status: { ...this.status(), id, ...report },
+      members: [],
+      checks: [],
+      clockMs: 0,
+    };
+  }
+}
+
+async function start(leader: string) {
+  const node = new Node();
+  node.lead(leader);
+  const server = await serveMemory({ service: node });
+  const redis = new Redis(server.port, { protocol: 2 });
+  onTestFinished(() => server.close(0));
+  onTestFinished(() => redis.disconnect());
+  return { node, port: server.port, sentinel: (...args: string[]) => redis.call("SENTINEL", ...args) };
+}
+
+it.each([
+  ["n1", ["pod-1.peers", "4300"]],
+  ["n2", ["fd00::2", "6379"]],
+  ["n3", ["10.0.0.3", "4300"]],
+])("names the leader %s by the address that clients can reach", async (leader, [ip, port]) => {
+  const { sentinel } = await start(leader);
+  expect(await sentinel("get-master-addr-by-name", "raftally")).toEqual([ip, port]);
+  const master = await sentinel("MASTER", "raftally");
+  expect(master).toEqual(expect.arrayContaining(["raftally", ip, port, "master"]));
+  expect(await sentinel("MASTERS")).toEqual([master]);
+});
+
+it("names itself if the leader has no Redis port, and lists only the other nodes that have one", async () => {
+  const { node, sentinel } = await start("n2");
+  node.reports.set("n2", {});
+  expect(await sentinel("get-master-addr-by-name", "raftally")).toEqual(["pod-1.peers", "4300"]);
+  expect(await sentinel("SENTINELS", "raftally")).toEqual([expect.arrayContaining(["10.0.0.3", "sentinel"])]);
+  expect(await sentinel("REPLICAS", "raftally")).toEqual([]);
+});
+
+it("knows only one master", async () => {
+  const { sentinel } = await start("n1");
+  expect(await sentinel("get-master-addr-by-name", "mymaster")).toBeNull();
+  await expect(sentinel("MASTER", "mymaster")).rejects.toThrow(/^ERR No such master/);
+  await expect(sentinel("FAILOVER", "raftally")).rejects.toThrow(/^ERR unknown subcommand/);
+});
+
+it("publishes a switch only once the node that it named is unreachable", async () => {
+  const { node, port } = await start("n3");
+  const client = new RedisConnection(port);
+  await client.ask("SUBSCRIBE", "+switch-master");
+  await until(() => node.asked.includes("n3"), "the subscriber's master is known");
+  node.lead("n1");
+  await until(() => node.asked.filter((id) => id === "n3").length > 8, "the former leader was probed");
+  expect(await client.ask("PING")).toContain("pong");
+  node.reports.delete("n3");
+  expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
+});
+
+it("needs a token, and works with one over TLS", async () => {
+  const authority = new Authority();
+  const { server, service } = await serveRestricted({
+    tls: { certificate: { ...authority.issue(), expiresMs: 0 }, only: false },
+  });
+  service.about = { redisAddress: "0.0.0.0:1", advertisedRedis: `localhost:${server.port}` };
+  expect(await exchange(server.port, "SENTINEL MASTERS\r\n")).toMatch(/^-NOAUTH/);
+  const tls = { ca: authority.cert };
+  const redis = new Redis({
+    sentinels: [{ host: "localhost", port: server.port }],
+    name: "raftally",
+    password: "writer",
+    sentinelPassword: "writer",
+    enableTLSForSentinelMode: true,
+    sentinelTLS: tls,
+    tls,
+  });
+  onTestFinished(() => redis.disconnect());
+  expect(await redis.incr("a")).toBe(1);
+  expect(redis.stream).toMatchObject({ encrypted: true });
+});
