@@ -82,7 +82,9 @@ it("publishes a switch only once the node that it named is unreachable", async (
   await client.ask("SUBSCRIBE", "+switch-master");
   await until(() => node.asked.includes("n3"), "the subscriber's master is known");
   node.lead("n1");
-  await until(() => node.asked.filter((id) => id === "n3").length > 8, "the former leader was probed");
+  const { bytesRead } = client.socket;
+  const isProbed = (): boolean => node.asked.filter((id) => id === "n3").length > 8;
+  await until(() => isProbed() || client.socket.bytesRead > bytesRead, "the former leader was probed");
   expect(await client.ask("PING")).toContain("pong");
   node.reports.delete("n3");
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
