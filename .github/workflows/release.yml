@@ -1,0 +1,115 @@
+name: release
+
+# Publishes raftally and raftally-client to npm, and the image to GitHub's registry. See "Releases" in CONTRIBUTING.md.
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: release-${{ github.ref }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # The upgrade tests check out released commits.
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
+      - run: sudo env "PATH=$PATH" .ci/run --all
+
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - name: Check that the tag names the version
+        run: |
+          version=$(node -p 'require("./package.json").version')
+          if [[ $GITHUB_REF_NAME != "v$version" ]]; then
+            echo "::error::The tag is $GITHUB_REF_NAME, but package.json has version $version."
+            exit 1
+          fi
+      - run: npm ci --no-fund --no-audit
+      - run: npm pack && npm run pack:client
+      - name: Build the image, and count with it
+        run: |
+          docker build --tag raftally .
+          docker run --detach --env RAFTALLY_DEV=1 --publish 127.0.0.1:4000:4000 raftally
+          curl --fail --retry 30 --retry-all-errors --retry-delay 1 http://127.0.0.1:4000/readyz
+          curl --fail --request POST http://127.0.0.1:4000/v1/counters/visits/increment
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: raftally-*.tgz
+          if-no-files-found: error
+
+  image:
+    needs: [test, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      # Also adds the tag "latest", except for a prerelease.
+      - id: metadata
+        uses: docker/metadata-action@v5
+        with:
+          images: ghcr.io/${{ github.repository }}
+          tags: type=semver,pattern={{version}}
+      - uses: docker/build-push-action@v6
+        with:
+          context: .
+          platforms: linux/amd64,linux/arm64
+          push: true
+          tags: ${{ steps.metadata.outputs.tags }}
+          labels: ${{ steps.metadata.outputs.labels }}
+
+  # Last, because a version on npm cannot be replaced. This job has the token, so it runs no code of the project.
+  npm:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    strategy:
+      # Each package has its own job, so that a failed one can be rerun alone.
+      fail-fast: false
+      matrix:
+        package: [raftally, raftally-client]
+    steps:
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+          registry-url: https://registry.npmjs.org
+      - uses: actions/download-artifact@v4
+        with:
+          name: packages
+      - run: npm publish "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz" --tag "$DIST_TAG"
+        env:
+          PACKAGE: ${{ matrix.package }}
+          DIST_TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
