@@ -48,4 +48,5 @@ HEALTHCHECK --interval=5s --timeout=4s --start-period=15s --retries=3 \
   CMD ["node", "bin/raftally.js", "health", "--live", "--timeout", "3s"]
 # The flag limits V8's young generation. See src/base/node-flags.ts.
 ENTRYPOINT ["node", "--max-semi-space-size=8", "bin/raftally.js"]
+# With RAFTALLY_DEV=1, this starts a throwaway node that needs no other settings.
 CMD ["serve"]

@@ -3,10 +3,12 @@
 import { isAbsolute, join, sep } from "node:path";
 import type { InputOptions, OutputOptions, Plugin } from "rolldown";
 
-/** The program, the client, and the modules that threads begin with. */
+/** The program, the exports of the package, and the modules that threads and test nodes begin with. */
 const ENTRIES = [
   "main",
   "client/index",
+  "testing/index",
+  "testing/child",
   "front-end/thread",
   "resp/scripting/worker",
   "store/snapshots/snapshot-worker",

@@ -1170,6 +1170,8 @@ export interface NodeStatus {
   readonly redisRefusals?: readonly RedisRefusal[];
   /** The host and port on which this node listens for Redis clients; absent if that port is closed */
   readonly redisAddress?: string;
+  /** Present if the node accepts the default secret of `docker-compose.yml`. Hidden whenever `digest` is hidden */
+  readonly defaultSecret?: boolean;
   /** The value of `--writes`, which sets how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
   /** How far this node's clock is ahead of the cluster's time, in ms. The cluster's time determines when counters expire */
@@ -1212,6 +1214,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   electionTimeoutMs: optional(number),
   redisRefusals: optional(list(object(RedisRefusal))),
   redisAddress: optional(string),
+  defaultSecret: optional(boolean),
   writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),

@@ -92,8 +92,9 @@ export {
 export { orRefuse, readAuthorities, readText } from "./pem-files.ts";
 export { BACKUP_OPTIONS, CLUSTER_OPTIONS, IMPORT_FILE_OPTIONS, IMPORT_OPTIONS } from "./program-options.ts";
 export { createClient, explainingErrors, omitUndefined } from "./request.ts";
-export { type ReadFile, resolveNextSecret, resolveSecret } from "./secret.ts";
-export { type JoinAs, SERVE_OPTIONS, type ServeValues } from "./serve-options.ts";
+export { reservePort } from "./reserve-port.ts";
+export { COMPOSE_SECRET, type ReadFile, resolveNextSecret, resolveSecret } from "./secret.ts";
+export { DEV_OPTIONS, type JoinAs, SERVE_OPTIONS, type ServeValues } from "./serve-options.ts";
 export { keepHangupIgnored, onStopSignal, StopCondition, withCleanup } from "./signals.ts";
 export type { Screen, Terminal } from "./terminal.ts";
 export {

@@ -8,6 +8,9 @@ import { systemReason } from "./output.ts";
 import type { ServeValues } from "./serve-options.ts";
 import { unwrap } from "./values.ts";
 
+/** The default secret in docker-compose.yml. */
+export const COMPOSE_SECRET = "change-this-secret-before-use";
+
 /**
  * Returns the secret from --secret or --secret-file. If the secret has quotes around it or its file is UTF-16, a
  * warning is returned but the secret is used unchanged. Running nodes may already use the secret in that form, and

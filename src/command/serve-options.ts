@@ -1,4 +1,4 @@
-/** The options of `raftally serve`. The help lists them without loading the server. */
+/** The options of `raftally serve` and `raftally dev`. The help lists them without loading the server. */
 
 import { SCAN_MS } from "../base/index.ts";
 import { dnsName } from "./discovery.ts";
@@ -48,6 +48,14 @@ export const SERVE_OPTIONS = {
       "refusing to start. For that reason, it has no environment variable. It is ignored if the data " +
       "directory already contains a node.",
   ),
+  dev: {
+    ...toggle(
+      "dev",
+      "Start a throwaway node, as raftally dev does. Use the variable where you cannot change the command of " +
+        "a container. Refused if the node has data, or settings for forming or joining a cluster.",
+    ),
+    env: "RAFTALLY_DEV",
+  },
   foundingWait: defaulted("founding-wait", BOOTSTRAP_WAIT_MS, {
     env: "RAFTALLY_FOUNDING_WAIT",
     placeholder: "TIME",
@@ -276,3 +284,20 @@ export const SERVE_OPTIONS = {
 };
 
 export type ServeValues = Values<typeof SERVE_OPTIONS>;
+
+export const DEV_OPTIONS = {
+  port: optional("port", {
+    placeholder: "PORT",
+    help: "The HTTP port, instead of the port in --listen. 0 selects free ports for HTTP and Redis.",
+    read: wholeNumber(0, 65_535),
+  }),
+  listen: SHARED.listen,
+  listenRedis: SERVE_OPTIONS.listenRedis,
+  advertise: SHARED.advertise,
+  badges: SHARED.badges,
+  allowOrigin: SHARED.allowOrigin,
+  rateLimit: SHARED.rateLimit,
+  secret: SHARED.secret,
+  logLevel: SERVE_OPTIONS.logLevel,
+  json: SHARED.json,
+};

@@ -49,6 +49,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...own.flatMap(memoryFindings),
     ...own.flatMap(certificates),
     ...own.flatMap(redisFindings),
+    ...defaultSecret(own),
     ...openAccess(own),
     ...versions(own),
     ...own.flatMap(upgrade),
@@ -242,6 +243,21 @@ function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
       about: exposed.status.id,
       what: `Tokens are not required: anyone who can reach ${exposed.status.apiUrl} can read and change every counter, and add or remove members.`,
       todo: "Create API tokens for your applications (raftally token create), then run raftally access require.",
+      section: "Ask the doctor",
+    },
+  ];
+}
+
+function defaultSecret(nodes: readonly RespondingNode[]): readonly Finding[] {
+  const ids = listed(nodes.flatMap(({ status }) => (status.defaultSecret === true ? status.id : [])));
+  if (ids === "") return [];
+  return [
+    {
+      code: "default-secret",
+      severity: "warning",
+      about: ids,
+      what: `The cluster secret of ${ids} is the public default of docker-compose.yml. Anyone who can reach a node can act as its operator, even if tokens are required.`,
+      todo: "Set RAFTALLY_SECRET to the output of openssl rand -hex 24, for example in the file .env, and recreate all containers together.",
       section: "Ask the doctor",
     },
   ];

@@ -7,10 +7,11 @@ import { type ApiServer, createApi, Metrics, serveApi } from "../api/index.ts";
 import { defined, ListenError } from "../base/index.ts";
 import type { RedisServer } from "../resp/index.ts";
 import { type NodeLimits, OwnLimits, trustOnly } from "../service/index.ts";
-import { Link, toCloneableError } from "../threads/index.ts";
+import { followSharedClock, Link, toCloneableError } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";
 import { remoteService } from "./remote-service.ts";
 
+followSharedClock();
 const settings = workerData as FrontEndSettings;
 if (settings.authorities !== undefined) trustOnly(settings.authorities);
 const port = defined(parentPort ?? undefined, "front end: this module runs in a thread of its own");

@@ -5,8 +5,8 @@
  */
 
 import { randomInt } from "node:crypto";
-import { formatBytes } from "../base/index.ts";
-import type { Bundle, Command } from "../counter/index.ts";
+import { defined, formatBytes } from "../base/index.ts";
+import type { Bundle, Command, Totals } from "../counter/index.ts";
 import { type Configuration, type Member, type NodeId, nodeId } from "../raft/index.ts";
 import type {
   AccessVersion,
@@ -85,6 +85,8 @@ export class LocalService implements NodeService, NodeView {
   collectLimitActivity: (() => Promise<readonly LimitActivity[]>) | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;
+  /** Whether the node accepts the default secret of docker-compose.yml. It is set by the server. */
+  hasDefaultSecret: boolean = false;
   /** Runs Lua. It is set by the front end, which has the Redis commands. */
   scriptEngine: ScriptEngine | undefined;
   readonly scriptCache: ScriptCache = new ScriptCache(this.cluster, (message) =>
@@ -268,6 +270,16 @@ export class LocalService implements NodeService, NodeView {
     return (await this.#running?.driver.backup()) ?? this.#notRunningRefusal();
   }
 
+  /** For test nodes: adds `ms` to the log time, and reads the wall clock, which may have been moved. */
+  skipTime(ms: number): void {
+    this.#running?.driver.feed({ kind: "clock", from: this.id, clockMs: Date.now() });
+    this.#running?.driver.feed({ kind: "skipTime", ms });
+  }
+
+  get totals(): Totals {
+    return defined(this.#running, "service: only a running node has totals").driver.totals;
+  }
+
   #lacksSettings(): boolean {
     if (this.#isNew) this.#isNew = this.#running?.reducer.ageMs(performance.now()) === undefined;
     return this.#isNew;
@@ -384,6 +396,7 @@ export class LocalService implements NodeService, NodeView {
       electionTimeoutMs: reducer.electionTicks * this.#running.tickMs,
       writes: this.#options.writes,
       redisAddress: this.redisAddress,
+      defaultSecret: this.hasDefaultSecret || undefined,
       redisRefusals: this.telemetry.redisRefusals.list(),
       uptimeMs,
     };

@@ -382,6 +382,12 @@ const status = z.object({
     .string()
     .describe("The host and port on which this node listens for Redis clients; absent if that port is closed")
     .optional(),
+  defaultSecret: z
+    .boolean()
+    .describe(
+      "Present if the node accepts the default secret of `docker-compose.yml`. Hidden whenever `digest` is hidden",
+    )
+    .optional(),
   writes: z
     .enum(["redirect", "forward"])
     .meta({

@@ -9,13 +9,12 @@ import { isLoopback } from "../base/index.ts";
 import {
   type Adapt,
   type Address,
+  COMPOSE_SECRET,
   EXIT,
   formatAddress,
   makeDataDirectory,
   onStopSignal,
-  type ParsedBy,
   readAuthorities,
-  type SERVE_OPTIONS,
   type ServeValues,
   StartRefusal,
   type Terminal,
@@ -50,7 +49,7 @@ import { type ServeConfig, serveConfig } from "./serve-config.ts";
 
 /** @throws {UsageError} if the configuration is invalid. */
 export async function serve(
-  parsed: ParsedBy<typeof SERVE_OPTIONS>,
+  parsed: { readonly values: ServeValues },
   terminal: Terminal,
   adapt?: Adapt,
 ): Promise<number> {
@@ -92,6 +91,9 @@ async function withStoredIdentity(values: ServeValues): Promise<ServeValues> {
 const OPEN_ACCESS_WARNING =
   "authentication is off, so any client that can reach this node can change every counter; to turn it " +
   "on, run raftally token create and raftally access require";
+const DEFAULT_SECRET_WARNING =
+  "the cluster secret is the public default of docker-compose.yml, so anyone who can reach this node can " +
+  "act as its operator; set RAFTALLY_SECRET to a random value on every node";
 const ACCESS_POLL_MS = 5_000;
 
 type StopReason =
@@ -250,14 +252,21 @@ class Server {
   }
 
   /** Reloads the secrets when their files change. Returns a function that returns the accepted secrets. */
-  #watchSecrets(frontEnd: FrontEnd): () => readonly string[] {
+  #watchSecrets(service: LocalService, frontEnd: FrontEnd): () => readonly string[] {
     const { secret, nextSecret } = this.#config;
     const log = this.#log;
+    const checkForDefault = (secrets: readonly string[]): void => {
+      service.hasDefaultSecret = secrets.includes(COMPOSE_SECRET);
+      if (service.hasDefaultSecret) log.warn(DEFAULT_SECRET_WARNING);
+    };
+    const current = acceptedSecrets([], secret, nextSecret);
+    checkForDefault(current);
     return watchSecrets(this.#values, {
-      current: acceptedSecrets([], secret, nextSecret),
+      current,
       everyMs: SECRETS_POLL_MS,
       onChange: (secrets) => {
         frontEnd.trust(secrets.map(operatorToken));
+        checkForDefault(secrets);
         const { length } = secrets;
         log.info(`reloaded the secret: accepts ${length === 1 ? "one secret" : `${length} secrets`}`);
       },
@@ -365,7 +374,7 @@ class Server {
       cacheBytes: this.#memory.cacheBytes,
       listenPeer,
       detours,
-      secret: this.#watchSecrets(frontEnd),
+      secret: this.#watchSecrets(service, frontEnd),
       version: version(),
       settings: {
         raft: {

@@ -288,11 +288,13 @@ export interface NodeStatus
       | "writes"
       | "redisAddress"
       | "redisRefusals"
+      | "defaultSecret"
       | "accessRequired"
     >,
     Pick<ResponseBody<"NodeStatus">, "electionTimeoutMs" | "writes" | "redisAddress" | "redisRefusals"> {
   readonly digest: number;
   readonly configuration: Configuration;
+  readonly defaultSecret?: boolean | undefined;
 }
 
 /** The Redis commands of one name that were refused for one reason. */

@@ -26,9 +26,15 @@ export interface Compose {
   readonly volumes: Readonly<Record<string, unknown>>;
 }
 
-export function readCompose(): Compose {
+/** @param variables - the environment of Compose. Other variables get their defaults. */
+export function readCompose(variables: Readonly<Record<string, string>> = {}): Compose {
   const text = readFileSync(new URL("../../docker-compose.yml", import.meta.url), "utf8");
   const interpolate = (_key: unknown, value: unknown): unknown =>
-    typeof value === "string" ? value.replace(/\$\{[A-Z_]+:-([^}]*)\}/g, "$1") : value;
+    typeof value === "string"
+      ? value.replace(
+          /\$\{([A-Z_]+):-([^}]*)\}/g,
+          (_, name: string, fallback: string) => variables[name] ?? fallback,
+        )
+      : value;
   return parse(text, interpolate, { merge: true }) as Compose;
 }

@@ -3,13 +3,23 @@
 import { execFile, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, type TestContext } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
 import { deadUrl } from "../client/fake-node.ts";
+import { blocksOf } from "../docs/blocks.ts";
 import { findManualProblems } from "../docs/crawl.ts";
 import { CAPABILITIES, requires } from "../support/capability.ts";
 
@@ -158,6 +168,22 @@ describe.each([
   });
 });
 
+describe("a clone", () => {
+  it("runs npx raftally without building the package", async (context) => {
+    requires(context, "patience");
+    const clone = join(cloned, "clone");
+    await run("git", ["clone", "--quiet", join(cloned, "origin.git"), clone], cloned);
+    symlinkSync(join(ROOT, "node_modules"), join(clone, "node_modules"));
+    const ran = await run(
+      "npx",
+      ["--cache", join(cloned, "cache"), "--offline", "raftally", "--version"],
+      clone,
+    );
+    expect(ran).toMatchObject({ exitCode: 0, text: expect.stringMatching(/^raftally \d/m) });
+    expect(existsSync(join(clone, "dist"))).toBe(false);
+  });
+});
+
 describe("the packed file", () => {
   it("is made from sources that compile", (context) => {
     requires(context, "patience");
@@ -257,6 +283,21 @@ describe("the packed file", () => {
     const answer = await fetch(`http://127.0.0.1:${port}${script}`);
     expect(answer.headers.get("content-type")).toBe("text/javascript; charset=utf-8");
     expect(await answer.text()).not.toBe("");
+  });
+
+  it("passes the manual's example of raftally/testing under vitest, and has its types", async (context) => {
+    needInstall(context);
+    const example = blocksOf("docs/how-to/testing.md").find(({ language }) => language === "ts");
+    writeFileSync(join(directory, "quota.test.ts"), example?.text ?? "");
+    symlinkSync(join(ROOT, "node_modules", "vitest"), join(directory, "node_modules", "vitest"));
+    const tool = (name: string): string => join(ROOT, "node_modules", ".bin", name);
+    const patience = ["--hookTimeout", "120000", "--testTimeout", "120000"];
+    expect(await run(tool("vitest"), ["run", "--no-color", ...patience], directory)).toMatchObject({
+      exitCode: 0,
+      text: expect.stringContaining("2 passed"),
+    });
+    const flags = ["--strict", "--noEmit", "--skipLibCheck", "--module", "NodeNext", "quota.test.ts"];
+    expect(await run(tool("tsc"), flags, directory)).toEqual({ exitCode: 0, text: "" });
   });
 
   it.for([

@@ -50,7 +50,9 @@ export class Project {
     await run(["ip", "link", "set", "lo", "up"]);
     const network = await NamespaceNetwork.open();
     const project = new Project();
-    for (const [name, service] of Object.entries(readCompose().services))
+    // `raftally doctor` would warn of the default secret.
+    const { services } = readCompose({ RAFTALLY_SECRET: "the-secret-of-the-container-test" });
+    for (const [name, service] of Object.entries(services))
       project.#containers.set(name, await createContainer(name, service, network));
     return project;
   }

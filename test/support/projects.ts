@@ -34,6 +34,7 @@ export const SLOW: readonly string[] = [
   // Clusters and processes that run in real time.
   "test/{e2e/*,docs/code-blocks}.test.ts",
   "test/api/*cluster.test.ts",
+  "test/testing/*.test.ts",
   "test/node/*.integration.test.ts",
   "test/cli/{far-expiries,launcher,program}.test.ts",
   "test/{client/browser,import/import-redis}.test.ts",

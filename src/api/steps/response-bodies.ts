@@ -272,12 +272,12 @@ export function statusText(status: NodeStatus, accessRequired: boolean, withDige
   } satisfies ResponseBody<"NodeStatus">);
 }
 
-/** Hides what only callers who may read every counter may see: the digest, and the names of other clients. */
+/** Hides what only callers who may read every counter may see: the digest, a weak secret, and the names of other clients. */
 export function redactStatus(
   status: NodeStatus,
 ): Omit<NodeStatus, "digest"> & { readonly digest: undefined } {
   const redisRefusals = status.redisRefusals?.map(({ client: _, ...refusal }) => refusal);
-  return { ...status, digest: undefined, redisRefusals };
+  return { ...status, digest: undefined, defaultSecret: undefined, redisRefusals };
 }
 
 function ageField(ageMs: number | undefined): string {

@@ -2,10 +2,31 @@ import {
   CLUSTER_OPTIONS,
   type Command,
   command,
+  DEV_OPTIONS,
   SERVE_OPTIONS,
   SHARED,
   USUAL_EXITS,
 } from "../../command/index.ts";
+
+const devCommand = command({
+  name: "dev",
+  summary: "run one throwaway node for development or CI",
+  about: [
+    "Starts a single node that needs no configuration, and prints its addresses when it is ready. The data " +
+      "is in a temporary directory, which is deleted when the node stops.",
+    "To reset a node or move its clock from a test, import raftally/testing instead.",
+  ],
+  positionals: [],
+  options: DEV_OPTIONS,
+  defaults: { logLevel: "warn" },
+  examples: [
+    { description: "listen on port 4000 for HTTP and on port 4300 for Redis", line: "raftally dev" },
+    { description: "use free ports, and print the addresses as JSON", line: "raftally dev --port 0 --json" },
+  ],
+  exits: USUAL_EXITS,
+  isLongRunning: true,
+  run: async ({ values }, terminal) => (await import("../../server/index.ts")).dev(values, terminal),
+});
 
 export const clusterCommand = command({
   name: "cluster",
@@ -93,8 +114,15 @@ export const serveCommand = command({
   ],
   exits: USUAL_EXITS,
   isLongRunning: true,
-  run: async (parsed, terminal, adapt) =>
-    (await import("../../server/index.ts")).serve(parsed, terminal, adapt),
+  run: async (parsed, terminal, adapt) => {
+    const { serve, serveDev } = await import("../../server/index.ts");
+    return await (parsed.values.dev ? serveDev(parsed.values, terminal) : serve(parsed, terminal, adapt));
+  },
 });
 
-export const NODE_COMMANDS: readonly Command[] = [clusterCommand, rollingRestartCommand, serveCommand];
+export const NODE_COMMANDS: readonly Command[] = [
+  devCommand,
+  clusterCommand,
+  rollingRestartCommand,
+  serveCommand,
+];

@@ -79,6 +79,8 @@ export type NodeEvent =
   | { readonly kind: "digest"; readonly from: NodeId; readonly digest: StateDigest }
   /** The current wall clock of a node, in Unix ms. Every node, including this one, reports it once a second. */
   | { readonly kind: "clock"; readonly from: NodeId; readonly clockMs: number }
+  /** Adds `ms` to the log time of this node's next entry. Only a test node gets this event. */
+  | { readonly kind: "skipTime"; readonly ms: number }
   /** A measurement of this node's disk; undefined if it failed. */
   | { readonly kind: "diskSpace"; readonly space: StoreSpace | undefined }
   | { readonly kind: "diskLevel"; readonly from: NodeId; readonly level: DiskLevel }

@@ -192,6 +192,8 @@ export class NodeReducer {
         return this.#compare(event.from, event.digest);
       case "clock":
         return this.#clock.record(event.from, event.clockMs, nowMs);
+      case "skipTime":
+        return this.#logTime.skip(event.ms);
       case "diskSpace":
         return this.#disk.measured(event.space);
       case "diskLevel":
@@ -773,6 +775,11 @@ function allVoters({ voters, outgoing }: Configuration): readonly NodeId[] {
 class LogTime {
   /** The timestamp, in ms, up to which elapsed time has already been recorded in the entries of `term`. */
   #stamped: { readonly term: Term; readonly atMs: number } | undefined;
+  #skippedMs = 0;
+
+  skip(ms: number): void {
+    this.#skippedMs += ms;
+  }
 
   /**
    * Returns the whole ms since this leader's previous entry, or 0 for the first entry of a term. The remaining fraction
@@ -782,7 +789,9 @@ class LogTime {
     const since = this.#stamped?.term === term ? this.#stamped.atMs : nowMs;
     const elapsed = Math.floor(nowMs - since);
     this.#stamped = { term, atMs: since + elapsed };
-    return elapsed;
+    const skippedMs = this.#skippedMs;
+    this.#skippedMs = 0;
+    return elapsed + skippedMs;
   }
 }
 

@@ -1,0 +1,110 @@
+/** `raftally dev`: a single-node cluster in a temporary directory. */
+
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { operatorToken } from "../access/index.ts";
+import { NEWEST_VERSION } from "../base/index.ts";
+import {
+  type Adapt,
+  address,
+  type DEV_OPTIONS,
+  formatAddress,
+  isWildcard,
+  reservePort,
+  resolveSecret,
+  SERVE_OPTIONS,
+  type ServeValues,
+  StartRefusal,
+  type Terminal,
+  type Values,
+  version,
+} from "../command/index.ts";
+import { holdsNothing, type LocalService } from "../node/index.ts";
+import { buildPageIfOutdated } from "./page.ts";
+import { serve } from "./serve.ts";
+
+/** The options of `raftally dev`, or those of `raftally serve --dev`. */
+export type DevValues = Partial<Values<typeof DEV_OPTIONS> & ServeValues>;
+
+export interface DevNode {
+  readonly service: LocalService;
+  readonly directory: string;
+  readonly url: string;
+  readonly token: string;
+}
+
+const LOOPBACK = "127.0.0.1";
+
+export async function dev(values: DevValues, terminal: Terminal): Promise<number> {
+  await buildPageIfOutdated((sentence) => terminal.error(sentence));
+  return await runDevNode(values, terminal, ({ service, url, token: derived }) => {
+    const redis = address(service.redisAddress ?? "");
+    const redisUrl = redis.ok ? `redis://${formatReachable(redis.value)}` : undefined;
+    // A secret that the user gave may also protect a real cluster, so its token is not printed.
+    const token = (values.secret ?? values.secretFile) === undefined ? derived : undefined;
+    if (values.json === true) return terminal.out(JSON.stringify({ url, redisUrl, token }));
+    terminal.out(`Raftally ${version()} is ready for development. Its data is deleted when it stops.`);
+    terminal.out(`HTTP and dashboard: ${url}`);
+    if (redisUrl !== undefined) terminal.out(`Redis:              ${redisUrl}`);
+    if (token !== undefined) terminal.out(`Operator token:     ${token}`);
+  });
+}
+
+/** @throws {StartRefusal} (rejects) if the node is configured as a real member, which must not lose its counters. */
+export async function serveDev(values: ServeValues, terminal: Terminal): Promise<number> {
+  const refuse = (conflict: string): StartRefusal =>
+    new StartRefusal(`--dev (or RAFTALLY_DEV) starts a throwaway node, but ${conflict}: remove one of them.`);
+  if ((values.members ?? values.join ?? values.discover) !== undefined)
+    throw refuse("--members, --join or --discover is set");
+  if (!(await holdsNothing(values.data).catch(() => false))) throw refuse(`--data ${values.data} has data`);
+  return await dev(values, terminal);
+}
+
+/** Runs the node until it stops. `onReady` is called when it accepts every kind of request. */
+export async function runDevNode(
+  given: DevValues,
+  terminal: Terminal,
+  onReady: (node: DevNode) => void,
+): Promise<number> {
+  const directory = mkdtempSync(join(tmpdir(), "raftally-dev-"));
+  process.once("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
+  const values = await completeValues(given, directory);
+  const adapt: Adapt = (options) => {
+    const { service, members } = options;
+    const token = operatorToken(resolveSecret(values).secret);
+    const unsubscribe = service?.cluster.subscribe(({ isLeader, clusterVersion }) => {
+      if (!isLeader || clusterVersion < NEWEST_VERSION) return;
+      unsubscribe?.();
+      setImmediate(onReady, { service, directory, url: members[0]?.api ?? "", token });
+    });
+    return options;
+  };
+  return await serve({ values }, terminal, adapt);
+}
+
+async function completeValues({ port, ...given }: DevValues, data: string): Promise<ServeValues> {
+  const defaults = Object.entries(SERVE_OPTIONS).map(([name, { fallback }]) => [name, fallback]);
+  const values = { ...(Object.fromEntries(defaults) as ServeValues), ...given };
+  const listen = { ...values.listen, port: port === 0 ? await reservePort() : (port ?? values.listen.port) };
+  return {
+    ...values,
+    id: "dev",
+    // Clients recognize a restarted node by its new cluster ID.
+    clusterId: `dev-${randomBytes(4).toString("hex")}`,
+    newCluster: true,
+    foundingWait: 0,
+    data,
+    listen,
+    listenRedis: values.listenRedis ?? (port === 0 ? { host: LOOPBACK, port } : undefined),
+    listenPeer: { host: LOOPBACK, port: await reservePort() },
+    advertise: values.advertise ?? `${values.tlsOnly ? "https" : "http"}://${formatReachable(listen)}`,
+    advertisePeer: undefined,
+    secret: values.secret ?? (values.secretFile === undefined ? randomBytes(24).toString("hex") : undefined),
+  };
+}
+
+function formatReachable({ host, port }: ServeValues["listen"]): string {
+  return formatAddress({ host: isWildcard(host) ? LOOPBACK : host, port });
+}

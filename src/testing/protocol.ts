@@ -1,0 +1,27 @@
+/** The messages between a test and its node. They use the IPC channel, so no client of any node can send them. */
+
+/** `timeMs` and `toMs` are in ms since 1970. */
+export type Request =
+  | {
+      readonly kind: "start";
+      readonly args: readonly string[];
+      readonly timeMs: number | undefined;
+      /** The `sessionsOpened` of the node that this one replaces. */
+      readonly sessionsOpened: number;
+    }
+  | { readonly kind: "advance"; readonly byMs: number }
+  | { readonly kind: "advance"; readonly toMs: number };
+
+export interface NodeState {
+  readonly kind: "state";
+  readonly directory: string;
+  readonly token: string;
+  readonly timeMs: number;
+  readonly sessionsOpened: number;
+}
+
+/** A node also sends the reports of src/server/report.ts. Of these, only `stopping` matters here. */
+export type Reply = NodeState | { readonly kind: "refused" | "stopping"; readonly sentence: string };
+
+/** The latest time of a test node. Period names have four digits for the year. */
+export const TIME_MS_MAX: number = Date.UTC(9000, 0);

@@ -1,0 +1,174 @@
+import { execFile } from "node:child_process";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { Redis } from "ioredis";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { RaftallyClient } from "../../src/client/index.ts";
+import { LIMITS } from "../../src/counter/index.ts";
+import { startTestNode, type TestNode } from "../../src/testing/index.ts";
+
+const START = "2020-01-10T00:00:00Z";
+
+let node: TestNode;
+let client: RaftallyClient;
+
+beforeAll(async () => {
+  node = await startTestNode({ now: START });
+  client = connect();
+});
+afterAll(() => node.stop());
+
+function connect(
+  options: { readonly token?: string; readonly exactlyOnce?: "sessions" } = {},
+): RaftallyClient {
+  return new RaftallyClient({ urls: [node.url], timeoutMs: 60_000, ...options });
+}
+
+function post(path: string, headers: Record<string, string> = {}, url: string = node.url): Promise<Response> {
+  return fetch(`${url}${path}`, { method: "POST", headers });
+}
+
+describe("advance", () => {
+  it("resolves after more expiries than one log entry applies", async () => {
+    await client.set("stock", 10);
+    await client.increment("stock", { by: -4, once: "cart", hold: "2h" });
+    for (let batch = 0; batch < 4; batch++) {
+      const keys = Array.from({ length: LIMITS.expiredRemoved }, (_, at) => `ttl:${batch}:${at}`);
+      await client.batch(keys.map((key) => ({ op: "increment", key, expires: "1h" })));
+    }
+    await node.advance("30m");
+    expect((await client.get("ttl:0:0"))?.value).toBe(1n);
+    await node.advance("2h");
+    expect(await (await fetch(`${node.url}/v1/cluster`)).json()).toMatchObject({ counters: 1, ends: 0 });
+    expect((await client.get("stock", { consistency: "stale" }))?.value).toBe(10n);
+  });
+
+  it.each([
+    { max: 2, per: "month" },
+    { max: 2, per: "month", anchor: "2019-12-15T00:00:00Z" },
+    { max: 2, window: "20d", algorithm: "sliding" },
+    { max: 2, window: "20d", algorithm: "bucket" },
+  ] as const)("renews the limit %j", async (settings) => {
+    const policy = `p${Object.values(settings).join("").replace(/\W/g, "").toLowerCase()}`;
+    await client.policies.put(policy, settings);
+    const check = async (): Promise<boolean> =>
+      (await client.limit({ policy, subject: "a", cost: 2 })).allowed;
+    expect([await check(), await check()]).toEqual([true, false]);
+    await node.advance("62d");
+    expect([await check(), await check()]).toEqual([true, false]);
+  });
+
+  it("expires idempotency keys and sessions", async () => {
+    const retry = async (): Promise<bigint> =>
+      (await client.increment("keyed", 1, { idempotencyKey: "k" })).value;
+    const { session } = (await (await post("/v1/sessions")).json()) as { session: number };
+    expect(await retry()).toBe(1n);
+    await node.advance("5m");
+    expect(await retry()).toBe(1n);
+    await node.advance("6m");
+    expect(await retry()).toBe(2n);
+    const late = await post("/v1/counters/s/increment", {
+      "raftally-session": `id=${session}, seq=1, first=1`,
+    });
+    expect(await late.json()).toMatchObject({ code: "SESSION_EXPIRED" });
+  });
+
+  it("moves the time and the TTLs of the Redis port", async () => {
+    const redis = new Redis(node.redisUrl);
+    onTestFinished(() => redis.disconnect());
+    await redis.set("r", 1, "EX", 7_200);
+    const nowS = (await node.advance("1h")).getTime() / 1_000;
+    expect(await redis.ttl("r")).toBeCloseTo(3_600, -3);
+    expect(Number((await redis.time())[0])).toBeCloseTo(nowS, -3);
+    expect(Number(await redis.eval("return redis.call('TIME')[1]", 0))).toBeCloseTo(nowS, -3);
+    await node.advance(3_600_000);
+    expect(await redis.get("r")).toBeNull();
+  });
+
+  it("expires API tokens, and renews their rate limits", async () => {
+    const operator = connect({ token: node.token });
+    const { token } = await operator.createToken(
+      "app",
+      { count: [""] },
+      { expires: "2d", rateLimit: { requests: 1, seconds: 3_600 } },
+    );
+    await operator.setAccess({});
+    const status = async (): Promise<number> =>
+      (await post("/v1/counters/t/increment", { authorization: `Bearer ${token}` })).status;
+    expect([await status(), await status()]).toEqual([200, 429]);
+    await node.advance("1d");
+    expect(await status()).toBe(200);
+    await node.advance("1d");
+    expect(await status()).toBe(401);
+  });
+
+  it("refuses invalid times and leaves the clock unchanged", async () => {
+    const target = new Date("2031-05-01T00:00:00Z");
+    await node.advance(target);
+    for (const time of ["soon", "1M", "", -1, 0.5, Number.NaN, new Date(Number.NaN)])
+      await expect(node.advance(time)).rejects.toThrow(RangeError);
+    await expect(node.advance(new Date(START))).rejects.toThrow("2031-05-01");
+    await expect(node.advance("9999999d")).rejects.toThrow("9000");
+    expect((await node.now()).toISOString()).toMatch(/^2031-05-01T00/);
+  });
+});
+
+describe("reset", () => {
+  it("deletes counters, policies and tokens, and restores the initial time", async () => {
+    const operator = connect({ token: node.token });
+    await operator.increment("old", 1, { idempotencyKey: "old" });
+    await operator.policies.put("old", { max: 1, per: "day" });
+    await operator.setAccess({});
+    await node.advance("31d");
+    await node.reset();
+    expect((await node.now()).toISOString()).toMatch(/^2020-01-10T00/);
+    expect(await client.get("old")).toBeUndefined();
+    expect(await client.policies.get("old")).toBeUndefined();
+    expect((await client.increment("old", 2, { idempotencyKey: "old" })).value).toBe(2n);
+    expect((await operator.tokens()).tokens).toEqual([]);
+  });
+
+  it("gives no new client the ID of a session that an old client still uses", async () => {
+    const open = async (): Promise<number> =>
+      ((await (await post("/v1/sessions")).json()) as { session: number }).session;
+    const old = connect({ exactlyOnce: "sessions" });
+    await old.increment("n");
+    const before = await open();
+    await node.reset();
+    expect(await open()).toBeGreaterThan(before);
+    expect((await old.increment("n")).value).toBe(1n);
+  });
+});
+
+describe("a test node", () => {
+  it("reports why it cannot start", async () => {
+    const { port } = new URL(node.url);
+    await expect(startTestNode({ port: Number(port) })).rejects.toThrow(`127.0.0.1:${port}`);
+    await expect(startTestNode({ args: ["--bogus"] })).rejects.toThrow("--bogus");
+    await expect(startTestNode({ now: "tomorrow" })).rejects.toThrow(RangeError);
+  });
+
+  it("finishes earlier calls before it stops, and refuses later calls", async () => {
+    const own = await startTestNode({ args: ["--rate-limit", "1/1h"] });
+    onTestFinished(() => own.stop());
+    const status = async (): Promise<number> => (await post("/v1/counters/t/increment", {}, own.url)).status;
+    expect([await status(), await status()]).toEqual([200, 429]);
+    await Promise.all([own.advance("1h"), own.stop(), own.stop()]);
+    await expect(status()).rejects.toThrow(TypeError);
+    await expect(own.reset()).rejects.toThrow();
+  });
+
+  it.each(["await node.stop()", ""])("leaves no process or data behind after `%s`", async (end) => {
+    const directory = mkdtempSync(join(tmpdir(), "raftally-testing-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const program = `import { startTestNode } from "${new URL("../../src/testing/index.ts", import.meta.url)}";
+      const node = await startTestNode(); await node.reset(); ${end}`;
+    // The node shares the program's standard error, so this also waits for the node to exit.
+    const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], {
+      env: { ...process.env, TMPDIR: directory },
+    });
+    expect([stderr, readdirSync(directory)]).toEqual(["", []]);
+  });
+});
