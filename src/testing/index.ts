@@ -1,3 +1,6 @@
-/** `raftally/testing`: starts a real node from a test, in a child process, and controls its state and its clocks. */
+/**
+ * The export `raftally/testing`. A test starts the node of `raftally dev` in a child process (child.ts), moves its clocks
+ * over the IPC channel, and resets it by replacing the process.
+ */
 
-export { startTestNode, type TestNode, type TestNodeOptions } from "./test-node.ts";
+export { startTestNode, type TestNode, type TestNodeOptions } from "./start.ts";
