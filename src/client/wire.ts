@@ -1207,6 +1207,8 @@ export interface NodeStatus {
   readonly redisAddress?: string;
   /** The value of `--advertise-redis` */
   readonly advertisedRedis?: string;
+  /** Present if the node accepts the default secret of `docker-compose.yml`. Hidden whenever `digest` is hidden */
+  readonly defaultSecret?: boolean;
   /** The value of `--writes`, which sets how the node handles a write when it is not the leader */
   readonly writes?: "redirect" | "forward";
   /** How far this node's clock is ahead of the cluster's time, in ms. The cluster's time determines when counters expire */
@@ -1251,6 +1253,7 @@ export const NodeStatus: Readers<NodeStatus> = {
   redisRefusals: optional(list(object(RedisRefusal))),
   redisAddress: optional(string),
   advertisedRedis: optional(string),
+  defaultSecret: optional(boolean),
   writes: optional(oneOf("redirect", "forward")),
   clockAheadMs: optional(number),
   ageMs: optional(number),

@@ -387,6 +387,12 @@ const status = z.object({
     .describe("The host and port on which this node listens for Redis clients; absent if that port is closed")
     .optional(),
   advertisedRedis: z.string().describe("The value of `--advertise-redis`").optional(),
+  defaultSecret: z
+    .boolean()
+    .describe(
+      "Present if the node accepts the default secret of `docker-compose.yml`. Hidden whenever `digest` is hidden",
+    )
+    .optional(),
   writes: z
     .enum(["redirect", "forward"])
     .meta({

@@ -290,6 +290,7 @@ export interface NodeStatus
       | "advertisedRedis"
       | "smallValues"
       | "redisRefusals"
+      | "defaultSecret"
       | "accessRequired"
     >,
     Pick<
@@ -298,6 +299,7 @@ export interface NodeStatus
     > {
   readonly digest: number;
   readonly configuration: Configuration;
+  readonly defaultSecret?: boolean | undefined;
 }
 
 /** The Redis commands of one name that were refused for one reason. */
