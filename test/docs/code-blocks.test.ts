@@ -10,7 +10,7 @@
  */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
@@ -153,6 +153,19 @@ describe("the code blocks", () => {
       const errors = parseAllDocuments(block.text).flatMap((document) => document.errors);
       expect([where(block), errors]).toEqual([where(block), []]);
     }
+  });
+
+  it("for nginx have the directives of the tested example", () => {
+    const directives = (text: string): string[] =>
+      text
+        .split("\n")
+        .map((line) => line.trim())
+        .filter((line) => line !== "" && !line.startsWith("#"));
+    const example = readFileSync(join(ROOT, "examples/gateways/nginx.conf"), "utf8");
+    const shown = ALL.get("docs/how-to/gateways.md")?.find(({ language }) => language === "nginx");
+    expect(directives(shown?.text ?? "")).toEqual(
+      directives(example.slice(example.indexOf("upstream raftally"), example.lastIndexOf("}"))),
+    );
   });
 
   it("are all run, parsed, or marked with the reason why not", () => {
