@@ -48,6 +48,10 @@ export const IMPORT_FILE_OPTIONS = {
     help: "What to do with rows that look like totals: skip them, or keep them as counters.",
     read: choice("skip", "keep"),
   }),
+  skipBadRows: toggle(
+    "skip-bad-rows",
+    "Skip the rows with an invalid key, value or expiry, and report each.",
+  ),
   decimalMark: optional("decimal-mark", {
     placeholder: "MARK",
     help: "The decimal mark of the values: point or comma. With comma, 1.234 means 1234.",

@@ -1,6 +1,7 @@
 /** Detects the separator of a table, and splits its lines into cells. */
 
 import { parse } from "csv-parse";
+import { COLUMNS_MAX, tooWide } from "./columns.ts";
 import { ImportError } from "./findings.ts";
 import { type Source, splitLines, TEXT_BYTES_MAX } from "./source.ts";
 
@@ -11,11 +12,39 @@ export const SAMPLE_LENGTH = 65_536;
  * The cell separators, in order of preference. If two separators fit a file equally well, the earlier one wins. The
  * comma is last because it may be part of a number, as in `visits;1,000`.
  */
-export const SEPARATORS = { ";": "semicolons", "\t": "tabs", "|": "vertical bars", ",": "commas" } as const;
+const DELIMITERS = [";", "\t", "|", ","] as const;
+
+/** The name of each way to split a line, for messages. */
+export const SEPARATORS = {
+  ";": "CSV with semicolons",
+  "\t": "TSV",
+  "|": "CSV with vertical bars",
+  ",": "CSV with commas",
+  spaces: "Text with spaces",
+  counts: "Text with leading counts",
+  borders: "Table with borders",
+} as const;
 export type Separator = keyof typeof SEPARATORS;
+
+/** Splitting stops after the first cell that is too many. */
+const CELLS_MAX = COLUMNS_MAX + 1;
+
+const BORDER = /^[-\s|+:\u2500-\u257f]*$/;
+
+/** These formats have no rules for quoting, so they do not use the CSV parser. */
+const SPLITTERS: Readonly<Partial<Record<Separator, (line: string) => readonly string[]>>> = {
+  spaces: (line) => (BORDER.test(line) ? [] : line.trim().split(/ +/, CELLS_MAX).map(unquote)),
+  counts: (line) => /^ *(\S*) ?(.*)/s.exec(line)?.slice(1) ?? [],
+  borders: (line) => (BORDER.test(line) ? [] : line.split(/[|│┃║]/, CELLS_MAX)),
+};
+
+function unquote(cell: string): string {
+  return cell.replace(/^"(.*)"$/, "$1");
+}
 
 export interface Cells {
   readonly cells: readonly string[];
+  /** The line on which the row starts. */
   readonly line: number;
 }
 
@@ -24,15 +53,27 @@ const LIKE_A_NUMBER = /^\s*[-+\u2212]?[0-9][0-9.,'\u2019\s]*$/;
 /** Matches the first cell of a line such as `visits;1,000` that was wrongly split at the comma. */
 const HALF_A_NUMBER = /[;\t|] *[-+\u2212]?[0-9]+$/;
 
+/** Matches the rule that `psql`, `mysql`, `sqlite3` and Markdown draw below a header. */
+const RULE = /^(?:[ |+]*:?-{3,}:?(?: *[|+] *:?-{3,}:?)+[ |+]*$|[┌╭╔┏])/m;
+/** Matches a line of `uniq -c` or `wc`, in which the rest of the line may contain any separator. */
+const COUNTED = /^ *[0-9]+ (?! *[;\t|,])/;
+/** `uniq` aligns its counts to a width of at least four. */
+const PADDED = /^ [ 0-9]{2,18}[0-9] /;
+
 /**
  * Picks the separator that splits the most rows into the same number of cells, at least two. On a tie, prefers a
  * separator that leaves numbers intact.
  */
 export async function detectSeparator(beginning: string): Promise<Separator> {
+  if (RULE.test(beginning) && /[|│┃║]/.test(beginning)) return "borders";
+  const lines = beginning.split("\n").filter((line) => line.trim() !== "");
+  const isMost = (pattern: RegExp): boolean =>
+    lines.filter((line) => pattern.test(line)).length * 2 > lines.length;
+  if (isMost(COUNTED) && lines.some((line) => PADDED.test(line))) return "counts";
   let best:
     | { readonly separator: Separator; readonly rows: number; readonly hasNumbers: boolean }
     | undefined;
-  for (const separator of Object.keys(SEPARATORS) as Separator[]) {
+  for (const separator of DELIMITERS) {
     const sizes = new Map<number, number>();
     const some = await sampleRows(beginning, separator);
     for (const { cells } of some) {
@@ -44,9 +85,18 @@ export async function detectSeparator(beginning: string): Promise<Separator> {
     const isBetter = rows === best?.rows ? hasNumbers && !best.hasNumbers : rows > (best?.rows ?? 0);
     if (isBetter) best = { separator, rows, hasNumbers };
   }
+  if ((best?.rows ?? 0) * 2 < lines.length) {
+    if (isMost(COUNTED) && !isMost(/ [0-9.,]+ *$/)) return "counts";
+    if (isMost(/\S +-?[0-9][0-9.,]*(?: |$)/) && !isMost(/[;\t|]/)) return "spaces";
+  }
   if (best !== undefined) return best.separator;
-  const advice = "a key column and a value column, separated by commas, semicolons, tabs or vertical bars";
-  throw new ImportError("The file has only one column.", advice);
+  const advice =
+    "a key column and a value column, separated by commas, semicolons, tabs, vertical bars or spaces";
+  const isCut = lines.length === 1 && beginning.length === SAMPLE_LENGTH;
+  throw new ImportError(
+    isCut ? "The first line is longer than 64 KB." : "The file has only one column.",
+    advice,
+  );
 }
 
 export async function sampleRows(beginning: string, separator: Separator): Promise<readonly Cells[]> {
@@ -55,7 +105,7 @@ export async function sampleRows(beginning: string, separator: Separator): Promi
     yield beginning;
   };
   try {
-    for await (const some of splitQuoted(text(), separator)) found.push(...some);
+    for await (const some of split(text(), separator, true)) found.push(...some);
   } catch (error) {
     // Ignore a CSV error. The text is only the beginning of the file and may end inside a quoted cell, or `separator`
     // may be the wrong guess.
@@ -65,12 +115,36 @@ export async function sampleRows(beginning: string, separator: Separator): Promi
   return beginning.length < SAMPLE_LENGTH ? found : found.slice(0, -1);
 }
 
-/** Yields the cells of every line that is not empty, in chunks. */
-export function readCells(
+/**
+ * Yields the cells of every line that is not empty, in chunks.
+ * @throws {ImportError} if a row has too many cells.
+ */
+export async function* readCells(
   source: Source,
   separator: Separator,
 ): AsyncGenerator<readonly Cells[], void, void> {
-  return (source.hasQuotes ? splitQuoted : splitPlain)(source.text(), separator);
+  for await (const rows of split(source.text(), separator, source.hasQuotes)) {
+    refuseWide(rows);
+    yield rows;
+  }
+}
+
+export function refuseWide(rows: readonly Cells[]): void {
+  const wide = rows.find(({ cells }) => cells.length > COLUMNS_MAX);
+  if (wide !== undefined) throw tooWide(`Line ${wide.line}`, "column");
+}
+
+export function isDelimiter(separator: Separator): boolean {
+  return SPLITTERS[separator] === undefined;
+}
+
+function split(
+  text: AsyncIterable<string>,
+  separator: Separator,
+  hasQuotes: boolean,
+): AsyncIterable<readonly Cells[]> {
+  if (hasQuotes && isDelimiter(separator)) return splitQuoted(text, separator);
+  return splitPlain(text, SPLITTERS[separator] ?? ((line) => line.split(separator, CELLS_MAX)));
 }
 
 const QUOTES: Readonly<Record<string, string>> = {
@@ -84,7 +158,8 @@ async function* splitQuoted(
   separator: Separator,
 ): AsyncGenerator<readonly Cells[], void, void> {
   const found: Cells[] = [];
-  let lastLine = 0;
+  let [lastLine, emptyLines] = [0, 0];
+  const nextLine = (empty: number): number => lastLine + 1 + empty - emptyLines;
   const parser = parse({
     delimiter: separator,
     bom: true,
@@ -94,9 +169,9 @@ async function* splitQuoted(
     skip_empty_lines: true,
     // Spaces inside quotes are kept.
     trim: true,
-    on_record: (cells: string[], { lines }) => {
-      found.push({ cells, line: lines });
-      lastLine = lines;
+    on_record: (cells: string[], { lines, empty_lines }) => {
+      found.push({ cells, line: nextLine(empty_lines) });
+      [lastLine, emptyLines] = [lines, empty_lines];
       // The record is already in `found`. Returning null keeps it out of the parser's output stream, which is never
       // read.
       return null;
@@ -106,6 +181,9 @@ async function* splitQuoted(
   parser.on("error", () => undefined);
   const taken = async (step: (done: (error?: Error | null) => void) => void): Promise<readonly Cells[]> => {
     await new Promise<void>((resolve, reject) => step((error) => (error ? reject(error) : resolve())));
+    // The parser has no limit for the number of cells, so pass on an unfinished row that already has too many.
+    const { record } = (parser as unknown as { state: { record: readonly string[] } }).state;
+    if (record.length > COLUMNS_MAX) found.push({ cells: record, line: nextLine(parser.info.empty_lines) });
     return found.splice(0);
   };
   try {
@@ -129,13 +207,13 @@ async function* splitQuoted(
 /** A fast path for tables without quotes, five times as fast as the CSV parser. */
 async function* splitPlain(
   text: AsyncIterable<string>,
-  separator: Separator,
+  splitLine: (line: string) => readonly string[],
 ): AsyncGenerator<readonly Cells[], void, void> {
   let line = 0;
   for await (const lines of splitLines(text)) {
     yield lines.flatMap((one) => {
       line += 1;
-      return one === "" ? [] : { cells: one.split(separator), line };
+      return one === "" ? [] : { cells: splitLine(one), line };
     });
   }
 }

@@ -3,6 +3,8 @@
  * line is imported.
  */
 
+import { createHash } from "node:crypto";
+import { findMark } from "./decimal-mark.ts";
 import { KeyHashes } from "./duplicates.ts";
 import {
   type Entry,
@@ -15,7 +17,7 @@ import {
 } from "./entries.ts";
 import { Findings, ImportError, quote } from "./findings.ts";
 import type { DataRow, Layout, Row } from "./layout.ts";
-import { type DecimalMark, readNumber } from "./numbers.ts";
+import type { DecimalMark } from "./numbers.ts";
 import { type Total, TotalFinder } from "./totals.ts";
 
 export interface CheckOptions extends EntryOptions {
@@ -25,13 +27,17 @@ export interface CheckOptions extends EntryOptions {
   readonly duplicates?: "first" | "last" | undefined;
   /** Whether rows that look like totals are left out or imported. */
   readonly totals?: "skip" | "keep" | undefined;
+  /** If set, bad rows are skipped, and this function receives a sentence about each. */
+  readonly onBadRow?: ((sentence: string) => void) | undefined;
 }
 
 export interface Checked {
   /** The number of rows with data, including the skipped ones. */
   readonly rows: number;
   /** The numbers of rows that will be skipped. More rows may expire before they are written. */
-  readonly skipped: Readonly<Record<"totals" | "duplicates" | "expired", number>>;
+  readonly skipped: Readonly<Record<"totals" | "duplicates" | "expired" | "bad", number>>;
+  /** Identifies the set of bad rows, which depends on the options. Undefined if there are none. */
+  readonly badRowsHash: string | undefined;
   /** A sentence about each skipped or doubtful line. */
   readonly notes: readonly string[];
   /** The first few entries, to show to the user. */
@@ -65,17 +71,6 @@ function hasMark(row: Row): boolean {
   return row.kind === "data" && /[.,]/.test(row.value ?? "");
 }
 
-/** The first number that is valid with only one decimal mark, such as `1,234.00`, decides for the whole column. */
-async function findMark(layout: Layout): Promise<DecimalMark | undefined> {
-  for await (const rows of layout.rows()) {
-    for (const row of rows) {
-      const written = row.kind === "data" && row.value !== undefined ? readNumber(row.value) : undefined;
-      if (written?.kind === "whole" && written.proves !== undefined) return written.proves;
-    }
-  }
-  return undefined;
-}
-
 /** Matches a key that a spreadsheet has taken for a number and shortened, or that has lost characters in decoding. */
 const DAMAGED_KEY = /^[0-9][.,][0-9]+E\+[0-9]{2}$|\ufffd/;
 const WHICH_TOTALS = "--totals skip to leave out total rows, or --totals keep to import them as counters";
@@ -100,6 +95,8 @@ class Checker {
   readonly #hashes = new KeyHashes();
   /** The lines of the totals and duplicates that are left out. */
   readonly #dropped = new Set<number>();
+  readonly #badLines = createHash("sha256");
+  #badRows = 0;
   #rows = 0;
   #lastKey = "";
   /** Whether the file may be an unedited export, whose rows are sorted by key and include no totals. */
@@ -111,12 +108,17 @@ class Checker {
     this.#isExport = layout.origin === "export";
   }
 
-  useMark(mark: DecimalMark | undefined): void {
+  useMark({ mark, assumed }: Awaited<ReturnType<typeof findMark>>): void {
+    if (assumed !== undefined)
+      this.#notes.doubts.add(
+        `${quote(assumed)} is read as ${parseValue(assumed, mark)}. If that is wrong, use --decimal-mark ${mark === "." ? "comma" : "point"}.`,
+      );
     this.hasSearchedMark = true;
     this.#options = { ...this.#options, mark };
   }
 
   add(row: Row): void {
+    if (row.kind !== "skipped") this.#rows += 1;
     if (row.kind === "data") this.#addData(row);
     else if (row.kind === "invalid") this.#fail(row.line, row);
     else this.#notes.lines.add(`${this.#at(row.line)} is skipped: ${row.why}.`);
@@ -126,11 +128,12 @@ class Checker {
     const { line, key = "" } = row;
     const { add, duplicates, totals, mark } = this.#options;
     const entry = parseEntry(row, this.#options);
-    const findsTotals = this.#layout.origin !== "json" && totals !== "keep";
-    this.#rows += 1;
+    const findsTotals = totals !== "keep";
     if ("why" in entry) {
-      const value = findsTotals && key === "" ? parseValue(row.value ?? "", mark) : undefined;
-      if (typeof value !== "bigint" || !this.#totals.add(line, key, value)) this.#fail(line, entry);
+      const value = findsTotals ? parseValue(row.value ?? "", mark) : undefined;
+      if (typeof value === "bigint" && key !== "") this.#totals.count(value);
+      if (typeof value !== "bigint" || key !== "" || !this.#totals.add(line, key, value))
+        this.#fail(line, entry);
       return;
     }
     if (findsTotals) this.#totals.add(line, key, entry.value);
@@ -159,18 +162,31 @@ class Checker {
   }
 
   #fail(line: number, { why, advice }: Invalid): void {
+    const { onBadRow } = this.#options;
+    if (!advice.startsWith("--")) {
+      if (onBadRow !== undefined) {
+        this.#badRows += 1;
+        this.#badLines.update(`${line},`);
+        onBadRow(`${this.#at(line)} is skipped: ${why}.`);
+        return;
+      }
+      this.#errors.alternative = "; or --skip-bad-rows to import the other rows";
+    }
     const orHeader =
       line === this.#layout.assumedDataLine ? `, or use --header-line ${line} if it is the header` : "";
     this.#errors.add(`${this.#at(line)}: ${why}.`, advice + orHeader);
   }
 
   async finish(): Promise<Checked> {
-    const totals = this.#totals.finish().filter(({ key, isSum }) => key !== "" || isSum);
+    const totals = this.#totals.finish();
     this.#settleTotals(totals);
     await this.#settleDuplicates(new Set(totals.flatMap(({ line, isLikely }) => (isLikely ? line : []))));
     this.#errors.throwIfAny();
-    if (this.#rows === 0)
-      throw new ImportError("The file has no rows with counters.", "check that it is the right file");
+    if (this.#rows === this.#badRows)
+      throw new ImportError(
+        `The file has no ${this.#rows === 0 ? "" : "valid "}rows with counters.`,
+        "check that it is the right file",
+      );
     if (this.#dropped.size > 0 && this.#notes.expired.count > 0) {
       // List the expired rows again, so that a row which is also a duplicate is counted once.
       this.#notes.expired = new Findings();
@@ -180,7 +196,13 @@ class Checker {
     const { totals: skippedTotals, duplicates, expired } = this.#notes;
     return {
       rows: this.#rows,
-      skipped: { totals: skippedTotals.count, duplicates: duplicates.count, expired: expired.count },
+      skipped: {
+        totals: skippedTotals.count,
+        duplicates: duplicates.count,
+        expired: expired.count,
+        bad: this.#badRows,
+      },
+      badRowsHash: this.#badRows === 0 ? undefined : this.#badLines.digest("hex"),
       notes: Object.values(this.#notes).flatMap((findings) => findings.lines()),
       examples: await this.#examples(),
       mark: this.#options.mark,
@@ -190,14 +212,20 @@ class Checker {
   }
 
   #settleTotals(totals: readonly Total[]): void {
+    const { origin, columns } = this.#layout;
+    // A JSON export has no header that identifies it.
+    const isJsonExport = origin === "json" && columns().key === "key" && columns().value === "value";
     // A total that was appended to an export may happen to keep the keys sorted.
     const stops = totals.some(
-      ({ key, isLikely }) => key === "" || (isLikely && (!this.#isExport || key === this.#lastKey)),
+      ({ key, isLikely }) =>
+        key === "" || (isLikely && !isJsonExport && (!this.#isExport || key === this.#lastKey)),
     );
-    for (const { line, key, isSum, isLikely } of totals) {
+    for (const { line, key, isSum, isLikely, isSkippable } of totals) {
       const subject = key === "" ? "the row without a key" : quote(key);
       const what = `${subject} ${isSum ? "is the sum of other rows, and may be" : "may be"} a total`;
-      if (this.#options.totals === "skip") {
+      if (!isSkippable)
+        this.#notes.doubts.add(`${this.#at(line)}: ${quote(key)} is named like a total, but is imported.`);
+      else if (this.#options.totals === "skip") {
         this.#dropped.add(line);
         this.#notes.totals.add(`${this.#at(line)} is skipped: ${isLikely ? `${subject} is a total` : what}.`);
       } else if (stops) this.#errors.add(`${this.#at(line)}: ${what}.`, WHICH_TOTALS);
@@ -240,7 +268,7 @@ class Checker {
   }
 
   async *#entries(): AsyncGenerator<readonly Entry[], void, void> {
-    const isChecked = this.#errors.count === 0;
+    const isChecked = this.#errors.count + this.#badRows === 0;
     for await (const rows of this.#layout.rows()) {
       yield rows.flatMap((row) => {
         if (row.kind === "skipped" || this.#dropped.has(row.line)) return [];

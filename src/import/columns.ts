@@ -1,16 +1,18 @@
 /** Decides which columns of a table, or which fields of a JSON object, hold the key, the value and the expiry. */
 
 import { printable, shellWord } from "../command/index.ts";
+import type { Content } from "./content.ts";
 import { formatList, ImportError, quote } from "./findings.ts";
 import type { LayoutOptions } from "./layout.ts";
 
-export interface Column {
+/** The number of columns in an Excel sheet. */
+export const COLUMNS_MAX = 16_384;
+
+export interface Column extends Partial<Content> {
   /** The position, from 0. */
   readonly index: number;
   /** The name in the header; empty if the column has none. */
   readonly name: string;
-  /** Whether most cells in the first rows are numbers. */
-  readonly isNumeric: boolean;
 }
 
 export interface Roles {
@@ -29,15 +31,22 @@ const COUNT = /^(?:counts?|quantity|qty|stock)$/;
 const AMOUNT = /^(?:value|total|amount|number)$/;
 /** Numeric columns that nobody would import as the value. */
 const NEVER_A_VALUE =
-  /^$|(?:^| )(?:id|sku|no|nr|row|index|rank|year|month|week|day|date|time|timestamp|at|revision|version|term)$/;
+  /(?:^| )(?:id|sku|no|nr|code|zip|row|index|rank|year|month|week|day|date|time|timestamp|at|revision|version|term)$/;
+/** Columns that are the key only if the user chooses them. */
+const NEVER_A_KEY = /(?:^| )(?:at|timestamp|created|updated|modified|notes?|comments?|description)$/;
+/** The names under which pandas, R, SQL and spreadsheets number the rows. */
+const INDEX = /^(?:#|unnamed 0|index|idx|row(?: ?(?:id|num|number))?|no|nr|rank)$/;
 const EXPIRY =
   /^(?:expir(?:e|es|y|ation) ?(?:at|on|in|date|time|timestamp)?|ends(?: at)?|valid ?until|p?ttl|time to live)(?: (?:utc|s|secs?|seconds|ms|millis|milliseconds|minutes|hours|days))?$/;
 /** Names such as `session_expires`, which may be the expiry of the counter or of something else. */
 const MAYBE_EXPIRY = /(?:^| )(?:expir(?:e|es|y|ation)|ttl|valid (?:to|till|through|until))(?: |$)/;
 
+const NAME_CHARACTERS_MAX = 256;
+
 /** Splits a name into lowercase words, so that `expiresAt`, `expires_at` and `Expires At` are the same. */
 export function words(name: string): string {
   return name
+    .slice(0, NAME_CHARACTERS_MAX)
     .replace(/(?<=\p{Ll})(?=\p{Lu})/gu, " ")
     .toLowerCase()
     .replace(/[^\p{L}\p{N}%#]+/gu, " ")
@@ -66,6 +75,7 @@ export function label({ name, index }: Column): string {
 
 /** @throws {ImportError} if no column or several columns fit a role. */
 export function assignRoles(all: readonly Column[], options: LayoutOptions, noun: "column" | "field"): Roles {
+  if (all.length > COLUMNS_MAX) throw tooWide("The file", noun);
   const key = findChosen(all, options.keyColumn, "--key-column");
   const value = findChosen(all, options.valueColumn, "--value-column");
   const free = all.filter((column) => column !== key && column !== value);
@@ -87,6 +97,18 @@ export function assignRoles(all: readonly Column[], options: LayoutOptions, noun
   if (keys[0] === undefined || values[0] === undefined || keys.length > 1 || values.length > 1)
     throw unclear(all, { key: keys, value: values }, noun);
   return { key: keys[0], value: values[0], expires, isByOrder: false };
+}
+
+export function tooWide(subject: string, noun: string): ImportError {
+  return new ImportError(`${subject} has more than ${COLUMNS_MAX} ${noun}s.`, "one counter on each line");
+}
+
+/** Warns about a key column that may have been chosen wrongly. */
+export function describeDoubts({ key, isByOrder }: Roles, { keyColumn }: LayoutOptions): readonly string[] {
+  const advice = `If the keys are not in ${quote(label(key))}, use --key-column.`;
+  if (keyColumn === undefined && key.isRowNumber === true)
+    return [`The keys look like row numbers. ${advice}`];
+  return isByOrder ? [`Both columns have numbers. ${advice}`] : [];
 }
 
 /** A name takes precedence over a position, so that a column can be named 2026. */
@@ -130,22 +152,51 @@ function preferring(name: string, columns: readonly Column[]): readonly Column[]
   return exact.length > 0 ? exact : columns;
 }
 
+function isNumeric({ kind }: Column): boolean {
+  return kind === "integer" || kind === "fraction";
+}
+
+/** A first column without a name is an index in any order if other columns have names, as in a sorted data frame. */
+function isIndex(column: Column, all: readonly Column[]): boolean {
+  if (column.kind !== "integer" || column.name !== "")
+    return isNumeric(column) && INDEX.test(words(column.name));
+  return column === all[0] && (column.isRowNumber === true || all.some(({ name }) => name !== ""));
+}
+
 function keyCandidates(columns: readonly Column[]): readonly Column[] {
-  return preferring("key", named(columns, KEY));
+  const usual = preferring("key", named(columns, KEY));
+  const possible = columns.filter(
+    (column) => !NEVER_A_KEY.test(words(column.name)) && !isIndex(column, columns),
+  );
+  const texts = possible.filter(({ kind, name }) => kind === "text" && !isValueName(name));
+  const [only] = usual;
+  // A numeric `id` often just numbers the rows of a database table, whose real key is a text column.
+  if (
+    only !== undefined &&
+    usual.length === 1 &&
+    isNumeric(only) &&
+    /^(?:id|counter)$/.test(words(only.name))
+  )
+    return [only, ...texts.filter(({ isDistinct }) => isDistinct === true || only.isRowNumber === true)];
+  if (only !== undefined) return usual;
+  // Text that repeats, such as a plan beside a customer number, may describe the key rather than be the key.
+  const numbers = possible.filter(({ kind, name }) => kind === "integer" && !isValueName(name));
+  const hasRivals =
+    texts.some(({ isDistinct }) => isDistinct === false) && possible.filter(isNumeric).length > 1;
+  return [...new Set([...texts, ...named(possible, / (?:id|key|sku)$/), ...(hasRivals ? numbers : [])])];
 }
 
 function valueCandidates(columns: readonly Column[], keys: readonly Column[]): readonly Column[] {
   const usual = columns.filter(({ name }) => isValueName(name));
   const candidates = keys.some(({ name }) => words(name) === "key") ? preferring("value", usual) : usual;
   const [only] = candidates;
-  if (only === undefined || candidates.length > 1 || COUNT.test(words(only.name))) return candidates;
-  if (words(only.name) === "value" && keys.some(({ name }) => words(name) === "key")) return candidates;
-  // A vague name such as `number` loses its claim if another column has numbers too.
-  return columns.filter(
-    (column) =>
-      column === only ||
-      (column.isNumeric && !keys.includes(column) && !NEVER_A_VALUE.test(words(column.name))),
-  );
+  if (candidates.length > 1 || COUNT.test(words(only?.name ?? ""))) return candidates;
+  if (words(only?.name ?? "") === "value" && keys.some(({ name }) => words(name) === "key"))
+    return candidates;
+  // A vague name such as `number` loses its claim if another column has whole numbers too.
+  const fits = (column: Column): boolean =>
+    column.kind === "integer" && !NEVER_A_VALUE.test(words(column.name)) && !isIndex(column, columns);
+  return columns.filter((column) => column === only || (fits(column) && !keys.includes(column)));
 }
 
 /** In a table with two columns the key comes first, unless the names or the cells show otherwise. */
@@ -155,10 +206,13 @@ function assignPair(first: Column, second: Column): Omit<Roles, "expires"> {
   const isKey = ({ name }: Column): boolean => /(?:^| )(?:key|name|id|sku)$/.test(words(name));
   const forOrder = isKey(first) || isValueName(second.name);
   const forSwap = isKey(second) || (isValueName(first.name) && words(first.name) !== "number");
-  if (!first.isNumeric) return inOrder;
-  if (!forSwap) return { ...inOrder, isByOrder: !forOrder && second.isNumeric && first.name !== "" };
+  if (!isNumeric(first)) return inOrder;
+  if (!forSwap && (forOrder || second.kind !== "text"))
+    return { ...inOrder, isByOrder: !forOrder && isNumeric(second) && first.name !== "" };
+  const isCount =
+    isValueName(first.name) || !(first.isRowNumber === true || NEVER_A_VALUE.test(words(first.name)));
   // A name such as `stock` or `value` is too weak a reason to swap two columns of numbers.
-  if (!forOrder && (isKey(second) || !second.isNumeric))
+  if (!forOrder && isCount && (isKey(second) || !isNumeric(second)))
     return { key: second, value: first, isByOrder: false };
   throw unclear([first, second], { key: [first, second], value: [first, second] }, "column");
 }

@@ -27,6 +27,7 @@ export interface EntryOptions extends ExpiryOptions {
 /** Why a row cannot be imported. `why` completes a sentence that starts with the line number. */
 export interface Invalid {
   readonly why: string;
+  /** Starts with an option if the row is ambiguous rather than bad. */
   readonly advice: string;
 }
 

@@ -54,10 +54,13 @@ export async function importFile(file: string, parsed: Parsed, terminal: Termina
       // A wrong encoding may be the cause of the errors that follow, so its warning comes first.
       for (const note of source.notes) terminal.error(printable(note));
       const layout = await detectLayout(source, values);
+      const onBadRow = values.skipBadRows
+        ? (sentence: string) => terminal.error(printable(sentence))
+        : undefined;
       const plan: Plan = {
         source,
         layout,
-        checked: await check(layout, { ...values, mark }),
+        checked: await check(layout, { ...values, mark, onBadRow }),
         mode,
         values,
       };
@@ -129,6 +132,7 @@ function markerPrefix({ source, layout, checked, mode, values }: Plan): string {
     headerLine,
     duplicates,
     totals: checked.skipped.totals,
+    badRows: checked.badRowsHash,
   });
   const identity = [source.sha256, mode, checked.mark, key, value, ...options.filter(([, given]) => given)];
   return `raftally-import:${createHash("sha256").update(JSON.stringify(identity)).digest("hex").slice(0, 16)}`;
@@ -142,7 +146,8 @@ interface Unwritten {
 
 async function write(plan: Plan, client: RaftallyClient, terminal: Terminal): Promise<Unwritten> {
   const { source, layout, checked, mode } = plan;
-  const progress = new Progress(checked.rows - checked.skipped.totals - checked.skipped.duplicates);
+  const { totals, duplicates, bad } = checked.skipped;
+  const progress = new Progress(checked.rows - totals - duplicates - bad);
   const ignoreSignals = onStopSignal((signal) => {
     ignoreSignals();
     progress.end();
@@ -196,6 +201,7 @@ function printResult({ checked, values }: Plan, { existing, expired }: Unwritten
       `${skipped.expired.toLocaleString("en")} expired`,
       countOf(skipped.totals, "total"),
       countOf(skipped.duplicates, "duplicate"),
+      countOf(skipped.bad, "bad row"),
     ].filter((reason) => !reason.startsWith("0"));
     const why = imported + existing === rows ? "the other counters existed" : `skipped ${reasons.join(", ")}`;
     terminal.out(`${imported.toLocaleString("en")} of ${countOf(rows, "row")} imported: ${why}`);

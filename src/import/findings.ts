@@ -4,6 +4,8 @@ import { countOf } from "../base/index.ts";
 
 /** The maximum number of lines that one report names. */
 const LISTED_MAX = 20;
+/** The check ends after this many errors, so that a large file of the wrong kind is refused quickly. */
+const ERRORS_MAX = 10_000;
 const QUOTED_CHARACTERS_MAX = 64;
 
 /** The file cannot be imported as it is. The message says why, and where. */
@@ -34,12 +36,18 @@ export function formatList(items: readonly string[]): string {
 /** Counts findings of one kind and keeps the first few, so that memory does not grow with the file. */
 export class Findings {
   count = 0;
+  /** Follows the advice for the single errors. */
+  alternative = "";
   readonly #sentences: string[] = [];
   readonly #advice = new Set<string>();
 
-  /** @param advice - how to fix the finding, if it is an error. */
+  /**
+   * @param advice - how to fix the finding, if it is an error.
+   * @throws {ImportError} if there are too many errors.
+   */
   add(sentence: string, advice?: string): void {
     this.count += 1;
+    if (advice !== undefined && this.count === ERRORS_MAX) this.throwIfAny();
     if (this.#sentences.length === LISTED_MAX) return;
     this.#sentences.push(sentence);
     if (advice !== undefined) this.#advice.add(advice);
@@ -54,10 +62,10 @@ export class Findings {
   throwIfAny(): void {
     const [first] = this.#sentences;
     if (first === undefined) return;
-    const advice = [...this.#advice].join("; ");
+    const advice = [...this.#advice].join("; ") + this.alternative;
     if (this.count === 1) throw new ImportError(first, advice);
     throw new ImportError(
-      `The file has ${countOf(this.count, "error")}, listed above.`,
+      `The file has ${this.count === ERRORS_MAX ? "at least " : ""}${countOf(this.count, "error")}, listed above.`,
       advice,
       this.lines(),
     );

@@ -2,6 +2,7 @@
 
 import type { Cells } from "./cells.ts";
 import { isKeyName, isPosition, isSameName, isValueName } from "./columns.ts";
+import { PLACEHOLDER } from "./content.ts";
 import { ImportError, quote } from "./findings.ts";
 import type { LayoutOptions } from "./layout.ts";
 import { isNumeric } from "./numbers.ts";
@@ -11,11 +12,10 @@ export interface Start {
   readonly header: Cells | undefined;
   /** The data starts at this line. Earlier lines, other than the header, are titles. */
   readonly dataLine: number;
+  /** Whether the header could also be a row with an invalid value, such as `apples,sold out`. */
+  readonly isAssumed?: boolean;
 }
 
-/** Matches the placeholders that people and programs write for a missing number. */
-const PLACEHOLDER =
-  /^(?:n\/?a|n\.a\.|k\.a\.|null|nil|none|nan|undefined|unknown|missing|tbd|\\N|[-\u2013\u2014?.]+|#[a-z/0]{3,}[!?]?)$/i;
 /** Matches a cell that has a digit before any letter, such as `$40` or `12 pcs`. */
 const STARTS_WITH_DIGIT = /^[^\p{L}0-9]*[0-9]/u;
 /** Matches the first cell of a comment, of Excel's `sep=;`, or of a labeled line such as `Exported:,2026-01-31`. */
@@ -31,10 +31,15 @@ export function findStart(rows: readonly Cells[], options: LayoutOptions): Start
   const header =
     options.headerLine === undefined ? findNamedHeader(filled, options) : rowAt(filled, options.headerLine);
   if (header !== undefined) return { header, dataLine: header.line + 1 };
+  if (filled[0] !== undefined && isNumbered(filled[0], filled[1]))
+    return { header: filled[0], dataLine: filled[0].line + 1, isAssumed: true };
   const at = filled.findIndex((row, index) => !isTitle(row, filled[index + 1]));
   const first = filled[at];
   if (first === undefined) return { header: undefined, dataLine: 1 };
-  if (!isData(first, options)) return { header: first, dataLine: first.line + 1 };
+  if (!isData(first, options)) {
+    const isAssumed = !hasChosenName(first, options) && !first.cells.slice(1).some(isValueName);
+    return { header: first, dataLine: first.line + 1, isAssumed };
+  }
   if (at + 1 < filled.length) refuseYear(first);
   // Without a header, a line such as `pears,` directly above the data is a row that lacks its value.
   let dataLine = first.line;
@@ -103,10 +108,22 @@ function isIncompleteRow(row: Cells): boolean {
   return row.cells.length > 1 && !isRemark(row) && (row.cells[0]?.trim() !== "" || hasNumber(row));
 }
 
-function isData({ cells }: Cells, { keyColumn, valueColumn }: LayoutOptions): boolean {
-  const isNamed = (choice: string | undefined): boolean =>
-    choice !== undefined && !isPosition(choice) && cells.some((cell) => isSameName(cell, choice));
-  if (isNamed(keyColumn) || isNamed(valueColumn)) return false;
+/** pandas names columns 0, 1 and so on by default, after an empty cell for the index. */
+function isNumbered({ cells }: Cells, next: Cells | undefined): boolean {
+  const names = cells[0] === "" ? cells.slice(1) : cells;
+  const hasText = next?.cells.some((cell) => !isNumeric(cell)) === true;
+  return cells.length > 1 && hasText && names.every((name, index) => name === String(index));
+}
+
+function hasChosenName({ cells }: Cells, { keyColumn, valueColumn }: LayoutOptions): boolean {
+  return [keyColumn, valueColumn].some(
+    (choice) => choice !== undefined && !isPosition(choice) && cells.some((cell) => isSameName(cell, choice)),
+  );
+}
+
+function isData(row: Cells, options: LayoutOptions): boolean {
+  if (hasChosenName(row, options)) return false;
+  const [{ cells }, { valueColumn }] = [row, options];
   const isValue = (cell = ""): boolean => STARTS_WITH_DIGIT.test(cell) || PLACEHOLDER.test(cell.trim());
   if (valueColumn !== undefined && isPosition(valueColumn)) return isValue(cells[Number(valueColumn) - 1]);
   return isNumeric(cells[0] ?? "") || cells.slice(1).some(isValue);

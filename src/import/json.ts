@@ -1,16 +1,20 @@
 /** Reads the rows of JSON Lines, and of a JSON document: a list of objects, or one object that maps keys to values. */
 
-import { type Json, parseExact, printExact } from "../client/index.ts";
+import { type Json, printExact } from "../client/index.ts";
 import {
   assignRoles,
+  COLUMNS_MAX,
   type Column,
+  describeDoubts,
   findExpiry,
   isKeyName,
   isSameName,
   isValueName,
   words,
 } from "./columns.ts";
+import { describeContent } from "./content.ts";
 import { formatList, ImportError, quote } from "./findings.ts";
+import { EXAMPLE, parseMember, splitFields, splitMembers } from "./json-text.ts";
 import type { Layout, LayoutOptions, Row } from "./layout.ts";
 import { type Source, splitLines, TEXT_BYTES_MAX } from "./source.ts";
 
@@ -19,11 +23,13 @@ type Fields = Readonly<Record<string, Json | undefined>>;
 /** The bracket alone is not enough, because a CSV file may start with one too, as in `{user1}:visits,5`. */
 export const JSON_START = /^\s*(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 
-const EXAMPLE = 'objects such as {"key":"visits","value":5}';
+/** The rows of a document are parsed in chunks of about this size. */
+const CHUNK_CHARACTERS = 262_144;
 
 /** @throws {ImportError} if the structure is ambiguous. */
 export async function jsonLayout(source: Source, options: LayoutOptions): Promise<Layout> {
-  if (options.format === "jsonl" || (await hasSeveralObjects(source))) return linesLayout(source, options);
+  if (options.format === "jsonl" || (await hasSeveralObjects(source)))
+    return itemsLayout(() => splitLines(source.text()), "Line", new ObjectReader(options, []));
   if (source.bytes > TEXT_BYTES_MAX)
     throw new ImportError(
       `A JSON document can have at most ${TEXT_BYTES_MAX / 1_048_576} MB.`,
@@ -31,43 +37,53 @@ export async function jsonLayout(source: Source, options: LayoutOptions): Promis
     );
   let text = "";
   for await (const part of source.text()) text += part;
-  const document = tryParse(text);
-  if (Array.isArray(document)) return listLayout(document, options, []);
-  if (!isObject(document))
-    throw new ImportError(
-      "The file is not valid JSON.",
-      "check that the file is complete, or use --format csv",
-    );
-  if (isOneCounter(document, options)) return listLayout([document], options, []);
-  const lists = Object.entries(document).filter(([, value]) => Array.isArray(value) && value.some(isObject));
-  const [name, list] = lists[0] ?? [];
-  if (name !== undefined && Array.isArray(list) && lists.length === 1)
-    return listLayout(list, options, describeWrapper(document, name));
+  text = text.trim();
+  const list = (items: string, notes: string[] = []): Layout =>
+    itemsLayout(() => inChunks(splitMembers(items)), "Item", new ObjectReader(options, notes));
+  if (!text.startsWith("{")) return list(text);
+  // The first fields show the kind of object. Nested values stay unparsed, and count as null.
+  const fields: (readonly [string, string])[] = [];
+  for (const field of splitFields(text)) if (fields.push(field) > COLUMNS_MAX) break;
+  const nested = fields.filter(([, value]) => /^[[{]/.test(value));
+  const document = Object.fromEntries(
+    fields.map(([name, value]) => [name, /^[[{]/.test(value) ? null : parseMember(value)]),
+  );
+  const [first, second] = nested.filter(([, value]) => /^\[\s*\{/.test(value));
+  if (first !== undefined && second === undefined) return list(first[1], describeWrapper(document, first[0]));
+  if (first === undefined && isOneCounter(document, options)) return list(`[${text}]`);
   if (options.format !== "json") refuseRecord(document, source, options);
-  return mapLayout(text, document);
+  if (nested.length === 0) return mapLayout(text);
+  throw new ImportError(
+    `These fields have a list or an object instead of a number: ${formatList(nested.map(([name]) => quote(name)))}.`,
+    `one list of ${EXAMPLE}`,
+  );
+}
+
+function* inChunks<T>(items: Iterable<T>): Generator<readonly T[], void, void> {
+  let chunk: T[] = [];
+  let characters = 0;
+  for (const item of items) {
+    chunk.push(item);
+    characters += String(item).length + 1;
+    if (characters < CHUNK_CHARACTERS) continue;
+    yield chunk;
+    [chunk, characters] = [[], 0];
+  }
+  yield chunk;
 }
 
 function isObject(value: Json | undefined): value is Fields & Json {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function tryParse(text: string): Json | undefined {
-  try {
-    return parseExact(text);
-  } catch {
-    return undefined;
-  }
-}
-
-/** Whether the first line is a complete object, and more lines follow. */
+/** Whether the first line is a complete object or list, and more lines follow. */
 async function hasSeveralObjects(source: Source): Promise<boolean> {
-  let hasFirst = false;
+  let first: string | undefined;
   for await (const lines of splitLines(source.text())) {
     for (const line of lines) {
       if (line.trim() === "") continue;
-      if (hasFirst) return true;
-      if (!line.trimStart().startsWith("{") || tryParse(line) === undefined) return false;
-      hasFirst = true;
+      if (first !== undefined) return /[\]}]$/.test(first.trimEnd()) && typeof parseMember(first) === "object";
+      first = line;
     }
   }
   return false;
@@ -83,7 +99,6 @@ function isOneCounter(fields: Fields, { keyColumn, valueColumn, format }: Layout
     names.find((name) => (choice === undefined ? isUsual(name) : isSameName(name, choice)));
   const [key, value] = [find(keyColumn, isKeyName), find(valueColumn, isValueName)];
   if (key === undefined || value === undefined) return false;
-  if (Object.values(fields).some((field) => Array.isArray(field) && field.some(isObject))) return false;
   if (keyColumn !== undefined || names.some((name) => isKeyName(name) && typeof fields[name] === "string"))
     return true;
   return format !== "json" && names.length <= RECORD_FIELDS_MAX;
@@ -106,7 +121,7 @@ function refuseRecord(fields: Fields, source: Source, { keyColumn, valueColumn }
 }
 
 /** Reports what surrounds the list in a document such as the response of `GET /v1/counters`. */
-function describeWrapper(document: Fields, list: string): readonly string[] {
+function describeWrapper(document: Fields, list: string): string[] {
   const others = Object.keys(document).filter((name) => name !== list);
   const notes =
     others.length === 0 ? [] : [`Ignored fields outside ${quote(list)}: ${formatList(others.map(quote))}.`];
@@ -114,61 +129,49 @@ function describeWrapper(document: Fields, list: string): readonly string[] {
   return isPage ? [...notes, 'The file has a "next" field, so it is only one page of a longer list.'] : notes;
 }
 
-function linesLayout(source: Source, options: LayoutOptions): Layout {
-  const reader = new ObjectReader(options);
+type Chunks = AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
+
+/** @param chunks - yields the text of each line, or of each item of a list. */
+function itemsLayout(chunks: () => Chunks, unit: Layout["unit"], reader: ObjectReader): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     let line = 0;
-    for await (const lines of splitLines(source.text())) {
-      yield lines.flatMap((text): Row | [] => {
+    for await (const texts of chunks()) {
+      const items = texts.map((text) => (text.trim() === "" ? undefined : nameCells(parseMember(text))));
+      reader.chooseNames(items);
+      yield items.flatMap((item, index): Row | [] => {
         line += 1;
-        if (text.trim() === "") return [];
-        const item = tryParse(text);
         if (item !== undefined) return reader.read(item, line);
+        if (unit === "Line" && texts[index]?.trim() === "") return [];
         return {
           kind: "invalid",
           line,
-          why: "the line is not valid JSON",
-          advice: "one complete object on each line",
+          why: `the ${unit.toLowerCase()} is not valid JSON`,
+          advice: `complete ${EXAMPLE}`,
         };
       });
     }
   }
-  return {
-    name: "JSON Lines",
-    unit: "Line",
-    origin: "json",
-    columns: () => reader.columns(),
-    notes: [],
-    rows,
-  };
+  const name = unit === "Line" ? "JSON Lines" : "JSON";
+  return { name, unit, origin: "json", columns: () => reader.columns(), notes: reader.notes, rows };
 }
 
-function listLayout(items: readonly Json[], options: LayoutOptions, notes: readonly string[]): Layout {
-  const reader = new ObjectReader(options);
-  async function* rows(): AsyncGenerator<readonly Row[], void, void> {
-    yield items.map((item, index) => reader.read(item, index + 1));
-  }
-  return { name: "JSON", unit: "Item", origin: "json", columns: () => reader.columns(), notes, rows };
+/** Converts a pair such as `["apples",100]` to an object. */
+function nameCells(item: Json | undefined): Json | undefined {
+  return Array.isArray(item) && item.length === 2 ? { "column 1": item[0], "column 2": item[1] } : item;
 }
 
-/** Matches a name and its value in an object that has no nested values. */
-const MEMBER = /("[^"\\]*(?:\\.[^"\\]*)*")\s*:\s*("[^"\\]*(?:\\.[^"\\]*)*"|[^\s,}]+)/g;
-
-function mapLayout(text: string, document: Fields): Layout {
-  const nested = Object.keys(document).filter(
-    (name) => typeof document[name] === "object" && document[name] !== null,
-  );
-  if (nested.length > 0)
-    throw new ImportError(
-      `These fields have a list or an object instead of a number: ${formatList(nested.map(quote))}.`,
-      `one list of ${EXAMPLE}`,
-    );
-  // The members are read from the text, because the parsed object has only the last value of a duplicate key.
+function mapLayout(text: string): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
-    yield Array.from(text.matchAll(MEMBER), ([, name = "", value = ""], index): Row => {
-      const key = String(parseExact(name));
-      return { kind: "data", line: index + 1, key, value: valueText(parseExact(value)), expires: undefined };
-    });
+    let line = 0;
+    for (const fields of inChunks(splitFields(text))) {
+      yield fields.map(([key, written]): Row => {
+        line += 1;
+        const value = parseMember(written);
+        if (value === undefined)
+          return { kind: "invalid", line, why: "the value is not valid JSON", advice: "a number" };
+        return { kind: "data", line, key, value: valueText(value), expires: undefined };
+      });
+    }
   }
   const columns = { key: "field names", value: "field values", expires: [], ignored: [] };
   return { name: "JSON", unit: "Item", origin: "json", columns: () => columns, notes: [], rows };
@@ -177,8 +180,9 @@ function mapLayout(text: string, document: Fields): Layout {
 /** Limits the memory for a file in which every object has different fields. */
 const FIELD_NAMES_MAX = 10_000;
 
-/** Converts objects to rows. The first object decides which fields hold the key and the value. */
+/** Converts objects to rows. The first objects decide which fields hold the key and the value. */
 class ObjectReader {
+  readonly notes: string[];
   readonly #options: LayoutOptions;
   #names: Readonly<Record<"key" | "value", string>> | undefined;
   /** The role of each field name that has occurred. */
@@ -186,8 +190,9 @@ class ObjectReader {
   /** For each expiry field, whether its objects take their expiry from it or from another field. */
   readonly #isExpiryUsed = new Map<string, boolean>();
 
-  constructor(options: LayoutOptions) {
+  constructor(options: LayoutOptions, notes: string[]) {
     this.#options = options;
+    this.notes = notes;
   }
 
   /** @throws {ImportError} if the chosen expiry field is in none of the objects. */
@@ -206,8 +211,9 @@ class ObjectReader {
   }
 
   read(item: Json, line: number): Row {
-    if (!isObject(item)) return { kind: "invalid", line, why: "this is not a JSON object", advice: EXAMPLE };
-    const names = this.#names ?? this.#chooseNames(item);
+    const names = this.#names;
+    if (!isObject(item) || names === undefined)
+      return { kind: "invalid", line, why: "this is not a JSON object", advice: EXAMPLE };
     const field = (name: string, role: string): Json | undefined =>
       Object.hasOwn(item, name)
         ? item[name]
@@ -234,20 +240,29 @@ class ObjectReader {
     if (this.#roles.has(name)) this.#isExpiryUsed.set(name, isUsed);
   }
 
-  #chooseNames(item: Fields): Readonly<Record<"key" | "value", string>> {
-    const columns = Object.entries(item).map(([name, value], index) => ({
-      ...{ index, name },
-      isNumeric: typeof value === "number" || typeof value === "bigint",
-    }));
+  /** Chooses among the fields of the first object and, because it may be incomplete, those that most objects have. */
+  chooseNames(items: readonly (Json | undefined)[]): void {
+    const objects = this.#names === undefined ? items.filter(isObject) : [];
+    const [first] = objects;
+    if (first === undefined) return;
+    const fields = new Map<string, (Json | undefined)[]>();
+    for (const [name, value] of objects.flatMap((object) => Object.entries(object)))
+      if (fields.get(name)?.push(value) === undefined) fields.set(name, [value]);
+    const columns = [...fields]
+      .filter(([name, values]) => Object.hasOwn(first, name) || values.length * 2 > objects.length)
+      .map(([name, values], index) => {
+        const cells = values.flatMap((value) => (typeof value === "object" ? [] : (valueText(value) ?? [])));
+        return { index, name, ...describeContent(cells) };
+      });
     // The expiry is looked up in each object, because an object without one may leave out the field.
     const others = columns.filter(({ name }) => !this.#isExpiry(name));
-    const { key, value } = assignRoles(
+    const roles = assignRoles(
       others,
       { ...this.#options, expiresColumn: undefined, noExpiry: true },
       "field",
     );
-    this.#names = { key: key.name, value: value.name };
-    return this.#names;
+    this.#names = { key: roles.key.name, value: roles.value.name };
+    if (roles.key.name !== "key") this.notes.push(...describeDoubts(roles, this.#options));
   }
 
   #isExpiry(name: string): boolean {
@@ -269,7 +284,7 @@ class ObjectReader {
 }
 
 function unnumbered(name: string): Column {
-  return { index: 0, name, isNumeric: false };
+  return { index: 0, name };
 }
 
 function cellText(value: Json | undefined): string | undefined {

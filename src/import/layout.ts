@@ -1,6 +1,7 @@
 /** The options and row types that the table reader and the JSON reader share. */
 
 import type { Format } from "../command/index.ts";
+import type { DecimalMark } from "./numbers.ts";
 
 /** The options that say how a file is laid out. A column is given by its name, or by its position from 1. */
 export interface LayoutOptions {
@@ -35,10 +36,12 @@ export interface Layout {
   readonly name: string;
   /** The unit of {@link DataRow.line}. */
   readonly unit: "Line" | "Item";
-  /** Who wrote the file. Tables may have total rows, JSON has none, and `export` is a table with the header of an export. */
+  /** Who wrote the file. `export` is a table with the header of an export. */
   readonly origin: "table" | "export" | "json";
   /** The line of the first row, if the importer has concluded by itself that the table has no header. */
   readonly assumedDataLine?: number | undefined;
+  /** The decimal mark that files with this separator rarely use. */
+  readonly unlikelyMark?: DecimalMark | undefined;
   /** The names of the columns, or their positions if the file has no header. Complete once all rows have been read. */
   readonly columns: () => {
     readonly key: string;
@@ -46,7 +49,7 @@ export interface Layout {
     readonly expires: readonly string[];
     readonly ignored: readonly string[];
   };
-  /** Warnings about the layout, as sentences. */
+  /** Warnings about the layout, as sentences. Complete once all rows have been read. */
   readonly notes: readonly string[];
   /** Yields the rows in chunks, because an async step for each row would take longer than parsing it. */
   readonly rows: () => AsyncGenerator<readonly Row[], void, void>;

@@ -1,19 +1,34 @@
 /** Reads the rows of a table: CSV, TSV, or text with another separator. */
 
 import { TABLE_HEAD } from "../base/index.ts";
-import { type Cells, detectSeparator, readCells, SEPARATORS, type Separator, sampleRows } from "./cells.ts";
-import { assignRoles, type Column, isSameName, isValueName, label, type Roles } from "./columns.ts";
-import { ImportError, quote } from "./findings.ts";
+import {
+  type Cells,
+  detectSeparator,
+  isDelimiter,
+  readCells,
+  refuseWide,
+  SEPARATORS,
+  type Separator,
+  sampleRows,
+} from "./cells.ts";
+import {
+  assignRoles,
+  type Column,
+  describeDoubts,
+  isSameName,
+  isValueName,
+  label,
+  type Roles,
+} from "./columns.ts";
+import { describeContent } from "./content.ts";
+import { quote } from "./findings.ts";
 import { findStart, type Start } from "./header.ts";
 import type { Layout, LayoutOptions, Row } from "./layout.ts";
-import { isNumeric } from "./numbers.ts";
 import type { Source } from "./source.ts";
 import { isTotalLabel } from "./totals.ts";
 
-/** Matches the borders that `psql`, `mysql` and `sqlite3` draw around cells on a terminal. */
-const DRAWN = /^(?:[ |+]*-{3,}(?:[ |+]+-{3,})+[ |+]*$|[┌╭╔])/m;
-/** Matches the row count, such as `(3 rows)`, that `psql` prints after a table. */
-const FOOTER = /^\([0-9]+ rows?\)$/;
+/** Matches the row count, such as `(3 rows)`, that `psql` and `mysql` print after a table. */
+const FOOTER = /^(?:\([0-9]+ rows?\)|[0-9]+ rows? in set.*)$/;
 /** Matches the header that `raftally export` writes. */
 const EXPORTED = new RegExp(`^${TABLE_HEAD.join("([,\t])")}(?:\\1held)?\n`);
 /** Matches the line with which a file tells Excel its separator. */
@@ -37,33 +52,35 @@ export async function tableLayout(
   options: LayoutOptions,
 ): Promise<Layout> {
   const exported = EXPORTED.exec(beginning);
-  if (exported === null && DRAWN.test(beginning))
-    throw new ImportError(
-      "The table has borders, as printed for a terminal.",
-      "write it as CSV or TSV with psql --csv, mysql --batch, or sqlite3 -csv -header",
-    );
   const known = options.format === "tsv" ? "\t" : (exported ?? DECLARED.exec(beginning))?.[1];
   const separator = (known as Separator | undefined) ?? (await detectSeparator(beginning));
   const sample = await sampleRows(beginning, separator);
+  refuseWide(sample);
   const start = findStart(sample, options);
   const all = describeColumns(sample, start);
   const used = all.filter((column) => column.isUsed);
-  const roles = assignRoles(used, options, "column");
-  const table: Table = { ...start, ...roles, separator, width: all.length, isTrimmed: source.hasQuotes };
+  const isCounted = separator === "counts" && (options.keyColumn ?? options.valueColumn) === undefined;
+  const roles = assignRoles(
+    isCounted ? all : used,
+    isCounted ? { ...options, keyColumn: "2" } : options,
+    "column",
+  );
+  const isTrimmed = source.hasQuotes && isDelimiter(separator);
+  const table: Table = { ...start, ...roles, separator, width: all.length, isTrimmed };
   const { key, value, expires } = roles;
-  const others = all.filter((column) => ![key, value, expires].includes(column));
-  const ignored = new Set(others.filter((column) => column.isUsed));
+  const ignored = new Set(used.filter((column) => ![key, value, expires].includes(column)));
+  const unused = new Set(all.filter((column) => !column.isUsed && column !== key && column !== value));
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     for await (const some of readCells(source, separator)) {
       // A column without a name may have its first content far down in the file.
-      for (const column of others)
-        if (!ignored.has(column) && some.some((row) => row.line >= start.dataLine && cellAt(row, column)))
-          ignored.add(column);
+      for (const row of unused.size === 0 ? [] : some.filter(({ line }) => line >= start.dataLine))
+        for (const column of all.slice(0, row.cells.length))
+          if (cellAt(row, column) !== undefined && unused.delete(column)) ignored.add(column);
       yield some.flatMap((row) => readRow(row, table) ?? []);
     }
   }
-  const format = separator === "\t" ? "TSV" : `CSV with ${SEPARATORS[separator]}`;
-  const byOrder = `Both columns have numbers. If the keys are not in ${quote(label(key))}, use --key-column.`;
+  const format = SEPARATORS[separator];
+  const assumed = start.isAssumed === true && start.header !== undefined ? [start.header] : [];
   return {
     name: start.header === undefined ? `${format}, no header` : format,
     unit: "Line",
@@ -75,7 +92,14 @@ export async function tableLayout(
       expires: expires === undefined ? [] : [label(expires)],
       ignored: [...ignored].map(label),
     }),
-    notes: roles.isByOrder ? [byOrder] : [],
+    unlikelyMark: separator === "," ? "," : separator === ";" ? "." : undefined,
+    notes: [
+      ...assumed.map(
+        (row) =>
+          `Line ${row.line} is taken as the header: ${quoteRow(row, separator)}. If it is data, use --no-header.`,
+      ),
+      ...(exported === null && !isCounted ? describeDoubts(roles, options) : []),
+    ],
     rows,
   };
 }
@@ -85,23 +109,20 @@ function describeColumns(
   sample: readonly Cells[],
   { header, dataLine }: Start,
 ): readonly (Column & { readonly isUsed: boolean })[] {
-  const data = sample.filter(({ line }) => line >= dataLine);
+  const data = sample.filter(({ line, cells }) => line >= dataLine && cells.length > 1);
   const width = [header, ...data].find((row) => row !== undefined && row.cells.length > 1)?.cells.length ?? 1;
-  if (width > COLUMNS_MAX)
-    throw new ImportError(
-      `The table has more than ${COLUMNS_MAX} columns.`,
-      "a file with one counter on each line",
-    );
-  return Array.from({ length: width }, (_, index) => {
+  const columns = Array.from({ length: width }, (): string[] => []);
+  for (const { cells } of data)
+    for (const [index, cell] of cells.entries()) if (cell.trim() !== "") columns[index]?.push(cell.trim());
+  return columns.map((cells, index) => {
     const name = header?.cells[index]?.trim() ?? "";
-    const cells = data.flatMap((row) => cellAt(row, { index }) ?? []);
-    const isUsed = name !== "" || cells.length > 0;
-    return { index, name, isUsed, isNumeric: cells.filter(isNumeric).length * 2 > cells.length };
+    return { index, name, isUsed: name !== "" || cells.length > 0, ...describeContent(cells) };
   });
 }
 
-/** The number of columns in an Excel sheet. */
-const COLUMNS_MAX = 16_384;
+function quoteRow({ cells }: Cells, separator: Separator): string {
+  return quote(cells.flatMap((cell) => cell.trim() || []).join(isDelimiter(separator) ? separator : " "));
+}
 
 function cellAt({ cells }: Cells, { index }: Pick<Column, "index">): string | undefined {
   return cells[index]?.trim() || undefined;
@@ -119,11 +140,11 @@ function readRow(row: Cells, table: Table): Row | undefined {
     // Spreadsheets save a cleared row as a line of separators.
     if (key === undefined && cells.every((cell) => cell.trim() === "")) return undefined;
     const what = describeNonData(row, table, { key, value });
-    const text = cells.flatMap((cell) => cell.trim() || []).join(table.separator);
-    if (what !== undefined) return { kind: "skipped", line, why: `${quote(text)} ${what}` };
+    const text = quoteRow(row, table.separator);
+    if (what !== undefined) return { kind: "skipped", line, why: `${text} ${what}` };
     if (value !== undefined && isValueName(value)) {
-      const advice = `remove line ${line} or split the file there, or use --header-line ${line} to skip all lines above it`;
-      return { kind: "invalid", line, why: `${quote(text)} looks like a second header`, advice };
+      const advice = `--header-line ${line} to skip all lines above it, or remove line ${line} or split the file there`;
+      return { kind: "invalid", line, why: `${text} looks like a second header`, advice };
     }
   }
   // Refuse extra cells, or `apples,1,234` would be imported as 1.
@@ -144,6 +165,7 @@ function describeNonData(
 ): string | undefined {
   if (line < dataLine) return "is above the table";
   if (cells.length === 1 && FOOTER.test(cells[0]?.trim() ?? "")) return "is a row count";
+  if (cells.length === 1 && cells[0]?.startsWith("# ")) return "is a comment";
   if (header?.cells.every((name, index) => isSameName(name, cells[index] ?? ""))) return "repeats the header";
   if (key !== undefined) return undefined;
   if (value === undefined) return "has no key and no value";

@@ -1,5 +1,10 @@
 /** Finds the total and subtotal rows that spreadsheets, reports and SQL's ROLLUP add to a table. */
 
+import { ImportError } from "./findings.ts";
+
+/** Limits the memory for a file that consists of labels. */
+const CANDIDATE_ROWS_MAX = 250_000;
+
 /** The words for a total in the languages of common spreadsheets. */
 const WORD = [
   "totals?|sub-?totals?|sum|overall|summe|gesamt|insgesamt|gesamtsumme|zwischensumme|(?:gesamt|teil)?ergebnis",
@@ -22,13 +27,19 @@ export function isTotalLabel(text: string): boolean {
   return text !== "" && LABEL.test(text);
 }
 
-export interface Total {
+interface Candidate {
   readonly line: number;
   readonly key: string;
+  readonly value: bigint;
   /** Whether the value is the sum of other rows. */
-  readonly isSum: boolean;
+  isSum: boolean;
   /** Whether both the key and the value indicate a total. One of them alone is only a hint. */
-  readonly isLikely: boolean;
+  isLikely: boolean;
+}
+
+export interface Total extends Candidate {
+  /** Whether `--totals skip` leaves out the row. Other rows are ordinary keys, such as the word `sum`. */
+  readonly isSkippable: boolean;
 }
 
 interface Sum {
@@ -38,7 +49,7 @@ interface Sum {
 
 /** Receives the rows of a table in order, and keeps those that may be totals. */
 export class TotalFinder {
-  readonly #found: Total[] = [];
+  readonly #found: Candidate[] = [];
   /** The rows that are not totals. */
   readonly #all: Sum = { value: 0n, rows: 0 };
   /** The rows since the last total. */
@@ -50,13 +61,28 @@ export class TotalFinder {
     | { readonly line: number; readonly key: string; readonly value: bigint; readonly below: Sum }
     | undefined;
   /** The latest row, if it has no label but is the sum of all rows above. */
-  #unlabeled: Total | undefined;
+  #unlabeled: Candidate | undefined;
+  /** The rows that equal a sum, but whose label could be an ordinary key, and the sum of their values. */
+  #words: { readonly rows: Candidate[]; value: bigint } = { rows: [], value: 0n };
+  #largest = 0n;
+  #lastLine = 0;
 
   /** Returns whether the row is the sum of rows above it and has a label. */
   add(line: number, key: string, value: bigint): boolean {
     const isLabel = LABEL.test(key);
     const hasLabel = isLabel || (key.includes(" ") && WITH_LABEL.test(key));
     const matches = (sum: Sum): boolean => sum.rows > 0 && sum.value === value && value !== 0n;
+    if (this.#found.length > CANDIDATE_ROWS_MAX)
+      throw new ImportError(
+        `More than ${CANDIDATE_ROWS_MAX} rows look like totals.`,
+        "--totals keep, or remove them",
+      );
+    if (isLabel && !matches(this.#group) && this.#all.value + this.#words.value === value) {
+      // This total includes the earlier candidates, so they are counters that equal a sum by chance.
+      for (const row of this.#words.rows) [row.isSum, row.isLikely] = [false, false];
+      [this.#all.value, this.#words] = [value, { rows: [], value: 0n }];
+    }
+    this.#lastLine = line;
     const summed = matches(this.#all) ? this.#all : matches(this.#group) ? this.#group : undefined;
     this.#unlabeled = undefined;
     if (hasLabel) this.#closeHeading();
@@ -65,27 +91,38 @@ export class TotalFinder {
       this.#heading.below.rows += 1;
     }
     if (hasLabel && summed !== undefined) {
-      this.#found.push({ line, key, isSum: true, isLikely: summed.rows > 1 || UNMISTAKABLE.test(key) });
+      const row = { line, key, value, isSum: true, isLikely: summed.rows > 1 || UNMISTAKABLE.test(key) };
+      this.#found.push(row);
       this.#group = { value: 0n, rows: 0 };
+      if (isLabel && /^(?!sub)\p{L}+$/iu.test(key)) {
+        this.#words.rows.push(row);
+        this.#words.value += value;
+      }
       return true;
     }
     if (hasLabel && !isLabel) this.#heading = { line, key, value, below: { value: 0n, rows: 0 } };
-    if (hasLabel && this.#all.rows === 0) this.#top = { line, key, value };
-    else if (isLabel) this.#found.push({ line, key, isSum: false, isLikely: UNMISTAKABLE.test(key) });
+    if (hasLabel && this.#all.rows === 0 && key !== "") this.#top = { line, key, value };
+    else if (isLabel) this.#found.push({ line, key, value, isSum: false, isLikely: UNMISTAKABLE.test(key) });
     else if (summed === this.#all && summed.rows > 1)
-      this.#unlabeled = { line, key, isSum: true, isLikely: false };
-    this.#all.value += value;
-    this.#all.rows += 1;
-    this.#group.value += value;
-    this.#group.rows += 1;
+      this.#unlabeled = { line, key, value, isSum: true, isLikely: false };
+    this.count(value);
     return false;
+  }
+
+  /** Adds a value to the sums. A total also includes the rows that cannot be imported. */
+  count(value: bigint): void {
+    if (value > this.#largest) this.#largest = value;
+    for (const sum of [this.#all, this.#group]) {
+      sum.value += value;
+      sum.rows += 1;
+    }
   }
 
   #closeHeading(): void {
     if (this.#heading === undefined) return;
     const { line, key, value, below } = this.#heading;
     if (value !== 0n && below.value === value)
-      this.#found.push({ line, key, isSum: true, isLikely: below.rows > 1 });
+      this.#found.push({ line, key, value, isSum: true, isLikely: below.rows > 1 });
     this.#heading = undefined;
   }
 
@@ -97,8 +134,16 @@ export class TotalFinder {
       const { line, key, value } = this.#top;
       const isSum = value !== 0n && this.#all.value === 2n * value;
       const isLikely = (isSum && this.#all.rows > 2) || UNMISTAKABLE.test(key);
-      if (isSum || LABEL.test(key)) found.unshift({ line, key, isSum, isLikely });
+      if (isSum || LABEL.test(key)) found.unshift({ line, key, value, isSum, isLikely });
     }
-    return found.length === 0 && this.#unlabeled !== undefined ? [this.#unlabeled] : found;
+    if (this.#unlabeled !== undefined && !found.some(({ isSum }) => isSum)) found.push(this.#unlabeled);
+    const sums = found.filter(({ isSum, isLikely }) => isSum || isLikely).length;
+    return found.flatMap((row) => {
+      if (row.key === "") return row.isSum ? { ...row, isSkippable: true } : [];
+      const isAtEdge = row.line === this.#lastLine || row.line === this.#top?.line;
+      // A total of distinct users or of a longer list is not the sum, but no row exceeds it.
+      const fits = row.isSum ? isAtEdge || sums > 1 : isAtEdge && sums === 0 && row.value >= this.#largest;
+      return { ...row, isSkippable: row.isLikely || fits };
+    });
   }
 }

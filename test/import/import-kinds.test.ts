@@ -13,6 +13,7 @@ import { MemoryService } from "../api/memory-service.ts";
 import { type Ran, raftally } from "../cli/terminal.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 
+const PROGRAM = join(import.meta.dirname, "../../bin/raftally.js");
 const NOW = Date.UTC(2030, 0, 1);
 const MAY = Date.UTC(2031, 4, 6);
 
@@ -132,6 +133,20 @@ const AMBIGUOUS: readonly (readonly [string, string, string, Counters])[] = [
     { 4: 8 },
   ],
   ["one JSON object with an ID", '{"userId":4,"logins":8}\n', "--format json", { userId: 4, logins: 8 }],
+  ["row numbers named id", "id,part,qty\n1,nuts,8\n2,bolts,3\n", "--key-column part", BOTH],
+  ["database IDs beside unique text", "id,part,left\n17,nuts,8\n4,bolts,3\n", "--key-column part", BOTH],
+  ["row numbers in JSON", '[{"id":1,"part":"nuts","count":8},{"id":2,"part":"bolts","count":3}]', "--key-column part", BOTH],
+  ["a customer number beside a plan", "customer,plan,count\n71,pro,8\n95,pro,3\n", "--key-column customer", { 71: 8, 95: 3 }],
+  ["a customer ID beside a plan", "user_id,plan,calls\n71,pro,8\n95,free,3\n", "--key-column user_id", { 71: 8, 95: 3 }],
+  ["a ranking without counts", "place,part\n1,nuts\n2,bolts\n", "--key-column part", { nuts: 1, bolts: 2 }],
+  ["a comma among semicolons", "nuts;8,125\nbolts;3\n", "--decimal-mark point", { nuts: 8125, bolts: 3 }],
+  ["three zeros in every row", "nuts\t8.000\nbolts\t3.000\n", "--decimal-mark point", BOTH],
+  ["a total in JSON", '{"nuts":8,"bolts":3,"total":11}', "--totals skip", BOTH],
+  ["a total and a key named sum", "nuts,8\nsum,2\nbolts,3\nTotal,13\n", "--totals skip", { ...BOTH, sum: 2 }],
+  ["a key named sum that equals the rows above", "nuts,8\nbolts,3\nsum,11\npegs,2\nTotal,24\n", "--totals skip", { ...BOTH, sum: 11, pegs: 2 }],
+  ["bad rows", 'part,left\nnuts,8\n"wing\nnuts",1\npegs,\n,4\nbolts,3\npins,1,2\n', "--skip-bad-rows", BOTH],
+  ["bad JSON lines", '{"part":"pegs"}\n{"part":"nuts","n":8}\n{"part":\n{"part":"bolts","n":3}\n', "--skip-bad-rows", BOTH],
+  ["a bad value in a JSON map", '{"nuts":8,"pegs":0.5,"bolts":3}', "--skip-bad-rows", BOTH],
 ];
 
 describe("an ambiguous file stops the import, and the option in the error resolves it", () => {
@@ -200,6 +215,12 @@ const CLEAR: readonly (readonly [string, Content, string, Counters])[] = [
     { käse: 8, pâté: 3 },
   ],
   ["Windows-1250 that is valid UTF-8 by chance", bytes("P\xd3\xa3,8\n"), "--encoding cp1250", { PÓŁ: 8 }],
+  ["a first row that may be data", "pegs,none left\nnuts,8\nbolts,3\n", "", BOTH],
+  ["the default names of pandas", "0,1\nnuts,8\nbolts,3\n", "", BOTH],
+  ["keys that may be row numbers", "id,count\n1,8\n2,3\n", "", { 1: 8, 2: 3 }],
+  ["a comma before three digits", 'part,left\nnuts,"8,125"\nbolts,3\n', "", { nuts: 8125, bolts: 3 }],
+  ["a small last row named sum", "nuts,8\nbolts,3\nsum,2\n", "--totals skip", { ...BOTH, sum: 2 }],
+  ["a total that is not the sum", "nuts,8\nbolts,3\nTotal,10\n", "--totals skip", BOTH],
 ];
 
 it.each(CLEAR)("imports and reports %s (%#)", async (kind, content, flags, wanted) => {
@@ -208,6 +229,98 @@ it.each(CLEAR)("imports and reports %s (%#)", async (kind, content, flags, wante
     error: expect.toBeMessage(`report: ${kind} ${flags}`.trim()),
   });
   expectCounters(wanted);
+});
+
+it.each<readonly [string, string, Counters?]>([
+  ["the count first", "sold,part\n8,nuts\n3,bolts\n"],
+  ["the count first, without a header", "8\tnuts\n3\tbolts\n"],
+  ["the count before an address", "8,10.0.0.1\n3,10.0.0.2\n", { "10.0.0.1": 8, "10.0.0.2": 3 }],
+  ["an index", ",part,sold\n0,nuts,8\n1,bolts,3\n"],
+  ["the index of a sorted data frame", ",part,sold\n7,nuts,8\n2,bolts,3\n"],
+  ["an index that was saved twice", ",Unnamed: 0,part,sold\n0,0,nuts,8\n1,1,bolts,3\n"],
+  ["the row names of R", '"","part","sold"\n"1","nuts",8\n"2","bolts",3\n'],
+  ["row numbers without a header", "1,nuts,8\n2,bolts,3\n"],
+  ["an unnamed series", ",0\nnuts,8\nbolts,3\n"],
+  ["a rank, a share and a timestamp", "rank,part,sold,share,updated_at\n1,nuts,8,0.73,2029-01-01\n2,bolts,3,0.27,2029-01-02\n"],
+  ["an ID and a timestamp", "id,count,created_at\n71,8,2029-01-01\n95,3,2029-01-02\n", { 71: 8, 95: 3 }],
+  ["unusual JSON fields", '[{"sold":8,"part":"nuts","new":true},{"sold":3,"part":"bolts","new":false}]'],
+  ["an index in JSON Lines", '{"index":0,"part":"nuts","sold":8}\n{"index":1,"part":"bolts","sold":3}\n'],
+  ["JSON pairs", '[["nuts",8],["bolts",3]]'],
+  ["brackets and escapes in JSON keys", String.raw`{"a]\",{":8,"b\\":3}`, { 'a]",{': 8, "b\\": 3 }],
+  ["thousands in JSON", '{"nuts":"8,125","bolts":"3"}', { nuts: 8125, bolts: 3 }],
+  ["German thousands", "nuts;8.000\nbolts;3\n", { nuts: 8000, bolts: 3 }],
+  ["the output of uniq -c", "      8 nuts\n      3 bolts\n"],
+  ["separators in the output of uniq -c", '   8 a, "b";1\n   3 c, d;2\n', { 'a, "b";1': 8, "c, d;2": 3 }],
+  ["numbers in the output of uniq -c", "      1 200\n      2 404\n", { 200: 1, 404: 2 }],
+  ["counts without padding", "8 wing nuts\n3 bolts\n", { "wing nuts": 8, bolts: 3 }],
+  ["keys that start with a number", "12 Oak Road,8\n 7 Elm Road,3\n", { "12 Oak Road": 8, "7 Elm Road": 3 }],
+  ["spaces", "part  sold\nnuts     8\nbolts    3\n"],
+  ["borders", "+-------+---+\n| part  | n |\n+-------+---+\n| nuts  | 8 |\n| bolts | 3 |\n+-------+---+\n2 rows in set (0.00 sec)\n"],
+  ["Markdown", "| part | n |\n|:---|---:|\n| nuts | 8 |\n| bolts | 3 |\n"],
+  ["a comment", "key,value\nnuts,8\n# recounted\nbolts,3\n"],
+])("needs no options for %s", async (_, content, wanted = BOTH) => {
+  expect(await run(content)).toMatchObject({ exitCode: 0 });
+  expectCounters(wanted);
+});
+
+describe("--skip-bad-rows", () => {
+  it("reports every bad row by its first line, and counts them", async () => {
+    const ran = await run(`key,value\n\n"a\nb",1\nnuts,8\n${"x,many\n".repeat(30)}`, "--skip-bad-rows --json");
+    const lines = Array.from(ran.error.matchAll(/^Line (\d+) /gm), ([, line]) => Number(line));
+    expect(lines).toEqual([3, ...Array.from({ length: 30 }, (_, at) => at + 6)]);
+    expect(JSON.parse(ran.out)).toMatchObject({ rows: 32, imported: 1, skipped: { bad: 31 } });
+    expectCounters({ nuts: 8 });
+  });
+
+  it.each([
+    ["a local time", "key,value,expires\nnuts,8,\nbolts,3,2031-05-06\n", "--zone"],
+    ["a fraction or a thousand", "nuts\t8,125\nbolts\t2,5\npegs\t1\n", "--decimal-mark"],
+    ["a duplicate", "nuts,8\nnuts,3\n", "--duplicates"],
+    ["a second header", "key,value\nof,9\nname,count\nnuts,8\n", "--header-line"],
+    ["a total that includes a bad row", 'nuts,8\n"a\nb",1\nbolts,3\nTotal,12\n', "--totals"],
+    ["a file of bad rows", "key,value\nnuts,many\n", "try:"],
+  ])("still stops at %s", async (_, content, advice) => {
+    expect(await run(content, "--skip-bad-rows")).toMatchObject({ exitCode: 1, error: expect.stringContaining(advice) });
+    expect(service.index).toBe(0);
+  });
+
+  it("resumes an import only if the same rows are bad", async () => {
+    const rows = Array.from({ length: 1_500 }, (_, at) => `k${at},1,\n`).join("");
+    const content = `key,value,expires\na,1,soon\nb,,\n${rows}`;
+    const write = service.write.bind(service);
+    let writes = 0;
+    service.write = async (command) =>
+      ++writes === 1 ? await write(command) : { kind: "failed", code: "NO_LEADER", detail: "none", retryAfterMs: 10 };
+    expect(await run(content, "--skip-bad-rows --timeout 1s")).toMatchObject({ exitCode: 1 });
+    service.write = write;
+    await run(content, "--skip-bad-rows --no-expiry");
+    expect(service.counter("a")?.value).toBe(1n);
+    expect((await run(content, "--skip-bad-rows")).error).toContain("already processed 999 rows");
+  });
+});
+
+describe("a small gzip file that expands to 60 MB is refused within a heap of 256 MB", () => {
+  const fill = (text: string): string => text.repeat(60_000_000 / text.length);
+  it.each<readonly [string, () => string]>([
+    ["nested lists", () => fill("[")],
+    ["nested objects in JSON Lines", () => `{"key":"a","value":1}\n${fill('{"a":')}`],
+    ["a wide JSON row", () => `[{"key":"a","value":1,"more":[${fill("{},")}0]}]`],
+    ["a long JSON number", () => `{"a":${fill("7")}}`],
+    ["a list of zeros", () => `[${fill("0,")}0]`],
+    ["a wide header", () => `key,value${fill(",")}`],
+    ["only commas", () => fill(",")],
+    ["a line of commas", () => `key,value\na,1\n${fill(",")}`],
+    ["a row of quoted line breaks", () => `key,value\na,1\n${fill('"\n",')}`],
+    ["rows of totals", () => fill("sum,1\n")],
+  ])("%s", { timeout: 60_000 }, async (kind, content) => {
+    const file = join(directory.path, "counts");
+    writeFileSync(file, gzipSync(content(), { level: 1 }));
+    const args = ["--max-old-space-size=256", PROGRAM, "import", file, "--dry-run"];
+    await expect(promisify(execFile)(process.execPath, args, { env: {} })).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.toBeMessage(`too large: ${kind}`),
+    });
+  });
 });
 
 it.each([
@@ -232,6 +345,9 @@ it.each<readonly [string, Content, string]>([
   ["a missing column", "key,value\na,1\n", "--expires-column until"],
   ["a missing field", '[{"key":"a","value":1}]', "--expires-column until"],
   ["a key that is too long with its prefix", `${"k".repeat(510)},1\n`, "--key-prefix bin:"],
+  ["a truncated JSON list", '[{"key":"a","value":1},{"key":"b","value":2}', "--skip-bad-rows"],
+  ["text after a JSON document", '{"a":1} {"b":2}', ""],
+  ["prices beside numeric keys", "501,$8\n502,$3\n", ""],
   ["several bad lines", "key,value\na,many\nb,1\nc,\nd,2.5\n", ""],
   ["too many bad lines", `key,value\n${"a,many\n".repeat(25)}`, ""],
 ])("refuses %s", async (kind, content, flags) => {
@@ -390,8 +506,7 @@ it("resumes an import of JSON that release 0.2.0 began", async () => {
 });
 
 it("reads gzip from standard input", async () => {
-  const program = join(import.meta.dirname, "../../bin/raftally.js");
-  const running = promisify(execFile)(process.execPath, [program, "import", "-", "--yes", "--url", url]);
+  const running = promisify(execFile)(process.execPath, [PROGRAM, "import", "-", "--yes", "--url", url]);
   running.child.stdin?.end(gzipSync("nuts,8\nbolts,3\n"));
   expect((await running).stdout).toBe("2 rows imported\n");
   expectCounters(BOTH);

@@ -1,4 +1,4 @@
-/** Tables as programs really save them: each is read right, or refused with the reason. */
+/** Tables as programs really save them: each is read right. */
 
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +20,6 @@ const STOCK = [
   ["apples", 1_234n],
   ["lent", -12n],
 ];
-const DRAWN: unknown = expect.toBeMessage("table with borders");
 
 const WANTED: Readonly<Record<string, unknown>> = {
   "libreoffice-english.csv": STOCK,
@@ -34,9 +33,9 @@ const WANTED: Readonly<Record<string, unknown>> = {
   ),
   "psql-grouped.csv": PAGES,
   "psql-json.json": PAGES,
-  "psql-table.txt": DRAWN,
+  "psql-table.txt": PAGES,
   "psql-unaligned.tsv": PAGES,
-  "sqlite3-box.txt": DRAWN,
+  "sqlite3-box.txt": PAGES,
   "sqlite3-csv.csv": PAGES,
   "sqlite3-json.json": PAGES,
   "sqlite3-list.txt": PAGES,

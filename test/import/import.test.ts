@@ -107,9 +107,9 @@ describe("a file is read right", () => {
 describe("a file is refused as a whole, with the line and the reason", () => {
   it.each([
     "key,value\na,1\nb,1.5\n",
-    "key;value\na;1.234\n",
+    "key,value\na,1.234\n",
     "key,value\na,1\n,2\n",
-    '[{"Page":"a","Views":5}]',
+    '[{"Page":"a","Views":5,"Users":2}]',
     "key,value\na,\n",
     "key,value\na,9223372036854775808\n",
     "key,value\na,1.2E+10\n",

@@ -1,0 +1,38 @@
+/** Classifies a column by its first cells, for files whose column names do not show the key and the value. */
+
+import { FRACTION, NO_NUMBER, readNumber } from "./numbers.ts";
+
+/** Matches the placeholders that people and programs write for a missing number. */
+export const PLACEHOLDER =
+  /^(?:n\/?a|n\.a\.|k\.a\.|null|nil|none|nan|undefined|unknown|missing|tbd|\\N|[-\u2013\u2014?.]+|#[a-z/0]{3,}[!?]?)$/i;
+/** Matches a flag, or a number with a unit, such as `$40`, `5%` or `12 pcs`. */
+const MEASURE = /^(?:true|false|-?\p{Sc} ?-?[0-9.,]+|-?[0-9.,]+(?: ?[\p{Sc}%]| \p{L}{1,5}\.?))$/iu;
+
+export interface Content {
+  /** The kind of most cells. `other` fits neither a key nor a value. */
+  readonly kind: "integer" | "fraction" | "text" | "other";
+  readonly isDistinct: boolean;
+  /** Whether the cells count up from 0 or 1. */
+  readonly isRowNumber: boolean;
+}
+
+/** @param cells - the cells that are not empty. */
+export function describeContent(cells: readonly string[]): Content {
+  const kinds = cells.filter((cell) => !PLACEHOLDER.test(cell)).map(classify);
+  const isMost = (...some: readonly string[]): boolean =>
+    kinds.filter((kind) => some.includes(kind)).length * 2 > kinds.length;
+  const numeric = isMost("fraction") ? "fraction" : "integer";
+  const first = cells[0] === "0" ? 0 : 1;
+  return {
+    kind: isMost("integer", "fraction") ? numeric : isMost("text") ? "text" : "other",
+    isDistinct: new Set(cells).size === cells.length,
+    isRowNumber: cells.length > 1 && cells.every((cell, index) => cell === String(first + index)),
+  };
+}
+
+function classify(cell: string): Content["kind"] {
+  const written = readNumber(cell);
+  const why = written.kind === "wrong" ? written.why : undefined;
+  if (why === NO_NUMBER) return MEASURE.test(cell) ? "other" : "text";
+  return why === FRACTION ? "fraction" : "integer";
+}

@@ -1,0 +1,32 @@
+/** Finds out whether the values of a file use a point or a comma as their decimal mark. */
+
+import type { Layout } from "./layout.ts";
+import { type DecimalMark, FRACTION, readNumber } from "./numbers.ts";
+
+/**
+ * The first number that is valid with only one decimal mark, such as `1,234.00`, decides for the whole column.
+ * Otherwise `1,200` is assumed to have a thousands separator, unless the file suggests that it is a fraction.
+ * @returns the mark, and the first number that was read by this assumption.
+ */
+export async function findMark(layout: Layout): Promise<{ mark?: DecimalMark; assumed?: string }> {
+  const marks = new Set<DecimalMark>();
+  let assumed: string | undefined;
+  // `1,000` is whole in both readings. A `1,200` or a `40` shows that the column does not have three decimals.
+  let hasEvidence = false;
+  for await (const rows of layout.rows()) {
+    for (const text of rows.flatMap((row) => (row.kind === "data" && row.value) || [])) {
+      const written = readNumber(text);
+      const last = text.lastIndexOf(",") > text.lastIndexOf(".") ? "," : ".";
+      if (written.kind === "whole" && written.proves !== undefined) return { mark: written.proves };
+      if (written.kind === "wrong" && written.why === FRACTION) marks.add(last);
+      hasEvidence ||= /^-?[1-9][0-9]{0,2}$/.test(text);
+      if (written.kind !== "ambiguous") continue;
+      marks.add(last === "," ? "." : ",");
+      assumed ??= text;
+      hasEvidence ||= written.point === undefined || written.comma === undefined;
+    }
+  }
+  const [mark] = marks;
+  const isClear = hasEvidence && marks.size === 1 && mark !== layout.unlikelyMark;
+  return isClear && mark !== undefined && assumed !== undefined ? { mark, assumed } : {};
+}
