@@ -33,7 +33,7 @@ const AMOUNT = /^(?:value|total|amount|number)$/;
 const NEVER_A_VALUE =
   /(?:^| )(?:id|sku|no|nr|code|zip|row|index|rank|year|month|week|day|date|time|timestamp|at|revision|version|term)$/;
 /** Columns that are the key only if the user chooses them. */
-const NEVER_A_KEY = /(?:^| )(?:at|timestamp|created|updated|modified|notes?|comments?|description)$/;
+const NEVER_A_KEY = /(?:^| )(?:at|timestamp|created|updated|modified|notes?|comments?|remarks?|description)$/;
 /** The names under which pandas, R, SQL and spreadsheets number the rows. */
 const INDEX = /^(?:#|unnamed 0|index|idx|row(?: ?(?:id|num|number))?|no|nr|rank)$/;
 const EXPIRY =

@@ -11,22 +11,24 @@ import { type DecimalMark, FRACTION, readNumber } from "./numbers.ts";
 export async function findMark(layout: Layout): Promise<{ mark?: DecimalMark; assumed?: string }> {
   const marks = new Set<DecimalMark>();
   let assumed: string | undefined;
-  // `1,000` is whole in both readings. A `1,200` or a `40` shows that the column does not have three decimals.
-  let hasEvidence = false;
+  let [hasPlain, hasFraction, hasZero] = [false, false, false];
   for await (const rows of layout.rows()) {
     for (const text of rows.flatMap((row) => (row.kind === "data" && row.value) || [])) {
       const written = readNumber(text);
       const last = text.lastIndexOf(",") > text.lastIndexOf(".") ? "," : ".";
       if (written.kind === "whole" && written.proves !== undefined) return { mark: written.proves };
       if (written.kind === "wrong" && written.why === FRACTION) marks.add(last);
-      hasEvidence ||= /^-?[1-9][0-9]{0,2}$/.test(text);
+      hasPlain ||= /^-?[1-9][0-9]{0,2}$/.test(text);
       if (written.kind !== "ambiguous") continue;
       marks.add(last === "," ? "." : ",");
       assumed ??= text;
-      hasEvidence ||= written.point === undefined || written.comma === undefined;
+      hasFraction ||= written.point === undefined || written.comma === undefined;
+      hasZero ||= text.endsWith("0");
     }
   }
   const [mark] = marks;
-  const isClear = hasEvidence && marks.size === 1 && mark !== layout.unlikelyMark;
+  // A program that writes `40` without decimals would not pad a fraction to `1,200`. `1,000` alone proves nothing.
+  const isLikely = (hasPlain && hasZero) || (hasFraction && mark !== layout.unlikelyMark);
+  const isClear = isLikely && marks.size === 1;
   return isClear && mark !== undefined && assumed !== undefined ? { mark, assumed } : {};
 }

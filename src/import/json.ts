@@ -27,7 +27,9 @@ export const JSON_START = /^\s*(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 const CHUNK_CHARACTERS = 262_144;
 
 /** @throws {ImportError} if the structure is ambiguous. */
-export async function jsonLayout(source: Source, options: LayoutOptions): Promise<Layout> {
+export async function jsonLayout(source: Source, beginning: string, options: LayoutOptions): Promise<Layout> {
+  // Refuse deep nesting at the start before the whole file is loaded.
+  parseMember(beginning);
   if (options.format === "jsonl" || (await hasSeveralObjects(source)))
     return itemsLayout(() => splitLines(source.text()), "Line", new ObjectReader(options, []));
   if (source.bytes > TEXT_BYTES_MAX)
@@ -82,7 +84,11 @@ async function hasSeveralObjects(source: Source): Promise<boolean> {
   for await (const lines of splitLines(source.text())) {
     for (const line of lines) {
       if (line.trim() === "") continue;
-      if (first !== undefined) return /[\]}]$/.test(first.trimEnd()) && typeof parseMember(first) === "object";
+      // An invalid first line is a bad row, unless the next object continues it.
+      if (first !== undefined && /^\s*\{/.test(first) && line.startsWith("{"))
+        return !/[[,:]$/.test(first.trimEnd());
+      if (first !== undefined)
+        return /[\]}]$/.test(first.trimEnd()) && typeof parseMember(first) === "object";
       first = line;
     }
   }

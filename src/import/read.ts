@@ -15,7 +15,11 @@ export async function detectLayout(source: Source, options: LayoutOptions): Prom
     if (text.length >= SAMPLE_LENGTH) break;
   }
   const beginning = text.slice(0, SAMPLE_LENGTH);
-  if (/^[\s,;]*$/.test(beginning)) throw new ImportError(`The file is empty${text.length < SAMPLE_LENGTH ? "" : " in its first 64 KB"}.`, "check that it is the right file");
+  if (/^[\s,;]*$/.test(beginning))
+    throw new ImportError(
+      `The file is empty${text.length < SAMPLE_LENGTH ? "" : " in its first 64 KB"}.`,
+      "check that it is the right file",
+    );
   const isJson = options.format?.startsWith("json") ?? JSON_START.test(beginning);
-  return await (isJson ? jsonLayout(source, options) : tableLayout(source, beginning, options));
+  return await (isJson ? jsonLayout : tableLayout)(source, beginning, options);
 }

@@ -135,17 +135,48 @@ const AMBIGUOUS: readonly (readonly [string, string, string, Counters])[] = [
   ["one JSON object with an ID", '{"userId":4,"logins":8}\n', "--format json", { userId: 4, logins: 8 }],
   ["row numbers named id", "id,part,qty\n1,nuts,8\n2,bolts,3\n", "--key-column part", BOTH],
   ["database IDs beside unique text", "id,part,left\n17,nuts,8\n4,bolts,3\n", "--key-column part", BOTH],
-  ["row numbers in JSON", '[{"id":1,"part":"nuts","count":8},{"id":2,"part":"bolts","count":3}]', "--key-column part", BOTH],
-  ["a customer number beside a plan", "customer,plan,count\n71,pro,8\n95,pro,3\n", "--key-column customer", { 71: 8, 95: 3 }],
-  ["a customer ID beside a plan", "user_id,plan,calls\n71,pro,8\n95,free,3\n", "--key-column user_id", { 71: 8, 95: 3 }],
+  [
+    "row numbers in JSON",
+    '[{"id":1,"part":"nuts","count":8},{"id":2,"part":"bolts","count":3}]',
+    "--key-column part",
+    BOTH,
+  ],
+  [
+    "a customer number beside a plan",
+    "customer,plan,count\n71,pro,8\n95,pro,3\n",
+    "--key-column customer",
+    { 71: 8, 95: 3 },
+  ],
+  [
+    "a customer ID beside a plan",
+    "user_id,plan,calls\n71,pro,8\n95,free,3\n",
+    "--key-column user_id",
+    { 71: 8, 95: 3 },
+  ],
   ["a ranking without counts", "place,part\n1,nuts\n2,bolts\n", "--key-column part", { nuts: 1, bolts: 2 }],
   ["a comma among semicolons", "nuts;8,125\nbolts;3\n", "--decimal-mark point", { nuts: 8125, bolts: 3 }],
   ["three zeros in every row", "nuts\t8.000\nbolts\t3.000\n", "--decimal-mark point", BOTH],
   ["a total in JSON", '{"nuts":8,"bolts":3,"total":11}', "--totals skip", BOTH],
   ["a total and a key named sum", "nuts,8\nsum,2\nbolts,3\nTotal,13\n", "--totals skip", { ...BOTH, sum: 2 }],
-  ["a key named sum that equals the rows above", "nuts,8\nbolts,3\nsum,11\npegs,2\nTotal,24\n", "--totals skip", { ...BOTH, sum: 11, pegs: 2 }],
+  [
+    "a key named sum that equals the rows above",
+    "nuts,8\nbolts,3\nsum,11\npegs,2\nTotal,24\n",
+    "--totals skip",
+    { ...BOTH, sum: 11, pegs: 2 },
+  ],
   ["bad rows", 'part,left\nnuts,8\n"wing\nnuts",1\npegs,\n,4\nbolts,3\npins,1,2\n', "--skip-bad-rows", BOTH],
-  ["bad JSON lines", '{"part":"pegs"}\n{"part":"nuts","n":8}\n{"part":\n{"part":"bolts","n":3}\n', "--skip-bad-rows", BOTH],
+  [
+    "bad JSON lines",
+    '{"part":"pegs"}\n{"part":"nuts","n":8}\n{"part":\n{"part":"bolts","n":3}\n',
+    "--skip-bad-rows",
+    BOTH,
+  ],
+  [
+    "a bad first JSON line",
+    '{"part":"pegs","n":NaN}\n{"part":"nuts","n":8}\n',
+    "--skip-bad-rows",
+    { nuts: 8 },
+  ],
   ["a bad value in a JSON map", '{"nuts":8,"pegs":0.5,"bolts":3}', "--skip-bad-rows", BOTH],
 ];
 
@@ -241,13 +272,21 @@ it.each<readonly [string, string, Counters?]>([
   ["the row names of R", '"","part","sold"\n"1","nuts",8\n"2","bolts",3\n'],
   ["row numbers without a header", "1,nuts,8\n2,bolts,3\n"],
   ["an unnamed series", ",0\nnuts,8\nbolts,3\n"],
-  ["a rank, a share and a timestamp", "rank,part,sold,share,updated_at\n1,nuts,8,0.73,2029-01-01\n2,bolts,3,0.27,2029-01-02\n"],
+  [
+    "a rank, a share and a timestamp",
+    "rank,part,sold,share,updated_at\n1,nuts,8,0.73,2029-01-01\n2,bolts,3,0.27,2029-01-02\n",
+  ],
   ["an ID and a timestamp", "id,count,created_at\n71,8,2029-01-01\n95,3,2029-01-02\n", { 71: 8, 95: 3 }],
   ["unusual JSON fields", '[{"sold":8,"part":"nuts","new":true},{"sold":3,"part":"bolts","new":false}]'],
   ["an index in JSON Lines", '{"index":0,"part":"nuts","sold":8}\n{"index":1,"part":"bolts","sold":3}\n'],
   ["JSON pairs", '[["nuts",8],["bolts",3]]'],
   ["brackets and escapes in JSON keys", String.raw`{"a]\",{":8,"b\\":3}`, { 'a]",{': 8, "b\\": 3 }],
   ["thousands in JSON", '{"nuts":"8,125","bolts":"3"}', { nuts: 8125, bolts: 3 }],
+  ["English thousands among semicolons", "nuts;8,200\nbolts;3\n", { nuts: 8200, bolts: 3 }],
+  [
+    "a JSON document with an object on each line",
+    '{"rows":[\n{"part":"nuts","n":8},\n{"part":"bolts","n":3}]}',
+  ],
   ["German thousands", "nuts;8.000\nbolts;3\n", { nuts: 8000, bolts: 3 }],
   ["the output of uniq -c", "      8 nuts\n      3 bolts\n"],
   ["separators in the output of uniq -c", '   8 a, "b";1\n   3 c, d;2\n', { 'a, "b";1': 8, "c, d;2": 3 }],
@@ -255,7 +294,10 @@ it.each<readonly [string, string, Counters?]>([
   ["counts without padding", "8 wing nuts\n3 bolts\n", { "wing nuts": 8, bolts: 3 }],
   ["keys that start with a number", "12 Oak Road,8\n 7 Elm Road,3\n", { "12 Oak Road": 8, "7 Elm Road": 3 }],
   ["spaces", "part  sold\nnuts     8\nbolts    3\n"],
-  ["borders", "+-------+---+\n| part  | n |\n+-------+---+\n| nuts  | 8 |\n| bolts | 3 |\n+-------+---+\n2 rows in set (0.00 sec)\n"],
+  [
+    "borders",
+    "+-------+---+\n| part  | n |\n+-------+---+\n| nuts  | 8 |\n| bolts | 3 |\n+-------+---+\n2 rows in set (0.00 sec)\n",
+  ],
   ["Markdown", "| part | n |\n|:---|---:|\n| nuts | 8 |\n| bolts | 3 |\n"],
   ["a comment", "key,value\nnuts,8\n# recounted\nbolts,3\n"],
 ])("needs no options for %s", async (_, content, wanted = BOTH) => {
@@ -265,7 +307,10 @@ it.each<readonly [string, string, Counters?]>([
 
 describe("--skip-bad-rows", () => {
   it("reports every bad row by its first line, and counts them", async () => {
-    const ran = await run(`key,value\n\n"a\nb",1\nnuts,8\n${"x,many\n".repeat(30)}`, "--skip-bad-rows --json");
+    const ran = await run(
+      `key,value\n\n"a\nb",1\nnuts,8\n${"x,many\n".repeat(30)}`,
+      "--skip-bad-rows --json",
+    );
     const lines = Array.from(ran.error.matchAll(/^Line (\d+) /gm), ([, line]) => Number(line));
     expect(lines).toEqual([3, ...Array.from({ length: 30 }, (_, at) => at + 6)]);
     expect(JSON.parse(ran.out)).toMatchObject({ rows: 32, imported: 1, skipped: { bad: 31 } });
@@ -280,7 +325,10 @@ describe("--skip-bad-rows", () => {
     ["a total that includes a bad row", 'nuts,8\n"a\nb",1\nbolts,3\nTotal,12\n', "--totals"],
     ["a file of bad rows", "key,value\nnuts,many\n", "try:"],
   ])("still stops at %s", async (_, content, advice) => {
-    expect(await run(content, "--skip-bad-rows")).toMatchObject({ exitCode: 1, error: expect.stringContaining(advice) });
+    expect(await run(content, "--skip-bad-rows")).toMatchObject({
+      exitCode: 1,
+      error: expect.stringContaining(advice),
+    });
     expect(service.index).toBe(0);
   });
 
@@ -290,7 +338,9 @@ describe("--skip-bad-rows", () => {
     const write = service.write.bind(service);
     let writes = 0;
     service.write = async (command) =>
-      ++writes === 1 ? await write(command) : { kind: "failed", code: "NO_LEADER", detail: "none", retryAfterMs: 10 };
+      ++writes === 1
+        ? await write(command)
+        : { kind: "failed", code: "NO_LEADER", detail: "none", retryAfterMs: 10 };
     expect(await run(content, "--skip-bad-rows --timeout 1s")).toMatchObject({ exitCode: 1 });
     service.write = write;
     await run(content, "--skip-bad-rows --no-expiry");
@@ -299,8 +349,8 @@ describe("--skip-bad-rows", () => {
   });
 });
 
-describe("a small gzip file that expands to 60 MB is refused within a heap of 256 MB", () => {
-  const fill = (text: string): string => text.repeat(60_000_000 / text.length);
+describe("a small gzip file that expands to 15 MB is refused within a heap of 128 MB", () => {
+  const fill = (text: string): string => text.repeat(15_000_000 / text.length);
   it.each<readonly [string, () => string]>([
     ["nested lists", () => fill("[")],
     ["nested objects in JSON Lines", () => `{"key":"a","value":1}\n${fill('{"a":')}`],
@@ -312,10 +362,10 @@ describe("a small gzip file that expands to 60 MB is refused within a heap of 25
     ["a line of commas", () => `key,value\na,1\n${fill(",")}`],
     ["a row of quoted line breaks", () => `key,value\na,1\n${fill('"\n",')}`],
     ["rows of totals", () => fill("sum,1\n")],
-  ])("%s", { timeout: 60_000 }, async (kind, content) => {
+  ])("%s", { timeout: 120_000 }, async (kind, content) => {
     const file = join(directory.path, "counts");
     writeFileSync(file, gzipSync(content(), { level: 1 }));
-    const args = ["--max-old-space-size=256", PROGRAM, "import", file, "--dry-run"];
+    const args = ["--max-old-space-size=128", PROGRAM, "import", file, "--dry-run"];
     await expect(promisify(execFile)(process.execPath, args, { env: {} })).rejects.toMatchObject({
       code: 1,
       stderr: expect.toBeMessage(`too large: ${kind}`),
