@@ -28,8 +28,8 @@ const CHUNK_CHARACTERS = 262_144;
 
 /** @throws {ImportError} if the structure is ambiguous. */
 export async function jsonLayout(source: Source, beginning: string, options: LayoutOptions): Promise<Layout> {
-  // Refuse deep nesting at the start before the whole file is loaded.
-  parseMember(beginning);
+  // Refuse deep nesting in the first line before the whole file is loaded.
+  parseMember(beginning.split("\n", 1).join(""));
   if (options.format === "jsonl" || (await hasSeveralObjects(source)))
     return itemsLayout(() => splitLines(source.text()), "Line", new ObjectReader(options, []));
   if (source.bytes > TEXT_BYTES_MAX)

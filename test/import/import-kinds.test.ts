@@ -262,7 +262,7 @@ it.each(CLEAR)("imports and reports %s (%#)", async (kind, content, flags, wante
   expectCounters(wanted);
 });
 
-it.each<readonly [string, string, Counters?]>([
+it.for<readonly [string, string, Counters?]>([
   ["the count first", "sold,part\n8,nuts\n3,bolts\n"],
   ["the count first, without a header", "8\tnuts\n3\tbolts\n"],
   ["the count before an address", "8,10.0.0.1\n3,10.0.0.2\n", { "10.0.0.1": 8, "10.0.0.2": 3 }],
@@ -300,7 +300,7 @@ it.each<readonly [string, string, Counters?]>([
   ],
   ["Markdown", "| part | n |\n|:---|---:|\n| nuts | 8 |\n| bolts | 3 |\n"],
   ["a comment", "key,value\nnuts,8\n# recounted\nbolts,3\n"],
-])("needs no options for %s", async (_, content, wanted = BOTH) => {
+])("needs no options for %s", async ([, content, wanted = BOTH]) => {
   expect(await run(content)).toMatchObject({ exitCode: 0 });
   expectCounters(wanted);
 });
