@@ -1,0 +1,34 @@
+/** Finds out whether the values of a file use a point or a comma as their decimal mark. */
+
+import type { Layout } from "./layout.ts";
+import { type DecimalMark, FRACTION, readNumber } from "./numbers.ts";
+
+/**
+ * The first number that is valid with only one decimal mark, such as `1,234.00`, decides for the whole column.
+ * Otherwise `1,200` is assumed to have a thousands separator, unless the file suggests that it is a fraction.
+ * @returns the mark, and the first number that was read by this assumption.
+ */
+export async function findMark(layout: Layout): Promise<{ mark?: DecimalMark; assumed?: string }> {
+  const marks = new Set<DecimalMark>();
+  let assumed: string | undefined;
+  let [hasPlain, hasFraction, hasZero] = [false, false, false];
+  for await (const rows of layout.rows()) {
+    for (const text of rows.flatMap((row) => (row.kind === "data" && row.value) || [])) {
+      const written = readNumber(text);
+      const last = text.lastIndexOf(",") > text.lastIndexOf(".") ? "," : ".";
+      if (written.kind === "whole" && written.proves !== undefined) return { mark: written.proves };
+      if (written.kind === "wrong" && written.why === FRACTION) marks.add(last);
+      hasPlain ||= /^-?[1-9][0-9]{0,2}$/.test(text);
+      if (written.kind !== "ambiguous") continue;
+      marks.add(last === "," ? "." : ",");
+      assumed ??= text;
+      hasFraction ||= written.point === undefined || written.comma === undefined;
+      hasZero ||= text.endsWith("0");
+    }
+  }
+  const [mark] = marks;
+  // A program that writes `40` without decimals would not pad a fraction to `1,200`. `1,000` alone proves nothing.
+  const isLikely = (hasPlain && hasZero) || (hasFraction && mark !== layout.unlikelyMark);
+  const isClear = isLikely && marks.size === 1;
+  return isClear && mark !== undefined && assumed !== undefined ? { mark, assumed } : {};
+}
