@@ -87,16 +87,16 @@ export type { Batch } from "./operations/batch.ts";
 export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";
 export type { SetExpiry } from "./operations/expire.ts";
-export { EXPIRY_MS_MAX } from "./operations/fields.ts";
+export { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from "./operations/fields.ts";
 export type { CheckLimits } from "./operations/limit.ts";
 export {
   LIST_BYTES_MAX,
   LIST_MAX,
-  LIST_VALUE_BYTES_MAX,
   type List,
   type ListedOperation,
   listBytes,
   listLength,
+  listValueBytes,
   SMALL_READS_MAX,
   type Watched,
 } from "./operations/list.ts";

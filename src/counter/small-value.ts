@@ -9,6 +9,9 @@ import { isInt64 } from "./validate.ts";
 /** The maximum size of a small value's content. */
 export const SMALL_BYTES_MAX = 4_096;
 
+/** Stands for a missing key. It is never stored. */
+export const EMPTY_HASH: SmallValue = "h";
+
 const LENGTH_BASE = 128;
 const CANONICAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,18})$/;
 const BEYOND_ONE_BYTE = /[\u0100-\uffff]/;
@@ -30,23 +33,60 @@ export function encodeString(bytes: string): bigint | SmallValue {
 
 export function encodeHash(fields: Iterable<readonly [name: string, value: string]>): SmallValue {
   let content = "";
-  for (const pair of fields)
-    for (const text of pair)
-      content += String.fromCharCode(Math.floor(text.length / LENGTH_BASE), text.length % LENGTH_BASE) + text;
+  for (const [name, value] of fields) content += encodeText(name) + encodeText(value);
   return `h${content}`;
 }
 
+function encodeText(text: string): string {
+  return String.fromCharCode(Math.floor(text.length / LENGTH_BASE), text.length % LENGTH_BASE) + text;
+}
+
+/** Where the name or value that begins at `at` ends. */
+function textEnd(hash: SmallValue, at: number): number {
+  return at + 2 + hash.charCodeAt(at) * LENGTH_BASE + hash.charCodeAt(at + 1);
+}
+
 /** The fields of a hash, in the order in which they were added. A missing key has none. */
-export function decodeHash(hash: SmallValue = "h"): Map<string, string> {
+export function decodeHash(hash: SmallValue = EMPTY_HASH): Map<string, string> {
   let at = 1;
   const next = (): string => {
     const start = at + 2;
-    at = start + hash.charCodeAt(at) * LENGTH_BASE + hash.charCodeAt(at + 1);
+    at = textEnd(hash, at);
     return hash.slice(start, at);
   };
   const fields = new Map<string, string>();
   while (at < hash.length) fields.set(next(), next());
   return fields;
+}
+
+/** The position of a field in a hash. A missing field has an empty range at the end. */
+export interface Field {
+  readonly name: string;
+  readonly value: string | undefined;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Allocates nothing for the other fields, because a log entry can change a large hash thousands of times. */
+export function findField(hash: SmallValue, name: string): Field {
+  for (let start = 1; start < hash.length; ) {
+    const middle = textEnd(hash, start);
+    const end = textEnd(hash, middle);
+    if (middle - start - 2 === name.length && hash.startsWith(name, start + 2))
+      return { name, value: hash.slice(middle + 2, end), start, end };
+    start = end;
+  }
+  return { name, value: undefined, start: hash.length, end: hash.length };
+}
+
+/** @param value - undefined deletes the field. */
+export function replaceField(
+  hash: SmallValue,
+  { name, start, end }: Field,
+  value: string | undefined,
+): SmallValue {
+  const field = value === undefined ? "" : encodeText(name) + encodeText(value);
+  return `h${hash.slice(1, start)}${field}${hash.slice(end)}`;
 }
 
 export function isTooLarge(small: SmallValue): boolean {

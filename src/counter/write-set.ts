@@ -143,6 +143,7 @@ export class WriteSet extends OpenCounters {
       if (counter.cleared && counter.existed) this.#clear(counter);
       if (counter.ids !== undefined)
         for (const [name, state] of counter.ids) this.#storeId(this.#setOf(counter), name, state);
+      if (counter.ids !== undefined) this.#rows.setLacksIds(counter.slot, false);
       const { holds, events } = counter.sums ?? NO_CHANGES;
       if (holds !== undefined) sumRows.put(this.#totals, "holds", counter.key, holds);
       if (events !== undefined) sumRows.put(this.#totals, "events", counter.key, events);

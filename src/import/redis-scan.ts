@@ -141,6 +141,11 @@ export class RedisScan {
     const label = visible(name);
     // Each field takes at least four bytes.
     if ((await redis.hlen(name)) > SMALL_BYTES_MAX / 4) return this.#skip(label, IS_HASH);
+    // A hash of a cache can have megabytes in a few fields, so measure the values before reading them.
+    const lengths = await Promise.all(
+      (await redis.hkeysBuffer(name)).map((field) => redis.hstrlen(name, field)),
+    );
+    if (lengths.reduce((sum, length) => sum + length, 0) > SMALL_BYTES_MAX) return this.#skip(label, IS_HASH);
     const [texts, ttl] = await Promise.all([
       redis.callBuffer("HGETALL", name) as Promise<readonly Buffer[]>,
       redis.pttl(name),

@@ -41,12 +41,20 @@ export class Sentinel {
   readonly #onError: (failure: Error) => void;
   readonly #lookups = new Map<NodeId, Promise<Located>>();
   /** The master as of each client's subscription, or of the last switch that the client was sent. */
-  readonly #named = new Map<Subscriber, Address | undefined>();
+  readonly #named = new Map<Subscriber, NodeId | undefined>();
+  /** The latest known address of each member. */
+  readonly #addresses = new Map<NodeId, Address>();
+  /** During an election, this is the former leader. */
+  #latestLeader: NodeId | undefined;
   #isWatching = false;
 
   constructor(service: Service, onError: (failure: Error) => void) {
     this.#service = service;
     this.#onError = onError;
+    this.#latestLeader = service.cluster.view.leader?.id;
+    service.cluster.subscribe(({ leader }) => {
+      this.#latestLeader = leader?.id ?? this.#latestLeader;
+    });
   }
 
   plan({ args: [what = "", ...rest], protocol }: CommandInput): Plan {
@@ -103,7 +111,9 @@ export class Sentinel {
     const lookup = this.#service
       .memberReport(id)
       .then((report): Located => {
-        if (report.kind === "report") return findAddress(report.status) ?? "none";
+        const address = report.kind === "report" ? findAddress(report.status) : undefined;
+        if (address !== undefined) this.#addresses.set(id, address);
+        if (report.kind === "report") return address ?? "none";
         return report.code === "MEMBER_UNREACHABLE" || report.code === "MEMBER_NOT_FOUND"
           ? "unreachable"
           : "none";
@@ -116,7 +126,8 @@ export class Sentinel {
   /** Publishes switches to a client until {@link unsubscribe}. Calling this again changes nothing. */
   subscribe(subscriber: Subscriber): void {
     if (this.#named.has(subscriber)) return;
-    this.#named.set(subscriber, undefined);
+    this.#named.set(subscriber, this.#latestLeader);
+    if (this.#latestLeader !== undefined) this.#locate(this.#latestLeader).catch(this.#onError);
     if (!this.#isWatching) this.#watch().catch(this.#onError);
   }
 
@@ -132,12 +143,12 @@ export class Sentinel {
       for (; this.#named.size > 0; await sleep(PROBE_INTERVAL_MS, undefined, { ref: false })) {
         const leader = this.#service.cluster.view.leader?.id;
         if (leader !== undefined) failingSinceMs.delete(leader);
-        if ([...this.#named.values()].every((named) => named?.id === leader)) continue;
+        if ([...this.#named.values()].every((named) => named === leader)) continue;
         const master = await this.#findMaster(0);
         if (master === undefined) continue;
         for (const [subscriber, named] of this.#named)
-          if (named === undefined) this.#named.set(subscriber, master);
-        for (const id of new Set([...this.#named.values()].flatMap((named) => named?.id ?? []))) {
+          if (named === undefined) this.#named.set(subscriber, master.id);
+        for (const id of new Set([...this.#named.values()].flatMap((named) => named ?? []))) {
           const sinceMs = failingSinceMs.get(id) ?? performance.now();
           if (id === master.id || (await this.#locate(id)) !== "unreachable") failingSinceMs.delete(id);
           else if (performance.now() - sinceMs < UNREACHABLE_MS) failingSinceMs.set(id, sinceMs);
@@ -153,10 +164,12 @@ export class Sentinel {
   }
 
   #publishSwitch(from: NodeId, master: Address): void {
+    // Clients use only the new address, so the old one may be unknown.
+    const { host = from, port = "0" } = this.#addresses.get(from) ?? {};
+    const before = `${MASTER_NAME} ${host} ${port}`;
     for (const [subscriber, named] of this.#named) {
-      if (named?.id !== from) continue;
-      const before = `${MASTER_NAME} ${named.host} ${named.port}`;
-      this.#named.set(subscriber, master);
+      if (named !== from) continue;
+      this.#named.set(subscriber, master.id);
       // node-redis subscribes only to the first of these channels, and ioredis and go-redis only to the second.
       subscriber.publish("+sdown", `master ${before}`);
       subscriber.publish("+switch-master", `${before} ${master.host} ${master.port}`);

@@ -1,6 +1,6 @@
 /** The state of a connection: its protocol version, its name and its open transaction. */
 
-import type { Watched } from "../counter/index.ts";
+import { listValueBytes, type Watched } from "../counter/index.ts";
 import { Channels, type Kind } from "./channels.ts";
 import type { Fault, Faults } from "./error-tracker.ts";
 import type { Identity } from "./identity.ts";
@@ -23,7 +23,7 @@ import type { Sentinel } from "./sentinel.ts";
 
 /** The maximum number of operations in a transaction. Every command counts as at least one operation. */
 const TRANSACTION_MAX = 10_000;
-/** The maximum total size of a transaction's replies that are built before EXEC, such as the replies to ECHO. */
+/** The maximum total size of a transaction's small values, and of its replies that are built before EXEC, such as the replies to ECHO. */
 const KNOWN_BYTES_MAX = 1_048_576;
 const WATCHED_MAX = 10_000;
 /**
@@ -181,6 +181,7 @@ export class Session {
     const plan = DEFERRED.has(name) ? () => this.#runDeferred(name, make) : this.#planQueued(name, make);
     this.#size += typeof plan === "object" ? Math.max(1, plan.operations.length) : 1;
     this.#knownBytes += typeof plan === "string" ? plan.length : 0;
+    if (typeof plan === "object") this.#knownBytes += listValueBytes(plan.operations);
     if (this.#size > TRANSACTION_MAX || this.#knownBytes > KNOWN_BYTES_MAX)
       throw new CommandError(
         `ERR a transaction has at most ${TRANSACTION_MAX} operations, and 1 MB`,

@@ -3,13 +3,13 @@
  * (src/node/scripts), and the Lua engine. The node never looks inside a script, and replicates only its effects.
  */
 
-import { type Change, type CounterRow, LIST_VALUE_BYTES_MAX } from "../counter/index.ts";
+import { type Change, type CounterRow, VALUE_BYTES_MAX } from "../counter/index.ts";
 
 /** The maximum number of keys of a job, and their total size in bytes. The effects then always fit into one `list`. */
 export const SCRIPT_KEYS_MAX = 2_000;
 export const SCRIPT_KEY_BYTES_MAX = 200_000;
 /** A script may write this much in small values, and begins only if the earlier scripts of its group have written no more. */
-export const SCRIPT_VALUE_BYTES_MAX: number = LIST_VALUE_BYTES_MAX / 2;
+export const SCRIPT_VALUE_BYTES_MAX: number = VALUE_BYTES_MAX / 2;
 
 /** The texts of scripts, as latin1 strings, by their SHA-1 in lower case. */
 export type ScriptSources = Readonly<Record<string, string>>;

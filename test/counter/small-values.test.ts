@@ -86,6 +86,7 @@ it("stores, lists and reports keys of all types as the model does", () => {
       for (const [at, key] of SMALL_KEYS.entries()) {
         const row = node.state.readKey(key);
         expect(row?.small).toBe(model.counters.get(key)?.small);
+        if (row !== undefined) expect(node.state.hasIds(key)).toBe(model.counters.get(key)?.ids.length !== 0);
         if (row?.revision !== before.rows[at]?.revision)
           expect(node.state.mayHaveChanged([key], before.revision)).toBe(true);
       }

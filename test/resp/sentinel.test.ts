@@ -90,6 +90,15 @@ it("publishes a switch only once the node that it named is unreachable", async (
   expect(await client.reply()).toContain("\r\nraftally 10.0.0.3 4300 pod-1.peers 4300\r\n");
 });
 
+it("publishes a switch to a client that subscribed while the leader was already unreachable", async () => {
+  const { node, port } = await start("n3");
+  node.reports.delete("n3");
+  const client = new RedisConnection(port);
+  await client.ask("PSUBSCRIBE", "[-+]sdown");
+  node.lead("n1");
+  expect(await client.reply()).toContain("\r\n+sdown\r\n");
+});
+
 it("needs a token, and works with one over TLS", async () => {
   const authority = new Authority();
   const { server, service } = await serveRestricted({

@@ -88,6 +88,12 @@ it("limits the values that one command writes or reads, but not those of a pipel
   const keys = Array.from({ length: 1_001 }, (_, at) => `k${at}`);
   const pairs = (count: number) => keys.slice(0, count).flatMap((key) => [key, FULL]);
   expect(await client.ask("MSET", ...pairs(98))).toMatch(/^-ERR .* 400 KB/);
+  expect(await client.ask("MSETNX", ...pairs(98))).toMatch(/^-ERR .* 400 KB/);
+  expect(await client.ask("HDEL", "h", ...pairs(98))).toMatch(/^-ERR .* 400 KB/);
+  await ask("MULTI");
+  expect(await client.ask("HDEL", "h", ...pairs(200))).toBe("+QUEUED\r\n");
+  expect(await client.ask("HDEL", "h", ...pairs(200))).toMatch(/^-ERR a transaction has at most/);
+  await ask("DISCARD");
   expect(await ask("DBSIZE")).toBe(":0\r\n");
   client.send(...keys.map((key) => ["SET", key, FULL]), ...keys.map((key) => ["STRLEN", key]));
   for (const expected of ["+OK\r\n", ":4096\r\n"])

@@ -17,7 +17,7 @@ import { isPlain } from "./add.ts";
 import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
-import { ITEM_BYTES } from "./fields.ts";
+import { ITEM_BYTES, valueBytesProblem } from "./fields.ts";
 import { firstProblem, sumBytes, writeGroup } from "./group.ts";
 
 /** 1 to 1,000 changes that are applied in order, all or none. */
@@ -48,7 +48,9 @@ export const BATCH: Definition<Batch, Change, CounterTransaction> = {
   bytes: ({ changes, order }) =>
     sumBytes(changes, (change) => changeDefinition(change).bytes(change)) + ITEM_BYTES * (order?.length ?? 0),
   sizeProblem: ({ changes, order }) =>
-    (order ?? changes).length > BATCH_MAX ? `at most ${BATCH_MAX} counters, all or none` : undefined,
+    (order ?? changes).length > BATCH_MAX
+      ? `at most ${BATCH_MAX} counters, all or none`
+      : valueBytesProblem(sumBytes(changes, (change) => changeDefinition(change).valueBytes?.(change) ?? 0)),
   textProblem: ({ changes }) =>
     firstProblem(changes, (change) => changeDefinition(change).textProblem(change)),
   write(out, { changes, order }) {

@@ -75,6 +75,7 @@ interface ChangeRules<Change> extends Basics<Change> {
   readonly addsData: boolean;
   /** The part of `bytes` that belongs to a small value. */
   readonly valueBytes?: (change: Change) => number;
+  readonly sizeProblem?: (change: Change) => string | undefined;
   /** Whether a change with `per` may affect the previous period as well as the current one. */
   usesPreviousPeriod?(change: KeyedChange): boolean;
   /** @param base - the latest revision before the command. A command gives each counter at most one new revision. */

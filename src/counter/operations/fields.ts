@@ -26,6 +26,13 @@ export function keyBytes({ key }: { readonly key: string }): number {
   return ITEM_BYTES + utf8Bytes(key);
 }
 
+/** The maximum size of the small values that one command writes, in addition to its keys. */
+export const VALUE_BYTES_MAX = 400_000;
+
+export function valueBytesProblem(bytes: number): string | undefined {
+  return bytes > VALUE_BYTES_MAX ? `at most ${VALUE_BYTES_MAX / 1_000} KB of strings and hashes` : undefined;
+}
+
 /** Keys and IDs must not contain control characters, because the store uses those as separators. */
 export function badKey({ key }: { readonly key: string }): string | undefined {
   const problem = keyProblem(key);

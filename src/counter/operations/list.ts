@@ -12,7 +12,7 @@ import { BATCH, type Batch } from "./batch.ts";
 import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";
 import type { Definition } from "./definition.ts";
-import { badKey, keyBytes } from "./fields.ts";
+import { badKey, keyBytes, valueBytesProblem } from "./fields.ts";
 import { firstProblem, sumBytes, writeGroup } from "./group.ts";
 import { READ, type Read } from "./read.ts";
 
@@ -41,8 +41,6 @@ export const LIST_MAX = 10_000;
  * leader's heartbeats.
  */
 export const LIST_BYTES_MAX = 700_000;
-/** The maximum size of the small values that a list writes, in addition to its keys. */
-export const LIST_VALUE_BYTES_MAX = 400_000;
 /** A list or a query that reads more small values is refused, because a short request would get a huge response. */
 export const SMALL_READS_MAX = 1_000;
 /** The overhead that {@link listBytes} counts for each operation, in addition to the bytes of its key. */
@@ -75,9 +73,10 @@ export const LIST: Definition<List, Change> = {
     if (listLength(operations) > LIST_MAX) return `at most ${LIST_MAX} operations`;
     if (listBytes(operations) + sumBytes(watched, listedKeyBytes) > LIST_BYTES_MAX)
       return `at most ${LIST_BYTES_MAX / 1_000} KB of keys`;
-    if (sumBytes(operations, valueBytes) > LIST_VALUE_BYTES_MAX)
-      return `at most ${LIST_VALUE_BYTES_MAX / 1_000} KB of strings and hashes`;
-    return firstProblem(operations, (one) => listedDefinition(one).sizeProblem?.(one));
+    return (
+      valueBytesProblem(listValueBytes(operations)) ??
+      firstProblem(operations, (one) => listedDefinition(one).sizeProblem?.(one))
+    );
   },
   textProblem: ({ operations, watched = [] }) =>
     firstProblem(operations, (one) => listedDefinition(one).textProblem(one)) ??
@@ -137,6 +136,10 @@ export function listBytes(operations: readonly ListedOperation[]): number {
   return sumBytes(operations, (one) =>
     one.kind === "batch" ? sumBytes(one.changes, listedKeyBytes) : listedKeyBytes(one),
   );
+}
+
+export function listValueBytes(operations: readonly ListedOperation[]): number {
+  return sumBytes(operations, valueBytes);
 }
 
 function valueBytes(operation: ListedOperation): number {

@@ -14,14 +14,15 @@ import { expiryTime } from "../expiry.ts";
 import type { OpenCounter } from "../open-counters.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
 import {
-  decodeHash,
-  encodeHash,
+  EMPTY_HASH,
   encodeString,
+  findField,
   isByteString,
   isSmallValue,
   isTooLarge,
   parseCanonicalInteger,
   refuseType,
+  replaceField,
   SMALL_BYTES_MAX,
   SMALL_REFUSALS,
   valueType,
@@ -43,6 +44,7 @@ import {
   encodeExpiry,
   expiryParts,
   keyBytes,
+  valueBytesProblem,
 } from "./fields.ts";
 import { sumBytes } from "./group.ts";
 import type { SetValue } from "./set.ts";
@@ -126,6 +128,7 @@ function defineSmall<Change extends SmallChange>(rules: SmallRules<Change>): Cha
     addsData,
     valueBytes,
     bytes: (change) => keyBytes(change) + valueBytes(change),
+    sizeProblem: (change) => valueBytesProblem(valueBytes(change)),
     textProblem: badKey,
     ...tupleCodec<Change>(
       (change) => [tag, wire.wireString(change.key), ...rules.encode(change)],
@@ -217,14 +220,16 @@ export const SET_FIELDS: ChangeDefinition<SetFields> = defineSmall({
   },
   options: ({ ifAbsent }) => [ifAbsent === true ? "absent" : "any"],
   effect(target, { pairs, ifAbsent }) {
-    const fields = openHash(target);
-    if (fields === undefined) return SMALL_REFUSALS.notHash;
-    const before = fields.size;
-    for (let at = 0; at < pairs.length; at += 2) {
-      const name = pairs[at] as string;
-      if (ifAbsent !== true || !fields.has(name)) fields.set(name, pairs[at + 1] as string);
+    let hash = openHash(target);
+    if (hash === undefined) return SMALL_REFUSALS.notHash;
+    let added = 0;
+    // A hash may be too large on the way, because a later field can shrink it. Stopping at twice the size limits the work.
+    for (let at = 0; at < pairs.length && hash.length <= 2 * SMALL_BYTES_MAX; at += 2) {
+      const field = findField(hash, pairs[at] as string);
+      if (field.value === undefined) added++;
+      if (field.value === undefined || ifAbsent !== true) hash = replaceField(hash, field, pairs[at + 1]);
     }
-    return withCount(storeHash(target, fields), fields.size - before);
+    return withCount(storeHash(target, hash), added);
   },
 });
 
@@ -240,10 +245,16 @@ export const DELETE_FIELDS: ChangeDefinition<DeleteFields> = defineSmall({
     names: wire.decodeArray(names).map(decodeText),
   }),
   effect(target, { names }) {
-    const fields = openHash(target);
-    if (fields === undefined) return SMALL_REFUSALS.notHash;
-    const deleted = names.filter((name) => fields.delete(name));
-    return withCount(storeHash(target, fields), deleted.length);
+    let hash = openHash(target);
+    if (hash === undefined) return SMALL_REFUSALS.notHash;
+    let deleted = 0;
+    for (const name of names) {
+      const field = findField(hash, name);
+      if (field.value === undefined) continue;
+      hash = replaceField(hash, field, undefined);
+      deleted++;
+    }
+    return withCount(storeHash(target, hash), deleted);
   },
 });
 
@@ -263,14 +274,15 @@ export const ADD_TO_FIELD: ChangeDefinition<AddToField> = defineSmall({
   effect(target, { name, by }) {
     // Redis checks the increment of a field before the type of the key.
     if (typeof by === "string" && parseDecimal(by) === undefined) return SMALL_REFUSALS.badIncrement;
-    const fields = openHash(target);
-    if (fields === undefined) return SMALL_REFUSALS.notHash;
-    const before = fields.get(name) ?? "0";
+    const hash = openHash(target);
+    if (hash === undefined) return SMALL_REFUSALS.notHash;
+    const field = findField(hash, name);
+    const before = field.value ?? "0";
     const sum =
       typeof by === "string"
         ? addDecimals(before, by, SMALL_REFUSALS.fieldNotFloat)
         : addIntegers(before, by);
-    return typeof sum === "string" ? withSum(storeHash(target, fields.set(name, sum)), sum) : sum;
+    return typeof sum === "string" ? withSum(storeHash(target, replaceField(hash, field, sum)), sum) : sum;
   },
 });
 
@@ -288,17 +300,15 @@ function addIntegers(text: string, by: bigint): string | CommandRefusal {
 }
 
 /** Undefined if the key holds something else. */
-function openHash({ counter: { exists, small } }: Target): Map<string, string> | undefined {
-  return !exists || (small !== undefined && valueType(small) === "hash") ? decodeHash(small) : undefined;
+function openHash({ counter: { exists, small } }: Target): SmallValue | undefined {
+  if (!exists) return EMPTY_HASH;
+  return small !== undefined && valueType(small) === "hash" ? small : undefined;
 }
 
-function storeHash(target: Target, fields: ReadonlyMap<string, string>): Result {
+function storeHash(target: Target, hash: SmallValue): Result {
   const { transaction, counter, base } = target;
-  if (fields.size > 0) {
-    const hash = encodeHash(fields);
-    return isTooLarge(hash) ? SMALL_REFUSALS.tooLarge : store(target, hash, counter.expiry);
-  }
-  return DELETE.effect(transaction, { kind: "delete", key: counter.key }, base);
+  if (hash === EMPTY_HASH) return DELETE.effect(transaction, { kind: "delete", key: counter.key }, base);
+  return isTooLarge(hash) ? SMALL_REFUSALS.tooLarge : store(target, hash, counter.expiry);
 }
 
 function store(

@@ -81,8 +81,10 @@ const DIRTY = 2;
 const FLUSHING = 4;
 /** The row was used since eviction last passed it. */
 const USED = 8;
+/** The counter is known to have no `once` IDs. This only saves reads from the disk. */
+const LACKS_IDS = 16;
 /** The bits from here on hold an index into `TYPES`. */
-const TYPE_SHIFT = 4;
+const TYPE_SHIFT = 5;
 const TYPE_BITS = 3 << TYPE_SHIFT;
 /** A row with one of these flags must not be evicted, because the disk may have an older version. */
 const UNFLUSHED = DIRTY | FLUSHING;
@@ -174,6 +176,15 @@ export class CounterRows {
   setType(slot: number, type: ValueType | undefined): void {
     const bits = type === undefined ? 0 : TYPES.indexOf(type) << TYPE_SHIFT;
     this.#setFlags(slot, (this.#flags(slot) & ~TYPE_BITS) | bits);
+  }
+
+  /** False if that is not known. */
+  lacksIds(slot: number): boolean {
+    return (this.#flags(slot) & LACKS_IDS) !== 0;
+  }
+
+  setLacksIds(slot: number, lacksIds: boolean): void {
+    this.#setFlags(slot, (this.#flags(slot) & ~LACKS_IDS) | (lacksIds ? LACKS_IDS : 0));
   }
 
   value(slot: number): bigint {

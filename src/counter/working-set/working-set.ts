@@ -138,8 +138,12 @@ export class WorkingSet {
 
   /** Only for a counter that exists. */
   hasIds(key: string): boolean {
-    const { idRows, expiryRows } = this;
-    return idRows.mayHaveRows && idRows.page(idSetName(key, expiryRows.generation(key)), "", 1).length > 0;
+    const { counterRows, idRows, expiryRows } = this;
+    const slot = idRows.mayHaveRows ? counterRows.load(key) : -1;
+    if (slot < 0 || counterRows.lacksIds(slot)) return false;
+    const hasIds = idRows.page(idSetName(key, expiryRows.generation(key)), "", 1).length > 0;
+    counterRows.setLacksIds(slot, !hasIds);
+    return hasIds;
   }
 
   /** Adds the counter's current `held` to a row or a change, unless that is 0. */

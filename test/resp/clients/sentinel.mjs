@@ -14,6 +14,7 @@ const CLIENTS = {
       name: "raftally",
       failoverDetector: true,
       sentinelCommandTimeout: 2_000,
+      socketTimeout: 10_000,
     }).on("error", () => undefined),
   "node-redis": () => {
     const socket = { socketTimeout: 5_000 };
