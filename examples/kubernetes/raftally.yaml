@@ -104,6 +104,8 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             # The node reloads these files, so you can rotate the secret without a restart. The second file exists only
             # during a rotation. See docs/operations/secret.md.
             - { name: RAFTALLY_SECRET_FILE, value: /secrets/secret }
@@ -119,6 +121,8 @@ spec:
             - { name: RAFTALLY_JOIN_AS, value: voter }
             - { name: RAFTALLY_ADVERTISE, value: "http://$(POD_NAME).raftally-peers:4000" }
             - { name: RAFTALLY_ADVERTISE_PEER, value: "$(POD_NAME).raftally-peers:4100" }
+            # Sentinel clients get this address, which also resolves in other namespaces.
+            - { name: RAFTALLY_ADVERTISE_REDIS, value: "$(POD_NAME).raftally-peers.$(POD_NAMESPACE):4300" }
             - { name: RAFTALLY_LISTEN, value: "0.0.0.0:4000" }
             - { name: RAFTALLY_LISTEN_PEER, value: "0.0.0.0:4100" }
             - { name: RAFTALLY_LISTEN_REDIS, value: "0.0.0.0:4300" }

@@ -52,7 +52,7 @@ const everyone = (): string => ordinals.map(url).join(",");
 let clusterId: string | undefined;
 
 function environmentOf(ordinal: number): Record<string, string> {
-  const found: Record<string, string> = { POD_NAME: `raftally-${ordinal}` };
+  const found: Record<string, string> = { POD_NAME: `raftally-${ordinal}`, POD_NAMESPACE: "default" };
   const here = (text: string): string =>
     text
       .replace(SECRETS_MOUNT, secrets())

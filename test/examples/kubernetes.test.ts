@@ -76,6 +76,7 @@ function environmentOf(
   );
   for (const { name: key, value, valueFrom } of container?.env ?? []) {
     if (valueFrom?.fieldRef?.fieldPath === "metadata.name") found[key] = name;
+    else if (valueFrom?.fieldRef?.fieldPath === "metadata.namespace") found[key] = "billing";
     else if (value !== undefined) found[key] = expand(value, found).replace(SECRETS_MOUNT, secrets);
     else throw new Error(`${key} has no value`);
   }
@@ -128,6 +129,11 @@ describe("the nodes of examples/kubernetes", () => {
     expect(members).toEqual([
       { id, peer: `${host}:${values.listenPeer.port}`, api: `http://${host}:${values.listen.port}` },
     ]);
+  });
+
+  it("give Sentinel clients an address that resolves in other namespaces", () => {
+    const { values } = parsedOf(podName(1));
+    expect(values.advertiseRedis).toEqual({ host: `raftally-1.${peers.metadata.name}.billing`, port: 4300 });
   });
 
   it("join under another id, at the same address, where the ConfigMap says so for a pod that lost its volume", () => {
