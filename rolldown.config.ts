@@ -1,5 +1,6 @@
 /** How the program is packed: few files, because a node loads its code in four threads, and each file takes its time. */
 
+import { readFileSync } from "node:fs";
 import { isAbsolute, join, sep } from "node:path";
 import type { InputOptions, OutputOptions, Plugin } from "rolldown";
 
@@ -35,12 +36,27 @@ function keepPlaces(): Plugin {
   };
 }
 
+/** The node serves the script of the manual as it is. */
+function copyDocsScript(): Plugin {
+  const fileName = "api/reference/docs-script.js";
+  return {
+    name: "copy-docs-script",
+    generateBundle() {
+      this.emitFile({
+        type: "asset",
+        fileName,
+        source: readFileSync(join(import.meta.dirname, "src", fileName)),
+      });
+    },
+  };
+}
+
 const config: InputOptions & { readonly output: OutputOptions } = {
   input: Object.fromEntries(ENTRIES.map((entry) => [entry, `src/${entry}.ts`])),
   platform: "node",
   // What is installed beside the package stays there, and gets its own updates.
   external: (id) => !id.startsWith(".") && !isAbsolute(id),
-  plugins: [keepPlaces()],
+  plugins: [keepPlaces(), copyDocsScript()],
   output: {
     dir: "dist",
     keepNames: true,

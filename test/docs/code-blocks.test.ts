@@ -3,7 +3,7 @@
  *
  * - `sh` with `bash -e`, and transcripts (`$ command`); the output must be what the document shows (tolerance.ts);
  * - `ts` compiled against the client, and run;
- * - `json` and `yaml` parsed.
+ * - `json`, `jsonl` and `yaml` parsed.
  *
  * A comment `<!-- not run: REASON -->` on the line before a block excludes it. runbook.test.ts plays the blocks that need
  * several machines.
@@ -28,7 +28,7 @@ function isElsewhere(block: Block): boolean {
   return PLAYED.some((part) => isPlayed(block, part));
 }
 
-const DATA = ["json", "yaml", "yml"];
+const DATA = ["json", "jsonl", "yaml", "yml"];
 const COMMANDS = ["sh", "bash"];
 
 function isTranscript({ language, text }: Block): boolean {
@@ -148,6 +148,10 @@ describe("the code blocks", () => {
   it("in JSON and YAML can be parsed", () => {
     for (const block of BLOCKS.filter(({ language }) => language === "json")) {
       expect(() => JSON.parse(block.text), where(block)).not.toThrow();
+    }
+    for (const block of BLOCKS.filter(({ language }) => language === "jsonl")) {
+      for (const line of block.text.trimEnd().split("\n"))
+        expect(() => JSON.parse(line), where(block)).not.toThrow();
     }
     for (const block of BLOCKS.filter(({ language }) => ["yaml", "yml"].includes(language))) {
       const errors = parseAllDocuments(block.text).flatMap((document) => document.errors);

@@ -3,7 +3,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { ROOT } from "./blocks.ts";
 
-/** The pages and anchors of release 0.2.0. If you rename such a heading, add `<a id="OLD"></a>` below it. */
+/** The pages and anchors of release 0.2.0, and the API reference of 0.3.0. If you rename such a heading, add `<a id="OLD"></a>` below it. */
 export const RELEASED_ANCHORS: Readonly<Record<string, readonly string[]>> = JSON.parse(
   readFileSync(`${ROOT}test/docs/released-anchors.json`, "utf8"),
 );
@@ -38,6 +38,7 @@ export async function findManualProblems(
 ): Promise<readonly string[]> {
   const links: Link[] = [
     ...manualPages().map((to) => ({ from: "the repository", to })),
+    ...["/docs/", "/docs/minisearch.js", "/docs/search.json"].map((to) => ({ from: "a browser", to })),
     ...Object.entries(RELEASED_ANCHORS).flatMap(([path, anchors]) =>
       anchors.map((anchor) => ({ from: "a release", to: `${path}#${anchor}` })),
     ),
@@ -49,7 +50,8 @@ export async function findManualProblems(
     const isPage = path.startsWith("/docs") && response.headers.get("content-type")?.startsWith("text/html");
     const html = isPage ? body : "";
     for (const [, to = ""] of html.matchAll(/\s(?:href|src)="([^"]*)"/g)) {
-      if (to !== "data:,") links.push({ from: path, to: to.startsWith("#") ? path + to : to });
+      const { pathname, hash } = new URL(to, `http://node${path}`);
+      if (to !== "data:,") links.push({ from: path, to: pathname + hash });
     }
     return { status: response.status, ids: new Set(idsOf(html)) };
   };

@@ -7,9 +7,10 @@ import { ROUTES } from "../../src/api/routes/all.ts";
 import { COMMANDS } from "../../src/resp/commands.ts";
 import { apiReference } from "./api-reference.ts";
 import { generatedWire, WIRE_FILE } from "./client-wire.ts";
+import { writeDiagrams } from "./diagrams.ts";
 
-/** The expected content of docs/reference/api.md. */
-export function generatedApi(): string {
+/** The expected content of the two pages of the API reference. */
+export function generatedApi(): ReturnType<typeof apiReference> {
   const manifest = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
   const { version } = JSON.parse(manifest) as { readonly version: string };
   return apiReference(openApiDocument(version, ROUTES));
@@ -33,9 +34,15 @@ export function generatedRedis(): string {
 
 export const REDIS_FILE: string = fileURLToPath(new URL("../../docs/reference/redis.md", import.meta.url));
 export const API_FILE: string = fileURLToPath(new URL("../../docs/reference/api.md", import.meta.url));
+export const OTHER_API_FILE: string = fileURLToPath(
+  new URL("../../docs/reference/api-other.md", import.meta.url),
+);
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  writeFileSync(API_FILE, generatedApi());
+  const { main, other } = generatedApi();
+  writeFileSync(API_FILE, main);
+  writeFileSync(OTHER_API_FILE, other);
   writeFileSync(REDIS_FILE, generatedRedis());
   writeFileSync(WIRE_FILE, generatedWire());
+  await writeDiagrams();
 }

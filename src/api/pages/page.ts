@@ -179,10 +179,12 @@ export function acceptsHtml(accept: string | undefined): boolean {
   return preferences(accept).some(({ name, quality }) => name === "text/html" && quality > 0);
 }
 
+export function acceptsEncoding(acceptEncoding: string | undefined, encoding: Encoding): boolean {
+  return preferences(acceptEncoding).some(({ name, quality }) => name === encoding && quality > 0);
+}
+
 function chooseEncoding(acceptEncoding: string | undefined): Encoding {
-  const wanted = preferences(acceptEncoding);
-  const accepts = (encoding: string): boolean =>
-    wanted.some(({ name, quality }) => name === encoding && quality > 0);
-  if (accepts("br")) return "br";
-  return accepts("gzip") ? "gzip" : "identity";
+  return (
+    (["br", "gzip"] as const).find((encoding) => acceptsEncoding(acceptEncoding, encoding)) ?? "identity"
+  );
 }

@@ -1,4 +1,4 @@
-/** The cause and the remedy of each error code, for /docs/errors and the last table of docs/reference/api.md. */
+/** The cause and the remedy of each error code, for /docs/errors and the list of errors in docs/reference/api.md. */
 
 import type { ErrorCode } from "../../base/index.ts";
 

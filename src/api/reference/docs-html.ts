@@ -1,5 +1,12 @@
 /** Renders the Markdown of the manual as HTML. The result needs no scripts and loads nothing from other sites. */
 
+import bash from "@speed-highlight/core/languages/bash.js";
+import markup from "@speed-highlight/core/languages/html.js";
+import ini from "@speed-highlight/core/languages/ini.js";
+import json from "@speed-highlight/core/languages/json.js";
+import ts from "@speed-highlight/core/languages/ts.js";
+import yaml from "@speed-highlight/core/languages/yaml.js";
+import { type ShjLanguageData, tokenizeWith } from "@speed-highlight/core/tokenize";
 import { Marked, Renderer, type TokenizerAndRendererExtension, type Tokens } from "marked";
 import { ERRORS_PATH } from "../http/problem.ts";
 import { type Manual, resolveLink } from "./manual-files.ts";
@@ -36,6 +43,7 @@ export interface Source {
   /** The file that relative links start from. */
   readonly file: string;
   readonly paths: Manual["paths"];
+  readonly diagrams?: Manual["diagrams"];
   /** The ids that the page already uses. The ids of this article are added. */
   readonly ids?: Set<string>;
 }
@@ -105,6 +113,7 @@ function createRenderer(source: Source, ids: Set<string>, contents: ContentsEntr
           .replace(/<th(?: [^>]*)?><\/th>/g, "<td></td>");
         return `<div class="wide" tabindex="0">${table}</div>\n`;
       },
+      code: (token) => codeHtml(token, source),
       link({ href, tokens }) {
         return linkHtml(this.parser.parseInline(tokens), href, source);
       },
@@ -113,8 +122,45 @@ function createRenderer(source: Source, ids: Set<string>, contents: ContentsEntr
   });
 }
 
+const GRAMMARS: Readonly<Record<string, ShjLanguageData>> = {
+  sh: bash,
+  html: markup,
+  ini,
+  json,
+  jsonl: json,
+  js: ts,
+  ts,
+  yaml,
+};
+
+/** A Mermaid block that `npm run docs` has not rendered yet appears as its source. */
+function codeHtml({ text, lang = "" }: Tokens.Code, { diagrams }: Source): string {
+  const diagram = lang === "mermaid" ? diagrams?.get(text) : undefined;
+  if (diagram !== undefined) return `<div class="wide diagram" tabindex="0">${diagram}</div>\n`;
+  const isTranscript = text.startsWith("$ ");
+  // In a transcript, the odd parts are the commands with their continuation lines, and the even parts are the output.
+  const parts = isTranscript ? text.split(/^\$ ((?:.*[\\|]\n)*.*)/m) : [text];
+  // Output has no language, and is often JSON.
+  const language = lang || (text.startsWith("{") ? "json" : "");
+  const html = parts.map((part, index) =>
+    index % 2 === 0 ? highlight(part, isTranscript ? "" : language) : `$ <kbd>${highlight(part, "sh")}</kbd>`,
+  );
+  return `<div class="code"><pre><code>${html.join("")}</code></pre></div>\n`;
+}
+
+function highlight(code: string, language: string): string {
+  let html = "";
+  tokenizeWith(code, GRAMMARS[language] ?? [], (text, type) => {
+    // The shell's grammar takes the digits in a URL for numbers.
+    const isPlain =
+      type === undefined || type === "oper" || text === "" || (type === "num" && language === "sh");
+    html += isPlain ? escapeHtml(text) : `<span class="${type}">${escapeHtml(text)}</span>`;
+  });
+  return html;
+}
+
 /** Numbers a repeated id as GitHub does: `logs`, `logs-1`, `logs-2`. */
-function claimId(wanted: string, ids: Set<string>): string {
+export function claimId(wanted: string, ids: Set<string>): string {
   let id = wanted;
   for (let number = 1; ids.has(id); number += 1) id = `${wanted}-${number}`;
   ids.add(id);

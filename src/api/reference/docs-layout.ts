@@ -3,12 +3,14 @@ import { type Article, escapeHtml } from "./docs-html.ts";
 import type { Section } from "./manual-files.ts";
 
 const HEADER_LINKS: readonly (readonly [path: string, text: string])[] = [
-  ["/docs", "Raftally manual"],
   ["/docs/reference/api", "API"],
   [ERRORS_PATH, "Errors"],
   ["/openapi.json", "openapi.json"],
   ["/", "Dashboard"],
 ];
+
+const LOGO =
+  '<svg viewBox="0 0 28 24" aria-hidden="true"><path d="M5 4v16M11 4v16M17 4v16M23 4v16"></path><path d="M1.5 18.5 26.5 5.5"></path></svg>';
 
 /** @param path - the page's path in the navigation. */
 export function renderPage(path: string, article: Article, sections: readonly Section[]): string {
@@ -23,11 +25,15 @@ export function renderPage(path: string, article: Article, sections: readonly Se
 <title>${title.includes("Raftally") ? title : `${title} - Raftally`}</title>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="/docs/style.css">
+<script type="module" blocking="render" src="/docs/script.js"></script>
 </head>
 <body>
 <a class="skip" href="#main">Skip to content</a>
 <header>
-<nav aria-label="Site"><ul>${header.join("")}<li class="menu"><a href="#manual-menu">Menu</a></li></ul></nav>
+<a class="brand" href="/docs">${LOGO}Raftally manual</a>
+<nav aria-label="Site"><ul><li class="menu"><a href="#manual-menu">Menu</a></li>${header.join("")}</ul></nav>
+<button class="find" type="button" aria-keyshortcuts="/" hidden="">Search</button>
+<button class="theme" type="button" aria-label="Switch between light and dark" hidden="">◐</button>
 </header>
 <main id="main" tabindex="-1">
 <h1 id="${escapeHtml(article.id)}">${title}</h1>
@@ -36,6 +42,11 @@ ${article.html}
 <nav id="manual-menu" aria-label="Manual" tabindex="-1">
 ${menuHtml(path, article, sections)}
 </nav>
+<dialog aria-label="Search" closedby="any">
+<div><input type="search" aria-label="Search the manual" placeholder="Search the manual" maxlength="100"><button type="button">Close</button></div>
+<p role="status"></p>
+<ol></ol>
+</dialog>
 </body>
 </html>
 `;

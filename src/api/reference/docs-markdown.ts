@@ -3,22 +3,22 @@
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
 import { errorAnchor, problemType } from "../http/problem.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
+import { headingAnchor } from "./docs-html.ts";
+import { schemaSections } from "./docs-schemas.ts";
 import {
   curlLine,
-  type ExampleText,
   formatExamples,
   listErrorCodes,
-  listFields,
   listResponses,
   listRoutes,
   openingOf,
   type RouteEntry,
   referenceName,
-  schemaDescription,
   schemaLink,
   typeText,
 } from "./docs-view.ts";
-import type { JsonSchema, OpenApiDocument, ParameterObject } from "./openapi-document.ts";
+import type { OpenApiDocument, ParameterObject, ResponseObject } from "./openapi-document.ts";
+import { CHANGE_ERRORS } from "./operation.ts";
 import { ANY_HEADERS } from "./response-headers.ts";
 
 /** Headings that differ from their OpenAPI tag. The tags stay as they are, because generated clients use their names. */
@@ -26,31 +26,92 @@ const CHAPTER_TITLES: Readonly<Record<string, string>> = {
   "Forms of other services": "Compatibility routes",
 };
 
+/** The tags of the routes that are on the second page of the reference. */
+const OTHER_TAGS: readonly string[] = ["Forms of other services", "Pages"];
+
+const PAGE_DEFAULTS: readonly string[] = [
+  "**200** The page. Body: `text/html`.",
+  "Errors: [*general*](#error-groups).",
+];
+
+/** A route names a group in place of its errors if the route can respond with all of them. */
+const ERROR_GROUPS: Readonly<Record<string, readonly ErrorCode[]>> = {
+  general: ["INVALID_QUERY", "TOO_MANY_REQUESTS", "INTERNAL"],
+  access: ["TOKEN_REQUIRED", "NOT_ALLOWED"],
+  body: ["INVALID_JSON", "INVALID_BODY", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE"],
+  read: ["NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED", "READ_TIMEOUT"],
+  write: CHANGE_ERRORS,
+  retry: ["IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY", "SESSION_EXPIRED"],
+};
+
 /**
- * The API reference without its title. Both /docs/reference/api and docs/reference/api.md are made from it.
+ * The two pages of the API reference without their titles, for both /docs and the files in docs/reference.
  * @param base - the URL of the node in the example commands.
  */
-export function apiMarkdown(document: OpenApiDocument, base: string): string {
-  const { tags, components } = document;
-  const parts = [openingOf(document)];
-  for (const { name, description } of tags) {
-    const entries = listRoutes(document, name);
-    if (entries.length === 0) continue;
-    parts.push(
-      `## ${CHAPTER_TITLES[name] ?? name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
-      description,
-      ...entries.flatMap((entry) => operationParts(document, entry, base)),
-    );
-  }
-  parts.push("## Parameters", "Several routes accept the following parameters.");
-  parts.push([...sharedParameters(document).values()].map(parameterLine).join("\n"));
-  parts.push(`Any response can have the headers ${codeList(ANY_HEADERS)}.`);
-  parts.push(
+export function apiMarkdown(
+  document: OpenApiDocument,
+  base: string,
+): { readonly main: string; readonly other: string } {
+  const chapters = (isOther: boolean): readonly string[] =>
+    document.tags
+      .filter(({ name }) => OTHER_TAGS.includes(name) === isOther)
+      .flatMap(({ name, description }) => [
+        `## ${CHAPTER_TITLES[name] ?? name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
+        description,
+        ...(name === "Pages"
+          ? ["A route that names no response or no errors has these:", ...PAGE_DEFAULTS]
+          : []),
+        ...listRoutes(document, name)
+          .flatMap((entry) => operationParts(document, entry, base))
+          .filter((part) => name !== "Pages" || !PAGE_DEFAULTS.includes(part)),
+      ]);
+  const [mainRoutes, otherRoutes] = [joinParts(chapters(false)), joinParts(chapters(true))];
+  const schemas = Object.entries(document.components.schemas);
+  const isOther = (name: string): boolean =>
+    otherRoutes.includes(schemaLink(name)) && !mainRoutes.includes(schemaLink(name));
+  const sections = [
+    ...schemaSections(schemas.sort(([one], [other]) => Number(isOther(one)) - Number(isOther(other)))),
+  ];
+  const main = joinParts([
+    openingOf(document),
+    mainRoutes,
+    "## Parameters",
+    "Several routes accept the following parameters.",
+    [...sharedParameters(document).values()].map(parameterLine).join("\n"),
+    `Any response can have the headers ${codeList(ANY_HEADERS)}.`,
     "## Schemas {#forms}",
-    "This section lists the fields of each request and response body. A question mark after a name marks an optional field.",
+    "A question mark after a name marks an optional field. `int64` is a signed 64-bit integer, and `uint` is an integer of at least 0.",
+    ...sections.filter(([name]) => !isOther(name)).map(([, text]) => text),
+    "## Error groups",
+    "A route that names a group can respond with each error of the group.",
+    Object.entries(ERROR_GROUPS)
+      .map(([name, codes]) => `- *${name}*: ${codes.map(errorLink).join(", ")}`)
+      .join("\n"),
+  ]);
+  const other = joinParts([
+    "The conventions, shared parameters and errors of the [HTTP API](api.md) also apply to these routes.",
+    otherRoutes,
+    "## Schemas of these routes",
+    ...sections.filter(([name]) => isOther(name)).map(([, text]) => text),
+  ]);
+  const linked = other.replace(/\]\(#([^)]+)\)/g, (link, id: string) =>
+    other.includes(`{#${id}}`) ? link : `](api.md#${headingAnchor(id.replace(/^form-/, ""))})`,
   );
-  for (const [name, schema] of Object.entries(components.schemas)) parts.push(...schemaParts(name, schema));
-  return `${parts.filter((part) => part !== "").join("\n\n")}\n`;
+  return { main, other: linked };
+}
+
+/** The end of the main page. It keeps the anchors that the headings of the `other` page had there in release 0.3.0. */
+export function movedSection(other: string): string {
+  const headings = [...other.matchAll(/^#+ (.*) \{#(.+)\}$/gm)];
+  const ids = new Set(headings.flatMap(([, words = "", id]) => [headingAnchor(words), id]));
+  const anchors = [...ids, "for-scripts-written-for-other-counter-services"].map(
+    (id) => `<a id="${id}"></a>`,
+  );
+  return `## Other routes\n\n${anchors.join("")}[Compatibility and page routes](api-other.md) describes the routes for scripts written for other counter services, and the routes of the dashboard and this manual.`;
+}
+
+function joinParts(parts: readonly string[]): string {
+  return parts.filter((part) => part !== "").join("\n\n");
 }
 
 function operationParts(
@@ -58,56 +119,79 @@ function operationParts(
   { method, path, operation }: RouteEntry,
   base: string,
 ): readonly string[] {
+  const curl = curlLine(method, operation, base);
   const parts = [
     `### ${method} ${path} {#${operation.operationId}}`,
-    `**${operation.summary}.** ${operation.description}`,
-    `\`\`\`sh\n${curlLine(method, operation, base)}\n\`\`\``,
+    `**${operation.summary}.** ${operation.description}`.trimEnd(),
+    codeBlock("sh", [curl]),
   ];
   const shared = sharedParameters(document);
   const own = operation.parameters.filter((parameter) => !shared.has(JSON.stringify(parameter)));
   const others = operation.parameters.filter((parameter) => !own.includes(parameter));
-  const parameters = own.map(parameterLine);
-  if (others.length > 0) {
-    parameters.push(`- ${codeList(others.map(({ name }) => name))}: see [Parameters](#parameters)`);
-  }
-  if (parameters.length > 0) parts.push(parameters.join("\n"));
+  parts.push(own.map(parameterLine).join("\n"));
+  if (others.length > 0)
+    parts.push(`[Parameters](#parameters): ${codeList(others.map(({ name }) => name))}.`);
   const media = operation.requestBody?.content["application/json"];
-  if (media?.schema?.$ref !== undefined) {
+  if (media?.schema !== undefined) {
     const optional = operation.requestBody?.required === true ? "" : " (optional)";
-    parts.push(
-      `Request body${optional}: ${schemaLink(referenceName({ $ref: media.schema.$ref }))}. For example:`,
-    );
-    parts.push(...formatExamples(document, media).map(jsonBlock));
+    const examples = formatExamples(document, media).filter((text) => !curl.includes(text));
+    parts.push(`Request body${optional}: ${typeText(media.schema)}.`, codeBlock("jsonl", examples));
   }
-  for (const [status, { description, headers, content = {} }] of listResponses(document, operation)) {
+  const responses = listResponses(document, operation);
+  for (const [status, { description, headers, content = {} }] of responses) {
+    if (/^`[A-Z_]+`: /.test(description)) continue;
     const answers = Object.entries(content).filter(([type]) => type !== "application/problem+json");
-    if (answers.length === 0 && Object.keys(content).length > 0) continue;
     const types = answers.map(([type, { schema }]) =>
-      schema?.$ref === undefined ? `\`${type}\`` : `${schemaLink(referenceName({ $ref: schema.$ref }))}`,
+      schema?.$ref === undefined ? `\`${type}\`` : typeText(schema),
     );
-    const first = description.split("\n\n", 1)[0] ?? "";
-    const ownHeaders = Object.keys(headers).filter((name) => !ANY_HEADERS.includes(name));
-    const headerNote = ownHeaders.length === 0 ? "" : `Headers: ${codeList(ownHeaders)}.`;
-    const bodyNote = types.length === 0 ? "" : `Body: ${types.join(" or ")}.`;
-    parts.push([`**${status}**`, first, bodyNote, headerNote].filter((part) => part !== "").join(" "));
+    // The description of Idempotency-Key covers Idempotency-Replayed.
+    const ownHeaders = Object.keys(headers).filter(
+      (name) => ![...ANY_HEADERS, "Idempotency-Replayed"].includes(name),
+    );
+    const headerNote = ownHeaders.length === 0 ? "" : ` Headers: ${codeList(ownHeaders)}.`;
+    const bodyNote = types.length === 0 ? "" : ` Body: ${types.join(" or ")}.`;
+    parts.push(`**${status}** ${description.split("\n\n", 1)[0]}${bodyNote}${headerNote}`);
     for (const [type, answer] of answers) {
       const events = Object.entries(answer["x-events"] ?? {});
-      if (events.length > 0) {
-        parts.push(
-          events
-            .map(([event, form]) => `- \`event: ${event}\`: ${schemaLink(referenceName(form))}`)
-            .join("\n"),
-        );
-      }
-      const samples = formatExamples(document, answer);
-      parts.push(...samples.map(type === "application/json" ? jsonBlock : textBlock));
+      parts.push(
+        events.map(([event, form]) => `- \`event: ${event}\`: ${schemaLink(referenceName(form))}`).join("\n"),
+      );
+      // The conventions describe a bare value, and an empty list shows nothing.
+      const examples = formatExamples(document, answer).filter((text) => !/^(?:\d+|\[\])$/.test(text));
+      parts.push(codeBlock(type === "application/json" ? "jsonl" : "text", examples));
     }
   }
-  const refusals = listErrorCodes(document, operation).map(
-    ({ status, code }) => `${status} [\`${code}\`](${problemType(code as ErrorCode)})`,
+  return [...parts, errorsLine(responses)];
+}
+
+/** Names the groups and the remaining errors of a route, and the format of a route that imitates another service. */
+function errorsLine(responses: readonly (readonly [status: string, ResponseObject])[]): string {
+  const errors = responses.flatMap(([status, response]) =>
+    listErrorCodes(response).map((code) => ({
+      code,
+      status,
+      isUsual: status === String(ERRORS[code].status),
+    })),
   );
-  parts.push(`Errors: ${refusals.join(", ")}.`);
-  return parts;
+  const groups = Object.entries(ERROR_GROUPS).filter(([, codes]) =>
+    codes.every((code) => errors.some((error) => error.code === code && error.isUsual)),
+  );
+  const items = errors
+    .filter(({ code }) => !groups.some(([, codes]) => codes.includes(code)))
+    .map(({ code, status, isUsual }) => errorLink(code) + (isUsual ? "" : ` (status ${status})`));
+  items.push(...groups.map(([name]) => `[*${name}*](#error-groups)`));
+  const formats = responses.flatMap(([status, response]) => {
+    const schema = response.content?.["application/json"]?.schema;
+    return schema === undefined || listErrorCodes(response).length === 0 ? [] : [{ status, schema }];
+  });
+  const format =
+    formats[0] &&
+    ` Status ${formats.map(({ status }) => status).join(", ")}: the body is ${typeText(formats[0].schema)}.`;
+  return `Errors: ${items.join(", ")}.${format ?? ""}`;
+}
+
+function errorLink(code: ErrorCode): string {
+  return `[\`${code}\`](${problemType(code)})`;
 }
 
 /** Returns the parameters that several routes take, keyed by their JSON. The reference describes them only once. */
@@ -132,39 +216,8 @@ function codeList(names: readonly string[]): string {
   return names.map((name) => `\`${name}\``).join(", ");
 }
 
-function jsonBlock({ text }: ExampleText): string {
-  return `\`\`\`json\n${text}\n\`\`\``;
-}
-
-function textBlock({ text }: ExampleText): string {
-  return `\`\`\`text\n${text}\n\`\`\``;
-}
-
-function schemaParts(name: string, schema: JsonSchema): readonly string[] {
-  const fields = fieldLines(schema);
-  const body = fields.length > 0 ? fields.join("\n") : `Type: ${typeText(schema)}`;
-  return [`### ${name} {#form-${name}}`, schema.description ?? "", body];
-}
-
-function fieldLines(schema: JsonSchema): readonly string[] {
-  return listFields(schema).flatMap(({ name, required, schema: field }) => {
-    const words = schemaDescription(field);
-    const line = (type: string): string =>
-      `- \`${name}${required ? "" : "?"}\` (${type})${words === "" ? "" : `: ${words}`}`;
-    const inner = field.items ?? field;
-    const variants = field.items?.oneOf ?? field.items?.anyOf;
-    if (variants !== undefined)
-      return [
-        line("list; each item has one of the following forms"),
-        ...variants.map((one) => `  - ${typeText(one)}`),
-      ];
-    if (listFields(inner).every((one) => schemaDescription(one.schema) === ""))
-      return [line(typeText(field))];
-    return [
-      line(inner === field ? "object" : "list of objects"),
-      ...fieldLines(inner).map((nested) => `  ${nested}`),
-    ];
-  });
+function codeBlock(language: string, lines: readonly string[]): string {
+  return lines.length === 0 ? "" : `\`\`\`${language}\n${lines.join("\n")}\n\`\`\``;
 }
 
 const OUTCOMES: Readonly<Record<ErrorInfo["outcome"], string>> = {
@@ -173,7 +226,7 @@ const OUTCOMES: Readonly<Record<ErrorInfo["outcome"], string>> = {
 };
 
 /** Returns a sentence that says whether a request may be retried after this error. */
-export function retryText({ retry, outcome }: ErrorInfo): string {
+function retryText({ retry, outcome }: ErrorInfo): string {
   if (!retry && outcome === "unknown") return "Only with the same idempotency key.";
   if (!retry) return "No. An immediate retry gets the same error.";
   if (outcome === "unknown") return "Yes, with the same idempotency key.";
@@ -192,7 +245,7 @@ export function errorsMarkdown({ info, components }: OpenApiDocument): string {
       `- **Retry?** ${retryText(error)}`,
       `- **What to do:** ${EXPLANATIONS[code].todo}`,
     ].join("\n"),
-    jsonBlock({ text: JSON.stringify(components.examples[code]?.value, null, 2) }),
+    codeBlock("json", [JSON.stringify(components.examples[code]?.value, null, 2)]),
   ]);
   const intro =
     "Error responses use the problem details format of RFC 9457. Programs should check `code`. `detail` describes what " +

@@ -1,7 +1,6 @@
-import { defined } from "../../base/index.ts";
+import { defined, type ErrorCode } from "../../base/index.ts";
 import { ERRORS_PATH } from "../http/problem.ts";
 import type {
-  ExampleObject,
   JsonSchema,
   MediaTypeObject,
   OpenApiDocument,
@@ -25,28 +24,24 @@ export function listRoutes(document: OpenApiDocument, tag: string): readonly Rou
   );
 }
 
-/**
- * The reference starts with one table of routes for each audience. Each entry gives a table's heading and the tags of
- * its routes.
- */
+/** The heading and the tags of each list of routes at the start of the reference. */
 const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] = [
   ["For clients", ["Counting", "Limiting", "Metering", "Reading", "Watching"]],
-  ["For operators", ["Cluster", "Access", "Health and metrics", "Pages"]],
-  ["For scripts written for other counter services", ["Forms of other services"]],
+  ["For operators", ["Cluster", "Access", "Health and metrics"]],
 ];
 
-/** The start of the reference, as Markdown: the tables of routes, and the conventions that apply to all of them. */
+/** The start of the reference, as Markdown: the lists of routes, and the conventions that apply to all of them. */
 export function openingOf(document: OpenApiDocument): string {
-  const tables = READERS.map(([reader, tags]) => {
-    const rows = tags
+  const lists = READERS.map(([reader, tags]) => {
+    const items = tags
       .flatMap((tag) => listRoutes(document, tag))
       .map(
         (entry) =>
-          `| [\`${entry.method} ${entry.path}\`](#${entry.operation.operationId}) | ${summaryOf(entry)} |`,
+          `- [\`${entry.method} ${entry.path}\`](#${entry.operation.operationId}): ${summaryOf(entry)}`,
       );
-    return `### ${reader}\n\n| request | what it does |\n|---|---|\n${rows.join("\n")}`;
+    return `### ${reader}\n\n${items.join("\n")}`;
   });
-  return ["## Routes", ...tables, "## Conventions", document.info.description].join("\n\n");
+  return ["## Routes", ...lists, "## Conventions", document.info.description].join("\n\n");
 }
 
 function summaryOf({ operation }: RouteEntry): string {
@@ -82,20 +77,28 @@ export function typeText(schema: JsonSchema): string {
   if (schema.$ref !== undefined) return schemaLink(referenceName({ $ref: schema.$ref }));
   if (schema.const !== undefined) return JSON.stringify(schema.const);
   if (schema.enum?.includes("INTERNAL")) return `[error code](${ERRORS_PATH})`;
-  if (schema.enum !== undefined) return schema.enum.map((value) => JSON.stringify(value)).join(" or ");
+  if (schema.enum !== undefined)
+    return schema.enum
+      .map((value) => JSON.stringify(value))
+      .join(", ")
+      .replace(/, (?=[^,]*$)/, " or ");
   const choice = schema.oneOf ?? schema.anyOf;
   if (choice !== undefined) return choice.map((one) => typeText(one)).join(" or ");
   if (schema.type === "array") {
     return schema.items === undefined ? "list" : `list of ${typeText(schema.items)}`;
   }
   if (schema.type === "object" && schema.properties !== undefined) {
-    const fields = listFields(schema).map(
-      ({ name, required, schema: field }) => `${name}${required ? "" : "?"}: ${typeText(field)}`,
+    const fields = listFields(schema).map(({ name, required, schema: field }) => ({
+      label: `${name}${required ? "" : "?"}`,
+      type: typeText(field),
+    }));
+    const parts = fields.map(({ label, type }, index) =>
+      type === fields[index + 1]?.type ? `${label},` : `${label}: ${type};`,
     );
-    return `{ ${fields.join(", ")} }`;
+    return `{${parts.join(" ").slice(0, -1)}}`;
   }
-  const type = schema.format === "int64" ? "64-bit integer" : (schema.type ?? "any");
-  return [type, ...describeLimits(schema)].join(", ");
+  const type = schema.format === "int64" ? "int64" : (schema.type ?? "any");
+  return [type, ...describeLimits(schema)].join(", ").replace("integer, at least 0", "uint");
 }
 
 function describeLimits({ minimum, maximum, default: initial }: JsonSchema): readonly string[] {
@@ -116,28 +119,12 @@ export function schemaDescription(schema: JsonSchema): string {
   return schema.description ?? schema.items?.description ?? "";
 }
 
-export interface ExampleText {
-  readonly text: string;
-}
-
-/** Formats the examples of a request or response body. Text examples are only trimmed. */
-export function formatExamples(document: OpenApiDocument, media: MediaTypeObject): readonly ExampleText[] {
+/** Returns the examples of a request or response body. JSON is on one line, and text is only trimmed. */
+export function formatExamples({ components }: OpenApiDocument, media: MediaTypeObject): readonly string[] {
   return Object.values(media.examples ?? {}).map((given) => {
-    const { value } = "$ref" in given ? exampleAt(document, given) : given;
-    return { text: typeof value === "string" ? value.trimEnd() : jsonLines(value) };
+    const value = ("$ref" in given ? components.examples[referenceName(given)] : given)?.value;
+    return typeof value === "string" ? value.trimEnd() : JSON.stringify(value);
   });
-}
-
-function exampleAt(document: OpenApiDocument, reference: Reference): ExampleObject {
-  return document.components.examples[referenceName(reference)] ?? { value: undefined };
-}
-
-const WIDTH = 100;
-
-/** Formats JSON on one line if it fits, and indented otherwise. */
-function jsonLines(value: unknown): string {
-  const line = JSON.stringify(value);
-  return line.length <= WIDTH ? line : JSON.stringify(value, null, 2);
 }
 
 export function listResponses(
@@ -150,13 +137,9 @@ export function listResponses(
   });
 }
 
-export function listErrorCodes(
-  document: OpenApiDocument,
-  operation: OperationObject,
-): readonly { status: string; code: string }[] {
-  return listResponses(document, operation).flatMap(([status, { content }]) =>
-    Object.keys(content?.["application/problem+json"]?.examples ?? {}).map((code) => ({ status, code })),
-  );
+/** Returns the errors that the description of a response lists, whichever format their body has. */
+export function listErrorCodes({ description }: ResponseObject): readonly ErrorCode[] {
+  return [...description.matchAll(/^`([A-Z_]+)`: /gm)].map(([, code]) => code as ErrorCode);
 }
 
 /**

@@ -10,6 +10,8 @@ const ROOT = new URL("../../../", import.meta.url);
 
 export const INDEX_FILE = "docs/README.md";
 export const API_FILE = "docs/reference/api.md";
+export const OTHER_API_FILE = "docs/reference/api-other.md";
+export const DIAGRAMS_FILE = "docs/diagrams.json";
 
 /**
  * The pages outside docs/ that the manual links to. The other files in examples/ are never served, because an operator
@@ -33,6 +35,8 @@ export interface Manual {
   readonly paths: ReadonlyMap<string, string>;
   /** The sections of the index, in order. */
   readonly sections: readonly Section[];
+  /** Maps the source of each Mermaid block to its SVG. `npm run docs` renders these, because Mermaid needs a browser. */
+  readonly diagrams: ReadonlyMap<string, string>;
 }
 
 export function loadManual(): Manual {
@@ -42,7 +46,9 @@ export function loadManual(): Manual {
     .map((file) => [file, file === INDEX_FILE ? "/docs" : `/${file.replace(/\.md$/, "")}`] as const);
   const others = Object.entries(OTHER_PAGES).filter(([file]) => existsSync(new URL(file, ROOT)));
   const paths = new Map([...inDocs, ...others]);
-  return { paths, sections: parseIndex(readFileSync(new URL(INDEX_FILE, ROOT), "utf8"), paths) };
+  const read = (file: string): string => readFileSync(new URL(file, ROOT), "utf8");
+  const diagrams = new Map<string, string>(Object.entries(JSON.parse(read(DIAGRAMS_FILE))));
+  return { paths, sections: parseIndex(read(INDEX_FILE), paths), diagrams };
 }
 
 export function readManualFile(file: string): Promise<Buffer<ArrayBuffer>> {

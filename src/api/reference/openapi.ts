@@ -1,7 +1,7 @@
 /** Generates the OpenAPI 3.1 document from the route declarations and the shared response schemas. */
 
 import { z } from "zod";
-import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
+import { ERRORS, type ErrorCode, type ErrorInfo, INCREMENT_MAX } from "../../base/index.ts";
 import { EVENT_SCHEMAS, RESPONSE_SCHEMAS } from "../../schemas/index.ts";
 import type { ErrorFormat, ProblemFields } from "../http/error-format.ts";
 import { problemText } from "../http/problem.ts";
@@ -41,14 +41,18 @@ const TAGS: Readonly<Record<Tag, string>> = {
     "Every node serves reads. By default, reads are linearizable, which means that they include every " +
     "write that was acknowledged before the read began.",
   Watching: "A client can subscribe to changes instead of polling for them.",
-  Cluster: "Operators use these routes to inspect the cluster, change its members and make backups.",
+  Cluster:
+    "Operators use these routes to inspect the cluster, change its members and make backups. The leader " +
+    "handles a change of the members, and responds when the change has taken effect.",
   Access: "These routes manage API tokens and set the permissions of anonymous clients.",
   "Health and metrics": "Load balancers, Kubernetes and Prometheus use these routes to monitor a node.",
   "Forms of other services":
     "These routes accept the request formats of other counter services, so that scripts written for those " +
     "services run unchanged. On these routes, a follower forwards a write to the leader instead of " +
     "responding with a redirect.",
-  Pages: "These routes serve the dashboard, this manual and the OpenAPI document.",
+  Pages:
+    "These routes serve the dashboard, this manual and the OpenAPI document. The manual needs no internet access, " +
+    "and needs JavaScript only for its search and its buttons.",
 };
 
 const DESCRIPTION = `**Redirects.** You can send any request to any node, but only the leader applies writes. Other
@@ -71,6 +75,9 @@ stream.
 **Integers.** Counter values are plain JSON integers in the signed 64-bit range, and sums can be larger. If your JSON
 parser uses floating-point numbers, it rounds integers beyond 2^53. The TypeScript client does not round them.
 
+**Times.** A duration looks like \`90s\` or \`1h30m\`, and is at most 100 years. A timestamp looks like
+\`2030-01-31T00:00:00Z\`.
+
 **Keys.** A key is 1 to 512 bytes of UTF-8 without control characters. In a path, percent-encode the key as one
 segment, with a slash as \`%2F\`. In a query string, \`+\` means a space, so write a plus sign as \`%2B\`. Keys are
 compared byte by byte. For example, \`visits\` followed by a no-break space is a different counter from \`visits\`.
@@ -80,7 +87,8 @@ terminal.
 **Responses.** \`revision\` is a number that identifies the counter's latest change, and the \`ETag\` header has the
 same number. \`index\` and \`term\` identify the Raft log entry that the response reflects. To read your own write
 from any node, pass the write's \`index\` as the \`minIndex\` parameter of the read. In the response to a stale read,
-\`ageMs\` is the time since the node last heard from a leader. JSON responses do not end with a newline; \`curl -w
+\`ageMs\` is the time since the node last heard from a leader. With \`Accept: text/plain\`, a counter's route returns only the
+value, if the route lists that type. JSON responses do not end with a newline; \`curl -w
 '\\n'\` adds one. Later versions may add fields, so ignore fields that you do not know. Except for event streams and
 the backup download, every GET route also accepts HEAD.
 
@@ -104,6 +112,9 @@ not work, because the browser sends it only if credentials are allowed.
 authentication on, send an API token in the header \`Authorization: Bearer TOKEN\`. If a write has a token, a follower
 forwards the write to the leader instead of responding with a redirect, because curl and browsers drop the token when
 they follow a redirect. To get the redirect anyway, send \`Prefer: redirect\`.
+
+**Permissions.** Each route names the permission that it requires if authentication is on. A *small increment*, for
+which \`increment\` is enough, has a total amount between 1 and ${INCREMENT_MAX}, and no options other than \`per\` and \`zone\`.
 
 **Rate limits.** If a node runs with \`--rate-limit\`, the limit applies to each valid token separately. Requests
 without a valid token are limited by client address. If a token was created with its own \`rateLimit\`, that limit

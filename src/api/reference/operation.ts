@@ -1,7 +1,6 @@
 /** Derives the full description of a route, with all its parameters and errors, from its declaration. */
 
 import type { ErrorCode } from "../../base/index.ts";
-import { INCREMENT_MAX } from "../../base/index.ts";
 import type { RoutePermission } from "../http/call.ts";
 import type { BodyDescription, Parameter, RouteDeclaration } from "../route.ts";
 
@@ -14,23 +13,20 @@ export interface RouteOperation extends Omit<RouteDeclaration, "body" | "errors"
 
 const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   nothing: "",
-  known: "If authentication is on, this route requires a token, but no particular permission.",
-  operator:
-    "This route always requires a token with the `operate` permission, even if authentication is off.",
-  read: "If authentication is on, this route requires the `read` permission.",
-  increment:
-    "If authentication is on, this route requires the `count` permission. The `increment` permission is enough if the " +
-    `total amount is between 1 and ${INCREMENT_MAX} and the request uses no options other than \`per\` and \`zone\`.`,
-  limit: "If authentication is on, this route requires the `limit` or the `count` permission.",
-  rules: "If authentication is on, this route requires the `read` or the `policies` permission.",
-  policies: "If authentication is on, this route requires the `policies` permission.",
-  count: "If authentication is on, this route requires the `count` permission.",
-  write: "If authentication is on, this route requires the `write` permission.",
-  operate: "If authentication is on, this route requires the `operate` permission.",
+  known: "Permission: any token.",
+  operator: "Permission: a token with `operate`, even if authentication is off.",
+  read: "Permission: `read`.",
+  increment: "Permission: `count`, or `increment` for a small increment.",
+  limit: "Permission: `limit` or `count`.",
+  rules: "Permission: `read` or `policies`.",
+  policies: "Permission: `policies`.",
+  count: "Permission: `count`.",
+  write: "Permission: `write`.",
+  operate: "Permission: `operate`.",
 };
 
 /** The errors of every route whose method is not GET. */
-const CHANGE_ERRORS: readonly ErrorCode[] = [
+export const CHANGE_ERRORS: readonly ErrorCode[] = [
   "INVALID_HEADER",
   "FOREIGN_ORIGIN",
   "NOT_LEADER",
@@ -44,7 +40,7 @@ const CHANGE_ERRORS: readonly ErrorCode[] = [
 export function describeRoute(route: RouteDeclaration): RouteOperation {
   return {
     ...route,
-    description: `${route.description}\n\n${PERMISSION_TEXTS[route.permission]}`.trimEnd(),
+    description: `${route.description}\n\n${PERMISSION_TEXTS[route.permission]}`.trim(),
     parameters: listParameters(route),
     body: route.body?.description,
     errors: listErrors(route),

@@ -94,9 +94,7 @@ export function expiry<const Word extends string = never>(
   const read = (text: string): Expiry | Word | undefined => (text === word ? word : parseExpiry(text));
   const describe = (text: string): string => (isAmbiguousDuration(text) ? UNAMBIGUOUS_FORM : wanted);
   const keyword = word === undefined ? "" : `. "${word}" is also accepted`;
-  const description =
-    `${what}, as a duration such as "90s" or "1h30m" (at most 100 years), or as a timestamp such as ` +
-    `"2030-01-31T00:00:00Z"${keyword}`;
+  const description = `${what}, as a duration or a timestamp${keyword}`;
   return parsedString(read, describe).meta({ description });
 }
 

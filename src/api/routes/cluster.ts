@@ -119,9 +119,7 @@ const leader = { id: "n1", url: "http://127.0.0.1:4000" };
 
 const changed: RouteDeclaration["responses"] = {
   200: {
-    description:
-      "The change has taken effect. With `dryRun=true`, the response describes the effect that the change " +
-      "would have.",
+    description: "The change has taken effect, or the preview.",
     content: {
       "application/json": {
         schema: "MembershipAnswer",
@@ -138,9 +136,7 @@ const changed: RouteDeclaration["responses"] = {
   },
 };
 
-const IN_FORCE =
-  "The leader handles this request and responds when the change has taken effect. Use `dryRun=true` to " +
-  "preview the change.";
+const IN_FORCE = "Use `dryRun=true` to preview the change.";
 
 const readCluster = route({
   method: "GET",

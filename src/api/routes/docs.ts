@@ -1,14 +1,18 @@
 /** The routes of the OpenAPI document and the manual. Their code is loaded on first use, so that a node starts sooner. */
 
+import { readFile } from "node:fs/promises";
+import { promisify } from "node:util";
+import { gunzip, gzip } from "node:zlib";
 import type { Call } from "../http/call.ts";
 import { ERRORS_PATH, ProblemError } from "../http/problem.ts";
 import { pathOf } from "../http/target.ts";
+import { acceptsEncoding } from "../pages/page.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../route.ts";
 import { HTML, TEXT } from "./content.ts";
 import { requestBaseUrl } from "./respond.ts";
 
 const POLICY =
-  "default-src 'none'; style-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+  "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 const document = perNode(async ({ service, routes }) => {
   const { openApiDocument } = await import("../reference/openapi.ts");
@@ -20,12 +24,29 @@ const manual = perNode(async (node) => {
   return new ManualPages(await document(node));
 });
 
+/** Only the compressed form is kept, because nearly every client accepts it. */
+const searchIndex = perNode(async (node) =>
+  promisify(gzip)(JSON.stringify(await (await manual(node)).searchEntries())),
+);
+
+async function readSearchIndex(node: RouteServices, call: Call): Promise<Response> {
+  const compressed = await searchIndex(node);
+  const headers = { Vary: "Accept-Encoding" };
+  return acceptsEncoding(call.header("accept-encoding"), "gzip")
+    ? new Response(compressed, { headers: { ...headers, "Content-Encoding": "gzip" } })
+    : new Response(await promisify(gunzip)(compressed), { headers });
+}
+
 async function readManual(
   path: string,
   node: RouteServices,
   call: Call,
 ): Promise<string | Buffer<ArrayBuffer>> {
-  const content = await (await manual(node)).read(path, requestBaseUrl(call, "127.0.0.1:4000"));
+  const content = await (await manual(node)).read(
+    path,
+    requestBaseUrl(call, "127.0.0.1:4000"),
+    pathOf(call.target),
+  );
   if (content !== undefined) return content;
   throw new ProblemError(
     "ROUTE_NOT_FOUND",
@@ -38,7 +59,7 @@ type Page = Pick<RouteDeclaration, "path" | "id" | "summary"> &
     /** The Content-Type; HTML by default. */
     readonly type?: string;
     /** By default, the route serves the part of the manual that has the request's path. */
-    render?(node: RouteServices, call: Call): Promise<string | Buffer<ArrayBuffer>>;
+    render?(node: RouteServices, call: Call): Promise<string | Buffer<ArrayBuffer> | Response>;
   };
 
 function page({
@@ -50,7 +71,7 @@ function page({
     method: "GET",
     permission: "nothing",
     tag: "Pages",
-    description: "The page needs no JavaScript and no internet access.",
+    description: "",
     help: false,
     responses: { 200: { description: "The page.", content: { "text/html": { schema: HTML } } } },
     curl: { target: declaration.path },
@@ -64,7 +85,9 @@ function page({
         "X-Content-Type-Options": "nosniff",
         "X-Request-Id": call.requestId(),
       };
-      return new Response(await render(node, call), { headers });
+      const content = await render(node, call);
+      if (!(content instanceof Response)) return new Response(content, { headers });
+      return new Response(content.body, { headers: { ...headers, ...Object.fromEntries(content.headers) } });
     },
   });
 }
@@ -95,10 +118,15 @@ function pathPattern(path: string, example: string): Pick<Page, "path" | "param"
   };
 }
 
-/** A page that release 0.2.0 served at `path`, and that the navigation now lists at `current`. */
-function movedPage(path: string, current: string, id: string, summary: string): RouteDeclaration {
+/** A second path of the page that the navigation lists at `current`, such as its path in release 0.2.0. */
+function aliasPage(path: string, current: string, id: string, summary: string): RouteDeclaration {
   const description = `Returns the same page as \`${current}\`.`;
   return page({ path, id, summary, description, render: (node, call) => readManual(current, node, call) });
+}
+
+function script(path: string, id: string, summary: string, render: () => Promise<string>): RouteDeclaration {
+  const responses = { 200: { description: "The script.", content: { "text/javascript": { schema: TEXT } } } };
+  return page({ path, id, summary, responses, type: "text/javascript; charset=utf-8", render });
 }
 
 /** The router takes the first match, so the fixed paths come before those with parameters. */
@@ -131,9 +159,10 @@ export const DOCS_ROUTES = [
     summary: "Show the list of operator tasks and alerts",
     help: "operations tasks and alerts",
   }),
-  movedPage("/docs/machines", "/docs/operations/install", "readMachines", "Show the installation guide"),
-  movedPage("/docs/security", "/docs/reference/security", "readSecurity", "Show the security reference"),
-  movedPage("/docs/metrics", "/docs/reference/metrics", "readMetricsGuide", "Show the metrics reference"),
+  aliasPage("/docs/", "/docs", "readDocsFolder", "Show the index of the manual"),
+  aliasPage("/docs/machines", "/docs/operations/install", "readMachines", "Show the installation guide"),
+  aliasPage("/docs/security", "/docs/reference/security", "readSecurity", "Show the security reference"),
+  aliasPage("/docs/metrics", "/docs/reference/metrics", "readMetricsGuide", "Show the metrics reference"),
   page({
     path: "/docs/style.css",
     id: "readDocsStyle",
@@ -142,6 +171,26 @@ export const DOCS_ROUTES = [
     responses: { 200: { description: "The style sheet.", content: { "text/css": { schema: TEXT } } } },
     type: "text/css; charset=utf-8",
     render: async () => (await import("../reference/docs-style.ts")).DOCS_STYLE,
+  }),
+  script("/docs/script.js", "readDocsScript", "Get the script of the manual", async () => {
+    const source = await readFile(new URL("../reference/docs-script.js", import.meta.url), "utf8");
+    return source.replace('import("minisearch")', 'import("./minisearch.js")');
+  }),
+  script("/docs/minisearch.js", "readSearchLibrary", "Get the search library", () =>
+    readFile(new URL(import.meta.resolve("minisearch")), "utf8"),
+  ),
+  page({
+    path: "/docs/search.json",
+    id: "readSearchIndex",
+    summary: "Get the text that the search covers",
+    responses: {
+      200: {
+        description: "The sections of all pages.",
+        content: { "application/json": { examples: { empty: [] } } },
+      },
+    },
+    type: "application/json",
+    render: readSearchIndex,
   }),
   page({
     ...pathPattern("/docs/images/:name", "/docs/images/dashboard-light.png"),

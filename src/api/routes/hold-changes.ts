@@ -82,6 +82,7 @@ const IN_PERIOD =
   "If the hold was created with `per`, send the same `per`, `zone` and `anchor`. The cluster looks for " +
   "the hold in the current period and in the previous period. For a hold in an earlier period, either " +
   "send `at` as well, or use the full key from the response that created the hold.";
+const AS_CONFIRM = "A hold that was created with `per` is selected as in `POST /v1/counters/{key}/confirm`.";
 
 export const confirmHold = route({
   method: "POST",
@@ -128,7 +129,7 @@ export const releaseHold = route({
     "Undoes a hold (an increment that was sent with `hold`) before it expires. The hold's `once` ID can then " +
     "be counted again. `changed` is false if the hold does not exist, for example because it was already " +
     "released.\n\n" +
-    `${IN_PERIOD}`,
+    AS_CONFIRM,
   help: false,
   param: KEY,
   headers: IDEMPOTENT,
@@ -161,7 +162,7 @@ export const resizeHold = route({
     "old amount. If the adjustment would take the counter below `min` or above `max`, the request fails " +
     "with `LIMIT_REACHED` and the hold is unchanged. The hold keeps its expiry unless you send a new " +
     "expiry in `hold`. If the hold has expired or was confirmed, the request fails with `HOLD_NOT_FOUND`.\n\n" +
-    `${IN_PERIOD}`,
+    AS_CONFIRM,
   help: false,
   param: KEY,
   headers: IDEMPOTENT,

@@ -22,16 +22,13 @@ export const readMetrics = route({
   description:
     "Returns the node's metrics in the Prometheus text format. With `Accept: application/json`, the route " +
     "instead returns the first 1,000 counters in key order. This JSON format is for scripts written for " +
-    "other counter services. A request for JSON accepts `consistency` and `minIndex`, but not `node`.",
+    "other counter services. Only a request for JSON accepts `consistency` and `minIndex`, and it does not " +
+    "accept `node`.",
   help: "Prometheus metrics",
   unlimited: true,
   query: {
     get parameters() {
-      const json = (METRICS_QUERY.parameters ?? []).map((parameter) => ({
-        ...parameter,
-        description: `Only with \`Accept: application/json\`. ${parameter.description}`,
-      }));
-      return [...json, ...(PROMETHEUS_QUERY.parameters ?? [])];
+      return [...(METRICS_QUERY.parameters ?? []), ...(PROMETHEUS_QUERY.parameters ?? [])];
     },
     errors: ["INVALID_QUERY"],
     parse: (call) => (namesJson(call.header("accept")) ? METRICS_QUERY : PROMETHEUS_QUERY).parse(call),
