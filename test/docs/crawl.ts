@@ -3,7 +3,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { ROOT } from "./blocks.ts";
 
-/** The pages and anchors of release 0.2.0, and the API reference of 0.3.0. If you rename such a heading, add `<a id="OLD"></a>` below it. */
+/** The pages and anchors of earlier releases. If you rename such a heading, add `<a id="OLD"></a>` below it. */
 export const RELEASED_ANCHORS: Readonly<Record<string, readonly string[]>> = JSON.parse(
   readFileSync(`${ROOT}test/docs/released-anchors.json`, "utf8"),
 );

@@ -122,16 +122,8 @@ function createRenderer(source: Source, ids: Set<string>, contents: ContentsEntr
   });
 }
 
-const GRAMMARS: Readonly<Record<string, ShjLanguageData>> = {
-  sh: bash,
-  html: markup,
-  ini,
-  json,
-  jsonl: json,
-  js: ts,
-  ts,
-  yaml,
-};
+/** The library's grammars do not match its own type under `exactOptionalPropertyTypes`, so `highlight` casts them. */
+const GRAMMARS: Readonly<Record<string, unknown>> = { sh: bash, html: markup, ini, json, jsonl: json, js: ts, ts, yaml };
 
 /** A Mermaid block that `npm run docs` has not rendered yet appears as its source. */
 function codeHtml({ text, lang = "" }: Tokens.Code, { diagrams }: Source): string {
@@ -150,7 +142,7 @@ function codeHtml({ text, lang = "" }: Tokens.Code, { diagrams }: Source): strin
 
 function highlight(code: string, language: string): string {
   let html = "";
-  tokenizeWith(code, GRAMMARS[language] ?? [], (text, type) => {
+  tokenizeWith(code, (GRAMMARS[language] ?? []) as ShjLanguageData, (text, type) => {
     // The shell's grammar takes the digits in a URL for numbers.
     const isPlain =
       type === undefined || type === "oper" || text === "" || (type === "num" && language === "sh");

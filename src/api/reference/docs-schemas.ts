@@ -26,7 +26,8 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
   const nest = (inner: JsonSchema): string[] =>
     fieldLines(inner, owner, described).map((line) => `  ${line}`);
   const variants = listVariants(schema).filter(isObject);
-  if (variants.length > 1) return variants.flatMap((one, index) => [index === 0 ? "- Either:" : "- Or:", ...nest(one)]);
+  if (variants.length > 1)
+    return variants.flatMap((one, index) => [index === 0 ? "- Either:" : "- Or:", ...nest(one)]);
   const fields = listFields(variants[0] ?? schema).map(({ name, required, schema: field }) => ({
     label: `\`${name}${required ? "" : "?"}\``,
     identity: JSON.stringify([name, field]),
@@ -52,7 +53,9 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
       .flatMap(listFields)
       .some((one) => schemaDescription(one.schema) !== "");
     const others = listVariants(inner).filter((one) => !isObject(one));
-    const type = isNested ? [...others.map(typeText), inner === field ? "object" : "list of objects"].join(" or ") : typeText(field);
+    const type = isNested
+      ? [...others.map(typeText), inner === field ? "object" : "list of objects"].join(" or ")
+      : typeText(field);
     lines.push(`- ${label} (${type})${words && `: ${words}`}`, ...(isNested ? nest(inner) : []));
   }
   return lines;
