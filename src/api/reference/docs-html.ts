@@ -123,7 +123,16 @@ function createRenderer(source: Source, ids: Set<string>, contents: ContentsEntr
 }
 
 /** The library's grammars do not match its own type under `exactOptionalPropertyTypes`, so `highlight` casts them. */
-const GRAMMARS: Readonly<Record<string, unknown>> = { sh: bash, html: markup, ini, json, jsonl: json, js: ts, ts, yaml };
+const GRAMMARS: Readonly<Record<string, unknown>> = {
+  sh: bash,
+  html: markup,
+  ini,
+  json,
+  jsonl: json,
+  js: ts,
+  ts,
+  yaml,
+};
 
 /** A Mermaid block that `npm run docs` has not rendered yet appears as its source. */
 function codeHtml({ text, lang = "" }: Tokens.Code, { diagrams }: Source): string {

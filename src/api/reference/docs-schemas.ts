@@ -15,8 +15,9 @@ export function schemaSections(schemas: readonly (readonly [string, JsonSchema])
   return new Map(
     schemas.map(([name, schema]) => {
       described.set(name, new Set());
-      const fields = fieldLines(schema, name, described);
-      const body = fields.length > 0 ? fields.join("\n") : `Type: ${typeText(schema)}`;
+      const fields = fieldLines(schema.items ?? schema, name, described);
+      const lead = schema.items === undefined ? "" : "A list of objects:\n\n";
+      const body = fields.length > 0 ? lead + fields.join("\n") : `Type: ${typeText(schema)}`;
       return [name, [`### ${name} {#form-${name}}`, schema.description, body].filter(Boolean).join("\n\n")];
     }),
   );
