@@ -11,7 +11,7 @@ import { ManualPages } from "../../src/api/reference/docs-page.ts";
 import { schemaSections } from "../../src/api/reference/docs-schemas.ts";
 import type { SearchEntry } from "../../src/api/reference/docs-search.ts";
 import { loadManual } from "../../src/api/reference/manual-files.ts";
-import type { OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
+import type { JsonSchema, OpenApiDocument } from "../../src/api/reference/openapi-document.ts";
 import { pathTemplate } from "../../src/api/route.ts";
 import { SCHEME } from "../../src/api/steps/forward.ts";
 import { ERRORS, type ErrorCode } from "../../src/base/index.ts";
@@ -255,7 +255,16 @@ describe("the API reference", () => {
       for (const field of Object.keys(schema.properties ?? {}))
         expect(own).toMatch(new RegExp(`^- .*\`${field}\\??\``, "m"));
       const missing: unknown[] = [];
-      JSON.stringify(schema, (key, value) => {
+      JSON.stringify(schema, function (this: JsonSchema, key, value) {
+        // The description of a list or map of plain values also covers those values.
+        if (
+          ["items", "additionalProperties"].includes(key) &&
+          this.description &&
+          !value.properties &&
+          !value.oneOf &&
+          !value.anyOf
+        )
+          return undefined;
         if (key === "description" && typeof value === "string" && !text.includes(value)) missing.push(value);
         if (key === "const" && !text.includes(JSON.stringify(value))) missing.push(value);
         return value;
