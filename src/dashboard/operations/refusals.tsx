@@ -10,7 +10,7 @@ import { Time } from "./time.tsx";
 const REASONS = {
   unsupported_command: "Unsupported command",
   failed_script: "Failed script",
-  non_integer_value: "Value is not an integer",
+  non_integer_value: "Too large or not an integer",
   refused_select: "Database is not available",
 } as const;
 
