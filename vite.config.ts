@@ -64,7 +64,8 @@ function swap(): void {
 
 const config: UserConfig = {
   root: join(import.meta.dirname, "src/dashboard"),
-  base: "/",
+  // Relative URLs also work under a sub-path of a proxy.
+  base: "./",
   publicDir: false,
   plugins: [compress(), putInPlace()],
   // Otherwise NODE_ENV decides, and a development build contains the absolute paths of the sources.

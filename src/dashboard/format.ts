@@ -2,6 +2,7 @@ import { formatTimeSpan, visible } from "../base/index.ts";
 
 const INTEGER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const COMPACT = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const SCIENTIFIC = new Intl.NumberFormat("en", { notation: "scientific", maximumFractionDigits: 1 });
 const SUBJECT_CHARACTERS_MAX = 100;
 
 /** Joins names as in a sentence: "n1", "n1 and n2", "n1, n2 and n3". */
@@ -21,9 +22,9 @@ export function formatInteger(value: number | bigint): string {
   return INTEGER.format(value);
 }
 
-/** Abbreviates a large number: "12.3K". */
+/** Abbreviates a large number: "12.3K". Beyond the trillions, which have the last suffix: "4.6E18". */
 export function formatCompact(value: number): string {
-  return COMPACT.format(value);
+  return (Math.abs(value) < 1e15 ? COMPACT : SCIENTIFIC).format(value);
 }
 
 /** Formats an age: "just now", "4 s ago". */

@@ -14,6 +14,7 @@
 import { render } from "preact";
 import { App } from "./app/app.tsx";
 import { ServicesContext } from "./app/services.ts";
+import { homeUrl } from "./home-url.ts";
 import { Access } from "./live/access.ts";
 import { listen } from "./live/connection.ts";
 import { Recorder } from "./live/recorder.ts";
@@ -23,7 +24,7 @@ import { startTheme } from "./theme.ts";
 
 startTheme();
 const access = new Access(() => rankUrls(store.get(), "leader"));
-const store: ClusterStore = listen(location.origin, access);
+const store: ClusterStore = listen(homeUrl(), access);
 const writer = new Writer(store, access);
 render(
   <ServicesContext.Provider value={{ store, access, writer, recorder: new Recorder(store) }}>

@@ -24,7 +24,7 @@ async function signIn(page: Page, token: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-it("asks for a token, says that one is wrong, and forgets it with the page", LONG, async (context) => {
+it("asks for a token, says that one is wrong, and keeps it until the sign-out", LONG, async (context) => {
   const cluster = await stage.recorded(context, 3);
   await cluster.require(GRANTS);
   const { page } = await stage.open(cluster.url);
@@ -40,17 +40,29 @@ it("asks for a token, says that one is wrong, and forgets it with the page", LON
   expect(await field.isVisible()).toBe(false);
   expect(await page.evaluate(() => document.activeElement?.id)).toBe("main");
   const kept = await page.evaluate(() =>
-    JSON.stringify([location.href, document.cookie, { ...localStorage }, { ...sessionStorage }]),
+    JSON.stringify([location.href, document.cookie, { ...localStorage }]),
   );
   expect(kept).not.toContain("operator-1");
   expect(await page.content()).not.toContain("operator-1");
   await page.reload();
-  await field.waitFor();
-  await signIn(page, "operator-1");
   await verdict(page, /3 of 3 nodes/);
   await page.getByRole("button", { name: "Sign out" }).click();
   await field.waitFor();
   expect(await page.locator("#counter-card").isVisible()).toBe(false);
+  expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
+});
+
+it("discards a saved token that was revoked before the reload", LONG, async (context) => {
+  const cluster = await stage.recorded(context, 1);
+  await cluster.require(GRANTS);
+  const { page } = await stage.open(cluster.url);
+  await signIn(page, "operator-1");
+  await verdict(page, /1 of 1 node/);
+  await page.goto("about:blank");
+  await cluster.require({});
+  await page.goto(cluster.url);
+  expect(await awaitText(page.locator("#access-problem"))).toBeMessage("revoked token");
+  expect(await page.evaluate(() => sessionStorage.length)).toBe(0);
 });
 
 it("asks again when the token has been revoked", LONG, async (context) => {
@@ -127,7 +139,7 @@ it(
     await page.reload();
     await note.waitFor();
     expect(await page.getByRole("link", { name: "Require a token" }).getAttribute("href")).toBe(
-      "/docs/security",
+      "./docs/security",
     );
   },
 );

@@ -35,7 +35,7 @@ async function confirmAndConflict(dialog: Locator, name: string): Promise<void> 
   expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("conflict");
 }
 
-/** Changes the view as a link does, so that the page keeps its token. */
+/** Changes the view as a link does, without loading the page again. */
 async function visit(page: Page, key: string): Promise<void> {
   await page.evaluate((address) => {
     history.pushState(null, "", address);

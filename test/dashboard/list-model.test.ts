@@ -11,18 +11,17 @@ import {
   TURN_MS,
 } from "../../src/dashboard/counters/list-feed.ts";
 import {
+  KeyPager,
+  MERGED_COUNTERS_HARD_MAX,
+  MERGED_COUNTERS_MAX,
+} from "../../src/dashboard/counters/list-pager.ts";
+import {
   findScope,
   listAddress,
   parseListQuery,
   prefixSearch,
 } from "../../src/dashboard/counters/list-query.ts";
-import {
-  KeyPager,
-  type Listing,
-  readRanking,
-  readTree,
-  type Source,
-} from "../../src/dashboard/counters/list-reads.ts";
+import { type Listing, readRanking, readTree, type Source } from "../../src/dashboard/counters/list-reads.ts";
 import type { WatchListener } from "../../src/dashboard/live/watcher.ts";
 import { MemoryService } from "../api/memory-service.ts";
 
@@ -106,6 +105,63 @@ describe("the pages of the list", () => {
       const { rows, hasMore } = await readRanking(source, scope, { order, page: 2 });
       expect([rows.map(({ value }) => value), hasMore]).toEqual([values.slice(50, 100), true]);
     }
+  });
+});
+
+describe("the periods in the list", () => {
+  const periods = (base: string, count: number, stepMs: number, length: number): string[] =>
+    Array.from({ length: count }, (_, at) => {
+      const start = new Date(Date.UTC(2026, 0, 1) + at * stepMs).toISOString().replace(":", "");
+      return `${base}:${start.slice(0, length)}`;
+    });
+  const days = (base: string, count: number): string[] => periods(base, count, 86_400_000, 10);
+  const minutes = (base: string, count: number): string[] => periods(base, count, 60_000, 15);
+  const fill = (keys: readonly string[]) => sourceWith(keys.map((key, value) => [key, value]));
+  const names = ({ rows }: Listing): string[] =>
+    rows.map(({ key, periods }) => (periods ? `${periods.base} ×${periods.count}` : key));
+
+  /** Serves sorted ASCII keys, because the real API would take seconds to store so many. */
+  function listOnly(keys: readonly string[]): Source {
+    const list = async ({ cursor = "0", limit = 0 }) => {
+      const end = Number(cursor) + limit;
+      const counters = keys.slice(Number(cursor), end).map((key) => ({ key, value: 1n, revision: 1 }));
+      return { counters, ageMs: 0, cursor: end < keys.length ? String(end) : undefined };
+    };
+    return { client: { list } as unknown as Source["client"], signal: new AbortController().signal };
+  }
+
+  it("share a row with the value of the latest, unless they look like IDs or are searched for", async () => {
+    const others = ["user:2025", "user:2026", "v", "v:2026-01-01:home", "v:2026-W01"];
+    const source = await fill([...others, ...days("v", 3)]);
+    const listing = await new KeyPager(findScope("", [""])).read(source, 1);
+    expect(names(listing)).toEqual(["user:2025", "user:2026", "v", "v ×4", "v:2026-01-01:home"]);
+    expect(listing.rows[3]).toMatchObject({ key: "v:2026-01-03", value: 7n });
+    const searched = await new KeyPager(findScope("v:", [""])).read(source, 1);
+    expect(names(searched)).toEqual([...days("v", 3), ...others.slice(3)].sort());
+  });
+
+  it("are never split between pages, and a link leads to the same page as paging", async () => {
+    // In UTF-16, the emoji would come first.
+    const bases = [...numbered("\uff41", 50), ...numbered("😀", 70)];
+    const count = (at: number): number => (at === 99 ? 1_200 : 1 + (at % 7));
+    const source = await fill(bases.flatMap((base, at) => days(base, count(at))));
+    const rows = bases.map((base, at) => `${base} ×${count(at)}`);
+    const scope = findScope("", [""]);
+    const pager = new KeyPager(scope);
+    for (const page of [1, 2, 3, 4]) {
+      for (const listing of [await pager.read(source, page), await new KeyPager(scope).read(source, page)]) {
+        expect([names(listing), listing.hasMore]).toEqual([rows.slice(page * 50 - 50, page * 50), page < 3]);
+      }
+    }
+  });
+
+  it("end a page early if there are very many", async () => {
+    const [many, tooMany] = [MERGED_COUNTERS_MAX + 1, MERGED_COUNTERS_HARD_MAX + 1];
+    const source = listOnly([...minutes("a", many), ...minutes("b", tooMany + 9), "c"]);
+    const pager = new KeyPager(findScope("", [""]));
+    const pages = [await pager.read(source, 1), await pager.read(source, 2), await pager.read(source, 3)];
+    expect(pages.map(names)).toEqual([[`a ×${many}`], [`b ×${tooMany}`], ["b ×9", "c"]]);
+    expect(pages.map(({ rows }) => rows[0]?.periods?.isCut)).toEqual([undefined, true, undefined]);
   });
 });
 

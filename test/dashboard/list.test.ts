@@ -82,7 +82,9 @@ it("searches, pages, sorts and exports, and keeps its state in the URL", LONG, a
   await field.fill("items");
   await lists(page, ["items<U+00A0>", "items:acme"]);
   expect(await page.locator("#list-card .value").first().textContent()).toBe("9,223,372,036,854,775,807");
-  expect(await saveCsv(page)).toBe('key,value,expires\n"items\u00a0",9223372036854775807,\nitems:acme,1,\n');
+  expect(await saveCsv(page)).toBe(
+    'key,value,expires,held\n"items\u00a0",9223372036854775807,,0\nitems:acme,1,,0\n',
+  );
   await page.goBack();
   await lists(page, USERS.slice(20, 70).reverse());
   expect(await field.inputValue()).toBe("user:");
@@ -92,7 +94,7 @@ it("searches, pages, sorts and exports, and keeps its state in the URL", LONG, a
     "no match",
   );
   const create = page.getByRole("link", { name: "Open or create “acme”" });
-  expect(await create.getAttribute("href")).toBe("/counters?key=acme");
+  expect(await create.getAttribute("href")).toBe("./counters?key=acme");
   await page.getByRole("link", { name: "Match anywhere in the key" }).click();
   await lists(page, ["items:acme"]);
 

@@ -111,6 +111,31 @@ describe("the history behind the curves", () => {
     expect(history.series(60).fsync.get("n1")).toEqual([0, 1, 2, 3]);
   });
 
+  it("adds up the request rates of the nodes, and leaves out a node that has restarted", () => {
+    const history = new History();
+    const model = new ClusterModel(urlOf("n1"), START);
+    const seconds = [
+      { n1: [10, 100], n2: [10, 500] },
+      { n1: [11, 110], n2: [12, 540] },
+      { n1: [12, 120], n2: [1, 3] },
+    ] as const;
+    for (const [second, nodes] of seconds.entries()) {
+      const atMs = START + second * 1_000;
+      for (const [id, [uptime, count]] of Object.entries(nodes)) {
+        const picture = pictureOf(id, THREE, {});
+        const counts = { reads: 5 * count, acknowledgedWrites: 2 * count, refused: count, unknown: count };
+        const status = { ...picture.status, uptimeMs: uptime * 1_000 };
+        model.addSnapshot(urlOf(id), { ...picture, status, tally: { ...picture.tally, ...counts } }, atMs);
+      }
+      history.sample(model.view(atMs));
+    }
+    expect(history.series(60).requests).toEqual([
+      null,
+      { reads: 150, writes: 120, refused: 30 },
+      { reads: 50, writes: 40, refused: 10 },
+    ]);
+  });
+
   it("begins anew with another cluster at the same addresses", () => {
     const history = new History();
     const old = views([5_000, 5_100]);

@@ -35,7 +35,7 @@ describe("the built page", () => {
     const html = readFileSync(join(PAGE, "index.html"), "utf8");
     expect(html).not.toMatch(/<style|\sstyle=|\son\w+=|javascript:/i);
     expect(html.match(/<script[^>]*>/g)).toHaveLength(1);
-    expect(html).toMatch(/<script type="module"[^>]* src="\/assets\//);
+    expect(html).toMatch(/<script type="module"[^>]* src="\.\/assets\//);
     expect(html).not.toMatch(/(?:src|href)="(?:https?:)?\/\//);
   });
 });

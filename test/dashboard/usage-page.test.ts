@@ -105,7 +105,7 @@ it("shows and changes the current period of a subject", { timeout: 300_000 }, as
   await page.locator(".limits-subject").getByText("4,000 held").waitFor();
   await page.locator("#policies-card td", { hasText: "3d" }).waitFor();
   await overrideAfterConflict(page, client);
-  await page.goto(url + listAddress({ search: BASE }));
+  await page.goto(url + listAddress({ search: `${BASE}:` }));
   await page.getByRole("row", { name: /5,240/ }).getByText("4,000 held").waitFor();
   await switchWithoutPolicy(page, client, url);
   expect(complaints.filter((text) => !text.includes("Failed to load resource"))).toEqual([]);

@@ -1,5 +1,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { visible } from "../../base/index.ts";
+import { saveToken } from "../live/saved-token.ts";
 import { ClusterPage } from "../views/cluster.tsx";
 import { CounterPage } from "../views/counter.tsx";
 import { CountersPage } from "../views/counters.tsx";
@@ -37,8 +39,7 @@ export function App(): VNode {
         Skip to the content
       </a>
       <Header route={route}>
-        {/* Signing out reloads the page, so that no data that was read with the token stays. */}
-        {isSignedIn && <SignButton label="Sign out" onClick={() => location.reload()} />}
+        {isSignedIn && <SignButton label="Sign out" onClick={signOut} />}
         {offersSignIn && !showsForm && <SignButton label="Sign in" onClick={() => setFormRequested(true)} />}
       </Header>
       <main class="page" id="main" tabIndex={-1}>
@@ -47,7 +48,7 @@ export function App(): VNode {
           {state === "open" && beyondLoopback && (
             <p class="access-note" role="note">
               Anyone who can reach this node can change every counter.{" "}
-              <a href="/docs/security">Require a token</a>
+              <a href="./docs/security">Require a token</a>
             </p>
           )}
           {!seesNodes && readsCounters && (
@@ -60,6 +61,12 @@ export function App(): VNode {
       <Footer />
     </>
   );
+}
+
+/** Reloads the page, so that no data that was read with the token stays. */
+function signOut(): void {
+  saveToken(undefined);
+  location.reload();
 }
 
 function SignButton({ label, onClick }: { readonly label: string; readonly onClick: () => void }): VNode {
@@ -82,6 +89,6 @@ const TITLES = { counters: "Counters", operations: "Operations", limits: "Limits
 
 function pageTitle(route: Route): string {
   if (route.view === "cluster") return "Raftally";
-  if (route.view === "counter") return `${route.key} · Raftally`;
+  if (route.view === "counter") return `${visible(route.key)} · Raftally`;
   return `${TITLES[route.view]} · Raftally`;
 }

@@ -91,7 +91,7 @@ function useSearchShortcut(route: Route): void {
 /** Links to a node that responds, because the node that served the page may be down. */
 function DocsLink(): VNode {
   const base = useCluster(({ home, nodes }) =>
-    home.responds ? "" : (nodes.find((node) => node.fresh && hasWorkingUrl(node))?.url ?? ""),
+    home.responds ? "." : (nodes.find((node) => node.fresh && hasWorkingUrl(node))?.url ?? "."),
   );
   return (
     <a class="button quiet small" id="api" href={`${base}/docs`}>

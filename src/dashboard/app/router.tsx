@@ -1,4 +1,7 @@
-/** Changes the view without loading the page again, which would lose the token. */
+/**
+ * Changes the view without loading the page again. An address, such as `/counters`, starts at the page's folder, which
+ * may be a sub-path of a proxy. Every view is directly in that folder, so a dot before an address makes it a relative URL.
+ */
 
 import type { ComponentProps, VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
@@ -6,16 +9,16 @@ import { parseRoute, type Route } from "./route.ts";
 
 /** With `replace`, the browser's history gets no new entry, and the page does not scroll. */
 export function navigate(address: string, { replace = false }: { readonly replace?: boolean } = {}): void {
-  if (replace) history.replaceState(null, "", address);
+  if (replace) history.replaceState(null, "", `.${address}`);
   else {
-    history.pushState(null, "", address);
+    history.pushState(null, "", `.${address}`);
     scrollTo(0, 0);
   }
   dispatchEvent(new PopStateEvent("popstate"));
 }
 
 function currentAddress(): string {
-  return location.pathname + location.search;
+  return location.pathname.slice(location.pathname.lastIndexOf("/")) + location.search;
 }
 
 export function useRoute(): Route {
@@ -39,5 +42,5 @@ export function Link({ href, ...rest }: LinkProps): VNode {
     event.preventDefault();
     navigate(href);
   };
-  return <a href={href} onClick={onClick} {...rest} />;
+  return <a href={`.${href}`} onClick={onClick} {...rest} />;
 }

@@ -36,7 +36,7 @@ export function Holds({ counter: { key, revision } }: { readonly counter: Counte
 
 function HoldsTable({ holds }: { readonly holds: readonly ListedHold[] }): VNode {
   return (
-    <table class="one-holds" aria-labelledby="one-holds-heading">
+    <table class="ops-table one-holds" aria-labelledby="one-holds-heading">
       <thead>
         <tr>
           <th scope="col">ID</th>
@@ -52,8 +52,12 @@ function HoldsTable({ holds }: { readonly holds: readonly ListedHold[] }): VNode
             <th scope="row" class="mono">
               {visible(once)}
             </th>
-            <td class="number">{formatInteger(by)}</td>
-            <td>{expired ? <span class="tag">expired</span> : formatTimestamp(expiresAt)}</td>
+            <td class="number" data-label="Amount">
+              {formatInteger(by)}
+            </td>
+            <td data-label="Expires">
+              {expired ? <span class="tag">expired</span> : formatTimestamp(expiresAt)}
+            </td>
           </tr>
         ))}
       </tbody>

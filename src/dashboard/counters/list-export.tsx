@@ -1,4 +1,4 @@
-/** A button that downloads all counters of the current search as CSV, in the format of `raftally export`. */
+/** A button that downloads all counters of the current search as CSV, in the format of `raftally export --held`. */
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
@@ -70,8 +70,10 @@ async function readAll(
 }
 
 function save(rows: readonly Counter[]): void {
-  const lines = rows.map(({ key, value, expiresAt: expires }) => tableRow({ key, value, expires }, ","));
-  const text = [TABLE_HEAD.join(","), ...lines, ""].join("\n");
+  const lines = rows.map(
+    ({ key, value, expiresAt: expires, held = 0n }) => `${tableRow({ key, value, expires }, ",")},${held}`,
+  );
+  const text = [[...TABLE_HEAD, "held"].join(","), ...lines, ""].join("\n");
   const link = document.createElement("a");
   link.href = URL.createObjectURL(new Blob([text], { type: "text/csv" }));
   link.download = "counters.csv";

@@ -22,6 +22,13 @@ export interface Row {
   /** Missing in the tree. */
   readonly revision?: number;
   readonly counters?: number;
+  /** Set if the row stands for the periods of `base`. The other fields describe the latest period. */
+  readonly periods?: {
+    readonly base: string;
+    readonly count: number;
+    /** Whether the periods continue on the next page. */
+    readonly isCut?: boolean;
+  };
   /** The prefixes of the expanded groups above this row, outermost first. */
   readonly parents?: readonly string[];
 }
@@ -40,71 +47,9 @@ export interface Listing {
   readonly totals?: Totals;
 }
 
-/** A position in key order: the index of one of the scope's prefixes, and the API's cursor within that prefix. */
-interface Position {
-  readonly prefix: number;
-  readonly cursor?: string;
-}
-
 /** Stale reads work even while the cluster has no leader. */
 export function readOptions(signal: AbortSignal): CallOptions & { readonly consistency: "stale" } {
   return { consistency: "stale", timeoutMs: READ_TIMEOUT_MS, signal };
-}
-
-/**
- * Pages through a scope in key order. The API's cursors lead only forwards, so the pager remembers where each page
- * starts. It finds a page that it has not seen, such as the target of a link, by skipping the rows before it.
- */
-export class KeyPager {
-  readonly #scope: Scope;
-  readonly #starts = new Map<number, Position>([[1, { prefix: 0 }]]);
-
-  constructor(scope: Scope) {
-    this.#scope = scope;
-  }
-
-  async read(source: Source, page: number): Promise<Listing> {
-    const start = this.#starts.get(page) ?? (await this.#seek(source, page));
-    const { counters, next, ageMs } = await this.#take(source, start, PAGE_ROWS);
-    if (counters.length > 0) this.#starts.set(page, start).set(page + 1, next);
-    // At the end of a prefix, only a read shows whether the remaining prefixes have a counter.
-    const hasMore = next.cursor !== undefined || (await this.#take(source, next, 1)).counters.length > 0;
-    return { rows: counters.map(toRow), hasMore, ageMs };
-  }
-
-  async #seek(source: Source, page: number): Promise<Position> {
-    let position: Position = { prefix: 0 };
-    let left = (page - 1) * PAGE_ROWS;
-    for (; left > 0 && position.prefix < this.#scope.prefixes.length; left -= PAGE_MAX) {
-      position = (await this.#take(source, position, Math.min(left, PAGE_MAX))).next;
-    }
-    return position;
-  }
-
-  /** Reads up to `count` counters, continuing with the next prefix when one is exhausted. */
-  async #take(
-    { client, signal }: Source,
-    from: Position,
-    count: number,
-  ): Promise<{ readonly counters: readonly Counter[]; readonly next: Position; readonly ageMs: number }> {
-    const { prefixes, match } = this.#scope;
-    const counters: Counter[] = [];
-    let next = from;
-    let ageMs = 0;
-    while (counters.length < count && next.prefix < prefixes.length) {
-      const page = await client.list({
-        prefix: prefixes[next.prefix] ?? "",
-        ...(match !== undefined && { match }),
-        ...(next.cursor !== undefined && { cursor: next.cursor }),
-        limit: count - counters.length,
-        ...readOptions(signal),
-      });
-      counters.push(...page.counters);
-      ageMs = Math.max(ageMs, page.ageMs);
-      next = page.cursor === undefined ? { prefix: next.prefix + 1 } : { ...next, cursor: page.cursor };
-    }
-    return { counters, next, ageMs };
-  }
 }
 
 /**
@@ -182,6 +127,6 @@ async function addUp(
   return totals;
 }
 
-function toRow({ key, value, held, revision, expiresAt }: Counter): Row {
+export function toRow({ key, value, held, revision, expiresAt }: Counter): Row {
   return { kind: "counter", key, value, held, revision, expiresAt };
 }

@@ -45,7 +45,7 @@ export function ListTable({ rows, query, feed, isLoading }: TableProps): VNode {
         <tbody>
           {shown.map((row) => (
             <tr
-              key={`${row.kind} ${row.key}`}
+              key={row.periods ? `periods ${row.periods.base}` : `${row.kind} ${row.key}`}
               data-kind={row.kind}
               style={{ "--depth": String(row.parents?.length ?? 0) }}
             >
@@ -55,9 +55,8 @@ export function ListTable({ rows, query, feed, isLoading }: TableProps): VNode {
               <td class="number faint">
                 {row.kind === "group" && formatCounters(row.counters ?? 0)}
                 {row.expiresAt !== undefined && <Countdown until={row.expiresAt} />}
-                {row.held !== undefined && <div>{formatInteger(row.held)} held</div>}
               </td>
-              {row.kind === "more" ? <td /> : <Value value={row.value} />}
+              {row.kind === "more" ? <td /> : <Value {...row} />}
             </tr>
           ))}
         </tbody>
@@ -71,7 +70,8 @@ export function formatCounters(count: number): string {
 }
 
 function Name({ row, query }: { readonly row: Row; readonly query: ListQuery }): VNode {
-  const { kind, key, parents } = row;
+  const { kind, key, parents, periods } = row;
+  if (periods !== undefined) return <PeriodsName latest={key} {...periods} />;
   if (kind === "more") {
     return (
       <Link href={listAddress({ search: prefixSearch(key) })}>More keys follow. Show all as a list</Link>
@@ -91,7 +91,26 @@ function Name({ row, query }: { readonly row: Row; readonly query: ListQuery }):
   );
 }
 
-function Value({ value }: { readonly value: bigint }): VNode {
+function PeriodsName({ latest, base, count, isCut }: Row["periods"] & { readonly latest: string }): VNode {
+  return (
+    <>
+      <Link href={counterAddress(base)}>{visible(base)}</Link>
+      <div class="list-detail">
+        <Link href={counterAddress(latest)}>{latest.slice(base.length + 1)}</Link>
+        {count > 1 && (
+          <>
+            , latest of{" "}
+            <Link href={listAddress({ search: prefixSearch(`${base}:`) })}>
+              {formatInteger(count)} periods{isCut && " on this page"}
+            </Link>
+          </>
+        )}
+      </div>
+    </>
+  );
+}
+
+function Value({ value, held }: Row): VNode {
   const cell = useRef<HTMLTableCellElement>(null);
   const last = useRef({ value, changedMs: Number.NEGATIVE_INFINITY });
   useLayoutEffect(() => {
@@ -105,6 +124,7 @@ function Value({ value }: { readonly value: bigint }): VNode {
   return (
     <td class="number value" ref={cell}>
       {formatInteger(value)}
+      {held !== undefined && <div class="list-detail">{formatInteger(held)} held</div>}
     </td>
   );
 }

@@ -8,9 +8,9 @@ import type { Polled } from "../app/use-poll.ts";
 import { formatInteger, formatList } from "../format.ts";
 import { ExportButton } from "./list-export.tsx";
 import type { ChangeFeed } from "./list-feed.ts";
+import { KeyPager } from "./list-pager.ts";
 import { type ListQuery, listAddress, ORDERS, type Order, type Scope } from "./list-query.ts";
 import {
-  KeyPager,
   type Listing,
   PAGE_ROWS,
   readRanking,
@@ -106,7 +106,7 @@ function describeState({ data, error, isLoading }: Polled<Listing>, query: ListQ
     return "The node could not scan these counters in time. Search for a longer prefix, or sort by key.";
   }
   if (error !== undefined)
-    return `The list could not be ${data === undefined ? "read" : "refreshed"}: ${error.message}`;
+    return `The list could not be ${data === undefined ? "read" : "refreshed"}: ${visible(error.message)}`;
   if (data === undefined || isLoading) return data === undefined || data.rows.length === 0 ? "Loading…" : "";
   if (data.ageMs > OUTDATED_MS)
     return "The node has no contact with a leader, so this list may be out of date.";

@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";
 import { useAccess, useCluster } from "../app/services.ts";
+import { homeUrl } from "../home-url.ts";
 import type { ClusterView } from "../model/view.ts";
 import {
   curlSnippet,
@@ -27,7 +28,7 @@ export function Snippets({ requests, isWide }: SnippetsProps): VNode | null {
   const hasToken = useAccess().state === "signedIn";
   const request = requests.find((one) => one.kind === kind) ?? requests[0];
   if (request === undefined) return null;
-  const target = { url: location.origin, hasToken, redis };
+  const target = { url: homeUrl(), hasToken, redis };
   const choices = requests.map((one) => (
     <button
       key={one.kind}

@@ -1,5 +1,6 @@
 /** The `curl`, TypeScript and `redis-cli` code for a counter. Commands are quoted for a POSIX shell. */
 
+import { visible } from "../../base/index.ts";
 import type { PeriodRange } from "../../client/index.ts";
 
 export type SnippetRequest =
@@ -38,6 +39,20 @@ function quote(word: string): string {
   return /^[\w:./@-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
+/** A POSIX shell has no escapes in strings, so `printf` produces a key that has invisible characters. */
+function quoteKey(key: string): string {
+  if (visible(key) === key) return quote(key);
+  const octal = (text: string): string =>
+    Array.from(new TextEncoder().encode(text), (byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
+  return `"$(printf '${key.replace(/[^\w:.]+/g, octal)}')"`;
+}
+
+function stringLiteral(key: string): string {
+  const literal = JSON.stringify(key);
+  if (visible(key) === key) return literal;
+  return literal.replace(/[^ -~]/gu, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`);
+}
+
 export function curlCommand(hasToken: boolean): string {
   return hasToken ? 'curl -H "Authorization: Bearer $RAFTALLY_TOKEN"' : "curl";
 }
@@ -57,7 +72,7 @@ export function curlSnippet(request: SnippetRequest, { url, hasToken }: SnippetT
 
 export function typeScriptSnippet(request: SnippetRequest, { url, hasToken }: SnippetTarget): Snippet {
   const token = hasToken ? ", token: process.env.RAFTALLY_TOKEN" : "";
-  const key = JSON.stringify(request.key);
+  const key = stringLiteral(request.key);
   let call = request.kind === "add" ? `increment(${key})` : `get(${key})`;
   if (request.kind === "history") {
     const fields = Object.entries(request.range).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
@@ -89,7 +104,7 @@ export function redisSnippet({ kind, key }: SnippetRequest, { hasToken, redis }:
     `-p ${quote(redisAddress.slice(colon + 1))}`,
     ...(api.protocol === "https:" ? ["--tls"] : []),
     ...(database === undefined ? [] : [`-n ${database}`]),
-    `${kind === "add" ? "INCR" : "GET"} ${quote(name)}`,
+    `${kind === "add" ? "INCR" : "GET"} ${quoteKey(name)}`,
   ];
   const notes = [
     ...(LOOPBACK.test(bound) ? ["Only the node's own machine can reach this port."] : []),

@@ -1,3 +1,4 @@
+import { visible } from "../../base/index.ts";
 import { type CallOptions, type RaftallyClient, Refused } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { usePoll } from "../app/use-poll.ts";
@@ -35,6 +36,6 @@ export function useRead<T>(plan: {
 }
 
 export function describeError(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = visible(error instanceof Error ? error.message : String(error));
   return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
 }

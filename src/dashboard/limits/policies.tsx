@@ -8,6 +8,7 @@ import { curlCommand } from "../counters/snippets.ts";
 import { Code } from "../counters/snippets-card.tsx";
 import type { Read } from "../counters/use-read.ts";
 import { formatInteger, formatList } from "../format.ts";
+import { homeUrl } from "../home-url.ts";
 
 const OUTCOMES = [
   ["Allowed", "allowed"],
@@ -109,15 +110,15 @@ function describeRule({ max, window, per, algorithm, burst, zone, anchor, lateEv
 
 function FirstPolicy(): VNode {
   const curl = curlCommand(useAccess().state === "signedIn");
-  const { origin } = location;
-  const put = `${curl} -L -X PUT --json '{"max":100,"window":"1m","algorithm":"sliding"}' ${origin}/v1/policies/api`;
-  const check = `${curl} -L --json '{"policy":"api","subject":"acme"}' ${origin}/v1/limit`;
+  const url = homeUrl();
+  const put = `${curl} -L -X PUT --json '{"max":100,"window":"1m","algorithm":"sliding"}' ${url}/v1/policies/api`;
+  const check = `${curl} -L --json '{"policy":"api","subject":"acme"}' ${url}/v1/limit`;
   return (
     <>
       <p>
-        There are no policies yet. A policy is a named <a href="/docs/how-to/rate-limits">rate limit</a> or{" "}
-        <a href="/docs/how-to/quotas">quota</a> that applies to each subject separately, such as each customer
-        or IP address. Create a policy, and then check each call against it:
+        There are no policies yet. A policy is a named <a href="./docs/how-to/rate-limits">rate limit</a> or{" "}
+        <a href="./docs/how-to/quotas">quota</a> that applies to each subject separately, such as each
+        customer or IP address. Create a policy, and then check each call against it:
       </p>
       <Code tool="curl" snippet={{ code: `${put}\n${check}` }} />
     </>

@@ -119,10 +119,11 @@ function keyPrefix({ policy, subject }: Target): string {
 function Usage(usage: SubjectUsage): VNode {
   const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, key } = usage;
   const share = remaining === 0n ? 1 : 1 - Number(remaining) / Number(limit);
+  const characters = Math.max(formatInteger(used).length, formatInteger(limit).length);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   return (
     <>
-      <p class="limits-used">
+      <p class="limits-used" style={{ "--characters": String(characters) }}>
         {formatInteger(used)} of {formatInteger(limit)}
       </p>
       <div class="limits-meter" data-full={remaining === 0n}>

@@ -1,12 +1,10 @@
-/**
- * Holds the page's API token and tracks what the nodes allow with it. The token is kept only in memory, so the user
- * has to enter it again after a reload.
- */
+/** Holds the page's API token and tracks what the nodes allow with it. */
 
 import { BEARER_TOKEN } from "../../base/index.ts";
 import { Refused, type Rights } from "../../client/index.ts";
 import { sleep } from "../../doctor/index.ts";
 import type { ControlAddress } from "../chaos/control.ts";
+import { loadToken, saveToken } from "./saved-token.ts";
 
 export interface AccessView {
   /** Undefined until a node has responded. `open` means that anyone may change the cluster without a token. */
@@ -55,7 +53,7 @@ export class Access {
   readonly #urls: () => readonly string[];
   readonly #send: typeof fetch;
   readonly #listeners = new Set<(view: AccessView) => void>();
-  #token: string | undefined;
+  #token: string | undefined = loadToken();
   #checking = false;
   #waiting: (() => void)[] = [];
   #view: AccessView = {
@@ -104,13 +102,18 @@ export class Access {
       : this.nextToken();
   }
 
-  /** Finds out whether the page needs a token. */
+  /** Finds out whether the page needs a token, or whether the saved token is still valid. */
   async start(): Promise<void> {
     while (this.#view.caller === undefined) {
-      const reply = await this.#fetchControl(undefined);
-      if (this.#token !== undefined) return;
+      const token = this.#token;
+      const reply = await this.#fetchControl(token);
+      if (token !== this.#token) return;
       if (reply === undefined) await sleep(RETRY_MS);
-      else this.#applyControl(reply, reply.status === 401 || this.#view.refused ? "required" : "open");
+      else if (token === undefined)
+        this.#applyControl(reply, reply.status === 401 || this.#view.refused ? "required" : "open");
+      else if (reply.status === 401) return this.#becomeAnonymous({ tokenExpired: true });
+      else if (reply.caller.token === undefined) this.#setToken(undefined);
+      else this.#applyControl(reply, "signedIn");
     }
   }
 
@@ -128,7 +131,7 @@ export class Access {
     // While no token is required, a node treats an unknown token as anonymous.
     if (reply.status === 401 || reply.caller.token === undefined)
       return "The cluster does not know this token. It may have expired, or it was revoked.";
-    this.#token = token;
+    this.#setToken(token);
     this.#update({ refused: false, tokenExpired: false, statusDenied: false });
     this.#applyControl(reply, "signedIn");
     for (const resolve of this.#waiting.splice(0)) resolve();
@@ -162,11 +165,16 @@ export class Access {
     const reply = await this.#fetchControl(token);
     this.#checking = false;
     if (reply?.status !== 401 || token !== this.#token) return;
-    this.#token = undefined;
     return this.#becomeAnonymous({ tokenExpired: true });
   }
 
+  #setToken(token: string | undefined): void {
+    this.#token = token;
+    saveToken(token);
+  }
+
   #becomeAnonymous(change: Partial<AccessView>): Promise<void> {
+    this.#setToken(undefined);
     this.#update({ ...change, state: "required", refused: true, control: undefined, caller: undefined });
     return this.start();
   }

@@ -163,7 +163,7 @@ function mayFindBetterNode({ nodes, health }: ClusterView): boolean {
 
 /**
  * Opens the event streams, and returns the store that they update.
- * @param homeUrl - the origin that served the page.
+ * @param homeUrl - the base URL that served the page.
  */
 export function listen(homeUrl: string, access: Access): ClusterStore {
   const model = new ClusterModel(homeUrl, Date.now());

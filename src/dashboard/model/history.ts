@@ -1,14 +1,19 @@
 /** The data of the charts: one sample per second for the last 15 minutes. */
 
+import type { PictureTally } from "../../client/index.ts";
 import { type ClusterView, currentClusterId } from "./view.ts";
 
 export const SAMPLES_MAX = 900;
+
+/** The requests a second that all nodes together responded to. `writes` includes the `refused` writes. */
+export type RequestRates = Readonly<Record<"reads" | "writes" | "refused", number>>;
 
 /** The chart data, as arrays of equal length with one element per sample. null means that data is missing. */
 export interface ChartSeries {
   /** The time of each sample, Unix seconds. */
   readonly times: readonly number[];
   readonly increments: readonly (number | null)[];
+  readonly requests: readonly (RequestRates | null)[];
   readonly commitP50: readonly (number | null)[];
   readonly commitP99: readonly (number | null)[];
   /** One series for each node that existed in this time range, by node ID. */
@@ -21,6 +26,7 @@ export interface ChartSeries {
 interface ChartSample {
   readonly time: number;
   readonly increments: number | null;
+  readonly requests: RequestRates | null;
   readonly commitP50: number | null;
   readonly commitP99: number | null;
   readonly fsync: ReadonlyMap<string, number>;
@@ -39,6 +45,8 @@ export class History {
   #p99: number | undefined;
   readonly #fsync = new Map<string, number>();
   readonly #seen = new Map<string, number>();
+  /** Each responding node's counts at the last sample. */
+  #tallies = new Map<string, { readonly tally: PictureTally; readonly uptimeMs: number }>();
 
   /**
    * Records latencies and leader changes. Call this on every update of the `ClusterView`, because each status snapshot
@@ -80,6 +88,7 @@ export class History {
     this.#samples.push({
       time: nowMs / 1_000,
       increments: rate,
+      requests: this.#measureRequests(fresh),
       commitP50: this.#p50 ?? null,
       commitP99: this.#p99 ?? null,
       fsync: new Map(this.#fsync),
@@ -94,6 +103,28 @@ export class History {
     for (const id of this.#seen.keys()) if (!nodes.some((node) => node.id === id)) this.#seen.delete(id);
   }
 
+  /** Uses each node's own clock, so that a delayed status snapshot does not distort the rates. */
+  #measureRequests(nodes: ClusterView["nodes"]): RequestRates | null {
+    const previous = this.#tallies;
+    this.#tallies = new Map();
+    let rates: Record<keyof RequestRates, number> | null = null;
+    for (const { id, statusSnapshot } of nodes) {
+      if (statusSnapshot === undefined) continue;
+      const { tally, status } = statusSnapshot;
+      const before = previous.get(id);
+      this.#tallies.set(id, { tally, uptimeMs: status.uptimeMs });
+      // A restarted node counts from zero.
+      if (before === undefined || status.uptimeMs <= before.uptimeMs) continue;
+      const rate = (name: keyof PictureTally): number =>
+        (Math.max(0, tally[name] - before.tally[name]) * 1_000) / (status.uptimeMs - before.uptimeMs);
+      rates ??= { reads: 0, writes: 0, refused: 0 };
+      rates.reads += rate("reads");
+      rates.writes += rate("acknowledgedWrites") + rate("refused") + rate("unknown");
+      rates.refused += rate("refused");
+    }
+    return rates;
+  }
+
   series(seconds: number): ChartSeries {
     const newest = this.#samples.at(-1)?.time ?? 0;
     const chosen = this.#samples.filter(({ time }) => time > newest - seconds);
@@ -103,6 +134,7 @@ export class History {
     return {
       times: chosen.map(({ time }) => time),
       increments: chosen.map(({ increments }) => increments),
+      requests: chosen.map(({ requests }) => requests),
       commitP50: chosen.map(({ commitP50 }) => commitP50),
       commitP99: chosen.map(({ commitP99 }) => commitP99),
       fsync: column(({ fsync }) => fsync),

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { visible } from "../../base/index.ts";
 import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { Dialog } from "./dialog.tsx";
@@ -175,7 +176,7 @@ function GrantFields({
 
 function describeScope({ permission, prefix }: Grant): string {
   if (permission === "operate") return "";
-  return prefix === "" ? "Applies to all keys." : `Applies to keys that start with “${prefix}”.`;
+  return prefix === "" ? "Applies to all keys." : `Applies to keys that start with “${visible(prefix)}”.`;
 }
 
 export function TokenSecret({

@@ -1,5 +1,6 @@
 /** Runs the checks of `raftally doctor` from the page, through the addresses that the page can reach. */
 
+import { useEffect } from "preact/hooks";
 import { NodeClient, NoResponse, RaftallyError } from "../../client/index.ts";
 import {
   type Finding,
@@ -12,7 +13,8 @@ import {
   type StatusResult,
   summary,
 } from "../../doctor/index.ts";
-import type { Services } from "../app/services.ts";
+import { type Services, useCluster, useServices } from "../app/services.ts";
+import { type Polled, usePoll } from "../app/use-poll.ts";
 import { type ClusterView, hasWorkingUrl } from "../model/view.ts";
 
 export interface Examination {
@@ -24,6 +26,9 @@ export interface Examination {
 }
 
 const TIMEOUT_MS = 4_000;
+const EXAMINE_MS = 60_000;
+/** The minimum pause between two runs, so that an unstable cluster is not examined continuously. */
+const PAUSE_MS = 5_000;
 
 /**
  * The findings that depend on where the doctor runs. A browser often cannot reach the advertised URLs, and it cannot
@@ -31,8 +36,25 @@ const TIMEOUT_MS = 4_000;
  */
 const LOCATION_CODES: readonly string[] = ["unreachable-from-here", "url-leads-elsewhere", "clock-off"];
 
+/** Runs the checks every minute, and as soon as the cluster has lost or regained a node or its leader. */
+export function useExamination(managesTokens: boolean): Polled<Examination> {
+  const services = useServices();
+  const examination = usePoll({
+    id: "examination",
+    read: (signal) => examine(services, managesTokens, signal),
+    intervalMs: EXAMINE_MS,
+    pauseMs: () => PAUSE_MS,
+    startsWhileHidden: true,
+  });
+  const state = useCluster(
+    ({ nodes, leader }) => `${leader?.id} ${nodes.filter(({ fresh }) => fresh).length}`,
+  );
+  useEffect(examination.refresh, [state]);
+  return examination;
+}
+
 /** @throws {Error} if no node responds. */
-export async function examine(
+async function examine(
   services: Services,
   managesTokens: boolean,
   signal: AbortSignal,

@@ -1,9 +1,10 @@
 import type { VNode } from "preact";
-import { countOf } from "../../base/index.ts";
+import { countOf, visible } from "../../base/index.ts";
 import type { Finding } from "../../doctor/index.ts";
 import { Card } from "../app/card.tsx";
 import type { Polled } from "../app/use-poll.ts";
 import { formatList, formatTime } from "../format.ts";
+import type { Tone } from "../model/view.ts";
 import type { Examination } from "./examine.ts";
 import { PollStatus } from "./poll-status.tsx";
 
@@ -40,21 +41,26 @@ export function FindingsCard({ examination }: { readonly examination: Polled<Exa
   );
 }
 
-function Report({ examination }: { readonly examination: Examination }): VNode {
-  const { summary, findings, unexamined, polls } = examination;
+export function summarize(findings: readonly Finding[]): { readonly text: string; readonly tone: Tone } {
   const count = (severity: Finding["severity"]): readonly string[] => {
     const { length } = findings.filter((finding) => finding.severity === severity);
     return length === 0 ? [] : [countOf(length, severity)];
   };
   const problems = [...count("fault"), ...count("warning")];
-  const tone = count("fault").length > 0 ? "bad" : problems.length > 0 ? "warn" : "good";
+  if (problems.length === 0) return { text: "No problems found", tone: "good" };
+  return { text: formatList(problems), tone: count("fault").length > 0 ? "bad" : "warn" };
+}
+
+function Report({ examination }: { readonly examination: Examination }): VNode {
+  const { summary, findings, unexamined, polls } = examination;
+  const { text, tone } = summarize(findings);
   const unmeasured = polls.flatMap(({ status, diskSpace }) =>
     status?.state === "running" && diskSpace === undefined ? status.id : [],
   );
   return (
     <>
       <div class="ops-result" data-tone={tone}>
-        <p role="status">{problems.length === 0 ? "No problems found" : formatList(problems)}</p>
+        <p role="status">{text}</p>
         <p class="small">{summary}</p>
       </div>
       {unexamined.length > 0 && (
@@ -83,8 +89,7 @@ function Report({ examination }: { readonly examination: Examination }): VNode {
 function FindingItem({ finding }: { readonly finding: Finding }): VNode {
   const { code, severity, about, what, todo, section } = finding;
   const { label, tone } = SEVERITIES[severity];
-  // The manual opens in a new tab, because leaving the page would discard the token.
-  const manual = `/docs/operations#${section.toLowerCase().replaceAll(" ", "-")}`;
+  const manual = `./docs/operations#${section.toLowerCase().replaceAll(" ", "-")}`;
   return (
     <li data-tone={tone}>
       <p class="ops-finding-head">
@@ -94,9 +99,9 @@ function FindingItem({ finding }: { readonly finding: Finding }): VNode {
         <strong>{about}</strong>
         <code class="faint">{code}</code>
       </p>
-      <p>{what}</p>
+      <p>{visible(what)}</p>
       <p>
-        <strong>What to do:</strong> {todo}{" "}
+        <strong>What to do:</strong> {visible(todo)}{" "}
         <a href={manual} target="_blank" rel="noopener">
           Manual: {section}
         </a>

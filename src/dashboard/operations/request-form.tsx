@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
+import { visible } from "../../base/index.ts";
 import { OutcomeUnknown } from "../../client/index.ts";
 
 export interface RequestCallbacks {
@@ -38,7 +39,7 @@ export function RequestForm({
       onClose();
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
-      setProblem(error instanceof OutcomeUnknown ? ifUnknown : message);
+      setProblem(error instanceof OutcomeUnknown ? ifUnknown : visible(message));
       setBusy(false);
     }
     onSettled();

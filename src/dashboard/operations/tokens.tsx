@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
+import { visible } from "../../base/index.ts";
 import type { Anyone, NewToken, Rights, TokenView } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { useServices } from "../app/services.ts";
@@ -157,7 +158,7 @@ function Grants({ may }: { readonly may: Rights }): VNode {
     <span class="ops-grants">
       {grants.map(({ permission, prefix }) => (
         <span class="tag" key={`${permission} ${prefix}`}>
-          {permission} {permission !== "operate" && <code>{prefix}*</code>}
+          {permission} {permission !== "operate" && <code>{visible(prefix)}*</code>}
         </span>
       ))}
     </span>

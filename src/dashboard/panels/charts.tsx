@@ -1,10 +1,10 @@
 import type { VNode } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";
-import { useServices } from "../app/services.ts";
 import { formatCompact, formatDuration, nodeHue } from "../format.ts";
 import type { ChartSeries } from "../model/history.ts";
 import { type ChartLine, Plot } from "./charts-plot.tsx";
+import { useSeries } from "./use-series.ts";
 
 const RANGES: readonly { readonly name: string; readonly seconds: number }[] = [
   { name: "1 min", seconds: 60 },
@@ -36,6 +36,34 @@ const KINDS: readonly ChartKind[] = [
   { title: "Entries behind", format: formatCompact, lines: ({ lag }) => nodeLines(lag) },
 ];
 
+const REQUEST_KINDS: readonly ChartKind[] = [
+  {
+    title: "Requests a second",
+    format: formatCompact,
+    lines: ({ requests }) => [
+      { label: "writes", colour: "--blue", values: requests.map((rates) => rates?.writes ?? null) },
+      {
+        label: "reads",
+        colour: "--green",
+        dash: [5, 3],
+        values: requests.map((rates) => rates?.reads ?? null),
+      },
+    ],
+  },
+  {
+    title: "Refused writes a second",
+    format: formatCompact,
+    lines: ({ requests }) => [
+      {
+        label: "refused",
+        colour: "--vermillion",
+        fill: true,
+        values: requests.map((rates) => rates?.refused ?? null),
+      },
+    ],
+  },
+];
+
 /** Each node has its own dash pattern as well as its own colour. */
 const DASHES: readonly (readonly number[])[] = [[], [6, 3], [2, 3], [8, 3, 2, 3], [1, 4]];
 
@@ -48,7 +76,7 @@ function nodeLines(columns: ReadonlyMap<string, readonly (number | null)[]>): re
   }));
 }
 
-export function ChartsPanel(): VNode {
+export function ChartsPanel({ showsRequests = false }: { readonly showsRequests?: boolean }): VNode {
   const [seconds, setSeconds] = useState(60);
   const actions = (
     <>
@@ -70,19 +98,22 @@ export function ChartsPanel(): VNode {
   );
   return (
     <Card name="charts" title="Over time" actions={actions}>
-      <Charts seconds={seconds} />
+      <Charts seconds={seconds} kinds={showsRequests ? [...REQUEST_KINDS, ...KINDS] : KINDS} />
     </Card>
   );
 }
 
-function Charts({ seconds }: { readonly seconds: number }): VNode {
-  const { recorder } = useServices();
-  const [, setVersion] = useState(0);
-  useLayoutEffect(() => recorder.subscribe(() => setVersion((version) => version + 1)), [recorder]);
-  const series = recorder.series(seconds);
+function Charts({
+  seconds,
+  kinds,
+}: {
+  readonly seconds: number;
+  readonly kinds: readonly ChartKind[];
+}): VNode {
+  const series = useSeries(seconds);
   return (
     <div id="charts" class="charts">
-      {KINDS.map(({ title, format, lines: select }) => {
+      {kinds.map(({ title, format, lines: select }) => {
         const lines = select(series);
         return (
           <figure key={title} class="chart">

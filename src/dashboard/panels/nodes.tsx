@@ -168,7 +168,7 @@ function buildRow(node: ViewedNode): NodeRow {
   // Any URL other than the advertised one may lead to another node, so the link then names the node.
   const isDirect = node.route === "advertised" || node.route === "none";
   const checks = {
-    href: isDirect ? `${node.url}/readyz?verbose` : `/readyz?verbose&node=${id}`,
+    href: isDirect ? `${node.url}/readyz?verbose` : `./readyz?verbose&node=${id}`,
     text: fresh ? state + describeClockSkew(statusSnapshot?.status.clockAheadMs) : "ask it",
     failed: fresh && failed.length > 0,
   };

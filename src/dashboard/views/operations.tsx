@@ -1,15 +1,12 @@
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
-import { useAccess, useServices } from "../app/services.ts";
-import { usePoll } from "../app/use-poll.ts";
+import { useAccess } from "../app/services.ts";
 import { BackupsCard } from "../operations/backups.tsx";
-import { examine } from "../operations/examine.ts";
+import { useExamination } from "../operations/examine.ts";
 import { FindingsCard } from "../operations/findings.tsx";
 import { RefusalsCard } from "../operations/refusals.tsx";
 import { TokensCard } from "../operations/tokens.tsx";
-
-const EXAMINE_MS = 60_000;
 
 export function OperationsPage(): VNode {
   const permissions = usePermissions();
@@ -33,13 +30,7 @@ export function OperationsPage(): VNode {
 }
 
 function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): VNode {
-  const services = useServices();
-  const examination = usePoll({
-    id: "examination",
-    read: (signal) => examine(services, managesTokens, signal),
-    intervalMs: EXAMINE_MS,
-    startsWhileHidden: true,
-  });
+  const examination = useExamination(managesTokens);
   return (
     <>
       <FindingsCard examination={examination} />
