@@ -253,7 +253,7 @@ describe("the packed file", () => {
     );
     expect(top).toEqual({ exitCode: 0, text: "106\n" });
     const page = await fetch(`http://127.0.0.1:${port}/`, { headers: { accept: "text/html" } });
-    const script = /src="(\/assets\/[^"]+\.js)"/.exec(await page.text())?.[1] ?? "";
+    const script = /src="\.(\/assets\/[^"]+\.js)"/.exec(await page.text())?.[1] ?? "";
     const answer = await fetch(`http://127.0.0.1:${port}${script}`);
     expect(answer.headers.get("content-type")).toBe("text/javascript; charset=utf-8");
     expect(await answer.text()).not.toBe("");

@@ -34,8 +34,11 @@ function link(page: Page, name: string): Promise<void> {
 
 /** Starts nginx with the cluster under /tools/raftally/, and returns that URL. */
 async function startProxy(urls: readonly string[]): Promise<string> {
-  const location =
-    "location /tools/raftally/ { proxy_pass http://raftally/; proxy_set_header Host $http_host; }";
+  const location = `location /tools/raftally/ {
+    if ($request_uri !~ ^/tools/raftally(?<rest>/.*)) { return 404; }
+    proxy_pass http://raftally$rest;
+    proxy_set_header Host $http_host;
+  }`;
   const proxy = await Balancer.start(
     { file: "nginx.conf", program: "nginx" },
     urls.map((url) => new URL(url).host),
@@ -63,7 +66,7 @@ it("shows operations first, under a sub-path of nginx, and stays signed in", LON
   const home = await startProxy(nodes.map(({ url }) => url));
   const client = operator(nodes[0]?.url ?? "");
   const days = [1, 2, 3].map(
-    (day) => ({ key: "visits", per: "day", at: `2026-03-0${day}T12:00:00Z`, by: day }) as const,
+    (day) => ({ key: "visits/%", per: "day", at: `2026-03-0${day}T12:00:00Z`, by: day }) as const,
   );
   await client.batch([...days, { key: "seats", by: 4, once: "order-1", hold: "1h" }]);
   await client.setAccess({ count: ["views:"] });
@@ -82,16 +85,20 @@ it("shows operations first, under a sub-path of nginx, and stays signed in", LON
   expect(await violations(page)).toEqual([]);
 
   await link(page, "Counters");
-  await expectText(page.locator("#list-card tr:has-text('visits') a"), ["visits", "2026-03-03", "3 periods"]);
+  await expectText(page.locator("#list-card tr:has-text('visits/%') a"), [
+    "visits/%",
+    "2026-03-03",
+    "3 periods",
+  ]);
   await expectText(page.locator("#list-card tr:has-text('seats') td"), ["", "44 held"]);
   const download = page.waitForEvent("download");
   await button(page, "Save as CSV").click();
   expect(readFileSync(await (await download).path(), "utf8")).toContain(
-    "seats,4,,4\nvisits:2026-03-01,1,,0\n",
+    "seats,4,,4\nvisits/%:2026-03-01,1,,0\n",
   );
   await link(page, "3 periods");
   await expectText(page.locator("#list-card .value"), ["1", "2", "3"]);
-  await link(page, "visits:2026-03-02");
+  await link(page, "visits/%:2026-03-02");
   await page.reload();
   await button(await beginChange(page, "Add", "5"), "Add").click();
   await expectText(page.locator(".one-value"), ["7"]);
