@@ -12,7 +12,7 @@ import { readOptions, sortByValue } from "./list-reads.ts";
 /** The maximum number of rows to export. More would need too much memory in the browser. */
 const ROWS_MAX = 100_000;
 const SAVED =
-  "Saved. The values include held amounts. To keep holds, events and once IDs, use raftally backup.";
+  "Saved. The values include held amounts. To keep holds, events, once IDs, strings and hashes, use raftally backup.";
 
 export function ExportButton({ scope, order }: { readonly scope: Scope; readonly order: Order }): VNode {
   const { writer } = useServices();
