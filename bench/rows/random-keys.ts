@@ -3,7 +3,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { output } from "../child.ts";
 import { CONNECTIONS, freshPrefix } from "../contenders/raftally.ts";
-import { leaderUrl, type Raftally, sumBelow, whileOneLeads } from "../contenders/raftally-cluster.ts";
+import {
+  leaderUrl,
+  patientClient,
+  type Raftally,
+  sumBelow,
+  whileOneLeads,
+} from "../contenders/raftally-cluster.ts";
 import type { LoadResult } from "../load/closed-loop.ts";
 import { httpLoad } from "../load/http.ts";
 import { type HttpWork, ID_MARK, KEY_MARK, markDigits } from "../load/http-work.ts";
@@ -202,6 +208,8 @@ export class RandomKeys {
 
   /** Compares the growth of a set's sum since its last check with the acknowledged increments. */
   async #check(set: KeySet, { acknowledged, underway }: LoadResult): Promise<Check> {
+    // A sum does not wait for uncommitted increments, which the next check would then count. A later write does wait.
+    if (underway > 0) await patientClient(this.raftally).increment("barrier");
     let sum = 0n;
     for (let first = 0; first < this.#keys; first += 10 ** GROUP_DIGITS)
       sum += await sumBelow(this.raftally, `${set}:${markDigits(first).slice(0, -GROUP_DIGITS)}`);

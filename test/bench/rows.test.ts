@@ -155,6 +155,11 @@ describe("real nodes", { timeout: 180_000, retry: 2 }, () => {
     expect(samples.get("restart")?.figures.ready).toBeGreaterThan(0);
   });
 
+  it("do not count the unfinished increments of the warm-up toward the first row", async (context) => {
+    requires(context, "patience", "redis-tools", "compiler");
+    expectCounted(await perform(mainRows(1_000), { fsyncMs: 200, rttMs: 0 }, ["incr-pipelined"]));
+  });
+
   it("count every run of the limiter script", async (context) => {
     requires(context, "patience", "redis-tools", "compiler");
     const samples = await perform(scriptRows(1_000), FAST_WORLD, ["random-keys", "hot-key"]);
