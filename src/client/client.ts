@@ -618,13 +618,19 @@ export class RaftallyClient {
   }
 
   /** For `raftally import`: replaces the Redis strings and hashes that differ. Repeating the call is safe. */
-  async copySmallValues(values: readonly SmallValueCopy[], dryRun = false): Promise<SmallValuesCopied> {
-    return copySmallValues(this.#caller, callLimits({}), { values, dryRun });
+  async copySmallValues(
+    values: readonly SmallValueCopy[],
+    dryRun: boolean,
+    options: CallOptions = {},
+  ): Promise<SmallValuesCopied> {
+    OPTIONS.call.check(options);
+    return copySmallValues(this.#caller, callLimits(options), { values, dryRun });
   }
 
   /** For `raftally import`: returns a page of the keys that hold Redis strings and hashes. */
-  async smallValueKeys(prefix: string, cursor?: string): Promise<SmallValueKeys> {
-    return listSmallValues(this.#caller, callLimits({}), { prefix, cursor });
+  async smallValueKeys(prefix: string, cursor?: string, options: CallOptions = {}): Promise<SmallValueKeys> {
+    OPTIONS.call.check(options);
+    return listSmallValues(this.#caller, callLimits(options), { prefix, cursor });
   }
 
   /**

@@ -109,6 +109,8 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   revokeToken: ["shop"],
   setAccess: [{}],
   enableDatabases: [],
+  copySmallValues: [[], false],
+  smallValueKeys: ["", undefined],
   resetClock: [],
   passOn: ["kA==", "n1"],
 };
