@@ -28,8 +28,8 @@ function commandLines(): readonly string[] {
 /** As a shell would hand it over: without comments, pipes, redirections, and what the reader has to fill in. */
 function wordsOf(line: string): readonly string[] {
   const whole = line
-    .replace(/ +(?:#|[|>] ).*$/, "")
     .replace(/\$\([^)]*\)|"\$\w+"/g, "x")
+    .replace(/ +(?:#|[|>] ).*$/, "")
     .replace("--members …", "")
     .replace(" …", "");
   return whole

@@ -32,13 +32,13 @@ function link(page: Page, name: string): Promise<void> {
   return page.getByRole("link", { name, exact: true }).click();
 }
 
-/** Starts nginx with the cluster under /tools/raftally/, and returns that URL. */
+/** Starts nginx as the manual configures it, with the cluster under /tools/raftally/, and returns that URL. */
 async function startProxy(urls: readonly string[]): Promise<string> {
-  const location = `location /tools/raftally/ {
-    if ($request_uri !~ ^/tools/raftally(?<rest>/.*)) { return 404; }
-    proxy_pass http://raftally$rest;
-    proxy_set_header Host $http_host;
-  }`;
+  const guide = readFileSync(new URL("../../docs/getting-started/dashboard.md", import.meta.url), "utf8");
+  const [, documented = ""] = /```nginx\n(.*?)```/s.exec(guide) ?? [];
+  const location = documented
+    .replaceAll("/raftally", "/tools/raftally")
+    .replace("127.0.0.1:4000", "raftally");
   const proxy = await Balancer.start(
     { file: "nginx.conf", program: "nginx" },
     urls.map((url) => new URL(url).host),

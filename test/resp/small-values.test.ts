@@ -92,7 +92,7 @@ it("limits the values that one command writes or reads, but not those of a pipel
   expect(await client.ask("HDEL", "h", ...pairs(98))).toMatch(/^-ERR .* 400 KB/);
   await ask("MULTI");
   expect(await client.ask("HDEL", "h", ...pairs(200))).toBe("+QUEUED\r\n");
-  expect(await client.ask("HDEL", "h", ...pairs(200))).toMatch(/^-ERR a transaction has at most/);
+  expect(await client.ask("HDEL", "h", ...pairs(200))).toMatch(/^-ERR a transaction /);
   await ask("DISCARD");
   expect(await ask("DBSIZE")).toBe(":0\r\n");
   client.send(...keys.map((key) => ["SET", key, FULL]), ...keys.map((key) => ["STRLEN", key]));

@@ -47,6 +47,7 @@ describe("the queries of the working set", () => {
   function readEverything(workingSet: WorkingSet): void {
     const { expiryRows, idRows, outcomeRows, sessionRows, settingRows } = workingSet;
     workingSet.read("k");
+    workingSet.read("small");
     workingSet.list("k", undefined, 1);
     workingSet.list("", "a", 1);
     expiryRows.hold("k", "id");
@@ -73,6 +74,7 @@ describe("the queries of the working set", () => {
     apply([{ operation: { kind: "openSession" } }]);
     apply([{ operation: add, idempotency: { kind: "key", key: "key" } }]);
     apply([{ operation: { kind: "setting", name: "a", value: "b" } }]);
+    apply([{ operation: { kind: "setSmall", key: "small", small: "stext" } }]);
     const policy = putPolicy("p", { max: 5n, algorithm: "bucket", windowMs: 1_000 });
     apply([policy, putOverride("p", "s", { max: 6n }), CHECK].map((operation) => ({ operation })));
     state.flush();
@@ -88,6 +90,7 @@ describe("the queries of the working set", () => {
     }
     const queries = new Set(prepare.mock.calls.map(([sql]) => sql).filter((sql) => sql.startsWith("SELECT")));
     expect(queries.size).toBeGreaterThanOrEqual(24);
+    expect(queries).toContainEqual(expect.stringMatching(/FROM small_values WHERE/));
     const plan = (sql: string): readonly string[] =>
       database
         .prepare<unknown[], { readonly detail: string }>(`EXPLAIN QUERY PLAN ${sql}`)
@@ -95,7 +98,7 @@ describe("the queries of the working set", () => {
         .map(({ detail }) => detail);
     expect([...queries].flatMap(plan).join("\n")).not.toMatch(/TEMP B-TREE|AUTOMATIC/);
     const slow = [...queries].filter((sql) => plan(sql).some((step) => !step.startsWith("SEARCH")));
-    // Five queries stop at their first row. The other two begin to read a whole table.
+    // Six queries stop at their first row. The other two begin to read a whole table.
     expect(slow).toEqual([
       "SELECT 1 FROM members LIMIT 1",
       expect.stringMatching(/FROM outcomes +ORDER BY serial LIMIT/),
@@ -103,6 +106,7 @@ describe("the queries of the working set", () => {
       "SELECT 1 FROM limit_states LIMIT 1",
       "SELECT 1 FROM events LIMIT 1",
       "SELECT 1 FROM sums LIMIT 1",
+      "SELECT 1 FROM small_values LIMIT 1",
       expect.stringMatching(/FROM settings ORDER BY name LIMIT/),
     ]);
   });
