@@ -187,7 +187,7 @@ describe("the verdict on a real cluster", { timeout: 180_000 }, () => {
   it("keeps every panel alive when the node that served the page is dead", async () => {
     const [home = "", other = ""] = ids;
     const api = page.locator("a", { hasText: "Docs" });
-    expect(await api.getAttribute("href")).toBe("/docs");
+    expect(await api.getAttribute("href")).toBe("./docs");
     await act(home, "kill");
     await verdict(page, /2 of 3 nodes, \w+ leads .*The page continues with/);
     expect(await api.getAttribute("href")).toMatch(/^http:.*\/docs$/);
