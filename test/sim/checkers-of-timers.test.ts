@@ -96,7 +96,12 @@ describe("the checker of ends", () => {
     const log = new CommittedLog(configuration);
     const reference = new Reference(log, LIMITS);
     const profile = { ...PROFILE, drift: false, syncMs: 0, diskMs: 1 };
-    const checker = endsInTime({ profile, views: VIEWS, log, reference, virtualMs: () => nowMs });
+    let effective = configuration;
+    const views = { of: () => ({ effective, committed: effective }) } as unknown as Views;
+    const useVoters = (...voters: string[]): void => {
+      effective = { ...configuration, voters: voters.map(nodeId) };
+    };
+    const checker = endsInTime({ profile, views, log, reference, virtualMs: () => nowMs });
     const nodes = aheadMs.map((ahead, at) =>
       Object.assign(fake(at + 1), {
         clock: {
@@ -116,7 +121,7 @@ describe("the checker of ends", () => {
       const trace = [{ kind: "entry", commands: 0, bytes: 9 }] as const;
       hook(checker, "drained")(nodes[0] as SimNode, effects({ trace, write: { seq: 1, append } }));
     };
-    return { checker, reference, pass, write, now: () => nowMs };
+    return { checker, reference, pass, write, useVoters, now: () => nowMs };
   }
 
   it("sees a time that a single clock shows, and not one that two show", () => {
@@ -125,6 +130,18 @@ describe("the checker of ends", () => {
     expect(() => one.write(DAY)).toThrow("later than a majority shows");
     const two = clocks(DAY, DAY, 0);
     expect(() => two.write(DAY)).not.toThrow();
+  });
+
+  it.each([
+    [1_000, false],
+    [21_000, true],
+  ])("judges a time that the voters of %i ms ago showed", (agoMs, fires) => {
+    const { pass, write, useVoters } = clocks(DAY, DAY, 0);
+    pass(200);
+    useVoters("n1", "n3");
+    pass(agoMs);
+    if (fires) expect(() => write(DAY)).toThrow("later than a majority shows");
+    else expect(() => write(DAY)).not.toThrow();
   });
 
   it("sees a counter that is still there long after its end", () => {

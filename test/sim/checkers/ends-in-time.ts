@@ -4,7 +4,7 @@
  */
 
 import { decodePayload } from "../../../src/counter/index.ts";
-import { majority, type NodeId } from "../../../src/raft/index.ts";
+import { type Configuration, majority, type NodeId } from "../../../src/raft/index.ts";
 import type { Observer } from "../observer.ts";
 import type { Profile } from "../profile.ts";
 import type { SimNode } from "../sim-node.ts";
@@ -40,6 +40,8 @@ interface World {
 
 export function endsInTime({ profile, views, log, reference, virtualMs }: World): Partial<Observer> {
   const clocks = new Map<NodeId, Sample[]>();
+  /** When each node last used a configuration. A read moves its time too, so an entry's time can come from earlier voters. */
+  const used = new Map<NodeId, Map<Configuration, number>>();
   const { rate, apartMs } = profile.drift ? DRIFT : { rate: 1, apartMs: 0 };
   /** The latest time that any leader can have counted to is this plus `rate` for each ms of virtual time. */
   let counted = Number.NEGATIVE_INFINITY;
@@ -60,6 +62,15 @@ export function endsInTime({ profile, views, log, reference, virtualMs }: World)
     while ((samples[0]?.sinceMs ?? nowMs) < nowMs - REMEMBERED_MS - BUCKET_MS) samples.shift();
   }
 
+  function noteVoters(node: SimNode): void {
+    const nowMs = virtualMs();
+    const recent = used.get(node.id) ?? new Map<Configuration, number>();
+    used.set(node.id, recent.set(views.of(node).effective, nowMs));
+    if (recent.size === 1) return;
+    for (const [configuration, atMs] of recent)
+      if (nowMs - atMs > REMEMBERED_MS) recent.delete(configuration);
+  }
+
   /** What a majority of the voters has at least shown, ms ahead of virtual time. */
   function agreed(
     voters: readonly NodeId[],
@@ -77,9 +88,10 @@ export function endsInTime({ profile, views, log, reference, virtualMs }: World)
 
   function checkTime(node: SimNode, time: number): void {
     const nowMs = virtualMs();
-    const { voters, outgoing } = views.of(node).effective;
-    const all = [...new Set([...voters, ...outgoing])];
-    const shown = agreed(all, REMEMBERED_MS, (samples) => Math.max(...samples.map(({ most }) => most)));
+    const highest = (samples: readonly Sample[]): number => Math.max(...samples.map(({ most }) => most));
+    let shown = Number.NEGATIVE_INFINITY;
+    for (const { voters, outgoing } of used.get(node.id)?.keys() ?? [])
+      shown = Math.max(shown, agreed([...new Set([...voters, ...outgoing])], REMEMBERED_MS, highest));
     const latest = Math.max(rate * nowMs + counted, nowMs + shown + apartMs);
     if (time > latest + 1)
       fail(`${node.id} writes a time ${Math.round(time - latest)} ms later than a majority shows`);
@@ -102,6 +114,7 @@ export function endsInTime({ profile, views, log, reference, virtualMs }: World)
 
   function pass(node: SimNode): void {
     look(node);
+    noteVoters(node);
     if (endedMs === undefined || virtualMs() - endedMs < SETTLED_MS) return;
     endedMs = undefined;
     checkOverdue();
