@@ -12,7 +12,9 @@ import { median } from "./numbers.ts";
 const NODES = 3;
 const DAYS = 25;
 const SCANS = 3;
-const TIMEOUT_MS = 120_000;
+const TIMEOUT_MS = 600_000;
+/** The default `--scan-timeout` must suffice for this many counters. */
+const DEFAULT_KEYS_MAX = 1_000_000;
 /** The load repeats in turns of this length until the scans are over. */
 const TURN_SECONDS = 2;
 
@@ -85,15 +87,17 @@ export function scanRows(id: string, keys: number): Contender {
       run: (one, timing) => underLoad(one, kind, timing),
     },
   ]);
+  const flags = keys > DEFAULT_KEYS_MAX ? ["--scan-timeout", `${TIMEOUT_MS}ms`] : [];
+  const settings = flags.join(" ") || "their defaults";
   return contender<Customers>({
     id,
     name: `Raftally, scans of ${keys.toLocaleString("en")} counters`,
-    about: `three nodes with their defaults; ${DAYS} daily counters with a TTL for each customer`,
+    about: `three nodes with ${settings}; ${DAYS} daily counters with a TTL for each customer`,
     packages: ["gcc"],
     fullOnly: true,
     probe: probeRaftally,
     async start(context) {
-      const customers = { raftally: await startRaftally(context, NODES), keys };
+      const customers = { raftally: await startRaftally(context, NODES, { flags }), keys };
       await create(customers, context.signal).catch(async (error: unknown) => {
         await customers.raftally.cluster.stop();
         throw error;
