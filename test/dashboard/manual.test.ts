@@ -29,7 +29,9 @@ async function start(context: TestContext): Promise<Browser> {
   proxy = createServer(async ({ url = "" }, response) => {
     if (!url.startsWith(PREFIX)) return void response.writeHead(404).end();
     const answer = await api.request(url.slice(PREFIX.length));
-    response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(await answer.bytes());
+    // @hono/node-server replaces the global `Response` once any test file has listened, and its `bytes()` throws.
+    const body = Buffer.from(await answer.arrayBuffer());
+    response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(body);
   }).listen(0, "127.0.0.1");
   await once(proxy, "listening");
   root = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}${PREFIX}`;

@@ -101,8 +101,11 @@ it("hammers the demo counter through the death of the leader, and stops when the
   const hammer = page.getByRole("switch", { name: "Hammer" });
   await hammer.click();
   await page.locator(".counter-under", { hasText: "a second" }).waitFor();
-  await page.getByRole("button", { name: "Kill the leader" }).click();
-  await verdict(page, /2 of 3 nodes, \w+ leads term/);
+  // Watched from before the kill: the node is back after ten seconds, and a click on a busy page may take longer.
+  await Promise.all([
+    verdict(page, /2 of 3 nodes, \w+ leads term/, 60_000),
+    page.getByRole("button", { name: "Kill the leader" }).click(),
+  ]);
   const atElection = (await shown(page)) ?? 0;
   await until(async () => ((await shown(page)) ?? 0) > atElection, "the count rises again");
 
@@ -140,13 +143,22 @@ it("shows the value as the present on a cluster in which nothing changes, also a
   const urlOf = (id = ""): string => cluster.urls[Number(id.slice(1)) - 1] ?? "";
   const { page } = await stage.open(urlOf(home));
   await verdict(page, HEALTHY);
-  const asked = page.waitForRequest((request) => request.url().startsWith(`${urlOf(next)}/v1/watch?key=`));
-  await fetch(`${cluster.home}/v1/cluster/transfer`, {
-    method: "POST",
-    headers: { "Content-Type": "application/json" },
-    body: JSON.stringify({ to: next }),
-  });
-  await asked;
+  // On a busy machine, a transfer can time out, and the leader can change by itself.
+  const handOver = (to: string | undefined): Promise<unknown> =>
+    until(async () => {
+      if ((await cluster.leader()) === to) return true;
+      await fetch(`${cluster.home}/v1/cluster/transfer`, {
+        method: "POST",
+        headers: { "Content-Type": "application/json" },
+        body: JSON.stringify({ to }),
+      });
+      return false;
+    }, `${to} leads`);
+  await handOver(leader);
+  await Promise.all([
+    page.waitForRequest((request) => request.url().startsWith(`${urlOf(next)}/v1/watch?key=`)),
+    handOver(next),
+  ]);
   await page.locator(".counter-under", { hasText: /^revision \d+$/ }).waitFor();
   const waiting = await page.evaluate(async () => {
     const began = performance.now();
