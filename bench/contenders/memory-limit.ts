@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Cluster } from "../../chaos/index.ts";
 
 /** The highest resident memory of a process so far, in MiB; 0 if the process has ended (proc_pid_status(5)). */
-function peakMb(pid: number | undefined): number {
+export function peakMb(pid: number | undefined): number {
   try {
     return Number(/^VmHWM:\s*(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1_024;
   } catch {

@@ -1,7 +1,7 @@
 /**
- * What many counters need: a new cluster imports them, exports them, and starts again. Every row that comes out must be as it went in.
+ * Measures what many counters need. A new cluster imports them, exports them, restarts, and then increments them at full speed.
  *
- *     node bench/scale/size.ts --counters 1000000 --nodes 3
+ *     node bench/scale/size.ts --counters 1000000 --nodes 3 --seconds 60
  */
 
 import { createHash } from "node:crypto";
@@ -11,11 +11,25 @@ import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { parseArgs } from "node:util";
 import { Cluster, startProgram } from "../../chaos/index.ts";
+import { peakMb } from "../contenders/memory-limit.ts";
+import { closedLoop } from "../load/closed-loop.ts";
+import { HttpCaller } from "../load/http-caller.ts";
+import { type HttpWork, KEY_MARK, markDigits, portOf } from "../load/http-work.ts";
+import { DiskWatch } from "../rows/disk-use.ts";
 import { type Metrics, sampleOf, scrape } from "../rows/metrics.ts";
 
 interface Plan {
   readonly counters: number;
   readonly nodes: number;
+  /** The duration of the load. */
+  readonly seconds: number;
+}
+
+/** The sizes are the peaks of the node that uses most. */
+interface Loaded {
+  readonly increments: number;
+  readonly diskMegabytes: number;
+  readonly memoryMegabytes: number;
 }
 
 interface Report {
@@ -28,15 +42,18 @@ interface Report {
   /** Of the node that uses most, after the start. */
   readonly diskMegabytes: number;
   readonly memoryMegabytes: number;
+  readonly loaded: Loaded;
 }
 
 /** Spreads what follows each other. */
 const STEP = 7_919;
+const PREFIX = "visits:december:";
+const CONNECTIONS = 64;
 
 /** Keys of 28 characters, and values of up to 64 bits. */
 function rowOf(number: number): string {
   const value = BigInt.asIntN(64, BigInt(number) * 0x9e3779b97f4a7c15n);
-  return `visits:2026-12:page-${String(number).padStart(8, "0")},${value}`;
+  return `${PREFIX}${markDigits(number)},${value}`;
 }
 
 function* fileOf({ counters }: Plan): Generator<string, void, void> {
@@ -59,6 +76,35 @@ async function secondsOf(action: () => Promise<unknown>): Promise<number> {
   const began = performance.now();
   await action();
   return Math.round((performance.now() - began) / 100) / 10;
+}
+
+/** Increments random counters over HTTP, each time with a TTL and a new idempotency key. */
+async function underLoad(cluster: Cluster, { counters, seconds }: Plan): Promise<Loaded> {
+  const { url } = cluster.node(await cluster.leader());
+  const work: HttpWork = {
+    urls: [url],
+    connections: CONNECTIONS,
+    method: "POST",
+    paths: [`/v1/counters/${PREFIX}${KEY_MARK}/increment`],
+    keys: counters,
+    body: JSON.stringify({ expires: "30d" }),
+    weight: 1,
+    numbered: { kind: "key", prefix: "size" },
+  };
+  const connections = Array.from({ length: CONNECTIONS }, (_, at) => ({
+    port: portOf(url),
+    caller: new HttpCaller(work, at),
+  }));
+  const disk = new DiskWatch(cluster.nodes.map(({ id }) => cluster.data(id)));
+  disk.start();
+  const timing = { warmupSeconds: 0, seconds, signal: new AbortController().signal };
+  const { acknowledged } = await closedLoop(connections, timing).finally(() => disk.stop());
+  const memoryMib = Math.max(...cluster.nodes.map(({ id }) => peakMb(cluster.pid(id))));
+  return {
+    increments: acknowledged,
+    diskMegabytes: Math.round(disk.most / 1e6),
+    memoryMegabytes: Math.round((memoryMib * 2 ** 20) / 1e6),
+  };
 }
 
 export async function measureSize(plan: Plan): Promise<Report> {
@@ -87,6 +133,7 @@ export async function measureSize(plan: Plan): Promise<Report> {
       startSeconds,
       diskMegabytes: most("raftally_disk_used_bytes"),
       memoryMegabytes: most("process_resident_memory_bytes"),
+      loaded: await underLoad(cluster, plan),
     };
   } finally {
     await cluster.stop();
@@ -98,8 +145,13 @@ if (import.meta.main) {
     options: {
       counters: { type: "string", default: "1000000" },
       nodes: { type: "string", default: "3" },
+      seconds: { type: "string", default: "60" },
     },
   });
-  const plan = { counters: Number(values.counters), nodes: Number(values.nodes) };
+  const plan = {
+    counters: Number(values.counters),
+    nodes: Number(values.nodes),
+    seconds: Number(values.seconds),
+  };
   process.stdout.write(`${JSON.stringify(await measureSize(plan), undefined, 2)}\n`);
 }
