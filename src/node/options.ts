@@ -1,5 +1,5 @@
 import type { RaftSettings } from "../raft/index.ts";
-import type { DataDirectory, NodeStore, StateLimits } from "../store/index.ts";
+import type { DataDirectory, NodeStore, StoreLimits } from "../store/index.ts";
 import { openTransport, type Secret, type Transport, type TransportOptions } from "../transport/index.ts";
 import type { NodeSettings, NodeTrace } from "./decide/events.ts";
 import type { NodeInfo } from "./node-info.ts";
@@ -68,7 +68,7 @@ export interface NodeParts {
   readonly openStore: (
     directory: DataDirectory,
     onFailure: (failure: Error) => void,
-    limits?: StateLimits,
+    limits?: StoreLimits,
   ) => Promise<NodeStore>;
   /** Listens for peers and dials them. @throws {TransportError} (rejects) */
   readonly openTransport: (options: TransportOptions) => Promise<Transport>;

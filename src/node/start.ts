@@ -51,6 +51,8 @@ export const RAFT_SETTINGS: RaftSettings = {
   uncommittedBytesMax: 67_108_864,
   trailingEntriesMax: 10_000,
   trailingBytesMax: 8_388_608,
+  cachedEntriesMax: 100_000,
+  cachedBytesMax: 67_108_864,
   retainedBytesMax: 1_073_741_824,
   snapshotTicks: 6_000,
 };
@@ -193,6 +195,7 @@ class Start {
     }
     const store = await this.#parts.openStore(this.#directory, (error) => this.#driver?.fail(error), {
       cacheBytes: this.#options.cacheBytes,
+      logBytesMax: this.#options.settings?.raft?.cachedBytesMax ?? RAFT_SETTINGS.cachedBytesMax,
       scanMs: this.#options.settings?.node?.scanMs,
       reserveBytes: this.#options.settings?.node?.diskReserveBytes,
     });
@@ -206,7 +209,9 @@ class Start {
     const [totals, digests] = await Promise.all([store.totals(), store.digests()]);
     reducer.step({ kind: "diskSpace", space: await store.measureSpace(false) }, performance.now());
     this.#transport ??= await this.#listen(this.#peersAtStart(reducer));
-    return this.#drive(reducer, { store, transport: this.#transport, totals, digests });
+    const running = this.#drive(reducer, { store, transport: this.#transport, totals, digests });
+    store.releaseRecovered();
+    return running;
   }
 
   async abort(): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * A backlog holds the compacted entries that a leader has loaded from its disk for one peer. backlog.ts decides when
+ * A backlog holds the entries that a leader has loaded from its disk for one peer. backlog.ts decides when
  * backlogs are created, filled and dropped.
  */
 
@@ -13,10 +13,12 @@ import { chainHash, type Entry, type Index, type SnapshotMeta } from "./types.ts
  */
 export type Position = Pick<SnapshotMeta, "index" | "term" | "chain">;
 
-/** The part of the compacted log that is loaded for one peer. All of its entries are committed. */
+/** The part of the log on disk that is loaded for one peer. All of its entries are committed. */
 export class Backlog {
   /** Whether the store has been asked for the entries after {@link last}. */
   isLoading = false;
+  /** Whether that load has failed, and no snapshot covers its first entry yet. */
+  isUnreadable = false;
   /** Ticks since the peer last responded. */
   silentTicks = 0;
   #base: Position;

@@ -1,7 +1,7 @@
 /**
- * Lets a lagging peer catch up from the leader's disk (rule P14 in DESIGN.md). When a leader compacts entries that a
- * peer still lacks, the store keeps them on disk. The leader loads those entries in batches, and holds each batch in
- * memory only until the peer has acknowledged it.
+ * Lets a lagging peer catch up from the leader's disk (rules P14 and P15 in DESIGN.md). When a leader compacts entries
+ * that a peer still lacks, the store keeps them on disk. The leader loads those entries and unloaded ones in batches,
+ * and holds each batch in memory only until the peer has acknowledged it.
  */
 
 import { Backlog, type Position } from "./backlog-buffer.ts";
@@ -16,7 +16,7 @@ export function retainAfter(state: State, role: Leader, peer: NodeId, position: 
   if (state.settings.retainedBytesMax > 0) role.backlogs.set(peer, new Backlog(position));
 }
 
-/** Called before the log is compacted up to `at`. Keeps on disk the entries that responsive peers still need. */
+/** Called before the entries up to `at` leave memory. Keeps on disk the entries that responsive peers still need. */
 export function retainForPeers(state: State, role: Leader, at: Index): void {
   const { log } = state;
   for (const [peer, progress] of role.progress) {
@@ -27,6 +27,19 @@ export function retainForPeers(state: State, role: Leader, at: Index): void {
   }
 }
 
+/**
+ * Returns the position of the latest snapshot, or the start of a log that has none. All later entries are on disk, so a
+ * peer that has reached this position needs no snapshot.
+ */
+export function snapshotPosition({ snapshot, log }: State): Position {
+  return snapshot ?? log.diskBase;
+}
+
+/** Called after a new snapshot, which may cover the entries that could not be read. */
+export function dropUnreadable({ backlogs }: Leader): void {
+  for (const [peer, backlog] of backlogs) if (backlog.isUnreadable) backlogs.delete(peer);
+}
+
 /** The first compacted entry that the store must keep on disk; undefined if no peer needs compacted entries. */
 export function firstRetained({ backlogs }: Leader): Index | undefined {
   let first: Index | undefined;
@@ -34,7 +47,7 @@ export function firstRetained({ backlogs }: Leader): Index | undefined {
   return first;
 }
 
-/** Asks the store for the next batch of compacted entries that a peer lacks, unless a load is already in progress. */
+/** Asks the store for the next batch of entries that a peer lacks, unless a load is already in progress. */
 export function loadMore(state: State, peer: NodeId, backlog: Backlog): void {
   if (backlog.isLoading) return;
   backlog.isLoading = true;

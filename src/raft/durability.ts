@@ -1,6 +1,6 @@
 /**
  * Tracks which log entries, term and vote are on disk, and holds back the messages that depend on unfinished writes.
- * DESIGN.md defines the persistence rules P1 to P14.
+ * DESIGN.md defines the persistence rules P1 to P15.
  */
 
 import { assert } from "../base/index.ts";

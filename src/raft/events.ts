@@ -90,12 +90,12 @@ export interface Ready {
   readonly outcomes: readonly ProposalOutcome[];
   /** Send a snapshot to each of these peers. Report the end of each transfer with `snapshotSent`. */
   readonly sendSnapshot: readonly { readonly to: NodeId; readonly snapshot: SnapshotMeta }[];
-  /** Read these compacted entries from the log on disk. Report each result with `entriesLoaded`. */
+  /** Read these entries from the log on disk. Report each result with `entriesLoaded`. */
   readonly loadEntries: readonly EntriesToLoad[];
   readonly trace: readonly TraceEvent[];
 }
 
-/** Compacted entries that a peer lacks. The driver may load fewer than these, to limit its memory. */
+/** Compacted or unloaded entries that a peer lacks. The driver may load fewer than these, to limit its memory. */
 export interface EntriesToLoad {
   readonly to: NodeId;
   readonly from: Index;
@@ -171,11 +171,13 @@ export interface RaftOptions {
   /** Seeds the election timeouts. Use a new random seed for each node and each start. */
   readonly seed: number;
   readonly hardState: HardState;
-  /** The log position just before the first element of `entries`. */
+  /** The position just before the first entry on disk. */
   readonly base: SnapshotMeta;
+  /** The position of the last applied entry that was left on disk, if `entries` begins after it. */
+  readonly unloaded?: SnapshotMeta | undefined;
   /** The latest durable snapshot, if there is one. Its index is at least `base.index`. */
   readonly snapshot: SnapshotMeta | undefined;
-  /** The durable log after `base`, contiguous. */
+  /** The durable log after `unloaded`, or else after `base`, contiguous. */
   readonly entries: readonly Entry[];
   /** The last index that the state machine has durably applied. */
   readonly applied: Index;
@@ -211,6 +213,10 @@ export interface RaftSettings {
   readonly trailingEntriesMax: number;
   /** The maximum total size in bytes of the entries that `trailingEntriesMax` keeps. */
   readonly trailingBytesMax: number;
+  /** At most this many applied entries stay in memory. Older ones exist only on disk (rule P15 in DESIGN.md). */
+  readonly cachedEntriesMax: number;
+  /** The maximum total size in bytes of the applied entries in memory. */
+  readonly cachedBytesMax: number;
   /**
    * A leader keeps up to this many bytes of compacted entries on disk for lagging peers (rule P14 in DESIGN.md); 0
    * keeps none.

@@ -5,8 +5,8 @@
  */
 
 import { assert, defined } from "../base/index.ts";
-import { loadMore, retainAfter, tickBacklogs } from "./backlog.ts";
-import type { Backlog } from "./backlog-buffer.ts";
+import { loadMore, retainAfter, snapshotPosition, tickBacklogs } from "./backlog.ts";
+import { Backlog } from "./backlog-buffer.ts";
 import {
   changeProblem,
   configurationAfter,
@@ -287,7 +287,7 @@ function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
     const isFull = isPaused(progress, max);
     if (isFull && !(force && progress.state === "replicate")) return;
     const source = sourceAfter(state, to, before(progress.next));
-    if (source === undefined) return startSnapshot(state, to, progress);
+    if (source === undefined) return startCatchUp(state, to, progress);
     if (source === backlog && progress.next > backlog.last.index) return loadMore(state, to, backlog);
     const lacks = !isFull && progress.next <= state.log.last.index;
     const hasCommit = progress.sentCommit >= state.log.committed;
@@ -302,7 +302,7 @@ function replicate(state: State, to: NodeId, evenIfEmpty: boolean): void {
 }
 
 /**
- * Returns the source of the entries after `previous`: the log in memory, or the compacted entries kept for this peer.
+ * Returns the source of the entries after `previous`: the log in memory, or this peer's backlog.
  * Returns undefined if neither has them.
  */
 function sourceAfter(state: State, to: NodeId, previous: Index): RaftLog | Backlog | undefined {
@@ -370,21 +370,36 @@ function sendAppend(state: State, to: NodeId, source: RaftLog | Backlog, withEnt
 }
 
 /**
- * Starts sending the snapshot to a peer that needs compacted entries. Does nothing until the peer
- * is responsive.
+ * Serves a peer whose next entry is neither in memory nor in its backlog: from the disk if the peer has reached the
+ * latest snapshot, and otherwise with that snapshot. Does nothing until the peer is responsive.
  */
-function startSnapshot(state: State, to: NodeId, progress: Progress): void {
+function startCatchUp(state: State, to: NodeId, progress: Progress): void {
   if (!progress.active) return;
+  const start = snapshotPosition(state);
+  if (progress.next <= start.index) return startSnapshot(state, to, progress);
+  // The hash chain of unloaded entries can be checked only from the snapshot on. Probe there too, or the backlog would
+  // have to hold all entries up to the probe.
+  if (progress.state === "probe")
+    setProgress(state, to, { ...progress, next: next(index(Math.max(start.index, progress.match))) });
+  const backlog = new Backlog(start);
+  leaderRole(state).backlogs.set(to, backlog);
+  loadMore(state, to, backlog);
+}
+
+function startSnapshot(state: State, to: NodeId, progress: Progress): void {
   const snapshot = defined(state.snapshot, "replication: a compacted log has a durable snapshot (P11)");
-  assert(snapshot.index >= state.log.base.index, "replication: the snapshot covers what was compacted (P11)");
+  assert(
+    snapshot.index >= state.log.diskBase.index,
+    "replication: the snapshot covers what was compacted (P11)",
+  );
   setProgress(state, to, toSnapshot(progress, snapshot.index));
   retainAfter(state, leaderRole(state), to, snapshot);
   state.sendSnapshot.push({ to, snapshot });
 }
 
 /**
- * Resumes replication with compacted entries that were loaded from disk. If the disk no longer has the entries, the
- * peer is sent a snapshot instead.
+ * Resumes replication with entries that were loaded from disk. If the disk no longer has the entries, the peer is sent a
+ * snapshot instead, as soon as one covers them.
  */
 export function handleEntriesLoaded(state: State, event: Event & { kind: "entriesLoaded" }): void {
   const { role } = state;
@@ -393,6 +408,8 @@ export function handleEntriesLoaded(state: State, event: Event & { kind: "entrie
   const backlog = role.backlogs.get(to);
   // Since the load was requested, the peer's backlog may have been dropped or replaced.
   if (backlog === undefined || from !== next(backlog.last.index)) return;
+  backlog.isUnreadable = entries.length === 0 && from > snapshotPosition(state).index;
+  if (backlog.isUnreadable) return;
   backlog.isLoading = false;
   if (entries.length === 0) role.backlogs.delete(to);
   else backlog.append(entries);

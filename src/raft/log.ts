@@ -1,9 +1,10 @@
 /**
- * The log in memory: all entries after `base`, and how far they are committed and applied.
+ * The log in memory: all entries after `base`, and how far they are committed and applied. The entries between
+ * `diskBase` and `base` are unloaded: they are applied, and exist only on disk.
  *
- * Invariants: base.index <= applying <= committed <= last.index, and applied <= applying. `applied` is below the base
- * only while a snapshot is being restored. Entries are contiguous, and their terms never decrease. The configuration in
- * force is the last one in the log, committed or not (§6).
+ * Invariants: diskBase.index <= base.index <= applying <= committed <= last.index, and applied <= applying. `applied`
+ * is below the base only while a snapshot is being restored. Entries are contiguous, and their terms never decrease.
+ * The configuration in force is the last one in the log, committed or not (§6).
  */
 
 import { assert, defined, type Hash52 } from "../base/index.ts";
@@ -28,6 +29,7 @@ interface ConfigurationAt {
 }
 
 export class RaftLog {
+  #diskBase: SnapshotMeta;
   #base: SnapshotMeta;
   #entries: Entry[] = [];
   #bytes = 0;
@@ -39,10 +41,16 @@ export class RaftLog {
   #configurations: ConfigurationAt[];
 
   /** @throws {InvariantViolation} if the base, entries and indexes recovered from disk are inconsistent. */
-  constructor(base: SnapshotMeta, entries: readonly Entry[], reached: { committed: Index; applied: Index }) {
+  constructor(
+    diskBase: SnapshotMeta,
+    entries: readonly Entry[],
+    reached: { committed: Index; applied: Index; unloaded?: SnapshotMeta | undefined },
+  ) {
+    const base = reached.unloaded ?? diskBase;
+    this.#diskBase = diskBase;
     this.#base = base;
     this.#configurations = [{ index: base.configurationIndex, configuration: base.configuration }];
-    const joins = base.index === 0 && isNoConfiguration(base.configuration);
+    const joins = diskBase.index === 0 && isNoConfiguration(base.configuration);
     assert(
       joins || configurationProblem(base.configuration) === undefined,
       "log: the base configuration is valid",
@@ -62,6 +70,11 @@ export class RaftLog {
   /** The position just before the first entry in memory, with the metadata needed to continue the log from there. */
   get base(): SnapshotMeta {
     return this.#base;
+  }
+
+  /** The position just before the first entry on disk. */
+  get diskBase(): SnapshotMeta {
+    return this.#diskBase;
   }
 
   /** The latest entry, or the position `base` if the log in memory is empty. */
@@ -127,7 +140,7 @@ export class RaftLog {
     return at > this.#base.index ? this.#entries[at - this.#base.index - 1] : undefined;
   }
 
-  /** Undefined if the entry was compacted away or does not exist yet. */
+  /** Undefined if the entry is no longer in memory or does not exist yet. */
   termAt(at: Index): Term | undefined {
     if (at === this.#base.index) return this.#base.term;
     return this.entry(at)?.term;
@@ -276,7 +289,14 @@ export class RaftLog {
     return at;
   }
 
-  compactTo(at: Index): void {
+  /** Drops the entries up to a position that a durable snapshot covers, in memory and on disk. */
+  compactTo(position: SnapshotMeta): void {
+    this.unloadTo(position.index);
+    if (position.index > this.#diskBase.index) this.#diskBase = position;
+  }
+
+  /** Drops the entries up to `at` from memory. They stay on disk. */
+  unloadTo(at: Index): void {
     assert(at <= this.#applied, "log: only applied entries are compacted away");
     if (at <= this.#base.index) return;
     const meta = this.metaAt(at);
@@ -292,6 +312,7 @@ export class RaftLog {
   /** Replaces the whole log by a leader's snapshot (§7). */
   install(meta: SnapshotMeta): void {
     assert(meta.index > this.#committed, "log: an installed snapshot is beyond the commit index");
+    this.#diskBase = meta;
     this.#base = meta;
     this.#entries = [];
     this.#bytes = 0;

@@ -1,11 +1,12 @@
 /**
  * `Raft`, the entry point of the core. It dispatches each event to the rules in election.ts, leader.ts and follower.ts,
- * collects the resulting work, compacts the log, and checks the invariants.
+ * collects the resulting work, and checks the invariants.
  */
 
 import { assert, hash52, joined, Prng, takeAll } from "../base/index.ts";
-import { firstRetained, retainForPeers } from "./backlog.ts";
+import { firstRetained } from "./backlog.ts";
 import { Backoff } from "./backoff.ts";
+import { compact, unloadExcess } from "./compaction.ts";
 import { isNoConfiguration, isVoter } from "./configuration.ts";
 import { DurabilityTracker, Outbox } from "./durability.ts";
 import {
@@ -79,10 +80,8 @@ import {
   index,
   type Message,
   type MessageOf,
-  minIndex,
   type NodeId,
   next,
-  type SnapshotMeta,
   type Term,
   term,
 } from "./types.ts";
@@ -102,8 +101,8 @@ export class Raft {
    */
   constructor(options: RaftOptions) {
     validateSettings(options.settings);
-    const { hardState, base, entries, applied, snapshot } = options;
-    const log = new RaftLog(base, entries, { committed: hardState.commit, applied });
+    const { hardState, base, entries, applied, snapshot, unloaded } = options;
+    const log = new RaftLog(base, entries, { committed: hardState.commit, applied, unloaded });
     assert(log.last.term <= hardState.term, "raft: the recovered term is not behind the recovered log");
     const follower: State["role"] = {
       kind: "follower",
@@ -141,6 +140,7 @@ export class Raft {
     // A single voter has no leader to wait for, so it campaigns at its first tick.
     const { voters, outgoing } = log.configuration;
     if (voters.length === 1 && voters[0] === options.self && outgoing.length === 0) follower.timeout = 1;
+    unloadExcess(this.#state);
     checkInvariants(this.#state);
   }
 
@@ -180,6 +180,7 @@ export class Raft {
         break;
       case "applied":
         state.log.appliedTo(event.index);
+        unloadExcess(state);
         break;
       case "snapshotTaken":
         compact(state, event.snapshot);
@@ -301,6 +302,13 @@ export class Raft {
     const { role, settings } = this.#state;
     const from = role.kind === "leader" ? firstRetained(role) : undefined;
     return from === undefined ? undefined : { from, bytesMax: settings.retainedBytesMax };
+  }
+
+  /** Whether a peer waits for a new snapshot, because entries that only the disk had could not be read. */
+  get needsSnapshot(): boolean {
+    const { role } = this.#state;
+    if (role.kind !== "leader" || role.backlogs.size === 0) return false;
+    return [...role.backlogs.values()].some(({ isUnreadable }) => isUnreadable);
   }
 
   /**
@@ -520,7 +528,7 @@ function buildStatus(state: State): RaftStatus {
     term,
     vote,
     leader: leaderOf(state),
-    first: next(log.base.index),
+    first: next(log.diskBase.index),
     last: log.last.index,
     committed: log.committed,
     applied: log.applied,
@@ -542,35 +550,6 @@ function isWaiting({ log, self }: State, role: State["role"]): role is Exclude<S
 }
 
 /**
- * Drops the entries that a durable snapshot covers, except for the last few, which slow followers may need (§7; rule
- * P11 in DESIGN.md).
- */
-function compact(state: State, snapshot: SnapshotMeta): void {
-  const { log, role, settings } = state;
-  if (state.snapshot !== undefined && snapshot.index <= state.snapshot.index) return;
-  assert(snapshot.index <= log.applied, "raft: a snapshot holds applied entries only");
-  state.snapshot = snapshot;
-  if (snapshot.index <= log.base.index) return;
-  assert(log.chainAt(snapshot.index) === snapshot.chain, "raft: the snapshot is of this log");
-  assert(
-    log.metaAt(snapshot.index).configurationIndex === snapshot.configurationIndex,
-    "raft: a snapshot holds the configuration in force at its index, committed with it (R8)",
-  );
-  const at = log.compactionPoint(minIndex(snapshot.index, log.applied), {
-    entries: settings.trailingEntriesMax,
-    bytes: settings.trailingBytesMax,
-  });
-  if (at <= log.base.index) return;
-  // The log of a node that joined the cluster starts without a configuration. Do not compact to a position before the
-  // first configuration entry, or the node would have no configuration after a restart.
-  if (isNoConfiguration(log.metaAt(at).configuration)) return;
-  if (role.kind === "leader") retainForPeers(state, role, at);
-  log.compactTo(at);
-  state.durability.compacted(log.base);
-  state.trace.push({ kind: "compact", index: at });
-}
-
-/**
  * Runs after every event, in production too.
  * @throws {InvariantViolation} if the state of the core contradicts itself.
  */
@@ -584,9 +563,9 @@ function checkInvariants({ log, durability, role, term, vote, self, snapshot }: 
   assert(log.last.term <= term, "invariant: no entry comes from a future term");
   assert(durability.durable <= log.last.index, "invariant: durable entries are in the log");
   assert(durability.durableTerm <= term, "invariant: terms reach the disk after memory");
-  if (log.base.index > 0) {
+  if (log.diskBase.index > 0) {
     assert(snapshot !== undefined, "invariant: a compacted log has a snapshot (P11)");
-    assert(snapshot.index >= log.base.index, "invariant: the snapshot covers what was compacted (P11)");
+    assert(snapshot.index >= log.diskBase.index, "invariant: the snapshot covers what was compacted (P11)");
   }
   if (role.kind === "leader") {
     assert(log.last.term === term, "invariant: a leader starts its term with an entry of it");

@@ -5,7 +5,7 @@
 
 import { formatBytes, MEMORY_BYTES_MIN, MIB } from "../base/index.ts";
 import { containerMemory, type ServeValues } from "../command/index.ts";
-import { NODE_SETTINGS, type NodeSettings } from "../node/index.ts";
+import { NODE_SETTINGS, type NodeSettings, RAFT_SETTINGS } from "../node/index.ts";
 
 /** The memory that does not shrink with the limit: Node.js, the threads and their code. */
 const FIXED_BYTES = 160 * MIB;
@@ -22,17 +22,11 @@ const FRONT_END_SEMI_SPACE_MB = 32;
 /** The other threads create few objects that live long. */
 const WORKER_SEMI_SPACE_MB = 4;
 
-type SizedSetting =
-  | "pendingBytesMax"
-  | "unappliedBytesMax"
-  | "snapshotBytes"
-  | "snapshotBytesMax"
-  | "snapshotEntries";
-
 export interface MemoryPlan {
   readonly limitBytes: number | undefined;
   readonly cacheBytes: number;
-  readonly settings: Pick<NodeSettings, SizedSetting>;
+  readonly settings: Pick<NodeSettings, "pendingBytesMax" | "unappliedBytesMax">;
+  readonly raft: Pick<typeof RAFT_SETTINGS, "cachedEntriesMax" | "cachedBytesMax">;
   /** V8 flags to set before the front-end threads start. */
   readonly frontEndFlags: readonly string[];
   /** V8 flags to set before the other threads start. */
@@ -54,8 +48,6 @@ export function planMemory(
   const share = Math.max(SHARE_MIN, Math.min(1, spare));
   const scaled = (full: number): number => Math.round(full * share);
   const cacheBytes = cacheMb === undefined ? scaled(CACHE_BYTES) : cacheMb * MIB;
-  // The log since the latest snapshot stays in memory.
-  const snapshotBytesMax = scaled(NODE_SETTINGS.snapshotBytesMax);
   const semiSpaceMb = Math.min(
     FRONT_END_SEMI_SPACE_MB,
     Math.round((FRONT_END_SEMI_SPACE_MB * spare) / (limitBytes === undefined ? 1 : httpThreads)),
@@ -66,9 +58,10 @@ export function planMemory(
     settings: {
       pendingBytesMax: scaled(NODE_SETTINGS.pendingBytesMax),
       unappliedBytesMax: scaled(NODE_SETTINGS.unappliedBytesMax),
-      snapshotBytes: Math.min(NODE_SETTINGS.snapshotBytes, snapshotBytesMax),
-      snapshotBytesMax,
-      snapshotEntries: Math.min(NODE_SETTINGS.snapshotEntries, scaled(2 * NODE_SETTINGS.snapshotEntries)),
+    },
+    raft: {
+      cachedEntriesMax: scaled(RAFT_SETTINGS.cachedEntriesMax),
+      cachedBytesMax: scaled(RAFT_SETTINGS.cachedBytesMax),
     },
     frontEndFlags: [semiSpaceFlag(Math.max(WORKER_SEMI_SPACE_MB, semiSpaceMb))],
     workerFlags: [semiSpaceFlag(WORKER_SEMI_SPACE_MB)],

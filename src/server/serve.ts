@@ -379,6 +379,7 @@ class Server {
       version: version(),
       settings: {
         raft: {
+          ...this.#memory.raft,
           electionTicks: ticks(electionTimeout),
           heartbeatTicks: ticks(heartbeatInterval),
           retainedBytesMax: this.#values.catchUpLogMb * 1_048_576,

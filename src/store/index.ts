@@ -30,6 +30,7 @@ export {
 export { holdsNothing, loadIdentity } from "./directory/identity.ts";
 export { type DirectoryReport, inspectDirectory } from "./directory/inspect.ts";
 export { isInUse } from "./directory/lock.ts";
+export type { StoreLimits } from "./directory/open.ts";
 export {
   previewRecovery,
   type RecoveryPreview,
@@ -42,7 +43,6 @@ export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries 
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";
 export { countersIn, readBackup } from "./snapshots/backup-read.ts";
 export { writeBackup } from "./snapshots/backup-write.ts";
-export type { StateLimits } from "./state/state-store.ts";
 export type {
   BackupManifest,
   BackupStream,

@@ -70,6 +70,8 @@ export interface Recovered {
   readonly hardState: HardState;
   readonly base: SnapshotMeta;
   readonly snapshot: SnapshotMeta | undefined;
+  /** The last entry that was left on disk because of `logBytesMax`. `entries` then begins after it, not after `base`. */
+  readonly unloaded?: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly applied: Index;
   /** The number of bytes of an incomplete write that were truncated from the end of the log; usually 0. */
@@ -416,6 +418,8 @@ export interface LogWritten {
  */
 export interface NodeStore {
   readonly recovered: Recovered;
+  /** Frees `recovered.entries`, which would otherwise stay in memory until the store is closed. */
+  releaseRecovered(): void;
   /** Appends one write to the log, in call order. Resolves when this write and all earlier ones are durable. */
   write(write: LogWrite): Promise<void>;
   /**

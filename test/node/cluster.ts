@@ -64,6 +64,8 @@ export const RAFT: RaftSettings = {
   uncommittedBytesMax: 1_048_576,
   trailingEntriesMax: 0,
   trailingBytesMax: 0,
+  cachedEntriesMax: 1_000_000,
+  cachedBytesMax: 67_108_864,
   retainedBytesMax: 0,
   snapshotTicks: 100,
 };

@@ -1,4 +1,4 @@
-import { readdirSync, statSync } from "node:fs";
+import { readdirSync, statSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
@@ -90,6 +90,40 @@ async function expectEqualStates(): Promise<void> {
     expect(fatal).toEqual([]);
   }
 }
+
+describe("a follower that lacks entries which the others have unloaded", { timeout: PATIENT_MS }, () => {
+  async function lagBehind(): Promise<Machine> {
+    cluster = await Cluster.formed({ raft: { cachedBytesMax: 2_000 } });
+    const [lagging] = await cluster.followers();
+    await cluster.crash(lagging.id);
+    await grow(30, 5);
+    return lagging;
+  }
+
+  it("gets them from the disk of a leader that has restarted since", async () => {
+    const lagging = await lagBehind();
+    const others = cluster.machines.map(({ id }) => id);
+    for (const id of others) await cluster.crash(id);
+    for (const id of others) await cluster.start(id);
+    await grow(1, 1);
+    const back = await cluster.start(lagging.id);
+    await expectEqualStates();
+    expect(back.traces("install")).toEqual([]);
+  });
+
+  it("gets a new snapshot if the leader's log is damaged", async () => {
+    const lagging = await lagBehind();
+    const running = cluster.machines;
+    for (const { id } of running) {
+      const folder = join(cluster.site(id).directory, "log");
+      truncateSync(join(folder, readdirSync(folder)[0]), 1_000);
+    }
+    const back = await cluster.start(lagging.id);
+    await until(() => back.traces("install").length > 0, "it installs a snapshot");
+    expect(new Set(await cluster.digests()).size).toBe(1);
+    expect(JSON.stringify(running.map((machine) => machine.traces("alarm")))).toContain("is damaged");
+  });
+});
 
 describe("a follower that lags behind the log", { timeout: PATIENT_MS }, () => {
   it("catches up by snapshot and then by log, and remembers what was answered to whom", async () => {

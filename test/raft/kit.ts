@@ -40,6 +40,8 @@ export const SETTINGS: RaftSettings = {
   uncommittedBytesMax: 65_536,
   trailingEntriesMax: 0,
   trailingBytesMax: 65_536,
+  cachedEntriesMax: 1_000_000,
+  cachedBytesMax: 67_108_864,
   retainedBytesMax: 0,
   snapshotTicks: 20,
 };
@@ -224,10 +226,11 @@ export class Cluster {
     if (this.isUp(one.from)) this.step(one.from, { kind: "snapshotSent", to: one.to, ok: done });
   }
 
-  /** Answers the first request for compacted entries with at most `count` of them. */
+  /** Answers the first request for entries from the disk with at most `count` of them. */
   load(count: number = Number.POSITIVE_INFINITY): void {
     const { leader, to, from, through } = defined(this.loads.shift(), "kit: entries were requested");
-    const wanted = this.node(leader).disk.compacted.filter(({ index }) => index >= from && index <= through);
+    const { compacted, entries } = this.node(leader).disk;
+    const wanted = [...compacted, ...entries].filter(({ index }) => index >= from && index <= through);
     if (this.isUp(leader))
       this.step(leader, { kind: "entriesLoaded", to, from, entries: wanted.slice(0, count) });
   }

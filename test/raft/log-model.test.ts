@@ -120,7 +120,7 @@ function play(log: RaftLog, model: Model, step: Step): void {
     case "compact": {
       const to = within(model.base.index, model.applied, step.at);
       const meta = metaAt(model, to);
-      log.compactTo(index(to));
+      log.unloadTo(index(to));
       model.entries = model.entries.slice(to - model.base.index);
       model.base = meta;
       return;

@@ -170,7 +170,7 @@ describe("the configuration in force", () => {
     const { log, second, third } = configured();
     commitAndApply(log, 3);
     expect(log.appliedConfiguration).toEqual(second);
-    log.compactTo(index(3));
+    log.unloadTo(index(3));
     expect([log.base.configuration, log.base.configurationIndex]).toEqual([second, 2]);
     expect([log.configuration, log.committedConfiguration]).toEqual([third, second]);
     log.truncateFrom(index(4));
@@ -207,8 +207,8 @@ describe("a compaction", () => {
   it("can follow another one", () => {
     const log = logOf([1, 1, 2, 2, 2]);
     commitAndApply(log, 4);
-    log.compactTo(index(2));
-    log.compactTo(index(3));
+    log.unloadTo(index(2));
+    log.unloadTo(index(3));
     expect([log.base.index, log.entry(index(4))?.index, log.entry(index(5))?.index]).toEqual([3, 4, 5]);
     const bytes = [4, 5].reduce((sum, at) => sum + entryBytes(log.entry(index(at)) as Entry), 0);
     expect(log.bytes).toBe(bytes);
@@ -219,8 +219,8 @@ describe("a compaction", () => {
     commitAndApply(log, 3);
     const chain = log.chainAt(index(2));
     const bytes = entryBytes(log.entry(index(4)) as Entry) + entryBytes(log.entry(index(3)) as Entry);
-    expect(() => log.compactTo(index(4))).toThrow(expect.toBeMessage("compacts unapplied entries"));
-    log.compactTo(index(2));
+    expect(() => log.unloadTo(index(4))).toThrow(expect.toBeMessage("compacts unapplied entries"));
+    log.unloadTo(index(2));
     expect(log.base).toMatchObject({ index: 2, term: 1, chain });
     expect([log.bytes, log.last.index, log.termAt(index(2)), log.termAt(index(1))]).toEqual([
       bytes,
@@ -230,7 +230,7 @@ describe("a compaction", () => {
     ]);
     expect([log.entry(index(2)), log.entry(index(3))?.index]).toEqual([undefined, 3]);
     expect(() => log.slice(index(2), 1)).toThrow(expect.toBeMessage("reads compacted entries"));
-    log.compactTo(index(1));
+    log.unloadTo(index(1));
     expect(log.base.index).toBe(2);
   });
 

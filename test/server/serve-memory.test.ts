@@ -73,12 +73,8 @@ describe("a memory limit", () => {
     [1_024, 128, 64],
     [8_192, 128, 64],
   ])("of %i MiB gives the sizes of the manual", (limit, cache, log) => {
-    const { cacheBytes, settings, warning } = planMemory(DEFAULTS, limit * MIB);
-    expect([cacheBytes, settings.snapshotBytesMax].map((bytes) => Math.round(bytes / MIB))).toEqual([
-      cache,
-      log,
-    ]);
-    expect(settings.snapshotBytes).toBeLessThanOrEqual(settings.snapshotBytesMax);
+    const { cacheBytes, raft, warning } = planMemory(DEFAULTS, limit * MIB);
+    expect([cacheBytes, raft.cachedBytesMax].map((bytes) => Math.round(bytes / MIB))).toEqual([cache, log]);
     expect(warning).toBeUndefined();
   });
 

@@ -17,6 +17,7 @@ import type { WalOwner } from "../../src/store/log/wal-format.ts";
 import { type LogOnDisk, LogReader } from "../../src/store/log/wal-read.ts";
 import { RetainedSegments, readEntries } from "../../src/store/log/wal-retained.ts";
 import { LogShape } from "../../src/store/log/wal-shape.ts";
+import type { LoadLimit } from "../../src/store/log/wal-unloaded.ts";
 
 /** The size of a sector, which a disk writes as a whole, bytes. */
 const SECTOR_BYTES = 512;
@@ -237,10 +238,10 @@ export class LogBytes {
    * Reads and checks the log, as at a start. Changes nothing.
    * @throws {CorruptionError}
    */
-  read(): LogFound {
+  read(limit?: LoadLimit): LogFound {
     const { owner } = this.#options;
     const numbers = this.#files.map(({ segment }) => segment);
-    const reader = new LogReader(owner, numbers);
+    const reader = new LogReader(owner, numbers, limit);
     for (const { segment, bytes, length } of this.#files) reader.take(segment, bytes.subarray(0, length));
     return reader.end();
   }

@@ -119,6 +119,8 @@ export interface Profile {
   readonly billers: number;
   /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
   readonly smallValues: number;
+  /** The applied entries that a node keeps in memory (P15); 0 for all. */
+  readonly cachedEntries: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -193,6 +195,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     limiters: 0,
     billers: 0,
     smallValues: 0,
+    cachedEntries: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -287,6 +290,20 @@ const HUNTING_SEEDS = 250;
 /** On some of the later seeds, clients use strings and hashes. */
 export function withDrawnSmallValues(prng: Prng, profile: Profile, seed: number): Profile {
   return seed > HUNTING_SEEDS && prng.chance(0.2) ? { ...profile, smallValues: 0.4 } : profile;
+}
+
+/** On some of the later seeds, nodes keep only a few applied entries in memory. */
+export function withDrawnUnloading(prng: Prng, profile: Profile, seed: number): Profile {
+  if (seed <= HUNTING_SEEDS || !prng.chance(0.3)) return profile;
+  return { ...profile, cachedEntries: prng.pick([1, 4, 20]) };
+}
+
+/** An entry has about this size, so that sometimes the number of entries is the limit, and sometimes their bytes. */
+const USUAL_ENTRY_BYTES = 150;
+
+export function logCache(cachedEntries: number): Pick<RaftSettings, "cachedEntriesMax" | "cachedBytesMax"> {
+  const entries = cachedEntries === 0 ? 1_000_000 : cachedEntries;
+  return { cachedEntriesMax: entries, cachedBytesMax: entries * USUAL_ENTRY_BYTES };
 }
 
 /** On some short runs, clients check limits. */
@@ -461,6 +478,7 @@ function drawRaft(prng: Prng, isCalm: boolean, tickMs: number): RaftSettings {
     uncommittedBytesMax: prng.pick([200, 10_000, 1_048_576, 1_048_576]),
     trailingEntriesMax: prng.pick([0, 3, 50]),
     trailingBytesMax: prng.pick([0, 1_000, 1_048_576]),
+    ...logCache(0),
     retainedBytesMax: prng.pick([0, 1_000, 1_048_576]),
     snapshotTicks: (prng.pick([20, 100]) * USUAL_TICK_MS) / tickMs,
   };

@@ -8,7 +8,14 @@
 
 import { assert, defined, type Prng } from "../../src/base/index.ts";
 import type { Flush } from "../../src/counter/index.ts";
-import type { Entry, Index, LogRetention, LogWrite, SnapshotMeta } from "../../src/raft/index.ts";
+import {
+  type Entry,
+  entryBytes,
+  type Index,
+  type LogRetention,
+  type LogWrite,
+  type SnapshotMeta,
+} from "../../src/raft/index.ts";
 import {
   planRepair,
   repairedLog,
@@ -16,6 +23,7 @@ import {
   withKnownCommit,
 } from "../../src/store/directory/open.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
+import { splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { LocalSnapshot } from "../../src/store/types.ts";
 import { checkFound, checkFoundAgain } from "./checkers/recovery-gives-what-was-synced.ts";
@@ -323,6 +331,12 @@ export class SimDisk {
       tornBytes: log.tornBytes,
       did,
     };
+  }
+
+  /** Reads the recovered log as a process does that may hold only `bytesMax` of its applied entries. */
+  unload({ base, entries, applied }: Recovered, bytesMax: number): ReturnType<typeof splitUnloaded> {
+    if (entries.reduce((sum, entry) => sum + entryBytes(entry), 0) <= bytesMax) return { entries };
+    return splitUnloaded(base, this.#log.read({ bytesMax, applied }).entries);
   }
 
   /** Makes everything that recovery found durable. A second recovery must find the same. */

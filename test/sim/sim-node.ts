@@ -101,6 +101,8 @@ type Ask = (id: number) => Attempt["event"];
 const BUNDLE_MS = 1;
 /** … up to this many. */
 export const BUNDLE_COMMANDS_MAX = 8;
+/** Chance that entries that only the disk has cannot be read. */
+const CHANCE_OF_UNREADABLE = 0.03;
 
 const BUNDLE_OPTIONS: Readonly<Record<Forwarding, Pick<Bundle, "forward" | "failFast">>> = {
   wait: { forward: true },
@@ -235,7 +237,7 @@ export class SimNode {
       return perils.onDeathInRecovery(this, fault);
     }
     this.#machine.start();
-    const { hardState, base, snapshot, entries, applied } = recovered;
+    const { hardState, base, snapshot, applied } = recovered;
     const { core = NodeReducer } = this.#options;
     const seed = prng.next();
     this.reducer = new core({
@@ -245,7 +247,7 @@ export class SimNode {
         hardState,
         base,
         snapshot,
-        entries,
+        ...this.disk.unload(recovered, this.#options.raft.cachedBytesMax),
         applied,
         settings: this.#options.raft,
       },
@@ -514,7 +516,8 @@ export class SimNode {
   /** The result may arrive after the node has lost its leadership, or has given up the backlog. */
   #load({ to, from, through }: EntriesToLoad): void {
     const { prng, diskMs, observer } = this.#options;
-    const entries = this.disk.load(from, through);
+    const isUnloaded = from > this.disk.latest.base.index;
+    const entries = isUnloaded && prng.chance(CHANCE_OF_UNREADABLE) ? [] : this.disk.load(from, through);
     observer.loaded(this, entries);
     this.#later(prng.real() * diskMs, () => this.#step({ kind: "entriesLoaded", to, from, entries }));
   }

@@ -26,6 +26,7 @@ import { Operator } from "./operator.ts";
 import { Pipelines } from "./pipelines.ts";
 import {
   drawProfile,
+  logCache,
   onDrawnDisks,
   type Profile,
   type RunLength,
@@ -37,6 +38,7 @@ import {
   withDrawnRevocations,
   withDrawnScripts,
   withDrawnSmallValues,
+  withDrawnUnloading,
 } from "./profile.ts";
 import { RequestConnections } from "./request-connections.ts";
 import { Revocations } from "./revocations.ts";
@@ -203,9 +205,11 @@ export class World {
     const scripts = withDrawnScripts(this.#stream("scripts"), resets);
     const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts);
     const small = withDrawnSmallValues(this.#stream("small values"), limiters, this.#seed);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), small), ...profile };
+    const unloading = withDrawnUnloading(this.#stream("unloading"), small, this.#seed);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), unloading), ...profile };
+    const raft = { ...whole.raft, ...logCache(whole.cachedEntries) };
     // A case of the corpus lacks the settings that came later.
-    return { ...whole, node: { ...drawn.node, ...whole.node } };
+    return { ...whole, raft, node: { ...drawn.node, ...whole.node } };
   }
 
   /** Virtual time, ms. */

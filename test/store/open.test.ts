@@ -38,8 +38,8 @@ afterEach(async () => {
   directory.remove();
 });
 
-async function open(path = data, of = identity): Promise<NodeStore> {
-  const store = await openStore({ directory: path, identity: of, segmentBytes: SEGMENT_BYTES });
+async function open(path = data, of = identity, logBytesMax?: number): Promise<NodeStore> {
+  const store = await openStore({ directory: path, identity: of, segmentBytes: SEGMENT_BYTES, logBytesMax });
   opened.push(store);
   return store;
 }
@@ -126,6 +126,24 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(await hits(again)).toBe(60n);
     await again.apply(again.recovered.entries, false);
     expect(await hits(again)).toBe(65n);
+  });
+
+  it("leaves applied entries beyond its memory on disk, but none that the state lacks", async () => {
+    const store = await open();
+    const applied = await grow(store, store.recovered.base, 60);
+    await store.close();
+    const second = await open(data, identity, 500);
+    const { base, unloaded, entries } = second.recovered;
+    expect(base.index).toBe(0);
+    expect(unloaded?.index).toBeGreaterThan(50);
+    expect(entries).toEqual(increments(base, 60).slice(unloaded?.index));
+    expect(await second.loadEntries(index(1), index(3))).toEqual(increments(base, 3));
+
+    await second.write({ seq: 1, append: increments(applied, 60) });
+    await second.close();
+    const third = await open(data, identity, 500);
+    expect(third.recovered).toMatchObject({ applied: 60, unloaded: { index: 60, chain: applied.chain } });
+    expect(third.recovered.entries).toEqual(increments(applied, 60));
   });
 
   it("gives up a snapshot whose file was damaged, and takes another", async () => {

@@ -259,6 +259,7 @@ export class NodeReducer {
     const queries = this.#reads.hasQueries ? this.#takeQueries(nowMs) : [];
     const ownTrace = joined(takeAll(this.#trace), this.#disk.takeTrace());
     const trace = joined(joined(ownTrace, this.#clusterChanges.takeTrace()), ready.trace);
+    const snapshotAfterBytes = this.#raft.needsSnapshot ? 0 : this.#disk.snapshotAfterBytes;
     return {
       write: ready.write,
       send: this.#sendable(ready.send, nowMs),
@@ -269,7 +270,7 @@ export class NodeReducer {
       responses: this.#responses(),
       digests: this.#divergence.takeDigests(),
       takeSnapshot:
-        this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied, this.#disk.snapshotAfterBytes),
+        this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied, snapshotAfterBytes),
       sendSnapshot: this.#sendableSnapshots(ready.sendSnapshot),
       loadEntries: ready.loadEntries,
       trace,
@@ -826,7 +827,7 @@ class SnapshotTrigger {
 
   /**
    * Returns whether to take a snapshot now. If so, the snapshot counts as in progress until {@link taken} is called.
-   * @param growthMax - lowers the threshold in bytes while disk space is scarce.
+   * @param growthMax - lowers the threshold in bytes while disk space is scarce, or a peer waits for a snapshot.
    */
   maybeBegin(applied: number, growthMax: number): boolean {
     if (this.#underWay) return false;

@@ -7,7 +7,6 @@ import type { Member, NodeId } from "../../raft/index.ts";
 import { type Disk, realDisk } from "../disk.ts";
 import { IdentityError, StorageFailure } from "../errors.ts";
 import { createLog } from "../log/wal.ts";
-import type { StateLimits } from "../state/state-store.ts";
 import type { Identity, JoiningIdentity, NodeStore } from "../types.ts";
 import {
   IdentityFile,
@@ -22,9 +21,9 @@ import {
   requireClusterId,
 } from "./identity.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
-import { openStore } from "./open.ts";
+import { openStore, type StoreLimits } from "./open.ts";
 
-interface StoreOptions extends StateLimits {
+interface StoreOptions extends StoreLimits {
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure: (failure: Error) => void;
 }

@@ -23,6 +23,7 @@ import { closeToOthers } from "../file-modes.ts";
 import { Wal } from "../log/wal.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { chainAt } from "../log/wal-shape.ts";
+import { isUnloaded, type LoadLimit, splitUnloaded } from "../log/wal-unloaded.ts";
 import { SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { type StateLimits, StateStore } from "../state/state-store.ts";
 import type {
@@ -44,7 +45,12 @@ import { type DirectoryLock, lockDirectory } from "./lock.ts";
 import { CHUNK_ENTRIES } from "./replay.ts";
 import { findPendingSkip, readSkips } from "./skip-list.ts";
 
-interface OpenStoreOptions extends StateLimits {
+export interface StoreLimits extends StateLimits {
+  /** The maximum size of the applied entries in `recovered`; no limit by default. */
+  readonly logBytesMax?: number;
+}
+
+interface OpenStoreOptions extends StoreLimits {
   readonly directory: string;
   /** The identity that `loadIdentity` or `initIdentity` returned for this directory. */
   readonly identity: Identity;
@@ -85,9 +91,10 @@ export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
   }
 }
 
-async function readWholeLog(disk: Disk, directory: string, identity: Identity): Promise<LogOnDisk> {
+async function readWholeLog(options: OpenStoreOptions, limit: LoadLimit): Promise<LogOnDisk> {
+  const { directory, identity, disk = realDisk } = options;
   try {
-    return await readLog(disk, directory, identity);
+    return await readLog(disk, directory, identity, limit);
   } catch (error) {
     // Wrap file system errors. The store's own errors pass through unchanged.
     if (error instanceof Error && "code" in error && "syscall" in error)
@@ -97,7 +104,7 @@ async function readWholeLog(disk: Disk, directory: string, identity: Identity): 
 }
 
 class OpenStore implements NodeStore {
-  readonly recovered: Recovered;
+  recovered: Recovered;
   readonly #parts: StoreParts;
   readonly #lock: DirectoryLock;
   /** The index of the last entry that an operator has skipped; 0 if there is none. */
@@ -122,8 +129,9 @@ class OpenStore implements NodeStore {
 
   static async open(options: OpenStoreOptions, lock: DirectoryLock): Promise<OpenStore> {
     const { directory, identity, disk = realDisk, segmentBytes } = options;
+    const bytesMax = options.logBytesMax ?? Number.POSITIVE_INFINITY;
     // Read the log before any file is changed, so that a damaged log is left untouched for the operator to examine.
-    const log = await readWholeLog(disk, directory, identity);
+    const log = await readWholeLog(options, { bytesMax });
     const skips = await readSkips(disk, directory);
     let store: OpenStore | undefined;
     const early: { failure?: Error } = {};
@@ -165,6 +173,10 @@ class OpenStore implements NodeStore {
       // Check the files before `Wal.open` truncates an incomplete write at the end of the log. If that write turns out
       // to hold committed entries, it can then still be salvaged.
       const repair = planRepair(found);
+      // The log was read before it was known how far the state reaches. Entries that it lacks need their data.
+      const applied = (repair.restore?.manifest.meta ?? state.opened).index;
+      if (found.entries.some((entry) => entry.index > applied && isUnloaded(entry)))
+        found.entries = (await readWholeLog(options, { bytesMax, applied })).entries;
       const wal = await Wal.open(
         { disk, directory, owner: identity, ...(segmentBytes && { segmentBytes }) },
         log,
@@ -178,7 +190,7 @@ class OpenStore implements NodeStore {
       const lastSkipped = skips.at(-1)?.index ?? 0;
       store = new OpenStore(
         parts,
-        { ...recovered, tornBytes: log.tornBytes },
+        { ...recovered, ...splitUnloaded(recovered.base, recovered.entries), tornBytes: log.tornBytes },
         { options, lock, lastSkipped },
       );
       return store;
@@ -186,6 +198,10 @@ class OpenStore implements NodeStore {
       for (const part of opened.reverse()) await part.close().catch(() => undefined);
       throw error;
     }
+  }
+
+  releaseRecovered(): void {
+    this.recovered = { ...this.recovered, entries: [] };
   }
 
   write(write: LogWrite): Promise<void> {

@@ -27,6 +27,7 @@ import {
   type WalOwner,
 } from "./wal-format.ts";
 import { LogShape } from "./wal-shape.ts";
+import { isUnloaded, type LoadLimit, unloadOldest } from "./wal-unloaded.ts";
 
 export interface SegmentOnDisk {
   readonly segment: number;
@@ -44,7 +45,7 @@ interface AppendOnDisk {
 
 export interface LogOnDisk {
   readonly shape: LogShape;
-  /** The entries after `shape.base`, in order. */
+  /** The entries after `shape.base`, in order. With a `LoadLimit`, the oldest may be unloaded. */
   readonly entries: Entry[];
   /** Oldest first. New appends go to the last segment. */
   readonly segments: readonly SegmentOnDisk[];
@@ -82,11 +83,16 @@ interface RecordLocation {
  * @throws {NewerFormatError} if a later version wrote the log.
  * @throws {IdentityError} if the log belongs to another cluster or incarnation.
  */
-export async function readLog(disk: Disk, directory: string, owner: WalOwner): Promise<LogOnDisk> {
+export async function readLog(
+  disk: Disk,
+  directory: string,
+  owner: WalOwner,
+  limit?: LoadLimit,
+): Promise<LogOnDisk> {
   const folder = join(directory, LOG_FOLDER);
   const names = (await disk.list(folder)) ?? [];
   const numbers = names.flatMap((name) => segmentNumber(name) ?? []).sort((a, b) => a - b);
-  const reader = new LogReader(owner, numbers);
+  const reader = new LogReader(owner, numbers, limit);
   for (const segment of numbers) {
     const content = await disk.read(join(folder, segmentName(segment)));
     if (content === undefined) {
@@ -102,6 +108,7 @@ export async function readLog(disk: Disk, directory: string, owner: WalOwner): P
 export class LogReader {
   readonly #owner: WalOwner;
   readonly #numbers: readonly number[];
+  readonly #limit: LoadLimit | undefined;
   readonly #segments: SegmentOnDisk[] = [];
   #reading: ReadState | undefined;
   #last: Pick<LogOnDisk, "seed" | "lastAppend" | "tailBytes" | "tornBytes"> | undefined;
@@ -110,8 +117,9 @@ export class LogReader {
    * @param numbers - the numbers of all existing segments, in ascending order.
    * @throws {CorruptionError} if there is no segment, or the numbers have a gap.
    */
-  constructor(owner: WalOwner, numbers: readonly number[]) {
+  constructor(owner: WalOwner, numbers: readonly number[], limit?: LoadLimit) {
     checkNumbers(numbers);
+    this.#limit = limit;
     this.#owner = owner;
     this.#numbers = numbers;
   }
@@ -124,6 +132,7 @@ export class LogReader {
     const context = { file, segment, owner: this.#owner, isLast, before: this.#segments.at(-1) };
     const { reading, lastAt, end, seed } = readSegment(bytes, context, this.#reading);
     this.#reading = reading;
+    if (this.#limit !== undefined) unloadOldest(reading.entries, this.#limit);
     this.#segments.push({ segment, bytes: end });
     if (!isLast) return;
     const tailBytes = bytes.length - end;
@@ -353,7 +362,7 @@ function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
       return `the log is compacted to entry ${held.index} with a chain hash that does not match that entry`;
     }
     const successor = reading.entries.find((entry) => entry.index === record.base.index + 1);
-    return successor === undefined ? undefined : checkLink(record.base, successor);
+    return successor === undefined || isUnloaded(successor) ? undefined : checkLink(record.base, successor);
   }
   return undefined;
 }

@@ -1,9 +1,9 @@
 /**
- * I17: messages in flight to a peer, and everything that waits in a node, stay within the settings. The number of
+ * I17: messages in flight to a peer, the applied entries in memory, and everything that waits in a node stay within the settings. The number of
  * messages is bounded by the time and the number of requests and entries, so no answer can cause an endless exchange.
  */
 
-import type { NodeId, RaftSettings } from "../../../src/raft/index.ts";
+import { entryBytes, type NodeId, type RaftSettings } from "../../../src/raft/index.ts";
 import type { Observer } from "../observer.ts";
 import type { Profile } from "../profile.ts";
 import { BUNDLE_COMMANDS_MAX, type SimNode } from "../sim-node.ts";
@@ -24,7 +24,7 @@ const LOOK_EVERY = 32;
 const MESSAGES = { each: 6, allowance: 2_000 } as const;
 
 export function queuesAreBounded(
-  { raft, node: settings, tickMs }: Profile,
+  { raft, node: settings, tickMs, cachedEntries }: Profile,
   { log, now }: { readonly log: CommittedLog; readonly now: (node: SimNode) => number },
 ): Partial<Observer> {
   let drains = 0;
@@ -51,6 +51,16 @@ export function queuesAreBounded(
     if (role === "leader") checkUncommitted(node, term, raft);
   }
 
+  function checkApplied({ id, reducer }: SimNode): void {
+    const applied = reducer?.status().applied ?? 0;
+    let bytes = 0;
+    for (let entry = reducer?.entry(applied); entry !== undefined; entry = reducer?.entry(entry.index - 1)) {
+      bytes += entryBytes(entry);
+      if (bytes > raft.cachedBytesMax || applied - entry.index >= raft.cachedEntriesMax)
+        fail(`${id} holds the applied entries ${entry.index} to ${applied} in memory`);
+    }
+  }
+
   function checkUncommitted(
     { id, disk }: SimNode,
     term: number,
@@ -72,6 +82,7 @@ export function queuesAreBounded(
     passedMs = Math.max(passedMs, now(node));
     if (++drains % LOOK_EVERY !== 0) return;
     checkQueues(node);
+    if (cachedEntries > 0) checkApplied(node);
     const most = MESSAGES.each * nodes.size * (passedMs / tickMs + causes) + MESSAGES.allowance;
     if (sent > most) fail(`${sent} messages were sent, and ${Math.round(most)} would be too many`);
   }

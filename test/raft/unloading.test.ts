@@ -1,0 +1,142 @@
+/** Applied entries leave memory before a snapshot covers them, and reach lagging peers from the disk (P15). */
+
+import { describe, expect, it } from "vitest";
+import { entryBytes, index, nodeId } from "../../src/raft/index.ts";
+import { Cluster } from "./kit.ts";
+
+const CACHED = 4;
+
+function led(settings = {}): Cluster {
+  const cluster = new Cluster({
+    voters: ["a", "b", "c"],
+    settings: { cachedEntriesMax: CACHED, ...settings },
+  });
+  cluster.elect("a");
+  return cluster;
+}
+
+function write(cluster: Cluster, count: number, without: string[] = []): void {
+  for (let made = 0; made < count; made++) {
+    cluster.propose("a", "x");
+    cluster.settle(without);
+  }
+}
+
+function inMemory(cluster: Cluster, id: string) {
+  const raft = cluster.raft(id);
+  return Array.from({ length: raft.last }, (_, at) => raft.entry(index(at + 1)) ?? []).flat();
+}
+
+function converge(cluster: Cluster, leader = "a"): void {
+  for (let round = 0; round < 4; round++) cluster.heartbeat(leader);
+  expect(cluster.node("c").disk.machine).toEqual(cluster.node(leader).disk.machine);
+}
+
+function snapshotsSent(cluster: Cluster): number {
+  return cluster.node("a").trace.filter((one) => one.kind === "progress" && one.state === "snapshot").length;
+}
+
+/** Heartbeats and their responses, until the leader asks its disk for entries. */
+function untilLoading(cluster: Cluster, leader = "a"): void {
+  for (let round = 0; round < 30 && cluster.loads.length === 0; round++) {
+    cluster.tick(leader);
+    cluster.persist("c");
+    cluster.deliverAll();
+  }
+}
+
+describe("applied entries in memory", () => {
+  it("are limited in number on every node, while the log on disk stays whole", () => {
+    const cluster = led();
+    write(cluster, 30);
+    for (const id of ["a", "b", "c"]) {
+      expect(inMemory(cluster, id).length).toBeLessThanOrEqual(CACHED);
+      expect(cluster.status(id)).toMatchObject({ first: 1, last: 31 });
+      expect(cluster.node(id).disk.entries).toHaveLength(31);
+    }
+  });
+
+  it("are limited in bytes", () => {
+    const cluster = led({ cachedEntriesMax: 1_000, cachedBytesMax: 300 });
+    write(cluster, 30);
+    expect(inMemory(cluster, "a").reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(
+      300,
+    );
+  });
+
+  it("are limited from the start of a process", () => {
+    const cluster = led();
+    write(cluster, 30);
+    cluster.crash("b");
+    cluster.start("b");
+    expect(inMemory(cluster, "b").length).toBeLessThanOrEqual(CACHED);
+  });
+
+  it("let a snapshot that began before they were unloaded compact the log on disk", () => {
+    const cluster = led();
+    write(cluster, 5);
+    const { disk } = cluster.node("a");
+    const { meta } = disk.takeSnapshot((at) => disk.metaAt(at));
+    write(cluster, 20);
+    cluster.step("a", { kind: "snapshotTaken", snapshot: meta });
+    cluster.settle();
+    expect([disk.base.index, cluster.status("a").first]).toEqual([6, 7]);
+  });
+});
+
+describe("a peer that lacks unloaded entries", () => {
+  it.each([0, 1_000_000])("gets them from the disk, with a retention of %i bytes", (retainedBytesMax) => {
+    const cluster = led({ retainedBytesMax });
+    write(cluster, 5);
+    cluster.snapshot("a");
+    write(cluster, 5);
+    write(cluster, 20, ["c"]);
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(0);
+  });
+
+  it("gets them from a new leader, which knows nothing of its log", () => {
+    const cluster = led();
+    write(cluster, 10);
+    write(cluster, 20, ["c"]);
+    cluster.step("a", { kind: "transfer", to: nodeId("b") });
+    cluster.settle(["c"]);
+    expect(cluster.leader).toBe("b");
+    converge(cluster, "b");
+  });
+
+  it("is probed at the snapshot, so that the leader does not load everything up to the probe", () => {
+    const cluster = led();
+    write(cluster, 20, ["c"]);
+    cluster.step("a", { kind: "transfer", to: nodeId("b") });
+    cluster.settle(["c"]);
+    untilLoading(cluster, "b");
+    cluster.load(1);
+    expect(cluster.loads).toEqual([]);
+    expect(cluster.packets({ to: "c", kind: "append" }).at(-1)?.message).toMatchObject({
+      previous: { index: 0 },
+    });
+  });
+
+  it("gets the snapshot first if it is behind that too", () => {
+    const cluster = led();
+    write(cluster, 10, ["c"]);
+    cluster.snapshot("a");
+    write(cluster, 20, ["c"]);
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(1);
+  });
+
+  it("waits for a new snapshot if the disk cannot return them", () => {
+    const cluster = led();
+    write(cluster, 20, ["c"]);
+    untilLoading(cluster);
+    cluster.load(0);
+    untilLoading(cluster);
+    expect([cluster.loads, cluster.raft("a").needsSnapshot]).toEqual([[], true]);
+    cluster.snapshot("a");
+    expect(cluster.raft("a").needsSnapshot).toBe(false);
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(1);
+  });
+});

@@ -1,0 +1,46 @@
+import { expect, it } from "vitest";
+import { Prng } from "../../src/base/index.ts";
+import { entryBytes } from "../../src/raft/index.ts";
+import { createLog, Wal } from "../../src/store/log/wal.ts";
+import { readLog } from "../../src/store/log/wal-read.ts";
+import { splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
+import { contentsAfter, EMPTY, INITIAL_BASE, OWNER, randomWrite } from "./log-model.ts";
+import { MemoryDisk } from "./memory-disk.ts";
+
+const DIRECTORY = "/data";
+const BYTES_MAX = 300;
+
+it("reads any log within a limit, and keeps the latest entries whole", async () => {
+  let unloadedLogs = 0;
+  for (let seed = 1; seed <= 60; seed++) {
+    const prng = new Prng(seed);
+    const disk = new MemoryDisk();
+    await createLog(disk, DIRECTORY, { owner: OWNER, base: INITIAL_BASE });
+    const options = { disk, directory: DIRECTORY, owner: OWNER, segmentBytes: 700 };
+    const wal = await Wal.open(options, await readLog(disk, DIRECTORY, OWNER));
+    let log = EMPTY;
+    for (let seq = 1; seq <= 40; seq++) {
+      const write = randomWrite(log, prng);
+      await wal.append({ seq, ...write });
+      log = contentsAfter(log, write);
+    }
+    await wal.close();
+
+    const applied = prng.between(log.base.index, Math.max(log.base.index, log.hardState.commit));
+    const found = await readLog(disk, DIRECTORY, OWNER, { bytesMax: BYTES_MAX, applied });
+    const { unloaded = log.base, entries } = splitUnloaded(log.base, found.entries);
+    expect(unloaded.index).toBeLessThanOrEqual(applied);
+    expect(entries).toEqual(log.entries.slice(unloaded.index - log.base.index));
+    const appliedCommands = entries.slice(1).filter(({ index, kind }) => index <= applied && kind === "command");
+    expect(appliedCommands.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
+    if (unloaded === log.base) continue;
+    unloadedLogs++;
+    const earlier = log.entries.slice(0, unloaded.index - log.base.index);
+    const change = earlier.findLast(({ kind }) => kind === "configuration");
+    expect(unloaded).toMatchObject({
+      chain: earlier.at(-1)?.chain,
+      configurationIndex: change?.index ?? log.base.configurationIndex,
+    });
+  }
+  expect(unloadedLogs).toBeGreaterThan(3);
+});
