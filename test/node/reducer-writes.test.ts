@@ -366,6 +366,20 @@ describe("snapshots", () => {
     expect(leader.snapshotsAsked).toBe(2);
   });
 
+  it("begin at once if a peer needs entries that the disk cannot return", () => {
+    const { cluster, leader } = led(3, { raft: { cachedEntriesMax: 2 } });
+    const { id } = cluster.at(3);
+    cluster.cut.add(id);
+    grow(cluster, leader, 7);
+    cluster.step(leader, { kind: "unreachable", peer: id });
+    cluster.cut.clear();
+    cluster.tick(4);
+    expect(leader.snapshotsAsked).toBe(0);
+    cluster.step(leader, { kind: "entriesLoaded", to: id, from: 1, entries: [] });
+    cluster.settle();
+    expect(leader.snapshotsAsked).toBe(1);
+  });
+
   it("may hold more than this node was told is applied: the log is cut when it is told", () => {
     const { cluster, leader } = led(1, { node: { snapshotEntries: 2 } });
     grow(cluster, leader, 2);

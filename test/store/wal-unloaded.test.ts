@@ -31,7 +31,9 @@ it("reads any log within a limit, and keeps the latest entries whole", async () 
     const { unloaded = log.base, entries } = splitUnloaded(log.base, found.entries);
     expect(unloaded.index).toBeLessThanOrEqual(applied);
     expect(entries).toEqual(log.entries.slice(unloaded.index - log.base.index));
-    const appliedCommands = entries.slice(1).filter(({ index, kind }) => index <= applied && kind === "command");
+    const appliedCommands = entries
+      .slice(1)
+      .filter(({ index, kind }) => index <= applied && kind === "command");
     expect(appliedCommands.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
     if (unloaded === log.base) continue;
     unloadedLogs++;
