@@ -116,7 +116,7 @@ describe("a follower that lacks entries which the others have unloaded", { timeo
     const running = cluster.machines;
     for (const { id } of running) {
       const folder = join(cluster.site(id).directory, "log");
-      truncateSync(join(folder, readdirSync(folder)[0]), 1_000);
+      truncateSync(join(folder, readdirSync(folder)[0] ?? ""), 1_000);
     }
     const back = await cluster.start(lagging.id);
     await until(() => back.traces("install").length > 0, "it installs a snapshot");

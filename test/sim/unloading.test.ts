@@ -7,7 +7,7 @@ it("keeps every promise while nodes hold only a few applied entries in memory (P
   timeout: 900_000,
 }, () => {
   for (const seed of range(1, portion(40))) {
-    const profile = { cachedEntries: [1, 4, 20][seed % 3] };
+    const profile = { cachedEntries: 4 ** (seed % 3) };
     expect(() => new World(seed, { length: "short", profile }).run(), `seed ${seed}`).not.toThrow();
   }
 });

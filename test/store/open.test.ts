@@ -38,7 +38,7 @@ afterEach(async () => {
   directory.remove();
 });
 
-async function open(path = data, of = identity, logBytesMax?: number): Promise<NodeStore> {
+async function open(path = data, of = identity, logBytesMax = Number.POSITIVE_INFINITY): Promise<NodeStore> {
   const store = await openStore({ directory: path, identity: of, segmentBytes: SEGMENT_BYTES, logBytesMax });
   opened.push(store);
   return store;

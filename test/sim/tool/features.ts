@@ -71,6 +71,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   limiters: { limiters: 0 },
   billers: { billers: 0 },
   smallValues: { smallValues: 0 },
+  cachedEntries: { cachedEntries: 0 },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },
