@@ -503,6 +503,8 @@ export class NodeDriver {
    */
   #offered(from: NodeId, offer: SnapshotOffer): void {
     const { leader, committed } = this.#reducer.status();
+    // The leader underestimates this node's log. Raft answers with its commit index, or the offer would be repeated.
+    if (offer.meta.index <= committed) this.feed({ kind: "snapshotReceived", snapshot: offer.meta });
     if (leader !== from || offer.meta.index <= committed) return this.#transfers.refuse(from, offer);
     if (this.#reducer.hasRoomForSnapshot(offer.bytes)) return this.#transfers.offered(from, offer);
     if (offer.meta.index !== this.#tooLargeSnapshot) {

@@ -17,8 +17,6 @@ export type Position = Pick<SnapshotMeta, "index" | "term" | "chain">;
 export class Backlog {
   /** Whether the store has been asked for the entries after {@link last}. */
   isLoading = false;
-  /** Whether that load has failed, and no snapshot covers its first entry yet. */
-  isUnreadable = false;
   /** Ticks since the peer last responded. */
   silentTicks = 0;
   #base: Position;

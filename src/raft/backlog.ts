@@ -28,16 +28,18 @@ export function retainForPeers(state: State, role: Leader, at: Index): void {
 }
 
 /**
- * Returns the position of the latest snapshot, or the start of a log that has none. All later entries are on disk, so a
- * peer that has reached this position needs no snapshot.
+ * Returns the latest position up to `previous` at which a backlog of unloaded entries can begin: its chain hash is known,
+ * and the disk has all later entries. Returns undefined if only a snapshot can help a peer at `previous`.
  */
-export function snapshotPosition({ snapshot, log }: State): Position {
-  return snapshot ?? log.diskBase;
+export function backlogStart({ log, snapshot }: State, role: Leader, previous: Index): Position | undefined {
+  const known =
+    snapshot === undefined ? log.marks : [...log.marks, snapshot].sort((a, b) => a.index - b.index);
+  return known.findLast(({ index }) => index <= previous && index >= role.unreadable);
 }
 
-/** Called after a new snapshot, which may cover the entries that could not be read. */
-export function dropUnreadable({ backlogs }: Leader): void {
-  for (const [peer, backlog] of backlogs) if (backlog.isUnreadable) backlogs.delete(peer);
+/** Whether the latest snapshot is too old to replace an entry that the disk could not return. */
+export function needsSnapshot({ snapshot }: State, role: Leader): boolean {
+  return role.unreadable > (snapshot?.index ?? 0);
 }
 
 /** The first compacted entry that the store must keep on disk; undefined if no peer needs compacted entries. */
@@ -55,7 +57,7 @@ export function loadMore(state: State, peer: NodeId, backlog: Backlog): void {
 }
 
 /**
- * Stops keeping compacted entries for peers that have caught up with the in-memory log, have left the cluster, or have
+ * Drops the backlogs of peers that have caught up with the in-memory log, have left the cluster, or have
  * been silent for `snapshotTicks`.
  */
 export function tickBacklogs(state: State, role: Leader): void {

@@ -1,7 +1,7 @@
 /** Keeps the log short: on disk by compacting it behind a snapshot, and in memory by unloading applied entries. */
 
 import { assert } from "../base/index.ts";
-import { dropUnreadable, retainForPeers } from "./backlog.ts";
+import { retainForPeers } from "./backlog.ts";
 import { isNoConfiguration } from "./configuration.ts";
 import type { State } from "./state.ts";
 import type { SnapshotMeta } from "./types.ts";
@@ -18,7 +18,6 @@ export function compact(state: State, snapshot: SnapshotMeta): void {
   if (state.snapshot !== undefined && snapshot.index <= state.snapshot.index) return;
   assert(snapshot.index <= log.applied, "raft: a snapshot holds applied entries only");
   state.snapshot = snapshot;
-  if (role.kind === "leader") dropUnreadable(role);
   const position = snapshot.index <= log.base.index ? snapshot : beforeTrailingEntries(state, snapshot);
   if (position.index <= log.diskBase.index) return;
   // The log of a node that joined the cluster starts without a configuration. Do not compact to a position before the

@@ -5,7 +5,7 @@
  */
 
 import { assert, defined } from "../base/index.ts";
-import { loadMore, retainAfter, snapshotPosition, tickBacklogs } from "./backlog.ts";
+import { backlogStart, loadMore, needsSnapshot, retainAfter, tickBacklogs } from "./backlog.ts";
 import { Backlog } from "./backlog-buffer.ts";
 import {
   changeProblem,
@@ -78,6 +78,7 @@ export function becomeLeader(state: State): void {
     kind: "leader",
     progress,
     backlogs: new Map(),
+    unreadable: index(0),
     reads: new ReadRounds(),
     opened: opening.index,
     heartbeatTicks: 0,
@@ -370,19 +371,19 @@ function sendAppend(state: State, to: NodeId, source: RaftLog | Backlog, withEnt
 }
 
 /**
- * Serves a peer whose next entry is neither in memory nor in its backlog: from the disk if the peer has reached the
- * latest snapshot, and otherwise with that snapshot. Does nothing until the peer is responsive.
+ * Serves a peer whose next entry is neither in memory nor in its backlog: from the disk if possible, and otherwise with a
+ * snapshot. Does nothing until the peer is responsive.
  */
 function startCatchUp(state: State, to: NodeId, progress: Progress): void {
   if (!progress.active) return;
-  const start = snapshotPosition(state);
-  if (progress.next <= start.index) return startSnapshot(state, to, progress);
-  // The hash chain of unloaded entries can be checked only from the snapshot on. Probe there too, or the backlog would
-  // have to hold all entries up to the probe.
+  const role = leaderRole(state);
+  const start = backlogStart(state, role, before(progress.next));
+  if (start === undefined) return needsSnapshot(state, role) ? undefined : startSnapshot(state, to, progress);
+  // Probe where the backlog begins. Otherwise the backlog would have to hold all entries up to the probe.
   if (progress.state === "probe")
     setProgress(state, to, { ...progress, next: next(index(Math.max(start.index, progress.match))) });
   const backlog = new Backlog(start);
-  leaderRole(state).backlogs.set(to, backlog);
+  role.backlogs.set(to, backlog);
   loadMore(state, to, backlog);
 }
 
@@ -408,8 +409,7 @@ export function handleEntriesLoaded(state: State, event: Event & { kind: "entrie
   const backlog = role.backlogs.get(to);
   // Since the load was requested, the peer's backlog may have been dropped or replaced.
   if (backlog === undefined || from !== next(backlog.last.index)) return;
-  backlog.isUnreadable = entries.length === 0 && from > snapshotPosition(state).index;
-  if (backlog.isUnreadable) return;
+  if (entries.length === 0 && from > role.unreadable) role.unreadable = from;
   backlog.isLoading = false;
   if (entries.length === 0) role.backlogs.delete(to);
   else backlog.append(entries);
@@ -434,7 +434,7 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   // storm.
   const answersProbe = after !== undefined || known.next > state.log.last.index;
   if (known.state === "probe") setProgress(state, from, answersProbe ? toReplicate(known) : known);
-  else if (known.state === "snapshot" && sourceAfter(state, from, known.match) !== undefined) {
+  else if (known.state === "snapshot" && canContinue(state, from, known.match)) {
     // Resume replication as soon as the peer reports a position that the leader's log can continue from. It does not
     // matter which snapshot brought the peer to that position (known bug T50 in test/raft/bugs.ts).
     setProgress(state, from, toReplicate(known));
@@ -445,13 +445,19 @@ function handleAccepted(state: State, from: NodeId, match: Index): void {
   maybeFinishTransfer(state);
 }
 
+function canContinue(state: State, to: NodeId, previous: Index): boolean {
+  return (sourceAfter(state, to, previous) ?? backlogStart(state, leaderRole(state), previous)) !== undefined;
+}
+
 function handleRefused(state: State, message: MessageOf<"appendResponse"> & { ok: false }): void {
   const { log } = state;
   const progress = progressOf(state, message.from);
   // `hint` is the peer's last entry that may match the leader's log. Search back from there, skipping the leader's
   // entries whose terms are later than the hint's.
   const candidate = log.findConflictByTerm(message.hint.index, message.hint.term);
-  const after = refused(progress, message.rejected, candidate.index);
+  // The terms of unloaded entries are not known, so among them the hint itself is the best guess.
+  const guess = minIndex(candidate.index, index(Math.max(message.hint.index, log.diskBase.index)));
+  const after = refused(progress, message.rejected, guess);
   if (after === undefined) return;
   setProgress(state, message.from, after);
   replicate(state, message.from, true);

@@ -30,6 +30,8 @@ interface ConfigurationAt {
 
 export class RaftLog {
   #diskBase: SnapshotMeta;
+  /** Earlier values of `#base` from `#diskBase` on, in ascending order. */
+  #marks: SnapshotMeta[];
   #base: SnapshotMeta;
   #entries: Entry[] = [];
   #bytes = 0;
@@ -48,6 +50,7 @@ export class RaftLog {
   ) {
     const base = reached.unloaded ?? diskBase;
     this.#diskBase = diskBase;
+    this.#marks = base.index > diskBase.index ? [diskBase] : [];
     this.#base = base;
     this.#configurations = [{ index: base.configurationIndex, configuration: base.configuration }];
     const joins = diskBase.index === 0 && isNoConfiguration(base.configuration);
@@ -75,6 +78,11 @@ export class RaftLog {
   /** The position just before the first entry on disk. */
   get diskBase(): SnapshotMeta {
     return this.#diskBase;
+  }
+
+  /** A few known positions among the unloaded entries, in ascending order. */
+  get marks(): readonly SnapshotMeta[] {
+    return this.#marks;
   }
 
   /** The latest entry, or the position `base` if the log in memory is empty. */
@@ -292,7 +300,8 @@ export class RaftLog {
   /** Drops the entries up to a position that a durable snapshot covers, in memory and on disk. */
   compactTo(position: SnapshotMeta): void {
     this.unloadTo(position.index);
-    if (position.index > this.#diskBase.index) this.#diskBase = position;
+    this.#diskBase = position;
+    this.#marks = this.#marks.filter((mark) => mark.index >= position.index);
   }
 
   /** Drops the entries up to `at` from memory. They stay on disk. */
@@ -302,6 +311,7 @@ export class RaftLog {
     const meta = this.metaAt(at);
     const dropped = this.#entries.splice(0, at - this.#base.index);
     for (const entry of dropped) this.#bytes -= entryBytes(entry);
+    this.#marks.push(this.#base);
     this.#base = meta;
     this.#configurations = [
       { index: meta.configurationIndex, configuration: meta.configuration },
@@ -313,6 +323,7 @@ export class RaftLog {
   install(meta: SnapshotMeta): void {
     assert(meta.index > this.#committed, "log: an installed snapshot is beyond the commit index");
     this.#diskBase = meta;
+    this.#marks = [];
     this.#base = meta;
     this.#entries = [];
     this.#bytes = 0;

@@ -4,7 +4,7 @@
  */
 
 import { assert, hash52, joined, Prng, takeAll } from "../base/index.ts";
-import { firstRetained } from "./backlog.ts";
+import { firstRetained, needsSnapshot } from "./backlog.ts";
 import { Backoff } from "./backoff.ts";
 import { compact, unloadExcess } from "./compaction.ts";
 import { isNoConfiguration, isVoter } from "./configuration.ts";
@@ -307,8 +307,7 @@ export class Raft {
   /** Whether a peer waits for a new snapshot, because entries that only the disk had could not be read. */
   get needsSnapshot(): boolean {
     const { role } = this.#state;
-    if (role.kind !== "leader" || role.backlogs.size === 0) return false;
-    return [...role.backlogs.values()].some(({ isUnreadable }) => isUnreadable);
+    return role.kind === "leader" && needsSnapshot(this.#state, role);
   }
 
   /**

@@ -91,10 +91,12 @@ export interface Leader {
   readonly kind: "leader";
   readonly progress: Map<NodeId, Progress>;
   /**
-   * The compacted entries kept for each peer that lacks them. This includes a peer that is receiving a snapshot, and
+   * The compacted or unloaded entries kept for each peer that lacks them. This includes a peer that is receiving a snapshot, and
    * will need the entries after that snapshot.
    */
   readonly backlogs: Map<NodeId, Backlog>;
+  /** The latest entry that the disk could not return for a backlog; 0 if there is none. */
+  unreadable: Index;
   readonly reads: ReadRounds;
   /** The index of the first entry of this leader's term. No read is answered until that entry is committed (§8). */
   readonly opened: Index;

@@ -429,7 +429,7 @@ export interface NodeStore {
   retainLog(retention: LogRetention | undefined): void;
   /**
    * Reads committed, durable entries, starting at index `from`. Stops at `through` or at the end of the log segment,
-   * whichever comes first. Resolves to an empty list if the entries are no longer on disk.
+   * whichever comes first. Resolves to an empty list if the entries are deleted, damaged or skipped.
    */
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]>;
   /** Applies entries that follow the last applied one, in one transaction. */

@@ -76,7 +76,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     get nextTick() {
       return nextTick();
     },
-    status: () => ({ leader: undefined, configuration: CONFIGURATION, progress: new Map() }),
+    status: () => ({ leader: undefined, committed: 5, configuration: CONFIGURATION, progress: new Map() }),
   };
   const service = new LocalService({ id: ONE, clusterId: "test", members: [OWN], version: "test" });
   return new NodeDriver({

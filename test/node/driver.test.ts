@@ -66,6 +66,24 @@ it("answers the first clock of each link with its own, so that writes need not w
   driver.close();
 });
 
+it("has Raft acknowledge an offered snapshot that it does not need, so that the leader learns its position", () => {
+  const events: NodeEvent[] = [];
+  const driver = scriptedDriver({
+    wants: [],
+    store: {},
+    onStep: (event) => events.push(event),
+    onFatal: () => undefined,
+  });
+  for (const meta of [metaAt(5), metaAt(6)]) {
+    const offer = { meta, bytes: 1, sha256: "", digest: 0, token: "t" };
+    driver.receive(nodeId("n2"), { kind: "snapshotOffer", offer });
+  }
+  driver.close();
+  expect(events.filter(({ kind }) => kind !== "tick")).toEqual([
+    { kind: "snapshotReceived", snapshot: metaAt(5) },
+  ]);
+});
+
 /** Each thing that can be asked of the store, and what asks for it. */
 const ASKS: Readonly<Record<string, Partial<Effects>>> = {
   write: { write: { seq: 1, append: [] } },

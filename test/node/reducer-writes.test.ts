@@ -375,7 +375,7 @@ describe("snapshots", () => {
     cluster.cut.clear();
     cluster.tick(4);
     expect(leader.snapshotsAsked).toBe(0);
-    cluster.step(leader, { kind: "entriesLoaded", to: id, from: index(1), entries: [] });
+    cluster.step(leader, { kind: "entriesLoaded", to: id, from: index(2), entries: [] });
     cluster.settle();
     expect(leader.snapshotsAsked).toBe(1);
   });

@@ -53,7 +53,7 @@ export class Cluster {
   readonly checks: Checks;
   wire: Packet[] = [];
   transfers: Transfer[] = [];
-  /** Open requests of leaders for compacted entries. */
+  /** Open requests of leaders for entries from their disks. */
   loads: (EntriesToLoad & { readonly leader: NodeId })[] = [];
   /** Called with each Ready. */
   observer: ((node: Node, ready: Ready) => void) | undefined;

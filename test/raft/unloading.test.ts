@@ -105,9 +105,24 @@ describe("a peer that lacks unloaded entries", () => {
     converge(cluster, "b");
   });
 
-  it("is probed at the snapshot, so that the leader does not load everything up to the probe", () => {
+  it("costs the leader few entries that it has already", () => {
     const cluster = led();
+    write(cluster, 50);
     write(cluster, 20, ["c"]);
+    cluster.step("a", { kind: "transfer", to: nodeId("b") });
+    cluster.settle(["c"]);
+    untilLoading(cluster, "b");
+    expect(cluster.loads[0]?.from).toBeGreaterThan(51 - CACHED);
+    expect(cluster.loads[0]?.from).toBeLessThanOrEqual(52);
+  });
+
+  it("is probed where its backlog begins, so that a restarted leader does not load everything up to the probe", () => {
+    const cluster = led();
+    write(cluster, 20);
+    write(cluster, 20, ["c"]);
+    cluster.crash("b");
+    cluster.start("b");
+    cluster.heartbeat("a", ["c"]);
     cluster.step("a", { kind: "transfer", to: nodeId("b") });
     cluster.settle(["c"]);
     untilLoading(cluster, "b");
@@ -116,6 +131,16 @@ describe("a peer that lacks unloaded entries", () => {
     expect(cluster.packets({ to: "c", kind: "append" }).at(-1)?.message).toMatchObject({
       previous: { index: 0 },
     });
+  });
+
+  it("needs no snapshot for trailing entries that were unloaded after the snapshot", () => {
+    const cluster = led({ trailingEntriesMax: 3 });
+    write(cluster, 10);
+    write(cluster, 1, ["c"]);
+    cluster.snapshot("a");
+    write(cluster, 20, ["c"]);
+    converge(cluster);
+    expect(snapshotsSent(cluster)).toBe(0);
   });
 
   it("gets the snapshot first if it is behind that too", () => {

@@ -175,8 +175,10 @@ class OpenStore implements NodeStore {
       const repair = planRepair(found);
       // The log was read before it was known how far the state reaches. Entries that it lacks need their data.
       const applied = (repair.restore?.manifest.meta ?? state.opened).index;
-      if (found.entries.some((entry) => entry.index > applied && isUnloaded(entry)))
+      if (found.entries.some((entry) => entry.index > applied && isUnloaded(entry))) {
+        log.entries.length = 0;
         found.entries = (await readWholeLog(options, { bytesMax, applied })).entries;
+      }
       const wal = await Wal.open(
         { disk, directory, owner: identity, ...(segmentBytes && { segmentBytes }) },
         log,

@@ -1,5 +1,5 @@
 /**
- * Lets a node start with a log that is larger than its memory. The reader checks every entry, but keeps the data of the
+ * Limits the memory that a long log takes at a start. The reader checks every entry, but keeps the data of the
  * latest ones only. An entry without its data is unloaded (rule P15 in raft/DESIGN.md).
  */
 
