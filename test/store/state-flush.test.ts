@@ -104,6 +104,28 @@ describe("what was applied", () => {
     database.close();
   });
 
+  it("can be checkpointed between two entries of a long apply", () => {
+    const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
+    const log = new LogMaker(23);
+    const earlier = new StateDatabase(options);
+    earlier.apply([log.adds("k", 0, 30)], false);
+    earlier.close();
+    // The cache is empty now, so each entry reads from SQLite.
+    const database = new StateDatabase(options);
+    const other = openToWrite(path);
+    const completed: boolean[] = [];
+    function* entries() {
+      yield log.adds("k", 10, 10);
+      other.exec("CREATE TABLE written_meanwhile (x)");
+      completed.push(new Flusher(other, WAL_BYTES_MAX).checkpoint("RESTART"));
+      yield log.adds("k", 20, 10);
+    }
+    database.apply(Object.assign([], { [Symbol.iterator]: entries }), false);
+    other.close();
+    database.close();
+    expect(completed).toEqual([true]);
+  });
+
   it("is flushed beside the applies when it is much, and whole with what follows", async () => {
     const state = await open();
     const log = new LogMaker(29);

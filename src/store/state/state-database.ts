@@ -126,6 +126,8 @@ export class StateDatabase {
     for (const entry of entries) {
       if (this.#opened.workingSet.isFull) this.#makeRoom();
       const made = this.#applyEntry(entry, entry.index === skip);
+      // A read transaction that spanned many entries would outlast the wait of every checkpoint.
+      this.#opened.stored.endReading();
       if (wantOutcomes && made !== undefined) outcomes.push(made);
       if (entry.index % DIGEST_INTERVAL === 0) {
         const digest = { index: entry.index, digest: this.totals().digest };
@@ -133,7 +135,6 @@ export class StateDatabase {
         this.#digests.push(digest);
       }
     }
-    this.#opened.stored.endReading();
     return { index: this.#position.index, outcomes, digests, totals: this.totals() };
   }
 

@@ -63,7 +63,7 @@ export class StoredState implements StoredRows {
     this.#format = readFormat(this.#database);
   }
 
-  /** Ends the read transaction, which would keep SQLite from restarting its WAL. Call this after each apply or query. */
+  /** Ends the read transaction, which would keep SQLite from restarting its WAL. Call this after each entry or query. */
   endReading(): void {
     if (this.#isReading) this.#end.run();
     this.#isReading = false;
