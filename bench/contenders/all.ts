@@ -43,7 +43,7 @@ export const CONTENDERS: readonly Contender[] = [
   sqlite,
   ...ROW_CONTENDERS,
   beyondCache("raftally-1m", 1_000_000, 16),
-  beyondCache("raftally-10m", 10_000_000, 128),
+  beyondCache("raftally-10m", 10_000_000),
   scanRows("scans-1m", 1_000_000),
   scanRows("scans-10m", 10_000_000),
 ];

@@ -136,14 +136,19 @@ export function mainRows(keys: number): Contender {
   });
 }
 
-/** Three nodes whose cache is too small for their counters. @param keys a multiple of 1,000 */
-export function beyondCache(id: string, keys: number, cacheMb: number): Contender {
-  const launch = { env: { RAFTALLY_CACHE_MB: String(cacheMb) } };
+/**
+ * Three nodes whose cache is too small for their counters.
+ * @param keys a multiple of 1,000
+ * @param cacheMb by default the nodes choose the size, from their memory limit.
+ */
+export function beyondCache(id: string, keys: number, cacheMb?: number): Contender {
+  const launch = cacheMb === undefined ? {} : { env: { RAFTALLY_CACHE_MB: String(cacheMb) } };
+  const cache = cacheMb === undefined ? "the default cache" : `a cache of ${cacheMb} MB each`;
   const counters = `${keys.toLocaleString("en")} counters`;
   return contender<RandomKeys>({
     id,
     name: `Raftally, ${counters}`,
-    about: `three nodes with a cache of ${cacheMb} MB each, random increments over all ${counters}`,
+    about: `three nodes with ${cache}, random increments over all ${counters}`,
     packages: ["redis-tools", "gcc"],
     rounds: 1,
     fullOnly: true,
