@@ -81,6 +81,15 @@ function with_(id: string, extra: Omit<Planned, "id">): readonly Planned[] {
   return WELL.map((node) => (node.id === id ? { ...node, ...extra } : node));
 }
 
+/** The headers of a node whose clock runs, and is this far ahead. */
+function clockAhead(ms: number): Readonly<Record<string, string>> {
+  return {
+    get date() {
+      return new Date(Date.now() + ms).toUTCString();
+    },
+  };
+}
+
 interface Report {
   readonly exitCode: number;
   readonly codes: readonly string[];
@@ -190,14 +199,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
       "8 h",
     ],
     ["cluster-time-differs", with_("n2", { status: { clockAheadMs: -28_800_000 } }), {}, "one node", "8 h"],
-    [
-      "clock-off",
-      with_("n2", { headers: { date: new Date(Date.now() + 3_600_000).toUTCString() } }),
-      {},
-      "one node",
-      "n2",
-      "60 minutes",
-    ],
+    ["clock-off", with_("n2", { headers: clockAhead(3_600_000) }), {}, "one node", "n2", "60 minutes"],
     ["digest-differs", with_("n2", { status: { digest: 78 } }), {}, "status", "50", "n1 and n3", "n2"],
     [
       "digest-differs",
@@ -373,7 +375,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   });
 
   it("takes a clock that differs from all nodes alike for the one that is off", async () => {
-    const headers = { date: new Date(Date.now() - 90_000).toUTCString() };
+    const headers = clockAhead(-90_000);
     const report = await doctor(await cluster(WELL.map((node) => ({ ...node, headers }))));
     expect(report.codes).toEqual(["clock-off"]);
     expect(report.what("clock-off")).toBeMessage("clock-off: this machine", /(?:89|90|91) s/);
