@@ -2,7 +2,7 @@
 
 import type { Prng } from "../../src/base/index.ts";
 import { LIMITS, type Limits } from "../../src/counter/index.ts";
-import { NODE_SETTINGS, type NodeSettings } from "../../src/node/index.ts";
+import { NODE_SETTINGS, type NodeSettings, RAFT_SETTINGS } from "../../src/node/index.ts";
 import type { RaftSettings } from "../../src/raft/index.ts";
 
 /**
@@ -119,7 +119,7 @@ export interface Profile {
   readonly billers: number;
   /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
   readonly smallValues: number;
-  /** The applied entries that a node keeps in memory (P15); 0 for all. */
+  /** The applied entries that a node keeps in memory (P15); 0 for the product's limits. */
   readonly cachedEntries: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
@@ -302,8 +302,9 @@ export function withDrawnUnloading(prng: Prng, profile: Profile, seed: number): 
 const USUAL_ENTRY_BYTES = 150;
 
 export function logCache(cachedEntries: number): Pick<RaftSettings, "cachedEntriesMax" | "cachedBytesMax"> {
-  const entries = cachedEntries === 0 ? 1_000_000 : cachedEntries;
-  return { cachedEntriesMax: entries, cachedBytesMax: entries * USUAL_ENTRY_BYTES };
+  const { cachedEntriesMax, cachedBytesMax } = RAFT_SETTINGS;
+  if (cachedEntries === 0) return { cachedEntriesMax, cachedBytesMax };
+  return { cachedEntriesMax: cachedEntries, cachedBytesMax: cachedEntries * USUAL_ENTRY_BYTES };
 }
 
 /** On some short runs, clients check limits. */
