@@ -330,8 +330,8 @@ export class NodeDriver {
     this.#await(this.#store.loadEntries(from, through), (entries) => {
       if (entries.length === 0 && this.#retention !== undefined) {
         const text =
-          from > (this.#store.latestSnapshot()?.meta.index ?? 0)
-            ? `${to} needs a new snapshot, because the log from entry ${from} on is damaged on this leader's disk. Check the disk.`
+          from >= this.#reducer.status().first
+            ? `${to} needs a snapshot, because the log from entry ${from} on is damaged on this leader's disk. Check the disk.`
             : `${to} needs a snapshot, because the log from entry ${from} on is no longer on this leader's disk. ` +
               `If this repeats, raise --catch-up-log-mb, free disk space here, or give ${to} a faster link.`;
         this.#options.onTrace({ kind: "alarm", text });

@@ -133,7 +133,7 @@ export class SnapshotTransfers {
     const pause = setTimeout(() => {
       this.#pauses.delete(pause);
       if (fruitless >= FAILURES_BEFORE_VERIFY) this.#options.onSuspect(meta, to);
-      this.#options.onSent(to, false);
+      if (!this.#sending.has(to)) this.#options.onSent(to, false);
     }, pauseMs);
     this.#pauses.add(pause);
   }

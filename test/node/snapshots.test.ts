@@ -155,6 +155,14 @@ describe("transfers that fail", () => {
     world.transfers.result(PEER, metaAt(7), false);
   }
 
+  it("do not end a transfer that has begun during their pause", async () => {
+    vi.useFakeTimers();
+    fail();
+    world.transfers.send(PEER, metaAt(5));
+    await vi.advanceTimersByTimeAsync(100);
+    expect(world.ended).toEqual([]);
+  });
+
   it("are tried again after a pause that doubles with each, up to ten seconds", async () => {
     vi.useFakeTimers();
     for (const pauseMs of [100, 200, 400, 800, 1_600, 3_200, 6_400, 10_000, 10_000]) {
