@@ -399,7 +399,7 @@ function startSnapshot(state: State, to: NodeId, progress: Progress): void {
 }
 
 /**
- * Resumes replication with entries that were loaded from disk. If the disk no longer has the entries, the peer is sent a
+ * Resumes replication with entries that were loaded from disk. If the disk cannot return them, the peer is sent a
  * snapshot instead, as soon as one covers them.
  */
 export function handleEntriesLoaded(state: State, event: Event & { kind: "entriesLoaded" }): void {

@@ -148,7 +148,7 @@ export class RaftLog {
     return at > this.#base.index ? this.#entries[at - this.#base.index - 1] : undefined;
   }
 
-  /** Undefined if the entry is no longer in memory or does not exist yet. */
+  /** Undefined if the entry is not in memory. */
   termAt(at: Index): Term | undefined {
     if (at === this.#base.index) return this.#base.term;
     return this.entry(at)?.term;
