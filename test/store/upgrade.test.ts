@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { crc32c } from "../../src/base/index.ts";
-import { ALGORITHMS, encodePayload } from "../../src/counter/index.ts";
+import { crc32c, NEWEST_FORMATS } from "../../src/base/index.ts";
+import { ALGORITHMS, decodePayload, encodePayload } from "../../src/counter/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
@@ -66,11 +66,11 @@ async function refusal(promise: Promise<unknown>): Promise<Error> {
 }
 
 describe("a data directory of every released format", { timeout: 180_000 }, () => {
-  it("lies here for the version of the package", () => {
-    const { version } = JSON.parse(readFileSync(join(FIXTURES, "../../package.json"), "utf8")) as {
-      version: string;
-    };
-    expect(VERSIONS).toContain(`data-v${version}`);
+  it("includes the payload format of the newest cluster version", async () => {
+    const newest = VERSIONS.toSorted((a, b) => a.localeCompare(b, "en", { numeric: true })).at(-1) ?? "";
+    cpSync(join(FIXTURES, newest, "n1"), data, { recursive: true });
+    const entry = (await open("fixture")).recovered.entries.at(-1);
+    expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(NEWEST_FORMATS.payload);
   });
 
   it.each(VERSIONS)("%s opens with every count, goes on counting, and starts again", async (name) => {
