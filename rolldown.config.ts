@@ -10,7 +10,7 @@ const ENTRIES = [
   "client/index",
   "testing/index",
   "testing/child",
-  "front-end/thread",
+  "client-threads/thread",
   "resp/scripting/worker",
   "store/snapshots/snapshot-worker",
   "store/state/flush-worker",

@@ -18,7 +18,7 @@ import {
   recordBackup,
   type Terminal,
   withCleanup,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { type BackupManifest, readBackup } from "../node/index.ts";
 
 export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): Promise<number> {

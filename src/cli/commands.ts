@@ -1,7 +1,7 @@
 /** The list of all commands, in the order in which the help shows them. They are declared in commands/. */
 
 import { defined } from "../base/index.ts";
-import { type Command, type CommandGroup, type Option, SHARED } from "../command/index.ts";
+import { type Command, type CommandGroup, type Option, SHARED } from "../cli-shared/index.ts";
 import { CLOCK_COMMANDS, CLOCK_GROUP } from "./commands/clock.ts";
 import { COUNTER_COMMANDS } from "./commands/counters.ts";
 import { DATA_COMMANDS } from "./commands/data.ts";

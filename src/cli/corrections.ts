@@ -8,7 +8,7 @@ import {
   readValue,
   SHARED,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { FORMAT_FLAGS, findCommandHint, findFlagAlias, translateAlias } from "./aliases.ts";
 import { COMMANDS, findByName, GROUPS, getOption, normalizeWord } from "./commands.ts";
 

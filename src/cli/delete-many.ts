@@ -1,7 +1,6 @@
 /** `raftally delete --prefix` and `--match`: counts the matching counters, asks for confirmation, and deletes them. */
 
 import { countOf } from "../base/index.ts";
-import { type Operation, RaftallyError } from "../client/index.ts";
 import {
   commandFailure,
   createClient,
@@ -12,7 +11,8 @@ import {
   type ParsedBy,
   type Terminal,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { type Operation, RaftallyError } from "../client/index.ts";
 import type { DELETE_OPTIONS } from "./commands/lazy-options.ts";
 import { confirmDeletion } from "./confirm.ts";
 import { periodOptions } from "./period-options.ts";

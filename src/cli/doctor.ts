@@ -1,8 +1,8 @@
 /** `raftally doctor`: examines a cluster and a data directory, and reports problems and how to fix them. */
 
 import { countOf } from "../base/index.ts";
+import { EXIT, type ParsedBy, printable, type Terminal, withLocalNodes, wrap } from "../cli-shared/index.ts";
 import { printExact } from "../client/index.ts";
-import { EXIT, type ParsedBy, printable, type Terminal, withLocalNodes, wrap } from "../command/index.ts";
 import { describeUrlProblems, judgeCluster, type NodePoll, summary } from "../doctor/index.ts";
 import { pollCluster } from "../survey/index.ts";
 import type { DOCTOR_OPTIONS } from "./commands/lazy-options.ts";

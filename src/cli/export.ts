@@ -15,7 +15,7 @@ import {
   type ParsedBy,
   type Terminal,
   withCleanup,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { countersIn } from "../node/index.ts";
 import type { EXPORT_OPTIONS } from "./commands/lazy-options.ts";
 import { parseExportTarget } from "./export-target.ts";

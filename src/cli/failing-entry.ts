@@ -1,6 +1,6 @@
 /** Messages about a log entry that a node cannot apply, shared by the commands `doctor`, `recover` and `skip-entry`. */
 
-import { shellWord } from "../command/index.ts";
+import { shellWord } from "../cli-shared/index.ts";
 import type { EntryContent, EntryName } from "../node/index.ts";
 
 export function formatSkipCommand(directory: string, { index, chain }: EntryName): string {

@@ -9,7 +9,7 @@ import {
   type Option,
   SHARED,
   wrap,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { COMMANDS, GROUPS } from "./commands.ts";
 
 export function generalHelp(): string {

@@ -3,7 +3,6 @@
 import { type IncomingMessage, request } from "node:http";
 import { createInterface } from "node:readline";
 import { text as textOf } from "node:stream/consumers";
-import { printExact } from "../client/index.ts";
 import {
   type Column,
   type Endpoint,
@@ -16,7 +15,8 @@ import {
   storedPlan,
   type Terminal,
   table,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { printExact } from "../client/index.ts";
 import type { Action, LocalDone, LocalView, RestartLine } from "../local/index.ts";
 
 /** Long, because `raftally local wipe` is answered only after a node has been killed and its data deleted. */

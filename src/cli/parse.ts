@@ -13,7 +13,7 @@ import {
   type Source,
   UsageError,
   unwrap,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { translateHostFlags } from "./aliases.ts";
 import { findByName, GROUPS, getOption, normalizeWord, OPTIONS, withoutReturn } from "./commands.ts";
 import {

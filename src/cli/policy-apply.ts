@@ -3,6 +3,17 @@
 import { readFile } from "node:fs/promises";
 import { countOf, duplicateName, encodingOf, PAGE_MAX, parseJson } from "../base/index.ts";
 import {
+  CommandFailure,
+  createClient,
+  EXIT,
+  explainingErrors,
+  type ParsedBy,
+  printable,
+  StartRefusal,
+  systemReason,
+  type Terminal,
+} from "../cli-shared/index.ts";
+import {
   type Json,
   OutcomeUnknown,
   type OverrideSettings,
@@ -14,17 +25,6 @@ import {
   RaftallyError,
   Refused,
 } from "../client/index.ts";
-import {
-  CommandFailure,
-  createClient,
-  EXIT,
-  explainingErrors,
-  type ParsedBy,
-  printable,
-  StartRefusal,
-  systemReason,
-  type Terminal,
-} from "../command/index.ts";
 import type { APPLY_OPTIONS } from "./commands/lazy-options.ts";
 import {
   type Change,

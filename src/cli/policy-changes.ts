@@ -1,8 +1,8 @@
 /** Prints the settings of policies and overrides, and the differences that a change makes. */
 
 import { countOf } from "../base/index.ts";
+import { printable, type Terminal } from "../cli-shared/index.ts";
 import { type Json, type Override, type Policy, printExact } from "../client/index.ts";
-import { printable, type Terminal } from "../command/index.ts";
 import { confirmDeletion } from "./confirm.ts";
 
 const FIELDS = [

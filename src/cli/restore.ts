@@ -3,7 +3,6 @@
 import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
 import { CLUSTER_TIME_OFF_MS, countOf, defined, formatTimeSpan } from "../base/index.ts";
-import { type Json, printExact } from "../client/index.ts";
 import {
   address,
   EXIT,
@@ -13,7 +12,8 @@ import {
   type Terminal,
   UsageError,
   wrap,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { type Json, printExact } from "../client/index.ts";
 import { TOKEN_SETTING } from "../counter/index.ts";
 import {
   describeFailure,

@@ -1,6 +1,6 @@
 /** The options that describe a rate limit or a quota, for `raftally limit` and `raftally policy`. */
 
-import { choice, int64, optional, text } from "../command/index.ts";
+import { choice, int64, optional, text } from "../cli-shared/index.ts";
 import { PERIOD_OPTIONS } from "./period-options.ts";
 
 export const RULE_OPTIONS = {

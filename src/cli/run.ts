@@ -15,7 +15,7 @@ import {
   unwrap,
   version,
   withCredentials,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { trustOnly } from "../service/index.ts";
 import { OPTIONS } from "./commands.ts";
 import { commandHelp, generalHelp, groupHelp } from "./help.ts";
@@ -95,7 +95,7 @@ function helpText(about: Command | CommandGroup | undefined): string {
   return "options" in about ? commandHelp(about) : groupHelp(about);
 }
 
-/** Internal variables: `raftally cluster --chaos` sets the first two, and command/signals.ts the last. */
+/** Internal variables: `raftally cluster --chaos` sets the first two, and cli-shared/signals.ts the last. */
 const FROM_LAUNCHER: readonly string[] = ["RAFTALLY_CONTROL_URL", "RAFTALLY_CONTROL_TOKEN", "RAFTALLY_HUP"];
 
 /** Warns of unknown RAFTALLY_ variables, except the service variables that Kubernetes sets. */

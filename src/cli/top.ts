@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { countOf, PAGE_MAX } from "../base/index.ts";
-import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
 import {
   type Column,
   createClient,
@@ -16,7 +15,8 @@ import {
   type Screen,
   StopCondition,
   type Terminal,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { type Counter, type Json, printExact, type RaftallyClient, RaftallyError } from "../client/index.ts";
 import type { TOP_OPTIONS } from "./commands/lazy-options.ts";
 import { tableWithHeld } from "./held-amounts.ts";
 

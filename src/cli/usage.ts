@@ -2,7 +2,6 @@
 
 import { existsSync } from "node:fs";
 import { countOf, PAGE_MAX } from "../base/index.ts";
-import { printExact, type RaftallyClient, type UsageQuery, type UsageRow } from "../client/index.ts";
 import {
   createClient,
   displayKey,
@@ -13,7 +12,8 @@ import {
   omitUndefined,
   type ParsedBy,
   type Terminal,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { printExact, type RaftallyClient, type UsageQuery, type UsageRow } from "../client/index.ts";
 import type { USAGE_OPTIONS } from "./commands/lazy-options.ts";
 import { parseExportTarget } from "./export-target.ts";
 import { prefetchFirst, writeLines } from "./write-lines.ts";

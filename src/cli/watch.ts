@@ -1,6 +1,5 @@
 /** `raftally watch`: prints a line for each change until it is stopped. */
 
-import { type Json, printExact, type WatchEvent } from "../client/index.ts";
 import {
   createClient,
   displayKey,
@@ -12,7 +11,8 @@ import {
   StopCondition,
   type Terminal,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { type Json, printExact, type WatchEvent } from "../client/index.ts";
 import type { WATCH_OPTIONS } from "./commands/lazy-options.ts";
 
 export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Terminal): Promise<number> {

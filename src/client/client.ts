@@ -1,6 +1,41 @@
 /** The client for a cluster, with one method for each operation. */
 
-import { createToken, listTokens, revokeToken, setAccess } from "./access.ts";
+import { createToken, listTokens, revokeToken, setAccess } from "./admin/access.ts";
+import { resetClock } from "./admin/clock.ts";
+import { enableDatabases } from "./admin/databases.ts";
+import { listMembers, makeChange, openBackup, planChange, transfer } from "./admin/operations.ts";
+import type { HttpRequest, HttpResponse } from "./connection/attempt.ts";
+import { Caller, type CallerOptions, type Effect } from "./connection/call.ts";
+import { randomId } from "./connection/random-id.ts";
+import { Sessions } from "./connection/session.ts";
+import { clusterEvents, watch } from "./connection/stream.ts";
+import { withToken } from "./connection/token.ts";
+import { fetchTrusting } from "./connection/trust.ts";
+import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./counters/combine.ts";
+import { decodeHolds, type Holds, type HoldsOptions } from "./counters/held.ts";
+import {
+  decodeHistory,
+  decodeTop,
+  type History,
+  type HistoryOptions,
+  rangeParameters,
+  type Top,
+  type TopOptions,
+} from "./counters/history.ts";
+import {
+  type ConfirmOptions,
+  type EventHoldOperation,
+  type HoldId,
+  holdBody,
+  type ReleaseOptions,
+  type Resize,
+  type ResizeOperation,
+  type SettleOperation,
+} from "./counters/hold-changes.ts";
+import { type Increment, incrementBody } from "./counters/increment.ts";
+import { periodFields } from "./counters/period.ts";
+import { copySmallValues, listSmallValues, type SmallValueCopy } from "./counters/small-values.ts";
+import { decodeStatement, type EventsOptions, type Statement } from "./counters/statement.ts";
 import {
   checkVariant,
   EVENT_HOLD,
@@ -9,9 +44,7 @@ import {
   OPERATIONS,
   OPTIONS,
   RESIZE_CHANGE,
-} from "./arguments.ts";
-import type { HttpRequest, HttpResponse } from "./attempt.ts";
-import { Caller, type CallerOptions, type Effect } from "./call.ts";
+} from "./encoding/arguments.ts";
 import {
   callLimits,
   checkArray,
@@ -27,10 +60,7 @@ import {
   milliseconds,
   optionalInt64,
   parseBaseUrl,
-} from "./checks.ts";
-import { resetClock } from "./clock.ts";
-import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./combine.ts";
-import { enableDatabases } from "./databases.ts";
+} from "./encoding/checks.ts";
 import {
   decodeAllocation,
   decodeBatchDone,
@@ -41,30 +71,10 @@ import {
   decodeReading,
   decodeSelection,
   decodeSum,
-} from "./decode.ts";
+} from "./encoding/decode.ts";
+import { type Json, printExact } from "./encoding/json.ts";
+import type { ClockReset, SmallValueKeys, SmallValuesCopied } from "./encoding/wire.ts";
 import { Refused } from "./errors.ts";
-import { decodeHolds, type Holds, type HoldsOptions } from "./held.ts";
-import {
-  decodeHistory,
-  decodeTop,
-  type History,
-  type HistoryOptions,
-  rangeParameters,
-  type Top,
-  type TopOptions,
-} from "./history.ts";
-import {
-  type ConfirmOptions,
-  type EventHoldOperation,
-  type HoldId,
-  holdBody,
-  type ReleaseOptions,
-  type Resize,
-  type ResizeOperation,
-  type SettleOperation,
-} from "./hold-changes.ts";
-import { type Increment, incrementBody } from "./increment.ts";
-import { type Json, printExact } from "./json.ts";
 import {
   decodeLimitResult,
   isDryRun,
@@ -76,18 +86,10 @@ import {
   parseLimits,
   type Quota,
   withDefaults,
-} from "./limit.ts";
-import { limitByIncrement, toCharges } from "./limit-by-increment.ts";
-import { listMembers, makeChange, openBackup, planChange, transfer } from "./operations.ts";
-import { periodFields } from "./period.ts";
-import { Policies } from "./policies.ts";
-import { randomId } from "./random-id.ts";
-import { Sessions } from "./session.ts";
-import { copySmallValues, listSmallValues, type SmallValueCopy } from "./small-values.ts";
-import { decodeStatement, type EventsOptions, type Statement } from "./statement.ts";
-import { clusterEvents, watch } from "./stream.ts";
-import { withToken } from "./token.ts";
-import { fetchTrusting } from "./trust.ts";
+} from "./limiter/limit.ts";
+import { limitByIncrement, toCharges } from "./limiter/limit-by-increment.ts";
+import { Policies } from "./limiter/policies.ts";
+import { Usage } from "./limiter/usage.ts";
 import type {
   AllocateOptions,
   Allocation,
@@ -129,8 +131,6 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
-import { Usage } from "./usage.ts";
-import type { ClockReset, SmallValueKeys, SmallValuesCopied } from "./wire.ts";
 
 type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation | EventHoldOperation;
 

@@ -35,11 +35,42 @@
  * `timeoutMs` has passed. A client with `exactlyOnce: "sessions"` numbers its writes in a session instead, which
  * is cheaper for the cluster.
  */
-export { distrust } from "./attempt.ts";
-export type { Int64 } from "./checks.ts";
-export { escapeGlob, RaftallyClient } from "./client.ts";
-export type { Combined, CombinedSum, Combining, CombiningFailure, CombiningOptions } from "./combine.ts";
 
+export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./admin/node-client.ts";
+export { escapeGlob, RaftallyClient } from "./client.ts";
+export { distrust } from "./connection/attempt.ts";
+export type {
+  Combined,
+  CombinedSum,
+  Combining,
+  CombiningFailure,
+  CombiningOptions,
+} from "./counters/combine.ts";
+export type { Holds, HoldsOptions, ListedHold } from "./counters/held.ts";
+export type {
+  History,
+  HistoryOptions,
+  KeyTotal,
+  PeriodRange,
+  PeriodValue,
+  Top,
+  TopOptions,
+} from "./counters/history.ts";
+export type {
+  ConfirmOptions,
+  EventHoldOperation,
+  HoldId,
+  ReleaseOptions,
+  Resize,
+  ResizeOperation,
+  SettleOperation,
+} from "./counters/hold-changes.ts";
+export type { Increment } from "./counters/increment.ts";
+export type { PeriodOptions, PeriodUnit } from "./counters/period.ts";
+export type { EventsOptions, RecordedEvent, Statement } from "./counters/statement.ts";
+export type { Int64 } from "./encoding/checks.ts";
+export { type Json, parseExact, printExact } from "./encoding/json.ts";
+export type { ClockReset } from "./encoding/wire.ts";
 export {
   type Attempt,
   type FailureCode,
@@ -50,27 +81,6 @@ export {
   Refused,
   Unavailable,
 } from "./errors.ts";
-export type { Holds, HoldsOptions, ListedHold } from "./held.ts";
-export type {
-  History,
-  HistoryOptions,
-  KeyTotal,
-  PeriodRange,
-  PeriodValue,
-  Top,
-  TopOptions,
-} from "./history.ts";
-export type {
-  ConfirmOptions,
-  EventHoldOperation,
-  HoldId,
-  ReleaseOptions,
-  Resize,
-  ResizeOperation,
-  SettleOperation,
-} from "./hold-changes.ts";
-export type { Increment } from "./increment.ts";
-export { type Json, parseExact, printExact } from "./json.ts";
 export type {
   KeyedQuota,
   Limit,
@@ -79,11 +89,9 @@ export type {
   LimitVerdict,
   PolicyLimit,
   Quota,
-} from "./limit.ts";
-export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./middleware.ts";
-export { BadResponse, NodeClient, type NodeRequestOptions, NoResponse } from "./node-client.ts";
-export type { PeriodOptions, PeriodUnit } from "./period.ts";
-export type { Policies } from "./policies.ts";
+} from "./limiter/limit.ts";
+export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./limiter/middleware.ts";
+export type { Policies } from "./limiter/policies.ts";
 export type {
   ActivityOptions,
   LimitActivity,
@@ -98,9 +106,10 @@ export type {
   PolicySettings,
   PutPolicyOptions,
   SubjectUsage,
-} from "./policy-types.ts";
-export type { RateLimitOptions } from "./request-limiter.ts";
-export type { EventsOptions, RecordedEvent, Statement } from "./statement.ts";
+} from "./limiter/policy-types.ts";
+export type { RateLimitOptions } from "./limiter/request-limiter.ts";
+export type { Usage } from "./limiter/usage.ts";
+export type { UsageEvent, UsagePage, UsageQuery, UsageResult, UsageRow } from "./limiter/usage-types.ts";
 export type {
   Age,
   AllocateOptions,
@@ -170,6 +179,3 @@ export type {
   WatchResync,
   WriteOptions,
 } from "./types.ts";
-export type { Usage } from "./usage.ts";
-export type { UsageEvent, UsagePage, UsageQuery, UsageResult, UsageRow } from "./usage-types.ts";
-export type { ClockReset } from "./wire.ts";

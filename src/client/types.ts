@@ -1,11 +1,11 @@
 /** The client's options and results. Counter values are bigints, and all other integers are numbers. */
 
-import type { Int64 } from "./checks.ts";
+import type { Increment } from "./counters/increment.ts";
+import type { PeriodOptions } from "./counters/period.ts";
+import type { Int64 } from "./encoding/checks.ts";
+import type { Explicit } from "./encoding/readers.ts";
+import type * as wire from "./encoding/wire.ts";
 import type { Place } from "./errors.ts";
-import type { Increment } from "./increment.ts";
-import type { PeriodOptions } from "./period.ts";
-import type { Explicit } from "./readers.ts";
-import type * as wire from "./wire.ts";
 
 /** `T` with all fields optional except `Name`. */
 type RequiredOnly<T, Name extends keyof T> = Pick<T, Name> & Partial<T>;

@@ -1,9 +1,9 @@
 /** The cluster settings that hold the access rules, and how to find a change of these rules in the log. */
 
-import { decodePayload } from "./codec.ts";
+import { decodePayload } from "./encoding/codec.ts";
+import { MalformedBytes } from "./encoding/wire.ts";
 import type { Operation } from "./operations/all.ts";
 import { SETTING_TAG } from "./operations/setting.ts";
-import { MalformedBytes } from "./wire.ts";
 
 /**
  * The prefix of the cluster settings that store tokens: the token `shop` is stored as `token:shop`. The setting holds a

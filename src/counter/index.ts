@@ -25,10 +25,12 @@
  */
 
 export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
-export { addsData, commandProblem, commandVersion, InvalidCommand, requiredVersion } from "./admission.ts";
-export { applyPayload } from "./apply.ts";
-export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./bundle.ts";
-export { type BundleTag, readTags } from "./bundle-tags.ts";
+export { applyPayload } from "./apply/apply.ts";
+export { ScratchView } from "./apply/scratch.ts";
+export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
+export { DATABASE_PREFIX } from "./databases.ts";
+export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./encoding/bundle.ts";
+export { type BundleTag, readTags } from "./encoding/bundle-tags.ts";
 export {
   decodePayload,
   encodePayload,
@@ -36,14 +38,20 @@ export {
   packOperation,
   payloadFormat,
   unpackOperation,
-} from "./codec.ts";
-export { type Combined, Combiner, outcomeOf, type Ticket } from "./combiner.ts";
-export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
-export { DATABASE_PREFIX } from "./databases.ts";
-export { entryPeriods, parsePeriodZone } from "./entry-periods.ts";
-export type { EventResult } from "./event-result.ts";
-export { idSetName } from "./id-sets.ts";
-export { isRemembered } from "./idempotency.ts";
+} from "./encoding/codec.ts";
+export { decodeOutcome, encodeOutcome } from "./encoding/outcome-codec.ts";
+export {
+  countOutcomes,
+  type PackedOutcomes,
+  packOutcomes,
+  sliceOutcomes,
+  splitOutcomes,
+  unpackOutcomes,
+} from "./encoding/outcome-columns.ts";
+export { MalformedBytes } from "./encoding/wire.ts";
+export type { EventResult } from "./events/event-result.ts";
+export { idSetName } from "./events/id-sets.ts";
+export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./events/statement.ts";
 export { compareKeys } from "./key-order.ts";
 export { closingTime } from "./limiter/closing.ts";
 export { periodKeys } from "./limiter/period-target.ts";
@@ -107,16 +115,8 @@ export type { ResolveHold } from "./operations/resolve-hold.ts";
 export type { SetValue } from "./operations/set.ts";
 export type { SetSetting } from "./operations/setting.ts";
 export type { SetSmall } from "./operations/small.ts";
-export { decodeOutcome, encodeOutcome } from "./outcome-codec.ts";
-export {
-  countOutcomes,
-  type PackedOutcomes,
-  packOutcomes,
-  sliceOutcomes,
-  splitOutcomes,
-  unpackOutcomes,
-} from "./outcome-columns.ts";
-export { findResolved } from "./period-choice.ts";
+export { entryPeriods, parsePeriodZone } from "./periods/entry-periods.ts";
+export { findResolved } from "./periods/period-choice.ts";
 export {
   keyInPeriod,
   LONGEST_PERIOD_MS,
@@ -125,8 +125,26 @@ export {
   periodBytes,
   perOf,
   takesAnchor,
-} from "./periods.ts";
-export { ScratchView } from "./scratch.ts";
+} from "./periods/periods.ts";
+export {
+  addsData,
+  commandProblem,
+  commandVersion,
+  InvalidCommand,
+  requiredVersion,
+} from "./proposal/admission.ts";
+export { type Combined, Combiner, outcomeOf, type Ticket } from "./proposal/combiner.ts";
+export {
+  clampToInt64,
+  hasLoneSurrogate,
+  idempotencyKeyProblem,
+  idProblem,
+  isInt64,
+  keyProblem,
+  utf8Bytes,
+} from "./proposal/validate.ts";
+export { isRemembered } from "./retries/idempotency.ts";
+export { tenantProblem, withTenant } from "./retries/tenants.ts";
 export {
   type Accepts,
   decodeHash,
@@ -141,8 +159,6 @@ export {
   type SmallRefusal,
   valueType,
 } from "./small-value.ts";
-export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./statement.ts";
-export { tenantProblem, withTenant } from "./tenants.ts";
 export {
   type Changed,
   type CounterRow,
@@ -165,16 +181,6 @@ export {
   type Totals,
   type ValueType,
 } from "./types.ts";
-export {
-  clampToInt64,
-  hasLoneSurrogate,
-  idempotencyKeyProblem,
-  idProblem,
-  isInt64,
-  keyProblem,
-  utf8Bytes,
-} from "./validate.ts";
-export { MalformedBytes } from "./wire.ts";
 export type { CounterChange } from "./working-set/change-history.ts";
 export { COUNTERS } from "./working-set/counter-rows.ts";
 export { EXPIRIES, GENERATION } from "./working-set/expiry-rows.ts";

@@ -7,7 +7,7 @@ import {
   IDEMPOTENCY_WINDOW_MS,
   type PayloadFormat,
 } from "../base/index.ts";
-import type { EventResult } from "./event-result.ts";
+import type { EventResult } from "./events/event-result.ts";
 import type { Verdict } from "./limiter/verdict.ts";
 
 /**

@@ -2,7 +2,6 @@
 
 import { createHash } from "node:crypto";
 import { countOf, visible } from "../base/index.ts";
-import { type RaftallyClient, RaftallyError } from "../client/index.ts";
 import {
   commandFailure,
   EXIT,
@@ -14,7 +13,8 @@ import {
   systemReason,
   type Terminal,
   table,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { type RaftallyClient, RaftallyError } from "../client/index.ts";
 import { agreed, reached } from "./before-writing.ts";
 import { type Checked, check } from "./check.ts";
 import { formatExpiry, hasExpired } from "./entries.ts";

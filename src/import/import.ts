@@ -6,7 +6,7 @@ import {
   type ParsedBy,
   type Terminal,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { keyProblem } from "../counter/index.ts";
 import { isTimeZone, likelyZones } from "../service/index.ts";
 import { importFile } from "./file-import.ts";

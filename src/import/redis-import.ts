@@ -4,7 +4,6 @@
  */
 
 import { countOf } from "../base/index.ts";
-import { type RaftallyClient, RaftallyError, Refused } from "../client/index.ts";
 import {
   commandFailure,
   EXIT,
@@ -14,7 +13,8 @@ import {
   printable,
   type Terminal,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { type RaftallyClient, RaftallyError, Refused } from "../client/index.ts";
 import { agreed, reached } from "./before-writing.ts";
 import { Progress } from "./progress.ts";
 import type { RedisSource } from "./redis-connection.ts";

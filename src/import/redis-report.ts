@@ -1,8 +1,8 @@
 /** The messages of an import from Redis. */
 
 import { countOf, visible } from "../base/index.ts";
+import { shellWord } from "../cli-shared/index.ts";
 import { printExact } from "../client/index.ts";
-import { shellWord } from "../command/index.ts";
 import { DATABASE_PREFIX } from "../counter/index.ts";
 import type { RedisSource } from "./redis-connection.ts";
 import { type Copied, type Difference, isSameExpiry } from "./redis-copy.ts";

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, renameSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { NODE_FLAGS } from "../base/index.ts";
-import { EXIT, StartRefusal, systemReason } from "../command/index.ts";
+import { EXIT, StartRefusal, systemReason } from "../cli-shared/index.ts";
 import { readReport } from "../server/index.ts";
 
 interface ChildOptions {

@@ -15,7 +15,7 @@ import {
   type Terminal,
   table,
   version,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { holdsNothing, isInUse, LOST_ADVICE } from "../node/index.ts";
 import { buildPageIfOutdated, hasPage, REDIS_PORT_OFFSET } from "../server/index.ts";
 import { type SurveyedNode, survey } from "../survey/index.ts";

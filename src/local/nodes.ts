@@ -14,7 +14,7 @@ import {
   type JoiningNode,
   type ServeValues,
   savePlan,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { LOST_ADVICE, type MemberAddress } from "../node/index.ts";
 import { ChildNode } from "./child-node.ts";
 

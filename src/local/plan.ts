@@ -11,7 +11,7 @@ import {
   StartRefusal,
   storedPlan,
   systemReason,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 
 /** A node's peer port is its client port plus this offset. */

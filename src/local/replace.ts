@@ -6,6 +6,7 @@
 import { readdir } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { operatorToken } from "../access/index.ts";
+import { formatCatchUp, StartRefusal } from "../cli-shared/index.ts";
 import {
   type MembershipChange,
   type MemberView,
@@ -13,7 +14,6 @@ import {
   RaftallyClient,
   RaftallyError,
 } from "../client/index.ts";
-import { formatCatchUp, StartRefusal } from "../command/index.ts";
 import type { LocalNodes } from "./nodes.ts";
 
 const QUERY_MS = 2_000;

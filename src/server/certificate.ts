@@ -3,7 +3,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
-import { orRefuse, readText, StartRefusal } from "../command/index.ts";
+import { orRefuse, readText, StartRefusal } from "../cli-shared/index.ts";
 import type { Certificate } from "../service/index.ts";
 
 export interface CertificateFiles {

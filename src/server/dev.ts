@@ -20,7 +20,7 @@ import {
   type Terminal,
   type Values,
   version,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import { holdsNothing, type LocalService } from "../node/index.ts";
 import { buildPageIfOutdated } from "./page.ts";
 import { serve } from "./serve.ts";

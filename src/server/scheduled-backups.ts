@@ -8,7 +8,6 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { TIMER_MS_MAX } from "../base/index.ts";
-import { BadResponse, NodeClient } from "../client/index.ts";
 import {
   type BACKUP_OPTIONS,
   commandFailure,
@@ -24,7 +23,8 @@ import {
   systemReason,
   type Terminal,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
+import { BadResponse, NodeClient } from "../client/index.ts";
 import { restoreBackup } from "../node/index.ts";
 import { nodeId } from "../service/index.ts";
 

@@ -14,7 +14,7 @@ import {
   resolveSecret,
   type ServeValues,
   UsageError,
-} from "../command/index.ts";
+} from "../cli-shared/index.ts";
 import type { MemberAddress } from "../node/index.ts";
 import type { CertificateFiles } from "./certificate.ts";
 

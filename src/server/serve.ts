@@ -19,8 +19,13 @@ import {
   StartRefusal,
   type Terminal,
   version,
-} from "../command/index.ts";
-import { type FrontEnd, type FrontEndOptions, listenForProbes, startFrontEnd } from "../front-end/index.ts";
+} from "../cli-shared/index.ts";
+import {
+  type FrontEnd,
+  type FrontEndOptions,
+  listenForProbes,
+  startFrontEnd,
+} from "../client-threads/index.ts";
 import {
   holdsNothing,
   LocalService,

@@ -10,14 +10,9 @@ export { formatAnchor, type PeriodAt, periodAt, periodsAround } from "./calendar
 export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
-export { type LimitCheck, Limiter } from "./limiter.ts";
-export {
-  type Charge,
-  type NodeLimits,
-  networkOf,
-  OwnLimits,
-  type StreamKind,
-} from "./limits.ts";
+export { type LimitCheck, Limiter } from "./limiter/limiter.ts";
+export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./limiter/subjects.ts";
+export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-report.ts";
 export { afterCallback } from "./microtask.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {
@@ -32,7 +27,6 @@ export {
   type ScriptSources,
 } from "./scripts.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
-export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./subjects.ts";
 export {
   type ClusterEvent,
   COUNTS,
@@ -51,6 +45,13 @@ export {
 } from "./telemetry.ts";
 export { TextCache } from "./text-cache.ts";
 export { threadCpuUsage, threadUse } from "./thread-use.ts";
+export {
+  type Charge,
+  type NodeLimits,
+  networkOf,
+  OwnLimits,
+  type StreamKind,
+} from "./throttling.ts";
 export { findZone, isTimeZone, likelyZones } from "./time-zones.ts";
 export { trustOnly } from "./trust.ts";
 export type {
@@ -97,5 +98,4 @@ export type {
 } from "./types.ts";
 export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
-export { type UsageRow, type UsageSelection, usagePage } from "./usage-report.ts";
 export { createWriters } from "./writers.ts";

@@ -1,5 +1,6 @@
 /** Finds and polls the nodes of a cluster from the command line. All requests are read-only. */
 
+import { systemReason } from "../cli-shared/index.ts";
 import {
   type BadResponse,
   NodeClient,
@@ -7,7 +8,6 @@ import {
   NoResponse,
   RaftallyError,
 } from "../client/index.ts";
-import { systemReason } from "../command/index.ts";
 import { findMembers, type NodePoll, type Poller, pollNodes, type StatusResult } from "../doctor/index.ts";
 import { cancellingPendingConnections } from "./pending-connections.ts";
 

@@ -1,7 +1,7 @@
 /** Requests the status of every node of a cluster once. */
 
+import { omitUndefined } from "../cli-shared/index.ts";
 import { type NodeView, RaftallyClient, RaftallyError, Refused } from "../client/index.ts";
-import { omitUndefined } from "../command/index.ts";
 import { locateNodes, type Reply, type Target } from "../doctor/index.ts";
 import { cancellingPendingConnections } from "./pending-connections.ts";
 

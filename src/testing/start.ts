@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { durationMs, isAmbiguousDuration } from "../base/index.ts";
-import { reservePort } from "../command/index.ts";
+import { reservePort } from "../cli-shared/index.ts";
 import { NodeProcess } from "./node-process.ts";
 import { type NodeState, type Request, TIME_MS_MAX } from "./protocol.ts";
 

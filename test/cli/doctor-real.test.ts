@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { Cluster, type Ended } from "../../chaos/index.ts";
 import { clusterCommand } from "../../src/cli/commands/nodes.ts";
-import { savePlan } from "../../src/command/cluster-file.ts";
+import { savePlan } from "../../src/cli-shared/cluster-file.ts";
 import { planCluster } from "../../src/local/plan.ts";
 import { requires } from "../support/capability.ts";
 import { parseAs } from "./arguments.ts";

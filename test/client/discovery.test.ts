@@ -1,8 +1,8 @@
 /** A client that works for long learns who belongs to its cluster. */
 
 import { describe, expect, it } from "vitest";
+import { Nodes } from "../../src/client/connection/nodes.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
-import { Nodes } from "../../src/client/nodes.ts";
 import { counted, type FakeNode, fakeNode, json, problem, redirect, routes } from "./fake-node.ts";
 
 const A = "http://a:1";

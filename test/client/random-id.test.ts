@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest";
-import { randomId } from "../../src/client/random-id.ts";
+import { randomId } from "../../src/client/connection/random-id.ts";
 
 it("is a version 4 UUID, also in a browser's page that came by plain http", () => {
   const form = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;

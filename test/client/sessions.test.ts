@@ -1,8 +1,8 @@
 /** A client that numbers its writes in a session: the server's own rules, in small, on the other side of real HTTP. */
 
 import { describe, expect, it } from "vitest";
+import { SESSION_PENDING_MAX } from "../../src/client/connection/session.ts";
 import { OutcomeUnknown, RaftallyClient, Refused, Unavailable } from "../../src/client/index.ts";
-import { SESSION_PENDING_MAX } from "../../src/client/session.ts";
 import { LIMITS } from "../../src/counter/types.ts";
 import {
   type Answer,

@@ -2,8 +2,8 @@
 
 import type { ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
+import { EventParser } from "../../src/client/connection/stream.ts";
 import { type Connection, Refused, Unavailable, type WatchEvent } from "../../src/client/index.ts";
-import { EventParser } from "../../src/client/stream.ts";
 import { type Answer, deadUrl, fakeNode, inTurn, json, problem } from "./fake-node.ts";
 import { clientOf, failure } from "./kit.ts";
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../src/base/index.ts";
-import { encodingProblem } from "../../src/counter/codec.ts";
+import { encodingProblem } from "../../src/counter/encoding/codec.ts";
 import {
   applyPayload,
   type Change,

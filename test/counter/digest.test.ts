@@ -8,7 +8,7 @@ import {
   type RememberedOutcome,
   type SessionRow,
 } from "../../src/counter/index.ts";
-import { sessionResponse } from "../../src/counter/session-responses.ts";
+import { sessionResponse } from "../../src/counter/retries/session-responses.ts";
 import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
 import { idRowHash } from "../../src/counter/working-set/id-rows.ts";
 import { outcomeRowHash } from "../../src/counter/working-set/outcome-rows.ts";

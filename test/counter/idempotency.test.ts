@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../src/base/index.ts";
-import { effectiveWindow } from "../../src/counter/idempotency.ts";
 import { applyPayload, type Limits, type Outcome } from "../../src/counter/index.ts";
+import { effectiveWindow } from "../../src/counter/retries/idempotency.ts";
 import { cases } from "../support/cases.ts";
 import {
   add,

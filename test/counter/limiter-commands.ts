@@ -26,7 +26,7 @@ import {
   resolveEventPeriods,
   resolvePeriods,
   subjectSchedule,
-} from "../../src/service/limit-periods.ts";
+} from "../../src/service/limiter/limit-periods.ts";
 import { add, command, ending, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 

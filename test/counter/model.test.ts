@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { idSetName } from "../../src/counter/id-sets.ts";
+import { idSetName } from "../../src/counter/events/id-sets.ts";
 import {
   applyPayload,
   decodePayload,
@@ -9,7 +9,7 @@ import {
   type Operation,
   type Payload,
 } from "../../src/counter/index.ts";
-import { storedKey } from "../../src/counter/tenants.ts";
+import { storedKey } from "../../src/counter/retries/tenants.ts";
 import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
 import { cases } from "../support/cases.ts";
 import { anyBillingHistory } from "./billing-commands.ts";

@@ -10,7 +10,7 @@ import {
   outcomeOf,
   WorkingSet,
 } from "../../src/counter/index.ts";
-import { sessionBytes } from "../../src/counter/session-responses.ts";
+import { sessionBytes } from "../../src/counter/retries/session-responses.ts";
 import { add, batch, item, OPEN, periodsAt, place, set, ticketAt } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 

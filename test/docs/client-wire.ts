@@ -1,11 +1,11 @@
-/** Generates src/client/wire.ts from the schemas, so that the published client needs no zod. */
+/** Generates src/client/encoding/wire.ts from the schemas, so that the published client needs no zod. */
 
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { ERRORS } from "../../src/base/index.ts";
 import { EVENT_SCHEMAS as EVENTS, RESPONSE_SCHEMAS as RESPONSES, tally } from "../../src/schemas/index.ts";
 
-export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/wire.ts", import.meta.url));
+export const WIRE_FILE: string = fileURLToPath(new URL("../../src/client/encoding/wire.ts", import.meta.url));
 
 /**
  * The client decodes these, so each gets a type and a table of readers. A table must follow the tables that it uses.
@@ -108,7 +108,7 @@ const HEADER = `/** Generated from src/schemas by \`npm run docs\`. Do not edit.
 import { boolean, int64, list, number, object, oneOf, optional, type Readers, string } from "./readers.ts";
 `;
 
-/** The expected content of src/client/wire.ts. */
+/** The expected content of src/client/encoding/wire.ts. */
 export function generatedWire(): string {
   const registry = z.registry<{ id: string }>();
   for (const [id, schema] of Object.entries({ ...DECODED, ...TYPED })) registry.add(schema, { id });

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { parseLine, type Request, readLog } from "../../examples/access-log.ts";
+import { parseLine, type Request, readLog } from "../../examples/replay/access-log.ts";
 
 const COMBINED =
   '83.149.9.216 - - [17/May/2015:10:05:03 +0000] "GET /images/kibana.png?size=2 HTTP/1.1" 200 203023 "http://semicomplete.com/" "Mozilla/5.0"';

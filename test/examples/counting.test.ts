@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { readLog } from "../../examples/access-log.ts";
-import { counterKey, idempotencyKeyOf, operationsOf } from "../../examples/counting.ts";
-import { countDirectly, differences, type Totals } from "../../examples/totals.ts";
+import { readLog } from "../../examples/replay/access-log.ts";
+import { counterKey, idempotencyKeyOf, operationsOf } from "../../examples/replay/counting.ts";
+import { countDirectly, differences, type Totals } from "../../examples/replay/totals.ts";
 import { applyPayload, idProblem, keyProblem, LIMITS } from "../../src/counter/index.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
 import { anyText } from "../support/any-text.ts";

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type ApiServer, createApi, serveApi } from "../../src/api/index.ts";
-import { FORMATS, formatLines } from "../../src/command/formats.ts";
+import { FORMATS, formatLines } from "../../src/cli-shared/formats.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { type Ran, raftally } from "../cli/terminal.ts";
 import { temporaryDirectory } from "../store/real-log.ts";

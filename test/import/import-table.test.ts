@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { type ExportedCounter, formatLines } from "../../src/command/formats.ts";
+import { type ExportedCounter, formatLines } from "../../src/cli-shared/formats.ts";
 import type { Row } from "../../src/import/layout.ts";
 import { detectLayout } from "../../src/import/read.ts";
 import { openSource } from "../../src/import/source.ts";

@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { clusterCommand } from "../../src/cli/commands/nodes.ts";
-import { type ClusterPlan, savePlan } from "../../src/command/cluster-file.ts";
-import { StartRefusal } from "../../src/command/output.ts";
+import { type ClusterPlan, savePlan } from "../../src/cli-shared/cluster-file.ts";
+import { StartRefusal } from "../../src/cli-shared/output.ts";
 import { planCluster } from "../../src/local/plan.ts";
 import { parseAs } from "../cli/arguments.ts";
 

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../chaos/index.ts";
 import { requestRestart } from "../../src/cli/launcher-requests.ts";
-import { readControlFile, removeControlFile, writeControlFile } from "../../src/command/control-file.ts";
+import { readControlFile, removeControlFile, writeControlFile } from "../../src/cli-shared/control-file.ts";
 import { ControlServer, type Restart, readLinks, readTarget } from "../../src/local/control-server.ts";
 import { until } from "../support/until.ts";
 

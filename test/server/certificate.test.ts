@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { readAuthorities } from "../../src/command/pem-files.ts";
+import { readAuthorities } from "../../src/cli-shared/pem-files.ts";
 import { checkCertificateName, readCertificate, watchCertificate } from "../../src/server/certificate.ts";
 import type { Certificate } from "../../src/service/index.ts";
 import { Authority, type Pair } from "../support/certificates.ts";

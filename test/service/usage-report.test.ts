@@ -9,7 +9,7 @@ import {
   readStatement,
   runLimiterQuery,
 } from "../../src/counter/index.ts";
-import { usagePage } from "../../src/service/usage-report.ts";
+import { usagePage } from "../../src/service/limiter/usage-report.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
 import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import {

@@ -13,7 +13,7 @@ export const QUICK: readonly string[] = [
   "test/{access,api,base,client,counter,doctor,legacy-forwarding,mutants,node,paper,raft,resp,service,transport}/*.test.ts",
   "test/chaos/checkers/{anomalies,verdicts,witness}.test.ts",
   "test/cli/{help,member,operations}.test.ts",
-  "test/command/{discovery,membership}.test.ts",
+  "test/cli-shared/{discovery,membership}.test.ts",
   "test/dashboard/{*model,lanes,scene,verdict*}.test.ts",
   "test/store/{flush-schedule,recover,scan,wal,wal-damage,wal-found,wal-retained,wal-preallocation,wal-shape}.test.ts",
 ];
@@ -73,7 +73,7 @@ export const LONG: readonly string[] = [
   "test/cli/{access,doctor,export-holds,https,request}.test.ts",
   "test/import/{import,import-kinds}.test.ts",
   "test/server/{scheduled-backups,serve,serve-log}.test.ts",
-  "test/{access/file-modes,client/package,client/real-node,front-end/threads,node/divergence.integration}.test.ts",
+  "test/{access/file-modes,client/package,client/real-node,client-threads/threads,node/divergence.integration}.test.ts",
   "test/resp/{every-node,follower,like-redis,script-cluster}.test.ts",
   // Tests that start a worker thread or a process for each case.
   "test/store/*crash.test.ts",

@@ -1,6 +1,5 @@
 /** Argument parsing and output that the commands which change a counter share. */
 
-import { type Incremented, printExact } from "../../client/index.ts";
 import {
   type ClientValues,
   describeInvalid,
@@ -12,7 +11,8 @@ import {
   type Terminal,
   text,
   UsageError,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { type Incremented, printExact } from "../../client/index.ts";
 
 export const EVENT_OPTION = optional("event", {
   placeholder: "ID",

@@ -1,7 +1,6 @@
 /** The commands that read and change counters. */
 
 import { countOf, PAGE_MAX, visible } from "../../base/index.ts";
-import { type Counter, type Incremented, printExact } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Column,
@@ -27,7 +26,8 @@ import {
   UsageError,
   WRITE_EXITS,
   wholeNumber,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { type Counter, type Incremented, printExact } from "../../client/index.ts";
 import { noteHeld, tableWithHeld } from "../held-amounts.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
 import { EVENT_OPTION, noteEvent, parseInt64Argument, printChanged } from "./changes.ts";

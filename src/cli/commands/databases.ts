@@ -1,6 +1,5 @@
 /** `raftally databases`: the numbered databases of Redis clients. */
 
-import { printExact } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Command,
@@ -11,7 +10,8 @@ import {
   explainingErrors,
   SHARED,
   WRITE_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { printExact } from "../../client/index.ts";
 
 export const DATABASES_GROUP: CommandGroup = {
   name: "databases",

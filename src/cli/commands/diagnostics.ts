@@ -1,6 +1,5 @@
 /** The commands that show the state of a cluster. */
 
-import { NodeClient, NoResponse } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Command,
@@ -10,7 +9,8 @@ import {
   systemReason,
   toggle,
   USUAL_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { NodeClient, NoResponse } from "../../client/index.ts";
 import { DOCTOR_OPTIONS } from "./lazy-options.ts";
 
 const statusCommand = command({

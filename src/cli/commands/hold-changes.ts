@@ -1,6 +1,5 @@
 /** The commands that confirm, release and resize a hold. */
 
-import type { HoldId } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Command,
@@ -15,7 +14,8 @@ import {
   text,
   UsageError,
   WRITE_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import type { HoldId } from "../../client/index.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
 import { EVENT_OPTION, parseInt64Argument, printChanged } from "./changes.ts";
 

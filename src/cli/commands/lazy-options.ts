@@ -16,7 +16,7 @@ import {
   text,
   toggle,
   wholeNumber,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
 import { PERIOD_OPTIONS } from "../period-options.ts";
 
 export const DELETE_OPTIONS = {

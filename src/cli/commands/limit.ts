@@ -1,7 +1,6 @@
 /** `raftally limit`: checks a policy or a rule. */
 
 import { formatExactDuration } from "../../base/index.ts";
-import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   command,
@@ -18,7 +17,8 @@ import {
   toggle,
   UsageError,
   WRITE_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
 import { PERIOD_OPTIONS } from "../period-options.ts";
 import { RULE_OPTIONS } from "../rule-options.ts";
 import { EVENT_OPTION, noteEvent } from "./changes.ts";

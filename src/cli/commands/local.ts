@@ -7,7 +7,7 @@ import {
   SHARED,
   toggle,
   USUAL_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
 
 export const LOCAL_GROUP: CommandGroup = {
   name: "local",

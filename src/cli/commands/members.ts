@@ -1,6 +1,5 @@
 /** `raftally member`: lists and changes the members of a running cluster. */
 
-import { type MembershipChange, printExact } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type ClientValues,
@@ -20,7 +19,8 @@ import {
   type Terminal,
   USUAL_EXITS,
   WRITE_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { type MembershipChange, printExact } from "../../client/index.ts";
 import type { MemberSession } from "../member-change.ts";
 
 export const MEMBER_GROUP: CommandGroup = {

@@ -6,7 +6,7 @@ import {
   SERVE_OPTIONS,
   SHARED,
   USUAL_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
 
 const devCommand = command({
   name: "dev",

@@ -1,7 +1,6 @@
 /** `raftally policy`: the policies of the rate limiter, their overrides, and their subjects. */
 
 import { PAGE_MAX } from "../../base/index.ts";
-import { type Override, type Policies, printExact, type SubjectUsage } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type ClientValues,
@@ -25,7 +24,8 @@ import {
   USUAL_EXITS,
   UsageError,
   WRITE_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { type Override, type Policies, printExact, type SubjectUsage } from "../../client/index.ts";
 import {
   type Change,
   confirmLostOverrides,

@@ -1,7 +1,6 @@
 /** The commands that list a counter's holds and its history. `raftally top --per` is here too. */
 
 import { countOf, PAGE_MAX } from "../../base/index.ts";
-import { type HistoryOptions, type Holds, printExact } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Column,
@@ -22,7 +21,8 @@ import {
   UsageError,
   type Values,
   wholeNumber,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import { type HistoryOptions, type Holds, printExact } from "../../client/index.ts";
 import { tableWithHeld } from "../held-amounts.ts";
 import { PERIOD_OPTIONS, periodOptions } from "../period-options.ts";
 import type { TOP_OPTIONS } from "./lazy-options.ts";

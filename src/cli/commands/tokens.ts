@@ -3,15 +3,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { operatorToken } from "../../access/index.ts";
 import {
-  type Anyone,
-  type Json,
-  printExact,
-  RaftallyError,
-  type Rights,
-  type Tokens,
-  type TokenView,
-} from "../../client/index.ts";
-import {
   CLIENT_OPTIONS,
   type ClientValues,
   type Column,
@@ -37,7 +28,16 @@ import {
   USUAL_EXITS,
   UsageError,
   WRITE_EXITS,
-} from "../../command/index.ts";
+} from "../../cli-shared/index.ts";
+import {
+  type Anyone,
+  type Json,
+  printExact,
+  RaftallyError,
+  type Rights,
+  type Tokens,
+  type TokenView,
+} from "../../client/index.ts";
 
 export const TOKEN_GROUP: CommandGroup = {
   name: "token",

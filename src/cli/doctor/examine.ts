@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { countOf } from "../../base/index.ts";
-import { storedPlan, systemReason } from "../../command/index.ts";
+import { storedPlan, systemReason } from "../../cli-shared/index.ts";
 import { type Finding, listed, type NodePoll, type Syncs } from "../../doctor/index.ts";
 import { inspectDirectory } from "../../node/index.ts";
 import { type DirectoryInspection, judgeDirectory } from "./directory.ts";

@@ -1,9 +1,9 @@
 /** Finds the rule of a limit, and the meter that it counts in. */
 
 import { defined } from "../../base/index.ts";
-import { eventTooLate } from "../results.ts";
+import { eventTooLate } from "../apply/results.ts";
+import type { CommandRefusal } from "../apply/transaction.ts";
 import { refuseType } from "../small-value.ts";
-import type { CommandRefusal } from "../transaction.ts";
 import type { Period } from "../types.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
 import { closingTime } from "./closing.ts";

@@ -1,11 +1,11 @@
 /** Decides a check of limits. A log entry and a read run the same code, so that a dry run gives the same response. */
 
-import type { EventResult } from "../event-result.ts";
-import { repeatedEvent } from "../events.ts";
-import { CLOCK_SKEW } from "../period-choice.ts";
-import { EXPIRY_PASSED, overflow } from "../results.ts";
-import type { CommandRefusal } from "../transaction.ts";
-import { clampToInt64, isInt64 } from "../validate.ts";
+import { EXPIRY_PASSED, overflow } from "../apply/results.ts";
+import type { CommandRefusal } from "../apply/transaction.ts";
+import type { EventResult } from "../events/event-result.ts";
+import { repeatedEvent } from "../events/events.ts";
+import { CLOCK_SKEW } from "../periods/period-choice.ts";
+import { clampToInt64, isInt64 } from "../proposal/validate.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
 import { type Charge, openCharge } from "./charges.ts";
 import { type Call, classifyCall, holdExpiry } from "./limit-events.ts";

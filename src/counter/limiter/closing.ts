@@ -1,6 +1,6 @@
 /** When the periods of a policy close. A closing time that has passed never changes, whatever happens to `lateEvents`. */
 
-import { LONGEST_PERIOD_MS } from "../periods.ts";
+import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import type { Closing, PolicySettings } from "./types.ts";
 
 /** The state machine checks this limit, so it must be the same on all nodes. */

@@ -8,10 +8,10 @@
  */
 
 import { DURATION_MS_MAX } from "../../base/index.ts";
-import { decodeEventResult, encodeEventResult } from "../event-result.ts";
-import { PERIOD_UNITS } from "../periods.ts";
-import * as wire from "../wire.ts";
-import { decodeOptional, MalformedBytes, type Wire } from "../wire.ts";
+import * as wire from "../encoding/wire.ts";
+import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { decodeEventResult, encodeEventResult } from "../events/event-result.ts";
+import { PERIOD_UNITS } from "../periods/periods.ts";
 import { policyProblem } from "./rules.ts";
 import { ALGORITHMS, type OverrideSettings, type PolicySettings, type Rule } from "./types.ts";
 import type { Verdict } from "./verdict.ts";

@@ -1,7 +1,7 @@
 /** The events of a limit check: which counter has the ID, and whether the call is new, a settlement or a duplicate. */
 
-import { eventTime, otherAmount } from "../events.ts";
-import type { CommandRefusal } from "../transaction.ts";
+import type { CommandRefusal } from "../apply/transaction.ts";
+import { eventTime, otherAmount } from "../events/events.ts";
 import type { Expiry } from "../types.ts";
 import type { CounterTarget, KnownId, LimitView } from "./meters.ts";
 import type { Limit } from "./types.ts";

@@ -4,7 +4,7 @@
  */
 
 import { INT64_MAX } from "../../base/index.ts";
-import type { IdState } from "../open-counters.ts";
+import type { IdState } from "../apply/open-counters.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import type { CounterRow, EventRecord, SmallValue } from "../types.ts";
 import type { CandidatePeriod, LimitState, Rule } from "./types.ts";

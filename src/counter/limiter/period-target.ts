@@ -11,7 +11,7 @@
  */
 
 import { defined } from "../../base/index.ts";
-import { keyInPeriod } from "../periods.ts";
+import { keyInPeriod } from "../periods/periods.ts";
 import { type CounterTarget, type LimitView, stateKey } from "./meters.ts";
 import type { CandidatePeriod, LimitState } from "./types.ts";
 

@@ -1,14 +1,14 @@
 /** Reads of policies, and checks that change nothing. */
 
 import { assert } from "../../base/index.ts";
-import { type Bundle, joinBundles } from "../bundle.ts";
-import { decodePayload } from "../codec.ts";
+import { refused } from "../apply/transaction.ts";
 import type { Command } from "../commands.ts";
-import { idSetName } from "../id-sets.ts";
-import { mayBeRetry } from "../idempotency.ts";
+import { type Bundle, joinBundles } from "../encoding/bundle.ts";
+import { decodePayload } from "../encoding/codec.ts";
+import { type PackedOutcomes, packOutcomes } from "../encoding/outcome-columns.ts";
+import { idSetName } from "../events/id-sets.ts";
 import type { CheckLimits } from "../operations/limit.ts";
-import { type PackedOutcomes, packOutcomes } from "../outcome-columns.ts";
-import { refused } from "../transaction.ts";
+import { mayBeRetry } from "../retries/idempotency.ts";
 import type { Outcome } from "../types.ts";
 import { type OverridePage, RULES } from "../working-set/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";

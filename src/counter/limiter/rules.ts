@@ -1,6 +1,6 @@
 /** Which rules, policies and changes to them are valid. */
 
-import { takesAnchor } from "../periods.ts";
+import { takesAnchor } from "../periods/periods.ts";
 import type { RefusalCode } from "../types.ts";
 import { closingProblem } from "./closing.ts";
 import type {

@@ -1,7 +1,7 @@
 /** Stores and removes the rows of limiter state, and the overrides of deleted policies. */
 
 import { digestAdd, digestRemove } from "../../base/index.ts";
-import type { Transaction } from "../transaction.ts";
+import type { Transaction } from "../apply/transaction.ts";
 import { LIMIT_STATES } from "../working-set/limit-state-rows.ts";
 import { overrideSet, RULES } from "../working-set/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";

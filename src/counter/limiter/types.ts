@@ -1,6 +1,6 @@
 /** The rules of rate limits and quotas, and the limits that a call is checked against. */
 
-import type { PeriodUnit } from "../periods.ts";
+import type { PeriodUnit } from "../periods/periods.ts";
 import type { Expiry, Period } from "../types.ts";
 
 export const ALGORITHMS = ["fixed", "sliding", "bucket"] as const;

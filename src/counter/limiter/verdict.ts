@@ -1,4 +1,4 @@
-import type { EventResult } from "../event-result.ts";
+import type { EventResult } from "../events/event-result.ts";
 
 /** The result for one limit: its state after the call, or before the call if that was refused. */
 export interface Verdict {

@@ -1,8 +1,8 @@
 /** The table of all operations. It does not compile while a kind of `Operation` lacks its row. */
 
 import { type Hash52, hash52 } from "../../base/index.ts";
-import { requiredRanges } from "../required-ranges.ts";
-import type { Transaction } from "../transaction.ts";
+import type { Transaction } from "../apply/transaction.ts";
+import { requiredRanges } from "../proposal/required-ranges.ts";
 import type { Outcome } from "../types.ts";
 import type { Change } from "./changes.ts";
 import { Decoder } from "./decoder.ts";

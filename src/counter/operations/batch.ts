@@ -6,13 +6,13 @@
  */
 
 import { assert, BATCH_MAX, defined, FIRST_VERSION } from "../../base/index.ts";
-import { MIXED_EVENT } from "../events.ts";
-import { NEVER } from "../expiry.ts";
-import { candidateKeys } from "../period-choice.ts";
-import { type CommandRefusal, type CounterTransaction, done, refused } from "../transaction.ts";
+import { NEVER } from "../apply/expiry.ts";
+import { type CommandRefusal, type CounterTransaction, done, refused } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { MalformedBytes } from "../encoding/wire.ts";
+import { MIXED_EVENT } from "../events/events.ts";
+import { candidateKeys } from "../periods/period-choice.ts";
 import type { Changed, Outcome } from "../types.ts";
-import * as wire from "../wire.ts";
-import { MalformedBytes } from "../wire.ts";
 import { isPlain } from "./add.ts";
 import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";

@@ -1,6 +1,6 @@
 /** The table of changes. A new change needs its type in `Change`, and does not compile until it has a row. */
 
-import { PREVIOUS_PREFIX } from "../period-choice.ts";
+import { PREVIOUS_PREFIX } from "../periods/period-choice.ts";
 import type { KeyedChange } from "../types.ts";
 import { ADD, type Add } from "./add.ts";
 import type { ChangeDefinition } from "./definition.ts";

@@ -1,8 +1,8 @@
 /** Decodes the operations of one table of definitions, by their tags. */
 
 import { assert } from "../../base/index.ts";
-import * as wire from "../wire.ts";
-import { MalformedBytes } from "../wire.ts";
+import * as wire from "../encoding/wire.ts";
+import { MalformedBytes } from "../encoding/wire.ts";
 import type { Definition } from "./definition.ts";
 
 type Row<Op> = Pick<Definition<Op>, "tags" | "decode" | "inner">;

@@ -1,17 +1,17 @@
 /** The definition of a kind of operation. changes.ts, list.ts and all.ts collect the definitions. */
 
-import { withHeld } from "../results.ts";
+import { withHeld } from "../apply/results.ts";
 import {
   type CommandRefusal,
   type CounterTransaction,
   done,
   refused,
   type Transaction,
-} from "../transaction.ts";
+} from "../apply/transaction.ts";
+import type { Wire } from "../encoding/wire.ts";
+import * as wire from "../encoding/wire.ts";
+import type { WireWriter } from "../encoding/wire-writer.ts";
 import type { Changed, KeyedChange, Outcome } from "../types.ts";
-import type { Wire } from "../wire.ts";
-import * as wire from "../wire.ts";
-import type { WireWriter } from "../wire-writer.ts";
 
 /** The values that are hashed into a fingerprint. */
 export type Parts = (number | string)[];

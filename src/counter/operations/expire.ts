@@ -1,13 +1,13 @@
 /** Sets or removes an expiry: `[9, key, expiry?, ifRevision?, ifExpiry?, accepts?]`. `ifExpiry` is an index into `EXPIRY_CONDITIONS`. */
 
 import { TIMED_VERSION } from "../../base/index.ts";
-import { expiryTime, NEVER } from "../expiry.ts";
-import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import { expiryTime, NEVER } from "../apply/expiry.ts";
+import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../apply/results.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { type Draft, isSet, type Wire } from "../encoding/wire.ts";
 import { type Accepts, refuseType } from "../small-value.ts";
-import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../types.ts";
-import * as wire from "../wire.ts";
-import { type Draft, isSet, type Wire } from "../wire.ts";
 import type { ChangeDefinition } from "./definition.ts";
 import {
   decodeAccepts,

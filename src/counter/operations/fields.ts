@@ -6,11 +6,11 @@
  *     accepts     an index into `ACCEPTS`
  */
 
+import * as wire from "../encoding/wire.ts";
+import { MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { idProblem, keyProblem, utf8Bytes } from "../proposal/validate.ts";
 import type { Accepts } from "../small-value.ts";
 import type { ExpectedRevision, Expiry } from "../types.ts";
-import { idProblem, keyProblem, utf8Bytes } from "../validate.ts";
-import * as wire from "../wire.ts";
-import { MalformedBytes, type Wire } from "../wire.ts";
 import type { Parts } from "./definition.ts";
 
 /**

@@ -1,11 +1,11 @@
-/** Code shared by the changes to a hold. add.ts creates a hold, and ../expiry.ts undoes it. */
+/** Code shared by the changes to a hold. add.ts creates a hold, and ../apply/expiry.ts undoes it. */
 
 import { defined } from "../../base/index.ts";
-import type { OpenCounter } from "../open-counters.ts";
-import { candidateKeys, perBytes, resolvedBytes } from "../period-choice.ts";
-import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
+import type { OpenCounter } from "../apply/open-counters.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
+import { candidateKeys, perBytes, resolvedBytes } from "../periods/period-choice.ts";
+import { utf8Bytes } from "../proposal/validate.ts";
 import type { ExpiryRow, KeyedChange, PeriodChoice } from "../types.ts";
-import { utf8Bytes } from "../validate.ts";
 import type { ChangeDefinition, Parts } from "./definition.ts";
 import { badId, badKey, keyBytes } from "./fields.ts";
 

@@ -7,8 +7,12 @@
  */
 
 import { BODY_BYTES_MAX, KEY_BYTES_MAX, LIMITER_VERSION, LIMITS_MAX, USAGE_MAX } from "../../base/index.ts";
-import { recordEvent } from "../events.ts";
-import { NEVER } from "../expiry.ts";
+import { NEVER } from "../apply/expiry.ts";
+import { changedTo, expiryField, nextRevision } from "../apply/results.ts";
+import { refused, type Transaction } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { recordEvent } from "../events/events.ts";
 import { counterKeys, usageRefusal } from "../limiter/charges.ts";
 import { decide } from "../limiter/check.ts";
 import { decodeBoolean, decodeLabel, decodeRule, encodeRule, wireParts } from "../limiter/codec.ts";
@@ -22,12 +26,8 @@ import {
   limitKey,
   type ResolvedPeriods,
 } from "../limiter/types.ts";
-import { changedTo, expiryField, nextRevision } from "../results.ts";
-import { refused, type Transaction } from "../transaction.ts";
+import { utf8Bytes } from "../proposal/validate.ts";
 import type { Changed, Outcome } from "../types.ts";
-import { utf8Bytes } from "../validate.ts";
-import * as wire from "../wire.ts";
-import { decodeOptional, MalformedBytes, type Wire } from "../wire.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Access, type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, ITEM_BYTES } from "./fields.ts";

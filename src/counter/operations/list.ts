@@ -1,13 +1,13 @@
 /** Runs several operations in one command: `[11, [operation ...], [key, revision, key, revision, ...]?]`. */
 
 import { TIMED_VERSION } from "../../base/index.ts";
-import { currentRevision, mismatch } from "../results.ts";
+import { currentRevision, mismatch } from "../apply/results.ts";
+import { type CounterTransaction, refused, type Transaction } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { MalformedBytes } from "../encoding/wire.ts";
+import { utf8Bytes } from "../proposal/validate.ts";
 import { SMALL_REFUSALS } from "../small-value.ts";
-import { type CounterTransaction, refused, type Transaction } from "../transaction.ts";
 import type { Outcome } from "../types.ts";
-import { utf8Bytes } from "../validate.ts";
-import * as wire from "../wire.ts";
-import { MalformedBytes } from "../wire.ts";
 import { BATCH, type Batch } from "./batch.ts";
 import { CHANGES, type Change, changeDefinition } from "./changes.ts";
 import { Decoder } from "./decoder.ts";

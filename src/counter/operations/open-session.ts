@@ -1,8 +1,8 @@
 /** Opens a client session: `[4]`. The outcome has the session's ID. */
 
 import { FIRST_VERSION } from "../../base/index.ts";
-import { evictSession } from "../sessions.ts";
-import { refused, type Transaction } from "../transaction.ts";
+import { refused, type Transaction } from "../apply/transaction.ts";
+import { evictSession } from "../retries/sessions.ts";
 import type { Outcome } from "../types.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 

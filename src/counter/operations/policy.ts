@@ -6,6 +6,8 @@
  */
 
 import { LIMITER_VERSION } from "../../base/index.ts";
+import { done, refused, type Transaction } from "../apply/transaction.ts";
+import { decodeOptional, wireString } from "../encoding/wire.ts";
 import { withClosing } from "../limiter/closing.ts";
 import {
   decodeBoolean,
@@ -18,10 +20,8 @@ import {
 import { NO_POLICY, overrideConflict, policyConflict, withCalendar } from "../limiter/rules.ts";
 import { scheduleCleanup } from "../limiter/states.ts";
 import type { Calendar, CalendarChange, OverrideSettings, PolicySettings } from "../limiter/types.ts";
-import { done, refused, type Transaction } from "../transaction.ts";
+import { hasLoneSurrogate, utf8Bytes } from "../proposal/validate.ts";
 import type { OpenTotals, Outcome } from "../types.ts";
-import { hasLoneSurrogate, utf8Bytes } from "../validate.ts";
-import { decodeOptional, wireString } from "../wire.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 import { badKey } from "./fields.ts";

@@ -4,9 +4,9 @@
  */
 
 import { CLOCK_RESET_VERSION } from "../../base/index.ts";
-import { NOTHING_LEFT, ownerOf } from "../id-sets.ts";
+import { refused, type Transaction } from "../apply/transaction.ts";
+import { NOTHING_LEFT, ownerOf } from "../events/id-sets.ts";
 import { hasExpiredStates } from "../limiter/states.ts";
-import { refused, type Transaction } from "../transaction.ts";
 import type { Changed, ItemOutcome, Outcome } from "../types.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";

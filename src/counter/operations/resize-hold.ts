@@ -1,15 +1,15 @@
 /** Resizes a hold: `[16, key, id, by, min?, max?, expiry?, ...period]`. */
 
 import { METERING_VERSION } from "../../base/index.ts";
-import { expiryTime } from "../expiry.ts";
-import { CLOCK_SKEW } from "../period-choice.ts";
-import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
-import { changedTo, EXPIRY_PASSED, nextRevision, overflow, unchanged, withHold } from "../results.ts";
+import { expiryTime } from "../apply/expiry.ts";
+import { changedTo, EXPIRY_PASSED, nextRevision, overflow, unchanged, withHold } from "../apply/results.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { type Draft, isSet, type Wire } from "../encoding/wire.ts";
+import { CLOCK_SKEW } from "../periods/period-choice.ts";
+import { decodePeriodChoice, encodePeriodChoice } from "../periods/period-codec.ts";
 import { refuseType } from "../small-value.ts";
-import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, Expiry, PeriodChoice } from "../types.ts";
-import * as wire from "../wire.ts";
-import { type Draft, isSet, type Wire } from "../wire.ts";
 import { type Add, limitReached, resolve } from "./add.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
 import { decodeExpiry, encodeAmount, encodeExpiry, expiryParts } from "./fields.ts";

@@ -6,17 +6,17 @@
  */
 
 import { METERING_VERSION, TIMED_VERSION } from "../../base/index.ts";
-import { keepHold } from "../events.ts";
-import { releaseHold } from "../expiry.ts";
-import { CLOCK_SKEW } from "../period-choice.ts";
-import { decodePeriodChoice, encodePeriodChoice } from "../period-codec.ts";
-import { changedTo, nextRevision, unchanged } from "../results.ts";
+import { releaseHold } from "../apply/expiry.ts";
+import { changedTo, nextRevision, unchanged } from "../apply/results.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { type Draft, isSet, MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { keepHold } from "../events/events.ts";
+import { CLOCK_SKEW } from "../periods/period-choice.ts";
+import { decodePeriodChoice, encodePeriodChoice } from "../periods/period-codec.ts";
+import { clampToInt64 } from "../proposal/validate.ts";
 import { refuseType } from "../small-value.ts";
-import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, PeriodChoice } from "../types.ts";
-import { clampToInt64 } from "../validate.ts";
-import * as wire from "../wire.ts";
-import { type Draft, isSet, MalformedBytes, type Wire } from "../wire.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
 import { encodeAmount } from "./fields.ts";
 import { findCounter, HOLD_RULES, heldAmount, NO_HOLD, periodParts } from "./holds.ts";

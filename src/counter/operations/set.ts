@@ -6,14 +6,14 @@
  */
 
 import { assert, FIRST_VERSION, TIMED_VERSION } from "../../base/index.ts";
-import { expiryTime } from "../expiry.ts";
-import { changedTo, EXPIRY_PASSED, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import { expiryTime } from "../apply/expiry.ts";
+import { changedTo, EXPIRY_PASSED, isAt, mismatch, nextRevision, unchanged } from "../apply/results.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
+import * as wire from "../encoding/wire.ts";
+import { type Draft, isSet, MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { isInt64 } from "../proposal/validate.ts";
 import { type Accepts, refuseType } from "../small-value.ts";
-import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../types.ts";
-import { isInt64 } from "../validate.ts";
-import * as wire from "../wire.ts";
-import { type Draft, isSet, MalformedBytes, type Wire } from "../wire.ts";
 import type { ChangeDefinition } from "./definition.ts";
 import {
   decodeAccepts,

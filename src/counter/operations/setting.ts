@@ -1,11 +1,11 @@
 /** Changes a cluster setting: `[13, name, value?, ifAbsent?]`. */
 
 import { digestAdd, digestRemove, TIMED_VERSION } from "../../base/index.ts";
-import { done, refused, type Transaction } from "../transaction.ts";
+import { done, refused, type Transaction } from "../apply/transaction.ts";
+import type { Wire } from "../encoding/wire.ts";
+import * as wire from "../encoding/wire.ts";
+import { hasLoneSurrogate, utf8Bytes } from "../proposal/validate.ts";
 import type { Outcome } from "../types.ts";
-import { hasLoneSurrogate, utf8Bytes } from "../validate.ts";
-import type { Wire } from "../wire.ts";
-import * as wire from "../wire.ts";
 import { settingRowHash } from "../working-set/setting-rows.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 

@@ -9,10 +9,14 @@
  */
 
 import { SMALL_VALUES_VERSION } from "../../base/index.ts";
+import { expiryTime } from "../apply/expiry.ts";
+import type { OpenCounter } from "../apply/open-counters.ts";
+import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../apply/results.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
 import { formatDecimal, parseDecimal } from "../decimal.ts";
-import { expiryTime } from "../expiry.ts";
-import type { OpenCounter } from "../open-counters.ts";
-import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../results.ts";
+import * as wire from "../encoding/wire.ts";
+import { isSet, MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { isInt64, utf8Bytes } from "../proposal/validate.ts";
 import {
   EMPTY_HASH,
   encodeString,
@@ -27,11 +31,7 @@ import {
   SMALL_REFUSALS,
   valueType,
 } from "../small-value.ts";
-import type { CommandRefusal, CounterTransaction } from "../transaction.ts";
 import type { Changed, SmallValue } from "../types.ts";
-import { isInt64, utf8Bytes } from "../validate.ts";
-import * as wire from "../wire.ts";
-import { isSet, MalformedBytes, type Wire } from "../wire.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "./definition.ts";
 import { DELETE } from "./delete.ts";
 import {

@@ -4,8 +4,8 @@
  */
 
 import { type Hash52, hash52 } from "../../base/index.ts";
+import { utf8Bytes } from "../proposal/validate.ts";
 import type { CounterRow, ValueType } from "../types.ts";
-import { utf8Bytes } from "../validate.ts";
 import { KeyIndex } from "./key-index.ts";
 import { type StoredRows, sortedPositions, type Table } from "./table.ts";
 

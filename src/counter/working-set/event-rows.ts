@@ -6,8 +6,8 @@
  *     #POSITION   [id]
  */
 
+import * as wire from "../encoding/wire.ts";
 import type { EventState } from "../types.ts";
-import * as wire from "../wire.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
 
 interface EventChange {

@@ -1,7 +1,7 @@
 /** The table of expiries: of counters, of holds, and of the IDs of deleted counters. */
 
 import { type Hash52, hash52 } from "../../base/index.ts";
-import { NOTHING_LEFT } from "../id-sets.ts";
+import { NOTHING_LEFT } from "../events/id-sets.ts";
 import { compareKeys } from "../key-order.ts";
 import type { ExpiryRow, Totals } from "../types.ts";
 import { decodeInteger, type Range, type StoredRows, sortedPositions, type Table } from "./table.ts";

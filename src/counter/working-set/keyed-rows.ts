@@ -5,7 +5,7 @@
  */
 
 import { defined } from "../../base/index.ts";
-import { ownerOf } from "../id-sets.ts";
+import { ownerOf } from "../events/id-sets.ts";
 import { compareKeys } from "../key-order.ts";
 import {
   type Columns,

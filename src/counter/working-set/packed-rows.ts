@@ -1,9 +1,9 @@
 /** Keyed tables whose rows have one value, a MessagePack array. */
 
 import { crc32c, digestAdd, digestRemove, hash52 } from "../../base/index.ts";
+import * as wire from "../encoding/wire.ts";
+import { WireWriter } from "../encoding/wire-writer.ts";
 import type { OpenTotals } from "../types.ts";
-import * as wire from "../wire.ts";
-import { WireWriter } from "../wire-writer.ts";
 import { KeyedRows, type KeyedTable, keyedTable } from "./keyed-rows.ts";
 import type { StoredRows } from "./table.ts";
 

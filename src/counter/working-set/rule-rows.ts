@@ -9,6 +9,7 @@
  */
 
 import { digestRemove } from "../../base/index.ts";
+import * as wire from "../encoding/wire.ts";
 import { compareKeys } from "../key-order.ts";
 import {
   decodeBoolean,
@@ -19,7 +20,6 @@ import {
 } from "../limiter/codec.ts";
 import { POLICIES_MAX } from "../limiter/rules.ts";
 import type { CalendarChange, Closing, Override, OverrideSettings, Policy } from "../limiter/types.ts";
-import * as wire from "../wire.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
 
 export const RULES: PackedTable<RuleRows> = packedTable(

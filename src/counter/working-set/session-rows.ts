@@ -1,7 +1,7 @@
 /** Client sessions, with a cache of the recently flushed ones. */
 
 import { HASH_MODULUS, type Hash52, hash52 } from "../../base/index.ts";
-import { packResponses, sessionBytes, unpackResponses } from "../session-responses.ts";
+import { packResponses, sessionBytes, unpackResponses } from "../retries/session-responses.ts";
 import type { SessionRow } from "../types.ts";
 import { decodeInteger, type Range, type StoredRows, type Table } from "./table.ts";
 import { TimedRows } from "./timed-rows.ts";

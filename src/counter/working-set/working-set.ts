@@ -7,7 +7,7 @@
  */
 
 import { assert, defined } from "../../base/index.ts";
-import { idSetName } from "../id-sets.ts";
+import { idSetName } from "../events/id-sets.ts";
 import { compareKeys } from "../key-order.ts";
 import type { CounterRow, Totals } from "../types.ts";
 import { ChangeHistory, type ChangesPage } from "./change-history.ts";

@@ -109,7 +109,7 @@ function Subject(target: Target): VNode {
   );
 }
 
-/** The prefix that the permissions for a subject must cover. The subject is escaped as in `service/subjects.ts`. */
+/** The prefix that the permissions for a subject must cover. The subject is escaped as in `service/limiter/subjects.ts`. */
 function keyPrefix({ policy, subject }: Target): string {
   const hex = (character: string): string =>
     character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");

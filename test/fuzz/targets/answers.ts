@@ -1,8 +1,8 @@
 /** Tests how a client handles answers from a broken node, or from a server that is not a node. */
 
 import { ERRORS } from "../../../src/base/index.ts";
-import type { HttpResponse } from "../../../src/client/attempt.ts";
-import { classify } from "../../../src/client/call.ts";
+import type { HttpResponse } from "../../../src/client/connection/attempt.ts";
+import { classify } from "../../../src/client/connection/call.ts";
 import {
   decodeAllocation,
   decodeBatchDone,
@@ -17,8 +17,8 @@ import {
   decodeSelection,
   decodeSession,
   decodeSum,
-} from "../../../src/client/decode.ts";
-import { type Json, parseExact } from "../../../src/client/json.ts";
+} from "../../../src/client/encoding/decode.ts";
+import { type Json, parseExact } from "../../../src/client/encoding/json.ts";
 import { json, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 

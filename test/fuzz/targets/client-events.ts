@@ -1,13 +1,13 @@
 /** Tests how a client's watch handles the stream of a broken node, or of a server that is not a node. */
 
 import { isDeepStrictEqual } from "node:util";
-import { Malformed } from "../../../src/client/readers.ts";
 import {
   decodeClusterEvent,
   decodeWatchEvent,
   EventParser,
   type ServerSentEvent,
-} from "../../../src/client/stream.ts";
+} from "../../../src/client/connection/stream.ts";
+import { Malformed } from "../../../src/client/encoding/readers.ts";
 import { Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 

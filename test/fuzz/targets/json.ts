@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { ProblemError } from "../../../src/api/http/problem.ts";
 import { NumberToken, parseJson } from "../../../src/api/request/json.ts";
 import type { Prng } from "../../../src/base/index.ts";
-import { type Json, parseExact, printExact } from "../../../src/client/json.ts";
+import { type Json, parseExact, printExact } from "../../../src/client/encoding/json.ts";
 import { json, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 import { partsOf, REQUESTS } from "./requests.ts";

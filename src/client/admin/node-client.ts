@@ -1,0 +1,202 @@
+/** Requests to exactly one node, for tools that inspect or operate that node. Nothing is retried. */
+
+import { RaftallyClient } from "../client.ts";
+import { decodeStatusReport } from "../encoding/decode.ts";
+import { type Json, printExact, tryParse } from "../encoding/json.ts";
+import { lenient, object } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import type { BackupStatus, NodePicture, StatusReport } from "../types.ts";
+
+/** Without `signal` or `timeoutMs`, a request has no time limit. Both options also cover reading the response body. */
+export interface NodeRequestOptions {
+  readonly signal?: AbortSignal;
+  readonly timeoutMs?: number;
+}
+
+/** The node sent no complete response. `cause` is the underlying error, such as one with the code ECONNREFUSED. */
+export class NoResponse extends Error {
+  override readonly name: string = "NoResponse";
+  /** True if `timeoutMs` passed, or if the caller's signal came from `AbortSignal.timeout`. */
+  readonly timedOut: boolean;
+
+  constructor(url: string, error: unknown) {
+    const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+    super(`${url} did not answer`, { cause });
+    this.timedOut = error instanceof Error && error.name === "TimeoutError";
+  }
+}
+
+/**
+ * The node refused the request, or the server is not a Raftally node. The message is the `detail` field of the error
+ * response, if there is one.
+ */
+export class BadResponse extends Error {
+  override readonly name: string = "BadResponse";
+  /** The HTTP status. */
+  readonly status: number;
+
+  constructor(status: number, body: Json | undefined) {
+    const hasDetail = typeof body === "object" && body !== null && "detail" in body;
+    super(hasDetail ? String(body["detail"]) : `it answered ${status}`);
+    this.status = status;
+  }
+}
+
+interface NodeClientOptions {
+  readonly token?: string | undefined;
+  /** The ID of another member. The node at the URL then reports that member's readiness, status and metrics. */
+  readonly node?: string | undefined;
+  /** Replaces the global `fetch`. */
+  readonly fetch?: typeof fetch;
+}
+
+/** Every method throws {@link NoResponse} or {@link BadResponse}, unless its comment says otherwise. */
+export class NodeClient {
+  readonly url: string;
+  readonly #token: string | undefined;
+  readonly #node: string | undefined;
+  readonly #fetch: typeof fetch;
+
+  /** @param url - the node's base URL, without a trailing slash. */
+  constructor(url: string, { token, node, fetch: send }: NodeClientOptions = {}) {
+    this.#fetch = (input, init) => (send ?? fetch)(input, init);
+    this.#node = node;
+    this.url = url;
+    this.#token = token;
+  }
+
+  /** Requests a health probe. Any HTTP status is a result, so this throws only {@link NoResponse}. */
+  async probe(
+    name: "livez" | "readyz" | "readyz?verbose",
+    options: NodeRequestOptions = {},
+  ): Promise<{ readonly status: number; readonly text: string }> {
+    // A probe needs a token only if it is about another member.
+    const response =
+      this.#node === undefined || name === "livez"
+        ? await this.#send(`/${name}`, options, { headers: {} })
+        : await this.#send(this.#withNode(`/${name}`), options);
+    return { status: response.status, text: await this.#readText(response) };
+  }
+
+  /** The node's full status, and the response's `Date` header, which shows the node's clock. */
+  async status(
+    options: NodeRequestOptions = {},
+  ): Promise<{ readonly status: StatusReport; readonly date: string | undefined }> {
+    const response = await this.#expectOk(await this.#send(this.#withNode("/v1/cluster"), options));
+    const status = decodeStatusReport(tryParse(await this.#readText(response)));
+    if (status === undefined) throw new BadResponse(response.status, undefined);
+    return { status, date: response.headers.get("date") ?? undefined };
+  }
+
+  /** The node's metrics, in the Prometheus text format. */
+  async metrics(options: NodeRequestOptions = {}): Promise<string> {
+    return this.#readText(await this.#expectOk(await this.#send(this.#withNode("/metrics"), options)));
+  }
+
+  /** Streams a backup of the node's state. If the download breaks off, reading the stream throws the error of `fetch`. */
+  async backup(options: NodeRequestOptions = {}): Promise<ReadableStream<Uint8Array>> {
+    const { body, status } = await this.#expectOk(await this.#send("/v1/backup", options));
+    if (body === null) throw new BadResponse(status, undefined);
+    return body;
+  }
+
+  /**
+   * Tells the cluster when the next backup is due, so that an alert fires if that backup is missed. This is a write, so
+   * it asks for forwarding, and follows the redirect of an older node.
+   * @param next - a duration such as `90m`.
+   */
+  async announceBackup(next: string, options: NodeRequestOptions = {}): Promise<void> {
+    await this.#put("/v1/backup", { next }, options);
+  }
+
+  /** Records a completed backup, for {@link backupStatus}. An older node responds with 404. */
+  async recordBackup(
+    { index, counters }: { readonly index: number; readonly counters: number },
+    options: NodeRequestOptions = {},
+  ): Promise<void> {
+    await this.#put("/v1/backup/last", { index, counters }, options);
+  }
+
+  /** The last recorded backup, and when the next is due. An older node responds with 404. */
+  async backupStatus(options: NodeRequestOptions = {}): Promise<BackupStatus> {
+    const response = await this.#expectOk(await this.#send("/v1/backup/status", options));
+    const status = lenient(object(wire.BackupStatus))(
+      tryParse(await this.#readText(response)),
+      "the response",
+    );
+    if (status === undefined) throw new BadResponse(response.status, undefined);
+    return status;
+  }
+
+  /**
+   * Yields a status snapshot every `intervalMs` until the signal aborts. `timeoutMs` limits the time to connect.
+   * @throws {Refused} | {Unavailable}, like {@link RaftallyClient.clusterEvents}.
+   */
+  async *statusSnapshots(
+    intervalMs: number,
+    { signal, timeoutMs = 10_000 }: NodeRequestOptions = {},
+  ): AsyncGenerator<NodePicture, void, void> {
+    const token = this.#token === undefined ? {} : { token: this.#token };
+    const client = new RaftallyClient({
+      urls: [this.url],
+      timeoutMs,
+      discoverMs: 0,
+      fetch: this.#fetch,
+      ...token,
+    });
+    const node = this.#node === undefined ? {} : { node: this.#node };
+    for await (const event of client.clusterEvents({
+      pictures: intervalMs,
+      ...node,
+      ...(signal && { signal }),
+    })) {
+      if (event.kind === "picture") yield event.picture;
+    }
+  }
+
+  async #put(path: string, body: Json, options: NodeRequestOptions): Promise<void> {
+    const headers = { ...this.#authorization(), "content-type": "application/json", prefer: "forward" };
+    const init: RequestInit = { method: "PUT", headers, body: printExact(body), redirect: "follow" };
+    await this.#readText(await this.#expectOk(await this.#send(path, options, init)));
+  }
+
+  #withNode(target: string): string {
+    if (this.#node === undefined) return target;
+    return `${target}${target.includes("?") ? "&" : "?"}node=${encodeURIComponent(this.#node)}`;
+  }
+
+  #authorization(): Record<string, string> {
+    return this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` };
+  }
+
+  async #send(path: string, options: NodeRequestOptions, init: RequestInit = {}): Promise<Response> {
+    const timeout = options.timeoutMs === undefined ? undefined : AbortSignal.timeout(options.timeoutMs);
+    const signal =
+      options.signal && timeout
+        ? AbortSignal.any([options.signal, timeout])
+        : (options.signal ?? timeout ?? null);
+    try {
+      return await this.#fetch(this.url + path, {
+        headers: this.#authorization(),
+        redirect: "error",
+        signal,
+        ...init,
+      });
+    } catch (error) {
+      throw new NoResponse(this.url, error);
+    }
+  }
+
+  async #expectOk(response: Response): Promise<Response> {
+    if (response.status === 200) return response;
+    throw new BadResponse(response.status, tryParse(await this.#readText(response)));
+  }
+
+  async #readText(response: Response): Promise<string> {
+    try {
+      return await response.text();
+    } catch (error) {
+      throw new NoResponse(this.url, error);
+    }
+  }
+}

@@ -1,0 +1,264 @@
+/** Sends one HTTP request to one node, and determines whether the node may have acted on it. */
+
+import { type CertificateProblem, certificateProblem } from "../../base/index.ts";
+import { type Json, tryParse } from "../encoding/json.ts";
+import { lenient, lenientFields, object, pick, string } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import { normalizeBaseUrl } from "./base-url.ts";
+
+export interface HttpRequest {
+  readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string;
+  /** If set, the body of a 2xx response is returned as a stream. */
+  readonly streamed?: true;
+  /** Whether an attempt may outlast its timeout while the node is ready. */
+  readonly isSlow?: true;
+}
+
+/** The server did not act on the request, and named another base URL. */
+export interface Redirect {
+  readonly kind: "redirect";
+  readonly to: string;
+  /**
+   * Set if the redirect comes from a minimal stand-in for a node, which does not identify the leader beyond its URL.
+   * There is then no member to verify the target against.
+   */
+  readonly isBare: boolean;
+}
+
+export type AttemptResult =
+  /** `json` is undefined if the body was not JSON. */
+  | {
+      readonly kind: "response";
+      readonly status: number;
+      readonly headers: Headers;
+      readonly json: Json | undefined;
+      /** The base URL that responded. It differs from the requested one if the runtime followed a redirect. */
+      readonly base: string;
+      /** The body of a streamed response. */
+      readonly stream?: ReadableStream<Uint8Array>;
+    }
+  | Redirect
+  /** The node redirected the request without acting on it, and the client could not find the leader. */
+  | { readonly kind: "leaderUnknown"; readonly reason: string }
+  /** The request cannot have reached the node. */
+  | { readonly kind: "notSent"; readonly reason: string; readonly cause: unknown }
+  /** No response arrived, so the node may or may not have acted. */
+  | { readonly kind: "lost"; readonly reason: string; readonly cause: unknown };
+
+export type HttpResponse = Extract<AttemptResult, { kind: "response" }>;
+
+/** A `fetch` wrapper throws this if it failed before sending the request. */
+export class NotSent extends Error {
+  override readonly name: string = "NotSent";
+}
+
+/** A {@link NotSent} whose cause is permanent, so the call fails without waiting for its deadline. */
+export class CannotSend extends NotSent {}
+
+interface AttemptOptions {
+  readonly fetch: typeof fetch;
+  readonly timeoutMs: number;
+  /** The time until the call's deadline, for which a slow request may wait. */
+  readonly leftMs?: number;
+  readonly signal: AbortSignal | undefined;
+  /** The `performance.now()` time of the first unanswered attempt at this node. Defaults to now. */
+  readonly silentSinceMs?: number;
+  /** Asks a follower to forward the request to the leader instead of redirecting it. */
+  readonly forward?: boolean;
+}
+
+/** Sends `request` to the node at `base`. Never rejects: failures are reported in the result. */
+export async function attempt(
+  base: string,
+  request: HttpRequest,
+  options: AttemptOptions,
+): Promise<AttemptResult> {
+  const { silentSinceMs = performance.now() } = options;
+  const controller = new AbortController();
+  const stop = (): void => controller.abort();
+  const isPatient = request.isSlow === true && options.leftMs !== undefined;
+  const timer = setTimeout(stop, isPatient ? options.leftMs : options.timeoutMs);
+  const endProbes = isPatient ? probeWhileWaiting(base, options, stop) : undefined;
+  options.signal?.addEventListener("abort", stop);
+  let isStreaming = false;
+  try {
+    if (options.signal?.aborted === true) return { kind: "notSent", reason: "aborted", cause: undefined };
+    const sent = options.forward === true ? preferForwarding(base, request) : request;
+    const result = await send(base, sent, options.fetch, controller.signal);
+    isStreaming = result.kind === "response" && result.stream !== undefined;
+    return result;
+  } catch (cause) {
+    if (cause instanceof NotSent) return { kind: "notSent", reason: cause.message, cause };
+    if (controller.signal.aborted) {
+      const aborted = options.signal?.aborted === true;
+      const seconds = ((performance.now() - silentSinceMs) / 1_000).toFixed(1);
+      return { kind: "lost", reason: aborted ? "aborted" : `no answer in ${seconds} s`, cause };
+    }
+    const code = findErrorCode(cause);
+    const neverSent =
+      NEVER_SENT.has(code ?? "") || certificateProblem(code) !== undefined || isBadPort(cause);
+    return { kind: neverSent ? "notSent" : "lost", reason: describeError(cause), cause };
+  } finally {
+    clearTimeout(timer);
+    endProbes?.();
+    // A streamed response keeps the listener, so that the signal can still abort the stream.
+    if (!isStreaming) options.signal?.removeEventListener("abort", stop);
+  }
+}
+
+/**
+ * Calls `onSilence` if the node has not passed a readiness probe within the timeout. An attempt that is given up keeps
+ * its node busy, so moving on to the next node helps only if this one has failed.
+ * @returns a function that ends the probes.
+ */
+function probeWhileWaiting(
+  base: string,
+  { fetch: fetchFn, timeoutMs }: AttemptOptions,
+  onSilence: () => void,
+): () => void {
+  const ended = new AbortController();
+  let silence = setTimeout(onSilence, timeoutMs);
+  const probe = async (): Promise<void> => {
+    const response = await fetchFn(`${base}/readyz`, { signal: ended.signal, redirect: "manual" });
+    await response.text();
+    if (!response.ok || ended.signal.aborted) return;
+    clearTimeout(silence);
+    silence = setTimeout(onSilence, timeoutMs);
+  };
+  const probes = setInterval(() => void probe().catch(() => undefined), timeoutMs / 3);
+  return () => {
+    ended.abort();
+    clearTimeout(silence);
+    clearInterval(probes);
+  };
+}
+
+/**
+ * Adds `Prefer: forward`, except to a web page's cross-origin request. Nodes forward such a request anyway, and the CORS
+ * policy of older nodes does not allow the header.
+ */
+function preferForwarding(base: string, request: HttpRequest): HttpRequest {
+  const { location } = globalThis as { readonly location?: { readonly origin: string } };
+  if (location !== undefined && location.origin !== new URL(base).origin) return request;
+  return { ...request, headers: { ...request.headers, prefer: "forward" } };
+}
+
+async function send(
+  base: string,
+  request: HttpRequest,
+  fetchFn: typeof fetch,
+  signal: AbortSignal,
+): Promise<AttemptResult> {
+  const init: RequestInit = { method: request.method, headers: { ...request.headers }, signal };
+  if (request.body !== undefined) init.body = request.body;
+  const response = await fetchFn(base + request.path, { ...init, redirect: "manual" });
+  // Browsers hide the target of a redirect, so ask the node for the leader. Letting the browser follow the redirect
+  // would not work: a cross-origin redirect sets Origin to "null", which no node allows.
+  if (response.type === "opaqueredirect") return findLeader(base, fetchFn, signal);
+  const respondingBase = response.redirected
+    ? (redirectBase(response.url, base, request.path) ?? base)
+    : base;
+  const { status, headers, body } = response;
+  if (request.streamed === true && response.ok && body !== null) {
+    return { kind: "response", status, headers, json: undefined, base: respondingBase, stream: body };
+  }
+  const text = await response.text();
+  const location = headers.get("location");
+  if (status === 307 && location !== null) {
+    const to = redirectBase(location, base, request.path);
+    if (to !== undefined) return { kind: "redirect", to, isBare: isBareRedirect(tryParse(text)) };
+  }
+  return { kind: "response", status, headers, json: tryParse(text), base: respondingBase };
+}
+
+/**
+ * Asks the node at `base` who the leader is, when the browser has hidden the target of its redirect. Nodes redirect
+ * only to the leader.
+ */
+async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
+  const reason = "it is not the leader, and did not name the leader";
+  try {
+    const headers = { accept: "application/json" };
+    const response = await fetchFn(`${base}/v1/cluster`, { headers, signal });
+    const redirect = response.ok ? decodeLeaderRedirect(tryParse(await response.text())) : undefined;
+    return redirect ?? { kind: "leaderUnknown", reason };
+  } catch {
+    return { kind: "leaderUnknown", reason };
+  }
+}
+
+const readRedirect = lenient(object(lenientFields(pick(wire.Problem, "code", "leader"))));
+
+function isBareRedirect(json: Json | undefined): boolean {
+  const problem = readRedirect(json, "problem");
+  return problem?.code === "NOT_LEADER" && problem.leader === undefined;
+}
+
+const readLeader = lenient(
+  object({ leader: object(pick(wire.Leader, "url")), incarnation: lenient(string) }),
+);
+
+function decodeLeaderRedirect(json: Json | undefined): Redirect | undefined {
+  const status = readLeader(json, "status");
+  const to = status && normalizeBaseUrl(status.leader.url);
+  return to === undefined ? undefined : { kind: "redirect", to, isBare: status?.incarnation === undefined };
+}
+
+/** Returns the base URL of a redirect's target, or undefined if the redirect leads to a different path. */
+function redirectBase(location: string, base: string, path: string): string | undefined {
+  if (!URL.canParse(location, base)) return undefined;
+  const target = new URL(location, base).href;
+  return target.endsWith(path) ? target.slice(0, target.length - path.length) : undefined;
+}
+
+/**
+ * Error codes of Node's fetch that occur before a connection is established. Browsers report no codes, so there every
+ * failed request counts as lost.
+ */
+const NEVER_SENT: ReadonlySet<string> = new Set([
+  "ECONNREFUSED",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "UND_ERR_CONNECT_TIMEOUT",
+]);
+
+/**
+ * Whether `fetch` refused the port, as the Fetch standard requires for the ports of some other protocols. Node gives
+ * this error no code.
+ */
+function isBadPort(error: unknown): boolean {
+  return error instanceof TypeError && error.cause instanceof Error && error.cause.message === "bad port";
+}
+
+/** Describes the problem if `error` is a rejected TLS certificate. Retrying will not fix such an error. */
+export function distrust(error: unknown): CertificateProblem | undefined {
+  return certificateProblem(findErrorCode(error));
+}
+
+function findErrorCode(error: unknown): string | undefined {
+  if (typeof error !== "object" || error === null) return undefined;
+  if ("code" in error && typeof error.code === "string") return error.code;
+  return "cause" in error ? findErrorCode(error.cause) : undefined;
+}
+
+const REASONS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: "nothing listens there",
+  ENOTFOUND: "the host name is not known",
+  EAI_AGAIN: "the host name could not be looked up",
+  EHOSTUNREACH: "the host cannot be reached",
+  ENETUNREACH: "the network cannot be reached",
+  ECONNRESET: "the connection broke",
+  UND_ERR_SOCKET: "the connection broke",
+};
+
+function describeError(error: unknown): string {
+  const code = findErrorCode(error);
+  if (code !== undefined) return REASONS[code] ?? certificateProblem(code)?.reason ?? code;
+  if (isBadPort(error)) return "fetch refuses to use this port, which belongs to another protocol";
+  return error instanceof Error ? error.message : String(error);
+}

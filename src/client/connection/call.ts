@@ -1,0 +1,464 @@
+/** Carries out one call: picks nodes, follows redirects to the leader, retries, and stops at the deadline. */
+
+import { ERRORS, type ErrorCode } from "../../base/index.ts";
+import type { Json } from "../encoding/json.ts";
+import { lenient, lenientFields, Malformed, object } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import {
+  type Attempt,
+  type FailureCode,
+  type LimitMet,
+  OutcomeUnknown,
+  type Place,
+  type RaftallyError,
+  Refused,
+  Unavailable,
+} from "../errors.ts";
+import {
+  type AttemptResult,
+  attempt,
+  CannotSend,
+  distrust,
+  type HttpRequest,
+  type HttpResponse,
+  type Redirect,
+} from "./attempt.ts";
+import { Discovery, type DiscoveryOptions } from "./discovery.ts";
+import { Nodes } from "./nodes.ts";
+import { sleep } from "./sleep.ts";
+
+export interface CallerOptions extends DiscoveryOptions {
+  readonly urls: readonly string[];
+  readonly timeoutMs: number;
+  readonly backoffMsMin: number;
+  readonly backoffMsMax: number;
+}
+
+/** The side effect of a call, which determines how a lost response is handled. */
+export type Effect =
+  | { readonly kind: "none" }
+  /** A write. Its idempotency key, session sequence number or event ID ensures that it is applied at most once. */
+  | { readonly kind: "once"; readonly idempotencyKey: string | undefined; readonly place?: Place }
+  /** A change to the cluster's membership or settings. If it was already applied, the cluster refuses a retry. */
+  | { readonly kind: "change" };
+
+interface Call<T> {
+  readonly request: HttpRequest;
+  readonly effect: Effect;
+  readonly decode: (response: HttpResponse) => T;
+  readonly signal: AbortSignal | undefined;
+  readonly timeoutMs: number | undefined;
+  /** Overrides the client's attempt timeout, for requests that take a node longer. */
+  readonly attemptTimeoutMs?: number;
+}
+
+/**
+ * How many attempts a call records. A call may retry for hours, and its latest attempts are enough to explain a
+ * failure.
+ */
+const ATTEMPTS_KEPT = 64;
+
+/**
+ * The maximum number of redirects followed in one round over the nodes. Further redirects mean that the nodes disagree
+ * about the leader, so the client backs off.
+ */
+const REDIRECTS_MAX = 4;
+
+/**
+ * A write that was definitely not applied is retried only if at least this many ms remain before its deadline. With
+ * less time, the response would probably come too late, and the outcome would change from "not applied" to "unknown".
+ * A call with a short timeout needs only a quarter of that timeout, or it could never follow a redirect.
+ */
+const LAST_ATTEMPT_MS_MIN = 100;
+
+/**
+ * Retries of a write stop this many ms after the first attempt that may have been applied. The cluster forgets an
+ * idempotency key after ten minutes, so a later retry could be applied twice.
+ */
+const KEY_MS_MAX = 540_000;
+
+type Verdict<T> =
+  | { readonly kind: "done"; readonly value: T; readonly base: string }
+  | Redirect
+  /** The cluster refused. Nothing has changed. */
+  | {
+      readonly kind: "refused";
+      readonly code: ErrorCode;
+      readonly detail: string;
+      readonly position: number | undefined;
+      readonly limit: LimitMet | undefined;
+      readonly prefixes: readonly string[] | undefined;
+    }
+  | {
+      readonly kind: "retry";
+      readonly code: FailureCode;
+      readonly detail: string;
+      /** Whether this attempt may have been applied. */
+      readonly unknown: boolean;
+      /** Whether sending the same request to this node again could succeed. */
+      readonly retryable: boolean;
+      /** The node's `Retry-After`. */
+      readonly retryAfterMs: number;
+      readonly cause?: unknown;
+    };
+
+type Retry = Extract<Verdict<never>, { kind: "retry" }>;
+
+interface CallProgress {
+  readonly deadline: number;
+  /** See {@link LAST_ATTEMPT_MS_MIN}. */
+  readonly lastAttemptMsMin: number;
+  readonly attempts: Attempt[];
+  /**
+   * The time of the first unanswered attempt at each node, by URL. Error messages use it to report how long a node has
+   * not responded.
+   */
+  readonly silentSinceMs: Map<string, number>;
+  /** When the first attempt that may have been applied was sent. Undefined if there is no such attempt. */
+  unknownSinceMs: number | undefined;
+  last: Retry | undefined;
+}
+
+type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly retryable: boolean };
+
+/** Runs the calls of one client. Each call starts at the node that responded last or was named as the leader. */
+export class Caller {
+  readonly #options: CallerOptions;
+  readonly #nodes: Nodes;
+  readonly #discovery: Discovery;
+
+  constructor(options: CallerOptions) {
+    this.#options = options;
+    this.#nodes = new Nodes(options.urls, options.discoverMs > 0);
+    this.#discovery = new Discovery(this.#nodes, options);
+  }
+
+  /**
+   * @throws {Refused} if the cluster refuses the request.
+   * @throws {Unavailable} if no node served it in time and nothing has changed.
+   * @throws {OutcomeUnknown} if a write may have been applied.
+   * @throws the signal's reason if the call is aborted before anything may have been applied.
+   */
+  async run<T>(call: Call<T>): Promise<T> {
+    const { backoffMsMin, backoffMsMax } = this.#options;
+    const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
+    const deadline = performance.now() + timeoutMs;
+    const progress: CallProgress = {
+      deadline,
+      lastAttemptMsMin: Math.min(LAST_ATTEMPT_MS_MIN, timeoutMs / 4),
+      attempts: [],
+      silentSinceMs: new Map(),
+      unknownSinceMs: undefined,
+      last: undefined,
+    };
+    for (let round = 0; ; round++) {
+      const attemptMs = call.attemptTimeoutMs ?? this.#options.attemptTimeoutMs;
+      const ended = await this.#round(call, progress, attemptMs * 2 ** Math.min(round, 8));
+      if ("done" in ended) return ended.done;
+      this.#discovery.probeMembers();
+      const backoff = Math.min(backoffMsMin * 2 ** Math.min(round, 20), backoffMsMax);
+      // Add jitter, so that clients that failed together do not retry together.
+      const pause = Math.max(backoff * (0.5 + Math.random() / 2), ended.retryAfterMs);
+      const late = performance.now() + pause >= deadline;
+      if (late || !ended.retryable || isAborted(call.signal)) throw failure(call, progress);
+      await sleep(pause, call.signal);
+      if (isAborted(call.signal)) throw failure(call, progress);
+    }
+  }
+
+  /** Records that a stream from the node at `base` broke, so that the next call starts at another node. */
+  streamFailed(base: string): void {
+    this.#nodes.failed(base, true);
+    this.#discovery.noteFailure();
+  }
+
+  /** Tries each node once, starting with the likely leader, until one gives a definite response. */
+  async #round<T>(call: Call<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
+    const queue = this.#nodes.candidates();
+    const failed = new Set<string>();
+    const redirectedBy = new Set<string>();
+    let redirects = 0;
+    let retryAfterMs = 0;
+    let retryable = false;
+    for (let base = queue.shift(); base !== undefined; base = queue.shift()) {
+      if (failed.has(base)) continue;
+      const left = Math.ceil(progress.deadline - performance.now());
+      if (!mayAttempt(call, progress, left)) break;
+      const forward = this.#discovery.prefersForwarding;
+      const verdict = await this.#attempt(base, call, progress, {
+        timeoutMs: Math.min(left, attemptMs),
+        leftMs: left,
+        forward,
+      });
+      if (verdict.kind === "done") {
+        const server = this.#nodes.isUsable(verdict.base) ? verdict.base : base;
+        if (this.#nodes.isUsable(server)) this.#nodes.prefer(server);
+        this.#discovery.refreshIfDue(server);
+        return { done: verdict.value };
+      }
+      if (verdict.kind === "refused") throw refusal(call, progress, verdict);
+      if (verdict.kind === "retry") {
+        failed.add(base);
+        retryable ||= verdict.retryable;
+        retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
+        continue;
+      }
+      retryable = true;
+      redirectedBy.add(base);
+      if (++redirects > REDIRECTS_MAX) continue;
+      const route = await this.#discovery.route({
+        ...verdict,
+        from: base,
+        askedToForward: forward,
+        isLoop: redirectedBy.has(verdict.to),
+        leftMs: progress.deadline - performance.now(),
+        signal: call.signal,
+      });
+      if (route === "follow") queue.unshift(verdict.to);
+      else if (route === "forward") queue.unshift(base);
+      else record(progress, verdict.to, classify({ kind: "notSent", ...route.unusable }, call.decode));
+    }
+    return { retryAfterMs, retryable };
+  }
+
+  /** Sends the call's request to `base`, and records the result for the call and for the node. */
+  async #attempt<T>(
+    base: string,
+    call: Call<T>,
+    progress: CallProgress,
+    options: { readonly timeoutMs: number; readonly leftMs: number; readonly forward: boolean },
+  ): Promise<Verdict<T>> {
+    const sentMs = performance.now();
+    const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;
+    const { fetch: fetchFn } = this.#options;
+    const result = await attempt(base, call.request, {
+      ...options,
+      fetch: fetchFn,
+      signal: call.signal,
+      silentSinceMs,
+    });
+    if (result.kind === "lost") progress.silentSinceMs.set(base, silentSinceMs);
+    else progress.silentSinceMs.delete(base);
+    const verdict = classify(result, call.decode);
+    record(progress, base, verdict);
+    if (verdict.kind !== "retry") {
+      this.#nodes.responded(base);
+      return verdict;
+    }
+    // At a configured URL, a response that is not Raftally's may come from a load balancer. Elsewhere it means that the
+    // URL does not lead to the node.
+    const isForeign = verdict.code === "UNEXPECTED_ANSWER" && !this.#nodes.isConfigured(base);
+    this.#nodes.failed(base, verdict.code === "UNREACHABLE" || isForeign);
+    this.#discovery.noteFailure();
+    if (verdict.unknown) progress.unknownSinceMs ??= sentMs;
+    return verdict;
+  }
+}
+
+/**
+ * Whether the call may make another attempt with `leftMs` until its deadline.
+ * @throws {OutcomeUnknown} if the cluster may have forgotten the write's idempotency key.
+ */
+function mayAttempt(call: Call<unknown>, progress: CallProgress, leftMs: number): boolean {
+  if (leftMs <= 0 || isAborted(call.signal)) return false;
+  const { attempts, unknownSinceMs, last } = progress;
+  if (unknownSinceMs === undefined) {
+    return call.effect.kind === "none" || attempts.length === 0 || leftMs >= progress.lastAttemptMsMin;
+  }
+  if (isKeyed(call) && performance.now() - unknownSinceMs > KEY_MS_MAX) {
+    throw unknown(call, `${summary(attempts, last)}; another retry could count twice`, progress);
+  }
+  return true;
+}
+
+function record(progress: CallProgress, url: string, verdict: Verdict<unknown>): void {
+  progress.attempts.push({ url, result: describe(verdict) });
+  if (progress.attempts.length > ATTEMPTS_KEPT) progress.attempts.shift();
+  if (verdict.kind === "retry") progress.last = verdict;
+}
+
+/**
+ * Decides from the result of one attempt whether the call is done, refused, redirected or to be retried.
+ * @param decode - decodes a successful response, and throws {@link Malformed} if the response has the wrong shape.
+ */
+export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): Verdict<T> {
+  switch (result.kind) {
+    case "redirect":
+      return result;
+    case "leaderUnknown": {
+      const { reason: detail } = result;
+      return { kind: "retry", code: "NO_LEADER", detail, unknown: false, retryable: true, retryAfterMs: 0 };
+    }
+    case "notSent":
+    case "lost":
+      return {
+        kind: "retry",
+        code: "UNREACHABLE",
+        detail: result.reason,
+        unknown: result.kind === "lost",
+        retryable: distrust(result.cause) === undefined && !(result.cause instanceof CannotSend),
+        retryAfterMs: 0,
+        cause: result.cause,
+      };
+    case "response":
+      return result.status >= 200 && result.status < 300 ? classifySuccess(result, decode) : failed(result);
+  }
+}
+
+function classifySuccess<T>(response: HttpResponse, decode: (response: HttpResponse) => T): Verdict<T> {
+  try {
+    return { kind: "done", value: decode(response), base: response.base };
+  } catch (cause) {
+    // An unread body would keep the connection busy.
+    void response.stream?.cancel().catch(() => undefined);
+    if (!(cause instanceof Malformed)) throw cause;
+    return unexpected(`status ${response.status}, but ${cause.message}`, false);
+  }
+}
+
+function failed(response: HttpResponse): Verdict<never> {
+  const problem = readProblem(response.json);
+  if (problem === undefined) {
+    const transient = response.status >= 500 || [408, 425, 429].includes(response.status);
+    return unexpected(
+      `status ${response.status} without a Raftally problem document`,
+      transient,
+      response.status,
+    );
+  }
+  const { code, detail, position, limit, prefixes, retryAfterMs } = problem;
+  const info = ERRORS[code];
+  const unknown = problem.outcome === "unknown";
+  // A node sends 408 on a connection that has stayed unused. `fetch` opens such connections in advance, and may send a
+  // valid request on one at that moment.
+  const retryable = info.retry || response.status === 408;
+  if (!unknown && !retryable) return { kind: "refused", code, detail, position, limit, prefixes };
+  return {
+    kind: "retry",
+    code,
+    detail,
+    unknown,
+    retryable,
+    retryAfterMs: retryAfterMs ?? retryAfterHeaderMs(response.headers),
+  };
+}
+
+/** Classifies a response that came from a proxy or another kind of server. The outcome of a write is then unknown. */
+function unexpected(detail: string, retryable: boolean, status?: number): Verdict<never> {
+  // A proxy such as Traefik responds with 404 while no node is running, so that is no sign of a wrong URL.
+  const cause = retryable || status === 404 ? undefined : new Malformed(detail);
+  return {
+    kind: "retry",
+    code: "UNEXPECTED_ANSWER",
+    detail,
+    unknown: true,
+    retryable,
+    retryAfterMs: 0,
+    cause,
+  };
+}
+
+interface ProblemFields {
+  readonly code: ErrorCode;
+  readonly detail: string;
+  readonly outcome: string;
+  readonly position: number | undefined;
+  readonly retryAfterMs: number | undefined;
+  readonly limit: LimitMet | undefined;
+  readonly prefixes: readonly string[] | undefined;
+}
+
+const readProblemFields = lenient(object(lenientFields(wire.Problem)));
+
+/** Returns undefined unless `json` is a problem document with a known code. */
+function readProblem(json: Json | undefined): ProblemFields | undefined {
+  const problem = readProblemFields(json, "problem");
+  if (problem?.code === undefined || !Object.hasOwn(ERRORS, problem.code)) return undefined;
+  const code = problem.code as ErrorCode;
+  const {
+    detail = ERRORS[code].title,
+    outcome = ERRORS[code].outcome,
+    position,
+    prefixes,
+    value,
+    held,
+    remaining,
+    expiresAt,
+  } = problem;
+  const retryAfterMs = (problem.retryAfterMs ?? 0) >= 0 ? problem.retryAfterMs : undefined;
+  const hasLimit = value !== undefined && remaining !== undefined;
+  const limit = hasLimit ? { value, ...(held && { held }), remaining, expiresAt, retryAfterMs } : undefined;
+  return { code, detail, outcome, position, retryAfterMs, limit, prefixes };
+}
+
+/** Returns the `Retry-After` header in ms, or 0 if it is absent or not a whole number of seconds. */
+function retryAfterHeaderMs(headers: Headers): number {
+  const text = headers.get("retry-after") ?? "";
+  return /^[0-9]{1,5}$/.test(text) ? Number(text) * 1000 : 0;
+}
+
+function isKeyed({ effect }: Call<unknown>): boolean {
+  return effect.kind === "once" && effect.idempotencyKey !== undefined;
+}
+
+/** Returns `Refused`, or `OutcomeUnknown` if an earlier attempt of the same write may still be applied. */
+function refusal<T>(
+  call: Call<T>,
+  progress: CallProgress,
+  verdict: Extract<Verdict<T>, { kind: "refused" }>,
+): RaftallyError {
+  const { code, detail, position, limit, prefixes } = verdict;
+  if (call.effect.kind !== "none" && progress.unknownSinceMs !== undefined && !ERRORS[code].byState) {
+    const why = `an earlier attempt may have counted before this one was refused: ${detail}`;
+    return unknown(call, why, progress);
+  }
+  return new Refused(code, detail, progress.attempts, position, limit, prefixes);
+}
+
+/** Returns the error for a call that got no definite response from any node. */
+function failure<T>(call: Call<T>, progress: CallProgress): unknown {
+  const { attempts, last } = progress;
+  const detail = summary(attempts, last);
+  const aborted = isAborted(call.signal);
+  if (call.effect.kind !== "none" && progress.unknownSinceMs !== undefined) {
+    return unknown(call, detail, progress, aborted ? call.signal?.reason : last?.cause);
+  }
+  if (aborted) return call.signal?.reason;
+  return new Unavailable(last?.code ?? "UNREACHABLE", detail, attempts, last?.cause);
+}
+
+function unknown(
+  { effect }: Call<unknown>,
+  detail: string,
+  { attempts }: CallProgress,
+  cause?: unknown,
+): OutcomeUnknown {
+  if (effect.kind !== "once") return new OutcomeUnknown(undefined, detail, attempts, cause);
+  return new OutcomeUnknown(effect.idempotencyKey, detail, attempts, cause, effect.place);
+}
+
+function summary(attempts: readonly Attempt[], last: Retry | undefined): string {
+  const latest = new Map(attempts.map(({ url, result }) => [url, result]));
+  if (latest.size === 0) return "the deadline had passed before the first attempt";
+  const tried = [...latest].map(([url, result]) => `${url}: ${result}`).join("; ");
+  const todo = distrust(last?.cause)?.todo;
+  return `${last?.detail ?? "no node accepted the request"} (${tried})${todo === undefined ? "" : `; ${todo}`}`;
+}
+
+function describe(verdict: Verdict<unknown>): string {
+  switch (verdict.kind) {
+    case "done":
+      return "answered";
+    case "redirect":
+      return `says that ${verdict.to} leads`;
+    case "refused":
+      return verdict.code;
+    case "retry":
+      return verdict.code === "UNREACHABLE" ? verdict.detail : `${verdict.code} (${verdict.detail})`;
+  }
+}
+
+/** This is a function because TypeScript would otherwise narrow `aborted` and assume that it cannot change. */
+function isAborted(signal: AbortSignal | undefined): boolean {
+  return signal?.aborted === true;
+}

@@ -1,0 +1,323 @@
+/**
+ * Exactly-once writes with client sessions: the cluster assigns a session ID, and the client numbers its writes.
+ *
+ * Each write carries the sequence number of the oldest unanswered write, so the cluster remembers only a few outcomes
+ * per client. The numbers in flight span at most {@link SESSION_PENDING_MAX}; further writes wait for the oldest.
+ *
+ * An unused session expires after the cluster's idempotency window, and the cluster then refuses its writes. Such a
+ * write is sent again in a new session, unless an earlier attempt may have been applied. In that case its outcome
+ * stays unknown.
+ */
+
+import { ERRORS } from "../../base/index.ts";
+import type { CallLimits } from "../encoding/checks.ts";
+import { decodeSession } from "../encoding/decode.ts";
+import { OutcomeUnknown, type Place, type RaftallyError, Refused, Unavailable } from "../errors.ts";
+import type { HttpRequest, HttpResponse } from "./attempt.ts";
+import type { Caller } from "./call.ts";
+
+/** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/counter). */
+export const SESSION_PENDING_MAX = 256;
+
+/** After the cluster has denied a session, writes that have a fallback do not ask again for this many ms. */
+const DENIED_MS = 10_000;
+
+interface SessionWrite<T> {
+  readonly request: HttpRequest;
+  readonly decode: (response: HttpResponse) => T;
+  readonly limits: CallLimits;
+  /** Set when repeating an earlier write whose outcome is unknown. */
+  readonly place: Place | undefined;
+}
+
+interface Opening {
+  readonly session: Promise<Session>;
+  readonly startedMs: number;
+  readonly deadline: number;
+}
+
+/** Manages a client's session. It is opened by the first write, and reopened after it expires. */
+export class Sessions {
+  readonly #caller: Caller;
+  readonly #timeoutMs: number;
+  #current: Opening | undefined;
+  #deniedUntilMs = 0;
+
+  /** @param timeoutMs - the default timeout of a call. */
+  constructor(caller: Caller, timeoutMs: number) {
+    this.#caller = caller;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /**
+   * Sends a write in the current session, with retries.
+   * @param fallback - sends the write in another way, within the given time, if the cluster denies a session.
+   * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  async write<T>(write: SessionWrite<T>, fallback?: (timeoutMs: number) => Promise<T>): Promise<T> {
+    const { timeoutMs = this.#timeoutMs, signal } = write.limits;
+    const wait: Wait = { deadline: performance.now() + timeoutMs, signal };
+    if (fallback !== undefined && performance.now() < this.#deniedUntilMs) return fallback(timeoutMs);
+    for (let fresh = false; ; fresh = true) {
+      let opening: Opening;
+      let session: Session;
+      try {
+        [opening, session] = await this.#session(wait);
+      } catch (error) {
+        if (fallback === undefined || !isDenial(error)) throw error;
+        this.#deniedUntilMs = performance.now() + DENIED_MS;
+        return fallback(Math.max(1, wait.deadline - performance.now()));
+      }
+      const repeated = write.place === undefined ? undefined : session.retake(write.place);
+      const seq = repeated ?? (await session.take(wait));
+      try {
+        return await this.#send(write, session, seq, wait);
+      } catch (error) {
+        if (!(error instanceof Refused && error.code === "SESSION_EXPIRED")) throw error;
+        if (this.#current === opening) this.#current = undefined;
+        if (repeated !== undefined) throw sessionExpired({ session: session.id, seq }, error);
+        // The write was definitely not applied, so it is safe to send it again in a new session. Do that only once.
+        if (fresh) throw error;
+      }
+    }
+  }
+
+  async #send<T>(write: SessionWrite<T>, session: Session, seq: number, wait: Wait): Promise<T> {
+    const { request, decode } = write;
+    const place: Place = { session: session.id, seq };
+    let isUnknown = write.place !== undefined;
+    try {
+      const value = await this.#caller.run({
+        // `request` is a getter so that each attempt sends the current `session.first`, the oldest unanswered sequence
+        // number. The cluster can then forget the responses to earlier writes, which frees space in a full session.
+        get request(): HttpRequest {
+          const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
+          return { ...request, headers: { ...request.headers, "raftally-session": header } };
+        },
+        effect: { kind: "once", idempotencyKey: undefined, place },
+        decode,
+        signal: wait.signal,
+        timeoutMs: Math.max(1, wait.deadline - performance.now()),
+      });
+      isUnknown = false;
+      return value;
+    } catch (error) {
+      // If this call repeats a write with an unknown outcome, the outcome stays unknown unless the state machine refuses
+      // the write. A node that refuses it, as with a full disk, has not looked for the earlier attempt.
+      if (isUnknown && error instanceof Refused && !isDecidedByState(error)) {
+        const detail = `an earlier attempt may have counted before this one was refused with ${error.code}`;
+        throw new OutcomeUnknown(undefined, detail, error.attempts, error, place);
+      }
+      isUnknown = error instanceof OutcomeUnknown || (isUnknown && !(error instanceof Refused));
+      throw error;
+    } finally {
+      if (isUnknown) session.markUnknown(seq);
+      else session.end(seq);
+    }
+  }
+
+  /**
+   * Returns the current session, and opens one if needed. The attempt to open a session ends at the deadline of the
+   * write that started it. Waiting writes with a later deadline then make their own attempt.
+   */
+  async #session(wait: Wait): Promise<readonly [Opening, Session]> {
+    for (;;) {
+      const known = this.#current;
+      const opening = known ?? this.#open(wait.deadline);
+      try {
+        return [opening, await awaitSession(opening.session, wait, "no session could be opened in time")];
+      } catch (error) {
+        const { startedMs, deadline } = opening;
+        // Try again only if opening the session timed out. A failure counts as a timeout if at least half of the
+        // allowed time had passed.
+        const isOverdue = performance.now() - startedMs >= (deadline - startedMs) / 2;
+        if (!(error instanceof Unavailable) || known === undefined || !isOverdue) throw error;
+        if (performance.now() >= wait.deadline) throw error;
+      }
+    }
+  }
+
+  #open(deadline: number): Opening {
+    const startedMs = performance.now();
+    const session = openSession(this.#caller, Math.max(1, deadline - startedMs));
+    const opening = { session, startedMs, deadline };
+    this.#current = opening;
+    // If opening fails, forget this attempt so that the next write starts a new one. Writes that are already waiting
+    // get the error.
+    session.catch(() => {
+      if (this.#current === opening) this.#current = undefined;
+    });
+    return opening;
+  }
+}
+
+async function openSession(caller: Caller, timeoutMs: number): Promise<Session> {
+  // Without an idempotency key, a session opens even while the cluster has no room for keys. A retry after a lost
+  // response leaves an unused session, which expires.
+  const headers = { accept: "application/json" };
+  const id = await caller.run({
+    request: { method: "POST", path: "/v1/sessions", headers },
+    effect: { kind: "once", idempotencyKey: undefined },
+    decode: decodeSession,
+    signal: undefined,
+    timeoutMs,
+  });
+  return new Session(id);
+}
+
+/** Whether the cluster may accept a write although it has not opened a session. It accepts none with an invalid token. */
+function isDenial(error: unknown): boolean {
+  if (error instanceof Refused) return error.code !== "TOKEN_REQUIRED";
+  return error instanceof Unavailable && error.code === "IDEMPOTENCY_CAPACITY";
+}
+
+interface Wait {
+  readonly deadline: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Waits for the session until this caller's deadline. Other callers may wait longer. */
+async function awaitSession(opening: Promise<Session>, wait: Wait, timeoutMessage: string): Promise<Session> {
+  try {
+    return await withDeadline(wait, timeoutMessage, (resolve, reject) => void opening.then(resolve, reject));
+  } catch (error) {
+    // It is unknown whether a session was opened, but the write itself was never sent. So report `Unavailable` (nothing
+    // changed) instead of `OutcomeUnknown`.
+    if (!(error instanceof OutcomeUnknown)) throw error;
+    throw new Unavailable(
+      "UNREACHABLE",
+      `no session could be opened: ${error.message}`,
+      error.attempts,
+      error,
+    );
+  }
+}
+
+/** @throws {Unavailable} with `timeoutMessage` after the deadline, or the signal's reason when it aborts. */
+function withDeadline<T>(
+  { deadline, signal }: Wait,
+  timeoutMessage: string,
+  begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void,
+  giveUp?: () => void,
+): Promise<T> {
+  return new Promise<T>((resolve, reject) => {
+    const end = (settle: () => void): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+      settle();
+    };
+    const abort = (): void => {
+      giveUp?.();
+      end(() => reject(signal?.reason));
+    };
+    const timer = setTimeout(
+      () => {
+        giveUp?.();
+        end(() => reject(new Unavailable("OVERLOADED", timeoutMessage, [])));
+      },
+      Math.max(0, deadline - performance.now()),
+    );
+    signal?.addEventListener("abort", abort);
+    if (signal?.aborted === true) abort();
+    else
+      begin(
+        (value) => end(() => resolve(value)),
+        (error) => end(() => reject(error)),
+      );
+  });
+}
+
+function sessionExpired(place: Place, cause: RaftallyError): OutcomeUnknown {
+  const detail = "the session of this write has expired, so its outcome is no longer stored";
+  return new OutcomeUnknown(undefined, detail, cause.attempts, cause, place);
+}
+
+/** An open session, which allocates the sequence numbers of its writes. */
+class Session {
+  readonly id: number;
+  #next = 1;
+  /** The unanswered sequence numbers, in order. Each is still in flight, or its call ended with an unknown outcome. */
+  readonly #pending = new Map<number, "inFlight" | "unknown">();
+  readonly #waiting: ((seq: number) => void)[] = [];
+
+  constructor(id: number) {
+    this.id = id;
+  }
+
+  /** The lowest sequence number that may still be sent. */
+  get first(): number {
+    const [lowest] = this.#pending.keys();
+    return lowest ?? this.#next;
+  }
+
+  /** Allocates the sequence number for a new write. Waits while too many are in use. */
+  take({ deadline, signal }: Wait): Promise<number> {
+    if (this.#waiting.length === 0 && this.#hasRoom()) return Promise.resolve(this.#allocate());
+    let waiter: ((seq: number) => void) | undefined;
+    return withDeadline<number>(
+      { deadline, signal },
+      "too many writes of this session are still waiting for a response",
+      (resolve) => {
+        waiter = resolve;
+        this.#waiting.push(resolve);
+      },
+      () => {
+        const at = waiter === undefined ? -1 : this.#waiting.indexOf(waiter);
+        if (at >= 0) this.#waiting.splice(at, 1);
+      },
+    );
+  }
+
+  /**
+   * Returns the sequence number of an earlier write, in order to repeat that write.
+   * @throws {OutcomeUnknown} if the cluster may have forgotten the outcome. The cluster would then refuse the repeat
+   * whether or not the original write was applied.
+   */
+  retake(place: Place): number {
+    const { session, seq } = place;
+    if (session !== this.id || this.#pending.get(seq) !== "unknown") {
+      const detail = "the outcome of this write is no longer stored, or another retry of it is in progress";
+      throw new OutcomeUnknown(undefined, detail, [], undefined, place);
+    }
+    this.#pending.set(seq, "inFlight");
+    return seq;
+  }
+
+  /** Releases a sequence number that will never be sent again. */
+  end(seq: number): void {
+    this.#pending.delete(seq);
+    this.#wakeWaiters();
+  }
+
+  /**
+   * Records that a write got no response. The write can be repeated until it is dropped to make room for newer writes.
+   */
+  markUnknown(seq: number): void {
+    this.#pending.set(seq, "unknown");
+    this.#wakeWaiters();
+  }
+
+  #wakeWaiters(): void {
+    while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()?.(this.#allocate());
+  }
+
+  #allocate(): number {
+    const seq = this.#next++;
+    this.#pending.set(seq, "inFlight");
+    return seq;
+  }
+
+  /** Whether a new sequence number is available. Drops the oldest writes with unknown outcomes to make room. */
+  #hasRoom(): boolean {
+    while (this.#next - this.first >= SESSION_PENDING_MAX) {
+      if (this.#pending.get(this.first) !== "unknown") return false;
+      this.#pending.delete(this.first);
+    }
+    return true;
+  }
+}
+
+function isDecidedByState({ code }: Refused): boolean {
+  if (code === "UNEXPECTED_ANSWER" || code === "UNREACHABLE") return false;
+  return ERRORS[code].byState || code === "SESSION_EXPIRED";
+}

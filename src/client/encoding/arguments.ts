@@ -1,0 +1,350 @@
+/** The fields that each method accepts in its options and its other object arguments. */
+
+import type { CombiningOptions } from "../counters/combine.ts";
+import type { HoldsOptions } from "../counters/held.ts";
+import { type HistoryOptions, RANGE, type TopOptions } from "../counters/history.ts";
+import {
+  CONFIRMATION,
+  type ConfirmOptions,
+  RESIZE,
+  type ReleaseOptions,
+  type Resize,
+  type ResizeOperation,
+  type SettleOperation,
+} from "../counters/hold-changes.ts";
+import { INCREMENT, type Increment } from "../counters/increment.ts";
+import { PERIOD } from "../counters/period.ts";
+import type { EventsOptions } from "../counters/statement.ts";
+import { Refused } from "../errors.ts";
+import { EVENT, type LimitOptions } from "../limiter/limit.ts";
+import type {
+  ActivityOptions,
+  OverrideSettings,
+  OverridesOptions,
+  PolicyChangeOptions,
+  PolicySettings,
+  PutPolicyOptions,
+} from "../limiter/policy-types.ts";
+import type { UsageEvent, UsageQuery } from "../limiter/usage-types.ts";
+import type {
+  AllocateOptions,
+  CallOptions,
+  ClientOptions,
+  ClusterEventOptions,
+  CreateTokenOptions,
+  DeleteOptions,
+  ExpireOperation,
+  ExpireOptions,
+  GetOptions,
+  ListOptions,
+  MembershipChange,
+  NewAddresses,
+  Operation,
+  ReadOptions,
+  Rights,
+  SetOptions,
+  StatusOptions,
+  StreamOptions,
+  SumOptions,
+  WatchOptions,
+  WriteOptions,
+} from "../types.ts";
+import {
+  BOOLEAN,
+  CALLBACK,
+  CHECKED_LATER,
+  DURATION,
+  EXPIRY,
+  type Fields,
+  type FieldType,
+  NUMBER,
+  ofType,
+  orNull,
+  Shape,
+  type ShapeOptions,
+  STRING,
+} from "./shape.ts";
+
+const SIGNAL = orNull({
+  expected: "an AbortSignal",
+  // Polyfills and other realms have their own AbortSignal class, so `instanceof` would reject them.
+  accepts: (value) => typeof (value as Partial<AbortSignal>).addEventListener === "function",
+});
+
+const CALL: Fields<CallOptions> = { signal: SIGNAL, timeoutMs: CHECKED_LATER };
+const WRITE: Fields<WriteOptions> = { ...CALL, idempotencyKey: orNull(STRING), place: ofType("object") };
+const READ: Fields<ReadOptions> = { ...CALL, consistency: STRING, minIndex: CHECKED_LATER };
+const PAGE = { limit: CHECKED_LATER, cursor: STRING };
+const STREAM: Fields<StreamOptions> = {
+  signal: SIGNAL,
+  silenceMs: NUMBER,
+  giveUpMs: orNull(NUMBER),
+  onConnection: CALLBACK,
+};
+
+/**
+ * The options that only reads use, and those that only writes use. Writes ignore the read options, because writes are
+ * always linearizable. Reads ignore the write options, because reads are always safe to repeat.
+ */
+const READ_ONLY_OPTIONS: readonly string[] = ["consistency", "minIndex"];
+const WRITE_ONLY_OPTIONS: readonly string[] = ["idempotencyKey", "place"];
+
+const invalidBody = (message: string): Error => new Refused("INVALID_BODY", message, []);
+const invalidQuery = (message: string): Error => new Refused("INVALID_QUERY", message, []);
+const rangeError = (message: string): Error => new RangeError(message);
+
+type Extras = Pick<ShapeOptions, "ignored" | "sibling">;
+
+function body<T>(subject: string, fields: Fields<T>, extras: Extras = {}): Shape {
+  return new Shape(fields, { subject, toError: invalidBody, ...extras });
+}
+
+function writeOptions<T>(method: string, fields: Fields<T>, extras: Extras = {}): Shape {
+  return body(`the options of ${method}`, fields, { ignored: READ_ONLY_OPTIONS, ...extras });
+}
+
+function readOptions<T>(method: string, fields: Fields<T>, ignored = WRITE_ONLY_OPTIONS): Shape {
+  return new Shape(fields, { subject: `the options of ${method}`, toError: invalidQuery, ignored });
+}
+
+const CLIENT: Fields<ClientOptions> = {
+  urls: CHECKED_LATER,
+  fetch: CALLBACK,
+  ca: {
+    expected: "PEM text",
+    // Node.js also accepts a Buffer, as returned by readFileSync, and an array of certificates.
+    accepts: (value) => typeof value === "string" || ArrayBuffer.isView(value) || Array.isArray(value),
+  },
+  token: {
+    expected: "a string or a function",
+    accepts: (value) => typeof value === "string" || typeof value === "function",
+  },
+  timeoutMs: CHECKED_LATER,
+  attemptTimeoutMs: CHECKED_LATER,
+  backoffMsMin: CHECKED_LATER,
+  backoffMsMax: CHECKED_LATER,
+  discoverMs: CHECKED_LATER,
+  exactlyOnce: orNull({
+    expected: '"keys" or "sessions"',
+    accepts: (value) => value === "keys" || value === "sessions",
+  }),
+};
+
+const COMBINING: Fields<CombiningOptions> = {
+  ...CALL,
+  lingerMs: CHECKED_LATER,
+  maxKeys: CHECKED_LATER,
+  maxInFlight: CHECKED_LATER,
+  maxPending: CHECKED_LATER,
+  maxPendingBytes: CHECKED_LATER,
+  onFailure: CALLBACK,
+};
+
+type Method =
+  | ("client" | "combining" | "call" | "createToken")
+  | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
+  | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
+  | ("events" | "usage")
+  | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
+
+/** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
+export const OPTIONS: Readonly<Record<Method, Shape>> = {
+  client: new Shape(CLIENT, { subject: "the options of RaftallyClient", toError: rangeError }),
+  combining: new Shape(COMBINING, { subject: "the options of combining()", toError: rangeError }),
+  call: writeOptions<CallOptions>("this call", CALL),
+  createToken: writeOptions<CreateTokenOptions>("createToken()", {
+    ...CALL,
+    expires: EXPIRY,
+    tenant: STRING,
+    rateLimit: {
+      expected: "an object such as { requests: 100, seconds: 10 }",
+      accepts: (value) => typeof value === "object" && value !== null,
+    },
+  }),
+  write: writeOptions<WriteOptions>("this write", WRITE),
+  increment: writeOptions<WriteOptions>("increment()", WRITE, {
+    sibling: { fields: INCREMENT, argument: "the second argument, as in { by: -3, min: 0 }" },
+  }),
+  set: writeOptions<SetOptions>("set()", {
+    ...WRITE,
+    expires: EXPIRY,
+    ifRevision: CHECKED_LATER,
+    ifAbsent: orNull(BOOLEAN),
+    ifExists: orNull(BOOLEAN),
+    ...PERIOD,
+  }),
+  expire: writeOptions<ExpireOptions>("expire()", { ...WRITE, ifRevision: CHECKED_LATER, ...PERIOD }),
+  confirm: writeOptions<ConfirmOptions>("confirm()", { ...WRITE, ...CONFIRMATION }),
+  release: writeOptions<ReleaseOptions>("release()", { ...WRITE, ...PERIOD }),
+  delete: writeOptions<DeleteOptions>("delete()", {
+    ...WRITE,
+    ifRevision: CHECKED_LATER,
+    ifExists: orNull(BOOLEAN),
+    ...PERIOD,
+  }),
+  allocate: writeOptions<AllocateOptions>("allocate()", {
+    ...WRITE,
+    max: CHECKED_LATER,
+    event: STRING,
+    ...PERIOD,
+  }),
+  limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...EVENT, dryRun: BOOLEAN }),
+  putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
+  changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
+  overrides: readOptions<OverridesOptions>("policies.overrides()", { ...CALL, ...PAGE }),
+  activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
+  get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
+  list: readOptions<ListOptions>("list()", {
+    ...READ,
+    prefix: STRING,
+    match: STRING,
+    order: STRING,
+    limit: CHECKED_LATER,
+    cursor: STRING,
+  }),
+  sum: readOptions<SumOptions>("sum()", { ...READ, prefix: STRING, depth: CHECKED_LATER }),
+  holds: readOptions<HoldsOptions>("holds()", { ...READ, ...PERIOD, ...PAGE }),
+  events: readOptions<EventsOptions>("events()", {
+    ...READ,
+    ...PERIOD,
+    ...PAGE,
+    event: STRING,
+    order: STRING,
+  }),
+  usage: readOptions<UsageQuery>("a usage query", {
+    ...CALL,
+    ...PAGE,
+    policy: STRING,
+    period: STRING,
+    at: PERIOD.at,
+    closedFrom: PERIOD.at,
+    closedTo: PERIOD.at,
+  }),
+  history: readOptions<HistoryOptions>("history()", { ...READ, ...RANGE }),
+  top: readOptions<TopOptions>("top()", { ...READ, ...RANGE, prefix: STRING, limit: CHECKED_LATER }),
+  query: readOptions<ReadOptions>("query()", READ),
+  watch: readOptions<WatchOptions>(
+    "watch()",
+    { ...STREAM, key: CHECKED_LATER, prefix: STRING, after: CHECKED_LATER, consistency: STRING },
+    ["timeoutMs"],
+  ),
+  clusterEvents: readOptions<ClusterEventOptions & { url?: string }>(
+    "clusterEvents()",
+    { ...STREAM, pictures: CHECKED_LATER, url: CHECKED_LATER, node: STRING },
+    ["timeoutMs"],
+  ),
+  status: writeOptions<StatusOptions>("status()", { ...CALL, node: STRING }),
+};
+
+export const INCREMENT_CHANGE: Shape = body<Increment>("the increment", INCREMENT, {
+  sibling: { fields: WRITE, argument: "the options, the third argument" },
+});
+
+export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
+  sibling: { fields: WRITE, argument: "the options, the fourth argument" },
+});
+
+export const EVENT_HOLD: Shape = body<{ event: string }>("the ID of a hold", { event: STRING });
+
+export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
+  policy: STRING,
+  subject: STRING,
+  by: CHECKED_LATER,
+  event: STRING,
+  at: PERIOD.at,
+});
+
+type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
+const OPERATION = { op: CHECKED_LATER, key: CHECKED_LATER };
+const IN_BATCH: Extras = { sibling: { fields: WRITE, argument: "the options of batch()" } };
+const CONDITIONAL = { ...OPERATION, ifRevision: CHECKED_LATER, ...PERIOD };
+const ON_HOLD = { ...OPERATION, ...PERIOD, once: STRING, event: STRING };
+
+export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
+  ["increment", body<OperationOf<"increment">>("an increment", { ...OPERATION, ...INCREMENT }, IN_BATCH)],
+  [
+    "set",
+    body<OperationOf<"set">>("a set", { ...CONDITIONAL, value: CHECKED_LATER, expires: EXPIRY }, IN_BATCH),
+  ],
+  ["delete", body<OperationOf<"delete">>("a delete", CONDITIONAL, IN_BATCH)],
+  ["expire", body<ExpireOperation>("an expire", { ...CONDITIONAL, expires: EXPIRY }, IN_BATCH)],
+  ["confirm", body<SettleOperation>("a confirm", { ...ON_HOLD, ...CONFIRMATION }, IN_BATCH)],
+  ["release", body<Omit<SettleOperation, "by">>("a release", ON_HOLD, IN_BATCH)],
+  ["resize", body<ResizeOperation>("a resize", { ...ON_HOLD, ...RESIZE }, IN_BATCH)],
+]);
+
+const PREFIXES: FieldType = { expected: "an array of key prefixes", accepts: Array.isArray };
+
+export const PERMISSIONS: Shape = body<Rights>("the permissions", {
+  read: PREFIXES,
+  increment: PREFIXES,
+  limit: PREFIXES,
+  count: PREFIXES,
+  write: PREFIXES,
+  policies: PREFIXES,
+  operate: PREFIXES,
+});
+
+const OVERRIDE: Fields<OverrideSettings> = {
+  max: CHECKED_LATER,
+  burst: CHECKED_LATER,
+  zone: PERIOD.zone,
+  anchor: PERIOD.anchor,
+  enforce: BOOLEAN,
+};
+
+/* The ignored fields let a program read a policy or an override, change a field, and pass the object back. */
+export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", OVERRIDE, {
+  ignored: ["subject", "changed"],
+});
+export const POLICY_SETTINGS: Shape = body<PolicySettings>(
+  "the policy",
+  {
+    ...OVERRIDE,
+    window: DURATION,
+    algorithm: STRING,
+    per: PERIOD.per,
+    expires: DURATION,
+    lateEvents: DURATION,
+  },
+  {
+    ignored: ["name", "overrides", "changed"],
+    sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
+  },
+);
+
+/** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
+const FROM_MEMBERS: Extras = {
+  ignored: ["id", "incarnation", "peer", "api", "role", "leads", "reachable", "match", "catchUp"],
+};
+const ADDRESSES: Fields<NewAddresses> = { peer: STRING, api: STRING };
+
+export const NEW_ADDRESSES: Shape = body<NewAddresses>("the new addresses", ADDRESSES, FROM_MEMBERS);
+
+type ChangeOf<Kind> = Extract<MembershipChange, { readonly kind: Kind }>;
+const CHANGE = "the membership change";
+const BY_ID = { kind: CHECKED_LATER, id: STRING };
+
+export const CHANGES: ReadonlyMap<unknown, Shape> = new Map([
+  ["add", body<ChangeOf<"add">>(CHANGE, { kind: CHECKED_LATER, member: ofType("object") })],
+  ["promote", body<ChangeOf<"promote">>(CHANGE, BY_ID, FROM_MEMBERS)],
+  ["remove", body<ChangeOf<"remove">>(CHANGE, BY_ID, FROM_MEMBERS)],
+  ["replace", body<ChangeOf<"replace">>(CHANGE, { ...BY_ID, by: STRING }, FROM_MEMBERS)],
+  ["move", body<ChangeOf<"move">>(CHANGE, { ...BY_ID, ...ADDRESSES }, FROM_MEMBERS)],
+]);
+
+/**
+ * Checks `given` against the entry of `shapes` that `tag` selects. `tagName` is the field that `tag` came from, for the
+ * error message.
+ * @throws {Refused}
+ */
+export function checkVariant(
+  shapes: ReadonlyMap<unknown, Shape>,
+  given: unknown,
+  tagName: string,
+  tag: unknown,
+): void {
+  const shape = shapes.get(tag);
+  if (shape !== undefined) return shape.check(given);
+  throw invalidBody(`${tagName} must be one of ${[...shapes.keys()].map((name) => `"${name}"`).join(", ")}`);
+}

@@ -1,0 +1,85 @@
+/** Parses and prints JSON with exact integers. Counter values use all 64 bits, but a double holds only 53. */
+
+import { parseLongIntegers } from "../../base/index.ts";
+
+/** A JSON value. An integer that a double cannot hold exactly is a bigint. */
+export type Json =
+  | null
+  | boolean
+  | number
+  | bigint
+  | string
+  | readonly Json[]
+  | { readonly [name: string]: Json | undefined };
+
+const INTEGER = /^-?[0-9]+$/;
+/** Detects 16 digits in a row. An integer with fewer digits is always exact as a double. */
+const LONG = /[0-9]{16}/;
+/** Matches the strings and numbers of valid JSON. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9][0-9.eE+-]*/g;
+
+/**
+ * Parses JSON. Integers outside the safe range become bigints, and all other numbers stay numbers.
+ * @throws {SyntaxError} if `text` is not JSON.
+ */
+export function parseExact(text: string): Json {
+  if (!LONG.test(text)) return JSON.parse(text) as Json;
+  return (parseLongIntegers(text) as Json | undefined) ?? parseWithSources(text);
+}
+
+/** Like {@link parseExact}, but returns undefined instead of throwing. */
+export function tryParse(text: string): Json | undefined {
+  if (text === "") return undefined;
+  try {
+    return parseExact(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Replaces each number by its position in a list, and converts it from its source text after parsing. The reviver of
+ * JSON.parse does not receive the source text in Node.js 20 and in older browsers.
+ */
+function parseWithSources(text: string): Json {
+  // Check the syntax first, because the replacement would hide a malformed number.
+  JSON.parse(text);
+  const sources: string[] = [];
+  const numbered = text.replace(STRING_OR_NUMBER, (token) =>
+    token.startsWith('"') ? token : String(sources.push(token) - 1),
+  );
+  return JSON.parse(numbered, (_name: string, position: unknown): unknown => {
+    if (typeof position !== "number") return position;
+    const source = sources[position] ?? "";
+    const value = Number(source);
+    return INTEGER.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value;
+  }) as Json;
+}
+
+/** Like JSON.stringify, but prints a bigint as a plain integer. Undefined fields are left out. */
+export function printExact(value: Json, indent = 0): string {
+  return print(value, " ".repeat(indent), indent === 0 ? "" : "\n");
+}
+
+/** @param newline - the line break and indentation of the enclosing level, or "" for compact output. */
+function print(value: Json, indent: string, newline: string): string {
+  if (typeof value === "bigint") return value.toString();
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  const inner = newline + indent;
+  let parts = "";
+  if (isList(value)) {
+    for (const item of value) parts += `${parts === "" ? "" : ","}${inner}${print(item, indent, inner)}`;
+    return parts === "" ? "[]" : `[${parts}${newline}]`;
+  }
+  const colon = indent === "" ? ":" : ": ";
+  for (const name of Object.keys(value)) {
+    const field = value[name];
+    if (field === undefined) continue;
+    parts += `${parts === "" ? "" : ","}${inner}${JSON.stringify(name)}${colon}${print(field, indent, inner)}`;
+  }
+  return parts === "" ? "{}" : `{${parts}${newline}}`;
+}
+
+function isList(value: object): value is readonly Json[] {
+  return Array.isArray(value);
+}

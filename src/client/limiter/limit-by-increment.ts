@@ -1,0 +1,89 @@
+/** Checks plain quotas with increments that have a maximum, so that `limit()` works against servers without `/v1/limit`. */
+
+import { durationMs } from "../../base/index.ts";
+import type { Increment } from "../counters/increment.ts";
+import { type Int64, int64 } from "../encoding/checks.ts";
+import { Refused } from "../errors.ts";
+import type { Changed } from "../types.ts";
+import { invalid, type KeyedQuota, type LimitResult } from "./limit.ts";
+
+interface Charge extends Increment {
+  readonly key: string;
+  readonly by: bigint;
+  readonly max: bigint;
+}
+
+/**
+ * @param write - applies the charges atomically, and resolves with their counters in the same order.
+ * @throws {Refused} INVALID_BODY, and any error of `write` except LIMIT_REACHED.
+ */
+export async function limitByIncrement(
+  quotas: readonly KeyedQuota[],
+  write: (charges: readonly Charge[]) => Promise<readonly Changed[]>,
+): Promise<LimitResult> {
+  const charges = toCharges(quotas);
+  try {
+    const counters = await write(charges);
+    const left = charges.map(({ max }, position) => max - (counters[position]?.value ?? max));
+    const least = left.reduce((a, b) => (b < a ? b : a));
+    const position = left.indexOf(least);
+    const { max = 0n, per } = charges[position] ?? {};
+    const held = counters[position]?.held;
+    const usage = {
+      limit: max,
+      used: max - least - (held ?? 0n),
+      ...(held && { held }),
+      remaining: least > 0n ? least : 0n,
+    };
+    // The counter of a period expires some time after the period, or never.
+    const times = knownTimes(per === undefined ? counters[position]?.expiresAt : undefined, quotas[position]);
+    return { allowed: true, ...usage, ...times, exceeded: false, retryAfterMs: 0, position };
+  } catch (error) {
+    if (!(error instanceof Refused) || error.code !== "LIMIT_REACHED") throw error;
+    const { limit, position = 0 } = error;
+    const max = charges[position]?.max ?? 0n;
+    const neverFits = charges.some((charge) => charge.by > charge.max);
+    const retryAfterMs = neverFits ? Infinity : (limit?.retryAfterMs ?? Infinity);
+    const { value = max, held, remaining = 0n } = limit ?? {};
+    const usage = { limit: max, used: value - (held ?? 0n), ...(held && { held }), remaining };
+    const times = knownTimes(limit?.expiresAt, quotas[position]);
+    return { allowed: false, ...usage, ...times, exceeded: false, retryAfterMs, position };
+  }
+}
+
+function knownTimes(
+  resetAt: string | undefined,
+  quota: KeyedQuota | undefined,
+): Pick<LimitResult, "resetAt" | "windowMs"> {
+  const windowMs = durationMs(quota?.window ?? "");
+  return { ...(resetAt !== undefined && { resetAt }), ...(windowMs > 0 && { windowMs }) };
+}
+
+/** @throws {Refused} INVALID_BODY. */
+export function toCharges(quotas: readonly KeyedQuota[]): readonly Charge[] {
+  const counters = new Set<string>();
+  return quotas.map((quota) => {
+    const charge = toCharge(quota);
+    const counter = JSON.stringify([quota.key, quota.per, quota.anchor, quota.at]);
+    if (counters.has(counter)) {
+      throw invalid(`two quotas would share the counter ${JSON.stringify(quota.key)}; give each its own key`);
+    }
+    counters.add(counter);
+    return charge;
+  });
+}
+
+function toCharge({ max, cost = 1, window, dryRun: _, ...rest }: KeyedQuota): Charge {
+  if (window !== undefined && rest.per !== undefined) throw invalid("specify either window or per, not both");
+  if (rest.expires !== undefined && rest.per === undefined) {
+    throw invalid('expires needs per; for a window that starts with its first call, use "window"');
+  }
+  const charge = { ...rest, by: nonNegative("cost", cost), max: nonNegative("max", max) };
+  return window === undefined ? charge : { ...charge, expires: window };
+}
+
+function nonNegative(name: string, value: Int64): bigint {
+  const exact = int64(name, value);
+  if (exact < 0n) throw invalid(`${name} must not be negative`);
+  return exact;
+}

@@ -1,0 +1,193 @@
+/** The arguments and the result of `limit()`, and its requests to `POST /v1/limit`. */
+
+import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
+import type { Increment } from "../counters/increment.ts";
+import { PERIOD, type PeriodOptions, periodFields } from "../counters/period.ts";
+import { checkKey, describeType, formatTime, type Int64, int64, optionalInt64 } from "../encoding/checks.ts";
+import { BODY } from "../encoding/decode.ts";
+import { type Json, printExact } from "../encoding/json.ts";
+import { object } from "../encoding/readers.ts";
+import { BOOLEAN, CHECKED_LATER, DURATION, EXPIRY, type Fields, Shape, STRING } from "../encoding/shape.ts";
+import * as wire from "../encoding/wire.ts";
+import { Refused } from "../errors.ts";
+import type { WriteOptions } from "../types.ts";
+import type { PolicySettings } from "./policy-types.ts";
+
+interface DryRun {
+  /** Returns the usual result, but counts nothing. */
+  readonly dryRun?: boolean;
+}
+
+/** The limits of a list share one `event` and one `hold`, so give these in the options. */
+interface LimitEvent extends Pick<PeriodOptions, "at"> {
+  /** Counts the call only once, and lists it in the counter's statement. A repeat is allowed, with `duplicate: true`. */
+  readonly event?: string;
+  /** Reserves the cost under `event` until this time: a duration such as `5m`, a `Date` or a timestamp. */
+  readonly hold?: string | Date;
+}
+
+export interface LimitOptions extends WriteOptions, DryRun, LimitEvent {}
+
+/** A check against a stored policy. */
+export interface PolicyLimit extends DryRun, LimitEvent {
+  readonly policy: string;
+  /** Whom the policy limits: any text, such as a customer's ID or an IP address. */
+  readonly subject: string;
+  /** How much the call uses, 1 by default. A negative cost is a refund. */
+  readonly cost?: Int64;
+}
+
+/**
+ * A rule that the call itself carries. Give `window` or `per`; a quota with neither never resets. Without `algorithm`,
+ * `burst`, `event` and `dryRun`, the call is an increment with a maximum, which every release of the server accepts.
+ */
+export interface Quota
+  extends PeriodOptions,
+    DryRun,
+    LimitEvent,
+    Pick<Increment, "once">,
+    Pick<PolicySettings, "max" | "window" | "algorithm" | "burst" | "expires"> {
+  /** How much of the quota this call uses, 1 by default. With `algorithm` or `event`, a negative cost is a refund. */
+  readonly cost?: Int64;
+}
+
+/** A quota together with the key that it limits. */
+export interface KeyedQuota extends Quota {
+  readonly key: string;
+}
+
+export type Limit = PolicyLimit | KeyedQuota;
+
+/** The result for one limit. The optional times are absent if the limit never resets. */
+export interface LimitVerdict extends Omit<wire.LimitVerdict, "exceeded" | "retryAfterMs"> {
+  /** True if the call was allowed only because a policy is not enforced. */
+  readonly exceeded: boolean;
+  /**
+   * 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, in ms. `Infinity`
+   * if waiting does not help, because the cost exceeds the limit, the limit never resets, or `at` selects the period.
+   */
+  readonly retryAfterMs: number;
+}
+
+/** A call that is sent as an increment has only the optional fields that the increment's response allows. */
+export interface LimitResult extends LimitVerdict {
+  /**
+   * The zero-based position of the limit that the result describes: the limit with the least left if the call is
+   * allowed, and otherwise the used-up limit with the longest wait.
+   */
+  readonly position: number;
+  /** For a list: the result of each limit. Here, `allowed` says whether that limit had room. */
+  readonly limits?: readonly LimitVerdict[];
+}
+
+export const EVENT: Fields<LimitEvent> = { event: STRING, hold: EXPIRY, at: PERIOD.at };
+const QUOTA: Fields<Quota> = {
+  max: CHECKED_LATER,
+  cost: CHECKED_LATER,
+  window: DURATION,
+  algorithm: STRING,
+  burst: CHECKED_LATER,
+  expires: { ...STRING, expected: 'a duration such as "60d"' },
+  once: STRING,
+  dryRun: BOOLEAN,
+  ...EVENT,
+  ...PERIOD,
+};
+const POLICY_LIMIT: Fields<PolicyLimit> = {
+  policy: STRING,
+  subject: CHECKED_LATER,
+  cost: CHECKED_LATER,
+  ...EVENT,
+  dryRun: BOOLEAN,
+};
+
+export const invalid = (message: string): Error => new Refused("INVALID_BODY", message, []);
+const SINGLE = new Shape(QUOTA, { subject: "the quota", toError: invalid });
+const KEYED = new Shape({ key: CHECKED_LATER, ...QUOTA }, { subject: "a quota", toError: invalid });
+const BY_POLICY = new Shape(POLICY_LIMIT, { subject: "a check against a policy", toError: invalid });
+
+/** Checks the first arguments of `limit()`, and returns them as a list. @throws {Refused} INVALID_KEY, INVALID_BODY. */
+export function parseLimits(target: string | Limit | readonly Limit[], quota: unknown): readonly Limit[] {
+  if (typeof target !== "object") {
+    SINGLE.check(quota);
+    checkKey(target);
+    return [{ ...(quota as Quota), key: target }];
+  }
+  const limits = (Array.isArray(target) ? target : [target]) as readonly Limit[];
+  if (limits.length === 0) throw invalid("limit() needs at least one quota");
+  for (const limit of limits) {
+    if (isPolicyLimit(limit)) {
+      BY_POLICY.check(limit);
+      if (typeof limit.subject !== "string")
+        throw invalid(`subject must be a string, not ${describeType(limit.subject)}`);
+    } else {
+      KEYED.check(limit);
+      checkKey(limit.key);
+    }
+  }
+  return limits;
+}
+
+/** Gives each limit the `event`, `hold` and `at` of the options, unless the limit has its own. */
+export function withDefaults(limits: readonly Limit[], options: LimitOptions): readonly Limit[] {
+  if ((options.event ?? options.hold ?? options.at) === undefined) return limits;
+  return limits.map((limit) => {
+    const { event = options.event, hold = options.hold, at = options.at } = limit;
+    return { ...limit, event, hold, at } as Limit;
+  });
+}
+
+function isPolicyLimit(limit: Limit): limit is PolicyLimit {
+  const { policy, subject } = (limit ?? {}) as Partial<PolicyLimit>;
+  return policy !== undefined || subject !== undefined;
+}
+
+/** Whether an increment with a maximum can check the limit. */
+export function isPlainQuota(limit: Limit): limit is KeyedQuota {
+  return !isPolicyLimit(limit) && (limit.algorithm ?? limit.burst ?? limit.event ?? limit.hold) === undefined;
+}
+
+/** @throws {Refused} INVALID_BODY if only a part of a list is a dry run. */
+export function isDryRun(limits: readonly Limit[], options: LimitOptions): boolean {
+  if (options.dryRun === true || limits.every(({ dryRun }) => dryRun === true)) return true;
+  if (limits.every(({ dryRun }) => dryRun !== true)) return false;
+  throw invalid("dryRun applies to the whole list, so pass it in the options, the second argument");
+}
+
+/** @throws {Refused} INVALID_BODY. */
+export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: boolean): HttpRequest {
+  const items = limits.map(limitBody);
+  const shared = (name: "event" | "hold"): string | undefined => {
+    const [first, ...others] = limits.map((limit) => formatTime(limit[name], name));
+    if (others.every((other) => other === first)) return first;
+    throw invalid(`${name} applies to the whole list, so pass it in the options, the second argument`);
+  };
+  const event = { event: shared("event"), hold: shared("hold") };
+  const body = printExact({
+    ...(isList ? { limits: items } : items[0]),
+    ...event,
+    dryRun: dryRun || undefined,
+  });
+  return { method: "POST", path: "/v1/limit", headers: {}, body };
+}
+
+function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
+  const shared = { cost: optionalInt64("cost", limit.cost), ...periodFields(limit) };
+  if (isPolicyLimit(limit)) return { policy: limit.policy, subject: limit.subject, ...shared };
+  const { key, max, window, algorithm, burst, expires, once } = limit;
+  if (once !== undefined)
+    throw invalid("once cannot be combined with algorithm, burst, event, hold, dryRun or a policy");
+  const amounts = { max: int64("max", max), burst: optionalInt64("burst", burst) };
+  return { key, ...amounts, window, algorithm, expires, ...shared };
+}
+
+const readResult = object(wire.LimitResult);
+
+export function decodeLimitResult({ json }: HttpResponse): LimitResult {
+  const { position = 0, limits, ...verdict } = readResult(json, BODY);
+  return { ...toVerdict(verdict), position, ...(limits && { limits: limits.map(toVerdict) }) };
+}
+
+function toVerdict({ exceeded = false, retryAfterMs = Infinity, ...rest }: wire.LimitVerdict): LimitVerdict {
+  return { ...rest, exceeded, retryAfterMs };
+}

@@ -1,0 +1,182 @@
+/** `client.policies`: the policies of the rate limiter, their overrides, and the usage of their subjects. */
+
+import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
+import { OPTIONS, OVERRIDE_SETTINGS, POLICY_SETTINGS } from "../encoding/arguments.ts";
+import { checkText, formatCount, formatQuery, formatTime, int64, optionalInt64 } from "../encoding/checks.ts";
+import { BODY } from "../encoding/decode.ts";
+import { printExact } from "../encoding/json.ts";
+import { boolean, object, type Readers } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import { Refused } from "../errors.ts";
+import type { CallOptions, WriteOptions } from "../types.ts";
+import type {
+  ActivityOptions,
+  LimitActivity,
+  Override,
+  OverridePage,
+  OverrideSettings,
+  OverridesOptions,
+  Policy,
+  PolicyChange,
+  PolicyChangeOptions,
+  PolicySettings,
+  PutPolicyOptions,
+  SubjectUsage,
+} from "./policy-types.ts";
+
+type Decode<T> = (response: HttpResponse) => T;
+
+/** Sends a request with retries. */
+export interface Requests {
+  read<T>(request: HttpRequest, options: CallOptions, decode: Decode<T>): Promise<T>;
+  write<T>(request: HttpRequest, options: WriteOptions, decode: Decode<T>): Promise<T>;
+}
+
+export function decoder<T>(readers: Readers<T>): Decode<T> {
+  const read = object(readers);
+  return ({ json }) => read(json, BODY);
+}
+
+const CHANGE = { changed: boolean };
+// The schema has `per` as a plain string.
+const decodePolicy = decoder(wire.Policy) as Decode<Policy>;
+const decodePolicies = decoder(wire.Policies) as Decode<{ readonly policies: readonly Policy[] }>;
+const decodeStored = decoder({ ...wire.Policy, ...CHANGE }) as Decode<Policy & PolicyChange>;
+const decodeOverride = decoder<Override & PolicyChange>({ ...wire.Override, ...CHANGE });
+const decodeOverrides = decoder(wire.Overrides);
+const decodeUsage = decoder(wire.SubjectUsage);
+const decodeActivity = decoder(wire.LimitActivity);
+const decodeChange = decoder<PolicyChange>(CHANGE);
+
+/**
+ * Changes need the `policies` permission for the prefix `NAME:`, and reads need `read` or `policies`. Every method throws
+ * {@link Refused} or `Unavailable`, and a change can also throw `OutcomeUnknown`.
+ */
+export class Policies {
+  readonly #requests: Requests;
+
+  constructor(requests: Requests) {
+    this.#requests = requests;
+  }
+
+  /**
+   * Creates or replaces a policy. Each subject keeps what it has used.
+   * @throws {Refused} POLICY_CONFLICT if `per`, `window` or `algorithm` would change, or if a new policy needs `adopt`.
+   */
+  async put(
+    name: string,
+    settings: PolicySettings,
+    options: PutPolicyOptions = {},
+  ): Promise<Policy & PolicyChange> {
+    POLICY_SETTINGS.check(settings);
+    OPTIONS.putPolicy.check(options);
+    const { max, window, algorithm, per, expires, lateEvents } = settings;
+    const rule = { ...overrideBody(settings), max: int64("max", max), window, algorithm, per, expires };
+    const body = printExact({ ...rule, lateEvents, adopt: options.adopt });
+    return this.#change({ method: "PUT", path: policyPath(name), headers: {}, body }, options, decodeStored);
+  }
+
+  /** Returns undefined if the policy does not exist. */
+  async get(name: string, options: CallOptions = {}): Promise<Policy | undefined> {
+    OPTIONS.call.check(options);
+    try {
+      return await this.#get(policyPath(name), options, decodePolicy);
+    } catch (error) {
+      if (error instanceof Refused && error.code === "POLICY_NOT_FOUND") return undefined;
+      throw error;
+    }
+  }
+
+  /** Lists the policies that the caller may read, by name. */
+  async list(options: CallOptions = {}): Promise<readonly Policy[]> {
+    OPTIONS.call.check(options);
+    return (await this.#get("/v1/policies", options, decodePolicies)).policies;
+  }
+
+  /** Deletes a policy and its overrides. Its counters stay. */
+  async delete(name: string, options: PolicyChangeOptions = {}): Promise<PolicyChange> {
+    OPTIONS.changePolicy.check(options);
+    return this.#change({ method: "DELETE", path: policyPath(name), headers: {} }, options, decodeChange);
+  }
+
+  /** Creates or replaces the override of one subject. The subject keeps what it has used. */
+  async override(
+    name: string,
+    subject: string,
+    settings: OverrideSettings,
+    options: PolicyChangeOptions = {},
+  ): Promise<Override & PolicyChange> {
+    OVERRIDE_SETTINGS.check(settings);
+    OPTIONS.changePolicy.check(options);
+    const [path, body] = [subjectPath(name, subject), printExact(overrideBody(settings))];
+    return this.#change({ method: "PUT", path, headers: {}, body }, options, decodeOverride);
+  }
+
+  /** Makes a subject follow the policy again. */
+  async deleteOverride(
+    name: string,
+    subject: string,
+    options: PolicyChangeOptions = {},
+  ): Promise<PolicyChange> {
+    OPTIONS.changePolicy.check(options);
+    const path = subjectPath(name, subject);
+    return this.#change({ method: "DELETE", path, headers: {} }, options, decodeChange);
+  }
+
+  /** Lists one page of a policy's overrides. */
+  async overrides(name: string, options: OverridesOptions = {}): Promise<OverridePage> {
+    OPTIONS.overrides.check(options);
+    const query = formatQuery({ limit: formatCount("limit", options.limit), cursor: options.cursor });
+    const page = await this.#get(`${policyPath(name)}/subjects${query}`, options, decodeOverrides);
+    return { overrides: page.overrides, cursor: page.next };
+  }
+
+  /** Reads the usage and the override of a subject. A subject that has never called has used 0. */
+  async subject(name: string, subject: string, options: CallOptions = {}): Promise<SubjectUsage> {
+    OPTIONS.call.check(options);
+    return this.#get(subjectPath(name, subject), options, decodeUsage);
+  }
+
+  /** Makes a subject's whole limit available again. The counter of a period or a fixed window keeps its value. */
+  async reset(name: string, subject: string, options: WriteOptions = {}): Promise<SubjectUsage> {
+    OPTIONS.write.check(options);
+    const path = `${subjectPath(name, subject)}/reset`;
+    return this.#requests.write({ method: "POST", path, headers: {} }, options, decodeUsage);
+  }
+
+  /** Reads each policy's calls in the last minute, and the most refused subjects of the last 5 minutes. */
+  async activity(options: ActivityOptions = {}): Promise<LimitActivity> {
+    OPTIONS.activity.check(options);
+    return this.#get(`/v1/limit/activity${formatQuery({ policy: options.policy })}`, options, decodeActivity);
+  }
+
+  #get<T>(path: string, options: CallOptions, decode: Decode<T>): Promise<T> {
+    return this.#requests.read({ method: "GET", path, headers: {} }, options, decode);
+  }
+
+  #change<T>(request: HttpRequest, options: PolicyChangeOptions, decode: Decode<T>): Promise<T> {
+    if (options.dryRun !== true) return this.#requests.write(request, options, decode);
+    return this.#requests.read({ ...request, path: `${request.path}?dryRun=true` }, options, decode);
+  }
+}
+
+function overrideBody({ max, burst, zone, anchor, enforce }: OverrideSettings) {
+  const amounts = { max: optionalInt64("max", max), burst: optionalInt64("burst", burst) };
+  return { ...amounts, zone, anchor: formatTime(anchor, "anchor"), enforce };
+}
+
+function policyPath(name: string): string {
+  return `/v1/policies/${pathSegment("the name of a policy", name)}`;
+}
+
+function subjectPath(name: string, subject: string): string {
+  return `${policyPath(name)}/subjects/${pathSegment("the subject", subject)}`;
+}
+
+/** @throws {Refused} INVALID_KEY, INVALID_QUERY. */
+function pathSegment(name: string, text: string): string {
+  checkText(name, text);
+  // `fetch` resolves dot segments, so deleting the override of ".." would address the policy.
+  if (text !== "" && text !== "." && text !== "..") return encodeURIComponent(text);
+  throw new Refused("INVALID_KEY", `${name} cannot be empty, "." or "..", because it is part of a URL`, []);
+}

@@ -1,0 +1,76 @@
+/** The arguments and results of `client.policies`. */
+
+import type { PeriodOptions, PeriodUnit } from "../counters/period.ts";
+import type { Int64 } from "../encoding/checks.ts";
+import type * as wire from "../encoding/wire.ts";
+import type { CallOptions, WriteOptions } from "../types.ts";
+
+/**
+ * `fixed` counts in a window that starts with its first call. `sliding` adds a falling share of the previous window.
+ * `bucket` allows `burst` at once, and then `max` per window at an even rate.
+ */
+export type LimitAlgorithm = wire.Policy["algorithm"];
+
+/** A field that an override lacks comes from the policy. */
+export interface OverrideSettings extends Pick<PeriodOptions, "zone" | "anchor"> {
+  /** The total cost that is allowed in one window or period. */
+  readonly max?: Int64;
+  /** The most that a bucket allows at once; `max` by default. */
+  readonly burst?: Int64;
+  /** If false, every call is allowed and counted, and a call over the limit has `exceeded: true`. */
+  readonly enforce?: boolean;
+}
+
+/** Give `window` or `per`. These two and `algorithm` cannot be changed later. */
+export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "per"> {
+  readonly max: Int64;
+  /** The length of the window, such as `1m`. */
+  readonly window?: string;
+  /** `fixed` by default. The other algorithms need `window`. */
+  readonly algorithm?: LimitAlgorithm;
+  /** With `per`: how long a period's counter is kept after the period, such as `400d`. By default it is kept forever. */
+  readonly expires?: string;
+  /** With `per`: closes each period this long after its end, such as `3d`. It must be shorter than `expires`. */
+  readonly lateEvents?: string;
+}
+
+export interface PolicyChangeOptions extends WriteOptions {
+  /** Returns the usual result or error, but changes nothing. */
+  readonly dryRun?: boolean;
+}
+
+export interface PutPolicyOptions extends PolicyChangeOptions {
+  /** Creates the policy even if counters have the prefix `NAME:`, and counts in them. */
+  readonly adopt?: boolean;
+}
+
+export interface OverridesOptions extends CallOptions {
+  /** The page size: 1 to 1,000, 100 by default. */
+  readonly limit?: number;
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string;
+}
+
+export interface ActivityOptions extends CallOptions {
+  /** Lists only the subjects of this policy. */
+  readonly policy?: string;
+}
+
+export interface Policy extends Omit<wire.Policy, "per" | "changed"> {
+  readonly per?: PeriodUnit;
+}
+
+export type Override = Omit<wire.Override, "changed">;
+export type SubjectUsage = wire.SubjectUsage;
+export type LimitActivity = wire.LimitActivity;
+
+export interface PolicyChange {
+  /** False if everything was as requested already. */
+  readonly changed: boolean;
+}
+
+export interface OverridePage {
+  readonly overrides: readonly Override[];
+  /** Pass this as the option `cursor` to get the next page. Undefined on the last page. An earlier page can be empty. */
+  readonly cursor: string | undefined;
+}

@@ -1,0 +1,173 @@
+/** The part of the middleware that is the same in every framework: it decides whether to serve a request. */
+
+import { rateLimitHeaders } from "../../base/index.ts";
+import type { RaftallyClient } from "../client.ts";
+import { CannotSend, distrust } from "../connection/attempt.ts";
+import { TokenFailure } from "../connection/token.ts";
+import { describeType, type Int64, int64, milliseconds } from "../encoding/checks.ts";
+import { Malformed } from "../encoding/readers.ts";
+import { CALLBACK, CHECKED_LATER, type Fields, Shape } from "../encoding/shape.ts";
+import { RaftallyError, Refused } from "../errors.ts";
+import { CircuitBreaker } from "./circuit-breaker.ts";
+import type { LimitResult, LimitVerdict, PolicyLimit } from "./limit.ts";
+
+type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
+type Subject = string | number | bigint | readonly string[] | null | undefined;
+
+/** `Args` are the arguments that the framework passes to a handler, and `Reply` is what a handler returns. */
+export interface RateLimitOptions<Args extends unknown[], Reply> {
+  /** The name of a policy, or the names of several policies that count atomically. */
+  readonly policy: string | readonly string[] | FromRequest<Args, string | readonly string[]>;
+  /** Whom to limit, such as a customer's ID or an IP address. Requests without a subject share the subject `-`. */
+  readonly subject: FromRequest<Args, Subject>;
+  /** How much a request uses: 0 or more, 1 by default. */
+  readonly cost?: Int64 | FromRequest<Args, Int64>;
+  /** A request for which this returns true is served without a check. */
+  readonly skip?: FromRequest<Args, boolean>;
+  /** While the cluster is unavailable, `open` (the default) serves requests, and `closed` responds with 503. */
+  readonly fail?: "open" | "closed";
+  /** The longest that a request waits for its check, in ms. 250 by default. */
+  readonly timeoutMs?: number;
+  /** After three failed checks in a row, requests do not wait for the cluster for this many ms. 1,000 by default. */
+  readonly pauseMs?: number;
+  /** Receives the error of every failed check. The default writes it to `console.error`. */
+  readonly onError?: (error: RaftallyError, ...args: Args) => void;
+  /** Receives the result of every check, for example to notify a customer who has used 80%. */
+  readonly onResult?: (result: LimitResult, ...args: Args) => void;
+  /** Responds to a refused request, instead of a plain 429. The middleware still sets the headers. */
+  readonly refuse?: (result: LimitResult, ...args: Args) => Reply | Promise<Reply>;
+}
+
+export interface Decision {
+  readonly headers: Readonly<Record<string, string>>;
+  /** Undefined if the request is served. `result` is undefined if the cluster is unavailable. */
+  readonly refusal?: { readonly status: number; readonly text: string; readonly result?: LimitResult };
+}
+
+const FIELDS: Fields<RateLimitOptions<[], unknown>> = {
+  policy: CHECKED_LATER,
+  subject: CHECKED_LATER,
+  cost: CHECKED_LATER,
+  skip: CALLBACK,
+  fail: { expected: '"open" or "closed"', accepts: (value) => value === "open" || value === "closed" },
+  timeoutMs: CHECKED_LATER,
+  pauseMs: CHECKED_LATER,
+  onError: CALLBACK,
+  onResult: CALLBACK,
+  refuse: CALLBACK,
+};
+const OPTIONS = new Shape(FIELDS, {
+  subject: "the options of the middleware",
+  toError: (message) => new RangeError(message),
+});
+
+const SERVE: Decision = { headers: {} };
+
+/**
+ * The returned function rejects if a callback throws, if the client is misconfigured, or if the cluster refuses the check
+ * itself. These errors never fail open, because a wrong token would then turn the limit off, and so could a visitor who
+ * provokes the refusal.
+ * @throws {RangeError} with a message that names the invalid option.
+ */
+export function requestLimiter<Args extends unknown[]>(
+  client: RaftallyClient,
+  options: RateLimitOptions<Args, unknown>,
+): (...args: Args) => Promise<Decision> {
+  if (typeof client?.limit !== "function")
+    throw new RangeError("the first argument must be a RaftallyClient");
+  OPTIONS.check(options);
+  if (typeof options.policy !== "function") policyNames(options.policy);
+  if (typeof options.subject !== "function")
+    throw new RangeError("subject must be a function of the request");
+  const timeoutMs = milliseconds("timeoutMs", options.timeoutMs ?? 250);
+  const pauseMs = milliseconds("pauseMs", options.pauseMs ?? 1_000);
+  const breaker = new CircuitBreaker(pauseMs, isOutage);
+  const refusal = { status: 503, text: "Service unavailable\n" };
+  const unchecked: Decision =
+    options.fail === "closed"
+      ? { headers: { "Retry-After": `${Math.ceil(pauseMs / 1_000)}` }, refusal }
+      : SERVE;
+  return async (...args) => {
+    if (await options.skip?.(...args)) return SERVE;
+    const limits = await requestLimits(options, args);
+    const result = await breaker
+      .run(() => client.limit(limits, { timeoutMs }))
+      .catch((error: unknown) => {
+        if (error instanceof RaftallyError) detach((options.onError ?? logError)(error, ...args));
+        if (!isOutage(error)) throw error;
+      });
+    if (result === undefined) return unchecked;
+    detach(options.onResult?.(result, ...args));
+    const headers = resultHeaders(limits, result);
+    return result.allowed
+      ? { headers }
+      : { headers, refusal: { status: 429, text: "Too many requests\n", result } };
+  };
+}
+
+function isOutage(error: unknown): boolean {
+  if (error instanceof Refused) return error.code === "DISK_FULL" || error.code === "SESSION_EXPIRED";
+  return error instanceof RaftallyError && !isMisconfiguration(error);
+}
+
+function isMisconfiguration({ cause }: Error): boolean {
+  if (cause instanceof RaftallyError) return isMisconfiguration(cause);
+  const isKnown = cause instanceof TokenFailure || cause instanceof CannotSend || cause instanceof Malformed;
+  return isKnown || distrust(cause) !== undefined;
+}
+
+/** Requests do not wait for an async listener. Its rejection would end the process if it stayed unhandled. */
+function detach(returned: unknown): void {
+  Promise.resolve(returned).catch((error: unknown) =>
+    console.error("raftally: onResult or onError of the rate limit middleware failed:", error),
+  );
+}
+
+function logError({ code, message }: RaftallyError, ..._: unknown[]): void {
+  console.error(`raftally: a rate limit check failed with ${code}: ${message}`);
+}
+
+function policyNames(policy: unknown): readonly string[] {
+  const names: unknown[] = [policy].flat();
+  if (names.length > 0 && names.every((name) => typeof name === "string")) return names;
+  throw new RangeError(`policy must be a name or a list of names, not ${describeType(policy)}`);
+}
+
+async function requestLimits<Args extends unknown[]>(
+  { policy, subject, cost = 1 }: RateLimitOptions<Args, unknown>,
+  args: Args,
+): Promise<readonly PolicyLimit[]> {
+  const names = policyNames(typeof policy === "function" ? await policy(...args) : policy);
+  const amount = int64("cost", typeof cost === "function" ? await cost(...args) : cost);
+  // A cost often comes from the request, and a visitor must not be able to refund earlier requests.
+  if (amount < 0n) throw new RangeError("cost must not be negative");
+  const who = formatSubject(await subject(...args)) || "-";
+  return names.map((name) => ({ policy: name, subject: who, cost: amount }));
+}
+
+/** Escapes the commas in the parts of a list, so that different lists get different counters. */
+function formatSubject(subject: Subject): string {
+  const format = (part: unknown): string => {
+    if (typeof part !== "object" || part === null) return String(part ?? "");
+    throw new RangeError("subject must not return an object");
+  };
+  if (!Array.isArray(subject)) return format(subject);
+  return subject.map((part) => format(part).replace(/[\\,]/g, "\\$&")).join(",");
+}
+
+/** `RateLimit` and `RateLimit-Policy` list every policy, and `Retry-After` is the longest wait. */
+function resultHeaders(limits: readonly PolicyLimit[], result: LimitResult): Record<string, string> {
+  const each = limits.map(({ policy }, at) => verdictHeaders(policy, result.limits?.[at] ?? result));
+  const join = (name: string): string => each.map((headers) => headers[name]).join(", ");
+  return {
+    ...each[result.position],
+    RateLimit: join("RateLimit"),
+    "RateLimit-Policy": join("RateLimit-Policy"),
+  };
+}
+
+function verdictHeaders(policy: string, verdict: LimitVerdict): Record<string, string> {
+  const { windowMs = null, resetAfterMs = null } = verdict;
+  const retryAfterMs = verdict.retryAfterMs === Infinity ? null : verdict.retryAfterMs;
+  return rateLimitHeaders(policy, { ...verdict, windowMs, resetAfterMs, retryAfterMs });
+}

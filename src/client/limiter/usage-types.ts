@@ -1,0 +1,42 @@
+/** The arguments and results of `client.usage`. */
+
+import type { Int64 } from "../encoding/checks.ts";
+import type * as wire from "../encoding/wire.ts";
+import type { CallOptions } from "../types.ts";
+
+export interface UsageEvent {
+  /** The name of a policy with `per`. */
+  readonly policy: string;
+  readonly subject: string;
+  /** The amount that was used, 1 by default. A negative amount is a credit. */
+  readonly by?: Int64;
+  /** The ID under which the event counts once. It settles the reservation that has the same ID. */
+  readonly event: string;
+  /** When the event happened; now by default. To settle a reservation, pass the `at` of its result. */
+  readonly at?: string | Date | undefined;
+}
+
+/** Give `period` and `at`, or `closedFrom` and `closedTo`. Selecting by closing time needs a policy with `lateEvents`. */
+export interface UsageQuery extends CallOptions {
+  readonly policy: string;
+  /** Each subject's current period (the default), or the period before it. */
+  readonly period?: "current" | "previous";
+  /** Takes this time as the current time. */
+  readonly at?: string | Date | undefined;
+  /** Selects the periods that closed at this time or later. Pass the `closedTo` of the previous run. */
+  readonly closedFrom?: string | Date | undefined;
+  /** Selects the periods that closed before this time. With `closedFrom`, the default is now. */
+  readonly closedTo?: string | Date | undefined;
+  /** The page size: 1 to 1,000. The default is 100 for `page`, and 1,000 for `list`. */
+  readonly limit?: number;
+  /** The `cursor` of the previous page. The other fields must be the same as for that page. */
+  readonly cursor?: string | undefined;
+}
+
+export type UsageResult = wire.UsageResult;
+export type UsageRow = wire.UsageRow;
+
+export interface UsagePage extends Omit<wire.UsagePage, "next"> {
+  /** Pass this as `cursor` to get the next page. Undefined on the last page. An earlier page can be empty. */
+  readonly cursor: string | undefined;
+}

@@ -1,0 +1,83 @@
+/** `client.usage`: records the usage of a policy's subjects, and lists it for invoices. */
+
+import { PAGE_MAX } from "../../base/index.ts";
+import { OPTIONS, USAGE_EVENT } from "../encoding/arguments.ts";
+import { formatCount, formatQuery, formatTime, optionalInt64 } from "../encoding/checks.ts";
+import { type Json, printExact } from "../encoding/json.ts";
+import { list, object } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import type { CallOptions } from "../types.ts";
+import { decoder, type Requests } from "./policies.ts";
+import type { UsageEvent, UsagePage, UsageQuery, UsageResult, UsageRow } from "./usage-types.ts";
+
+const decodeResult = decoder(wire.UsageResult);
+const decodeResults = decoder({ results: list(object(wire.UsageResult)) });
+const decodePage = decoder(wire.UsagePage);
+
+/** Recording needs the `count` permission, and listing needs `read` for the prefix `POLICY:`. */
+export class Usage {
+  readonly #requests: Requests;
+
+  /** @param requests - sends writes without an idempotency token, because the IDs of the events make retries safe. */
+  constructor(requests: Requests) {
+    this.#requests = requests;
+  }
+
+  /**
+   * Records an event in its subject's own period, even if it exceeds the limit. A conflict or a late event is a `status`,
+   * not an error. After `OutcomeUnknown`, repeat the call with the same `at`.
+   * @throws {Refused} POLICY_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  record(event: UsageEvent, options?: CallOptions): Promise<UsageResult>;
+  /** Records 1 to 1,000 events, and returns their results in the same order. */
+  record(events: readonly UsageEvent[], options?: CallOptions): Promise<readonly UsageResult[]>;
+  async record(
+    given: UsageEvent | readonly UsageEvent[],
+    options: CallOptions = {},
+  ): Promise<UsageResult | readonly UsageResult[]> {
+    OPTIONS.call.check(options);
+    const isList = Array.isArray(given);
+    const body = printExact(isList ? { events: given.map(eventBody) } : eventBody(given as UsageEvent));
+    const request = { method: "POST", path: "/v1/usage", headers: {}, body } as const;
+    if (!isList) return this.#requests.write(request, options, decodeResult);
+    return (await this.#requests.write(request, options, decodeResults)).results;
+  }
+
+  /**
+   * Reads one page of the subjects that have usage in the selected periods.
+   * @throws {Refused} | {Unavailable}, or the signal's reason.
+   */
+  async page(query: UsageQuery): Promise<UsagePage> {
+    OPTIONS.usage.check(query);
+    const { policy, period, cursor } = query;
+    const times = (["at", "closedFrom", "closedTo"] as const).map((name) => [
+      name,
+      formatTime(query[name], name),
+    ]);
+    const limit = formatCount("limit", query.limit);
+    const path = `/v1/usage${formatQuery({ policy, period, ...Object.fromEntries(times), limit, cursor })}`;
+    const { next, ...page } = await this.#requests.read(
+      { method: "GET", path, headers: {} },
+      query,
+      decodePage,
+    );
+    return { ...page, cursor: next };
+  }
+
+  /** Iterates over the rows of all pages. Only {@link page} returns `leftOut` and `closedTo`. */
+  async *list(query: UsageQuery): AsyncGenerator<UsageRow, void, void> {
+    OPTIONS.usage.check(query);
+    let { cursor } = query;
+    do {
+      const page = await this.page({ ...query, limit: query.limit ?? PAGE_MAX, cursor });
+      yield* page.usage;
+      cursor = page.cursor;
+    } while (cursor !== undefined);
+  }
+}
+
+function eventBody(given: UsageEvent): Json {
+  USAGE_EVENT.check(given);
+  const { policy, subject, by, event, at } = given;
+  return { policy, subject, by: optionalInt64("by", by), event, at: formatTime(at, "at") };
+}

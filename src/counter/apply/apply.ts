@@ -1,0 +1,114 @@
+/** Applies the payload of a log entry to the counters, with exactly the same result on every node. */
+
+import { assert, INT64_MAX, INT64_MIN } from "../../base/index.ts";
+import type { Command, DecodedPayload, InvalidItem, Item } from "../commands.ts";
+import { sumEarlierHolds } from "../events/held-sums.ts";
+import { removeExpiredStates } from "../limiter/states.ts";
+import { perform } from "../operations/all.ts";
+import { loadPlainBatch } from "../operations/batch.ts";
+import { resetClock } from "../operations/reset-clock.ts";
+import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from "../retries/idempotency.ts";
+import { expireSessions, storeSessions } from "../retries/sessions.ts";
+import { storedKey } from "../retries/tenants.ts";
+import { refuseType } from "../small-value.ts";
+import type { ItemOutcome, Limits, Outcome } from "../types.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import { removeExpired } from "./expiry.ts";
+import { overflow, unchanged, withHeld } from "./results.ts";
+import { beginTransaction, refused, type Transaction } from "./transaction.ts";
+
+/**
+ * Applies one log entry: advances the state machine's clocks, removes expired rows, and applies the entry's items in
+ * order. Returns the outcome of each item.
+ *
+ * If this throws, the working set is incomplete: the caller must discard it, and never flush it.
+ * @throws {InvariantViolation} if the state or the payload is not what this program writes.
+ * @throws {MalformedBytes} if an outcome that was stored for retries cannot be read.
+ */
+export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
+  const transaction = beginTransaction(workingSet, payload, limits);
+  const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
+  sumEarlierHolds(transaction);
+  expireOutcomes(transaction, budget);
+  expireSessions(transaction, budget);
+  removeExpired(transaction, budget);
+  if (transaction.totals.limitStates)
+    removeExpiredStates(transaction, Math.max(budget, 2 * countLimits(payload)));
+  let outcomes = payload.items.map((item) => applyItem(transaction, item));
+  transaction.writeSet.finish();
+  if (payload.resetTo !== undefined) outcomes = resetClock(transaction, payload.resetTo, outcomes);
+  finish(transaction);
+  return outcomes;
+}
+
+/** Each limit of an entry can add a row of limiter state. */
+function countLimits({ items }: DecodedPayload): number {
+  let limits = 0;
+  for (const item of items)
+    if (item.kind === "command" && item.command.operation.kind === "limit")
+      limits += item.command.operation.limits.length;
+  return limits;
+}
+
+function applyItem(transaction: Transaction, item: Item | InvalidItem): ItemOutcome {
+  if (item.kind === "invalid") {
+    const detail = `The command is invalid: ${item.reason}.`;
+    return { kind: "command", outcome: refused({ code: "INVALID_BODY", detail }) };
+  }
+  if (item.kind === "run") return applyRun(transaction, item.key, item.by, item.count);
+  return { kind: "command", outcome: applyCommand(transaction, item.command) };
+}
+
+function applyCommand(transaction: Transaction, { operation, idempotency, tenant }: Command): Outcome {
+  if (idempotency === undefined) {
+    if (operation.kind === "batch") loadPlainBatch(transaction, operation);
+    return perform(transaction, operation, tenant);
+  }
+  if (idempotency.kind === "key")
+    return performKeyed(transaction, { key: storedKey(idempotency.key, tenant), tenant, operation });
+  return performInSession(transaction, { token: idempotency, tenant, operation });
+}
+
+function finish(transaction: Transaction): void {
+  const { workingSet, totals } = transaction;
+  storeSessions(transaction);
+  totals.idempotencyWindowMs = effectiveWindow(workingSet, totals, transaction.limits);
+  workingSet.putTotals(totals);
+  workingSet.evict();
+}
+
+/**
+ * Applies a run: `count` adds of `by` to one counter, in one step. Once an add overflows, all later adds of the run are
+ * refused too.
+ */
+function applyRun(transaction: Transaction, key: string, by: bigint, count: number): ItemOutcome {
+  assert(by !== 0n && count > 0, "run: adds something at least once");
+  const counter = transaction.writeSet.at(key);
+  const wrongType = refuseType(counter.small);
+  if (wrongType !== undefined)
+    return { kind: "run", first: unchanged(counter), by, applied: 0, refusal: wrongType };
+  const before = counter.value;
+  const value = before + by;
+  const isSingle = count === 1 && value === BigInt.asIntN(64, value);
+  const applied = isSingle ? 1 : countFitting(before, by, count);
+  const revision = transaction.totals.revision + 1;
+  const { expiry: expiresAt } = counter;
+  const first =
+    expiresAt === undefined
+      ? { key, value, revision, changed: true }
+      : { key, value, revision, changed: true, expiresAt };
+  if (applied > 0) {
+    transaction.totals.revision += applied;
+    const last = isSingle ? value : before + by * BigInt(applied);
+    transaction.writeSet.write(counter, last, transaction.totals.revision);
+  }
+  const refusal = applied < count ? overflow(counter.value, by) : undefined;
+  const result = withHeld(transaction, applied > 0 ? first : unchanged(counter));
+  return { kind: "run", first: result, by, applied, refusal };
+}
+
+/** How many of `count` adds of `by` fit into 64 bits. */
+function countFitting(before: bigint, by: bigint, count: number): number {
+  const room = by > 0n ? (INT64_MAX - before) / by : (INT64_MIN - before) / by;
+  return room < BigInt(count) ? Number(room) : count;
+}

@@ -1,0 +1,200 @@
+/** The counters as operations see and change them, whether in a log entry or in a script. */
+
+import { assert } from "../../base/index.ts";
+import { type EventState, type ExpiryRow, NO_AMOUNTS, type SmallValue, type Sum } from "../types.ts";
+import type { SumKind } from "../working-set/sum-rows.ts";
+
+/**
+ * The state of a `once` ID. `isPresent`, `hold` and `event` include the commands applied so far. The other fields are
+ * what the working set contains.
+ */
+export interface IdState {
+  readonly isPresent: boolean;
+  /** Set if the add with this ID is a hold. */
+  readonly hold: ExpiryRow | undefined;
+  readonly event?: EventState | undefined;
+  readonly isStored: boolean;
+  readonly storedHold: ExpiryRow | undefined;
+  readonly storedEvent?: EventState | undefined;
+}
+
+type Sums = Partial<Readonly<Record<SumKind, Sum>>>;
+
+const NO_SUMS: Sums = { holds: NO_AMOUNTS, events: NO_AMOUNTS };
+
+const ABSENT: IdState = { isPresent: false, hold: undefined, isStored: false, storedHold: undefined };
+
+/** A counter as changed by the commands of the current log entry so far. Only {@link OpenCounters} changes it. */
+export interface OpenCounter {
+  readonly key: string;
+  /** The counter's row in the working set. Until the entry is finished, the row has the state from before the entry. */
+  readonly slot: number;
+  /** Whether the counter existed before this log entry. */
+  readonly existed: boolean;
+  exists: boolean;
+  /** 0 if the counter does not exist. */
+  value: bigint;
+  /** Set if the key holds a small value instead of a counter. `value` is then 0. */
+  small: SmallValue | undefined;
+  /** Whether the key held a small value when it was last removed. */
+  wasSmall: boolean;
+  /** The revision of the latest change, deletions included; 0 if there was none. */
+  revision: number;
+  /** Whether the counter was deleted during this log entry. If so, its stored `once` IDs no longer count. */
+  cleared: boolean;
+  /** The `once` IDs that this log entry has changed. Reset when the counter is deleted. */
+  ids: Map<string, IdState> | undefined;
+  /** Whether the counter was removed because it expired. */
+  expired: boolean;
+  /** When the counter expires, ms since 1970; undefined if it has no expiry. */
+  expiry: number | undefined;
+  /** The name of the counter's stored ID set, cached after the first lookup. */
+  set: string | undefined;
+  /** The sums that this log entry has changed. */
+  sums: Sums | undefined;
+}
+
+type Undo =
+  | { readonly kind: "row"; readonly counter: OpenCounter; readonly before: OpenCounter }
+  | {
+      readonly kind: "id";
+      readonly counter: OpenCounter;
+      readonly name: string;
+      readonly before: IdState | undefined;
+    };
+
+export abstract class OpenCounters {
+  /** The undo log of the batch that is being applied; undefined outside a batch. */
+  #undoLog: Undo[] | undefined;
+  /** Whether this log entry has changed a sum of holds. */
+  hasChangedHolds = false;
+
+  /** Loads a counter, which need not exist. Each call with the same key returns the same object. */
+  abstract at(key: string): OpenCounter;
+
+  /** The state of an ID before the current log entry. */
+  protected abstract storedId(counter: OpenCounter, name: string): IdState;
+
+  /** Whether the counter had more IDs than this before the current log entry. */
+  protected abstract hasMoreIdsThan(counter: OpenCounter, count: number): boolean;
+
+  /** A sum before the current log entry. */
+  protected abstract storedSum(counter: OpenCounter, kind: SumKind): Sum;
+
+  /** False while the holds of earlier payload formats have not been added up. */
+  protected abstract readonly sumsHolds: boolean;
+
+  protected get isInBatch(): boolean {
+    return this.#undoLog !== undefined;
+  }
+
+  expire(counter: OpenCounter, revision: number): void {
+    this.remove(counter, revision);
+    counter.expired = true;
+  }
+
+  /** Sets the value and revision of a counter, and creates the counter if it does not exist. */
+  write(counter: OpenCounter, value: bigint, revision: number, small?: SmallValue): void {
+    assert(revision > 0, "counter: a change has a revision");
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.exists = true;
+    counter.value = value;
+    counter.small = small;
+    counter.revision = revision;
+  }
+
+  /** Removes the counter and all its `once` IDs. */
+  remove(counter: OpenCounter, revision: number): void {
+    assert(counter.exists, "counter: only an existing counter is removed");
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.exists = false;
+    counter.value = 0n;
+    counter.wasSmall = counter.small !== undefined;
+    counter.small = undefined;
+    counter.revision = revision;
+    counter.expiry = undefined;
+    counter.expired = false;
+    counter.cleared = true;
+    // Drop the map of IDs instead of emptying it, because undoing a refused batch restores the same map object.
+    counter.ids = undefined;
+    counter.sums = NO_SUMS;
+  }
+
+  /** Sets or removes the counter's expiry. The caller must also call `write`, so that the change gets a revision. */
+  setExpiry(counter: OpenCounter, expiry: number | undefined): void {
+    assert(counter.exists, "counter: only an existing counter gets an expiry");
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.expiry = expiry;
+  }
+
+  id(counter: OpenCounter, name: string): IdState {
+    return (
+      counter.ids?.get(name) ?? (counter.existed && !counter.cleared ? this.storedId(counter, name) : ABSENT)
+    );
+  }
+
+  hasIds(counter: OpenCounter): boolean {
+    if (!counter.exists || counter.small !== undefined) return false;
+    let removed = 0;
+    for (const { isPresent, isStored } of counter.ids?.values() ?? []) {
+      if (isPresent) return true;
+      if (isStored) removed++;
+    }
+    return counter.existed && !counter.cleared && this.hasMoreIdsThan(counter, removed);
+  }
+
+  sum(counter: OpenCounter, kind: SumKind): Sum {
+    return counter.sums?.[kind] ?? (counter.existed ? this.storedSum(counter, kind) : NO_AMOUNTS);
+  }
+
+  held(counter: OpenCounter): bigint {
+    return this.sum(counter, "holds").amount;
+  }
+
+  /**
+   * Records or removes a `once` ID. An ID that stays keeps its event, unless `next` has one. The caller must also call
+   * `write` for the counter, unless the only change is the expiry of a hold.
+   */
+  putId(counter: OpenCounter, name: string, next: Pick<IdState, "isPresent" | "hold" | "event">): void {
+    assert(counter.exists, "counter: an ID belongs to a counter that exists");
+    const before = counter.ids?.get(name);
+    const current = this.id(counter, name);
+    const { isStored, storedHold, storedEvent } = current;
+    const { isPresent, hold, event = isPresent ? current.event : undefined } = next;
+    this.#undoLog?.push({ kind: "id", counter, name, before });
+    if (counter.ids === undefined) counter.ids = new Map();
+    counter.ids.set(name, { isPresent, hold, event, isStored, storedHold, storedEvent });
+    if (hold !== current.hold && this.sumsHolds) {
+      this.hasChangedHolds = true;
+      const count = Number(hold !== undefined) - Number(current.hold !== undefined);
+      this.#addToSum(counter, "holds", count, (hold?.hold?.by ?? 0n) - (current.hold?.hold?.by ?? 0n));
+    }
+    if (next.event?.record !== undefined) this.#addToSum(counter, "events", 1, next.event.record.by);
+  }
+
+  #addToSum(counter: OpenCounter, kind: SumKind, count: number, amount: bigint): void {
+    const before = this.sum(counter, kind);
+    this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
+    counter.sums = {
+      ...counter.sums,
+      [kind]: { count: before.count + count, amount: before.amount + amount },
+    };
+  }
+
+  /** Runs `act`, and undoes all its changes if it returns false. */
+  atomically(act: () => boolean): boolean {
+    assert(this.#undoLog === undefined, "counter: batches do not nest");
+    const undoLog: Undo[] = [];
+    this.#undoLog = undoLog;
+    const kept = act();
+    this.#undoLog = undefined;
+    if (!kept) undoLog.reverse().forEach(undo);
+    return kept;
+  }
+}
+
+function undo(step: Undo): void {
+  if (step.kind === "row") Object.assign(step.counter, step.before);
+  else if (step.before === undefined) step.counter.ids?.delete(step.name);
+  else step.counter.ids?.set(step.name, step.before);
+}

@@ -1,0 +1,84 @@
+/** The working state while one log entry is applied: its time, the totals, and the counters changed so far. */
+
+import { assert, type PayloadFormat } from "../../base/index.ts";
+import type {
+  Changed,
+  Limits,
+  MetLimit,
+  OpenTotals,
+  Outcome,
+  PayloadHead,
+  RefusalCode,
+  SessionResponse,
+  SessionRow,
+} from "../types.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import type { OpenCounters } from "./open-counters.ts";
+import { WriteSet } from "./write-set.ts";
+
+/** All that an operation on counters may use. Both a log entry and a script's `ScratchView` provide it. */
+export interface CounterTransaction {
+  readonly format: PayloadFormat;
+  readonly periods: PayloadHead["periods"];
+  readonly totals: Pick<OpenTotals, "time" | "revision" | "ends" | "holdsEnded" | "heldCounters">;
+  readonly writeSet: OpenCounters;
+}
+
+export interface Transaction extends CounterTransaction {
+  readonly workingSet: WorkingSet;
+  readonly limits: Limits;
+  /** The log time of this entry: the sum of `PayloadHead.elapsed` over all entries up to and including this one, ms. */
+  readonly now: number;
+  readonly totals: OpenTotals;
+  readonly writeSet: WriteSet;
+  readonly sessions: Map<number, OpenSessionRow>;
+}
+
+export function beginTransaction(
+  workingSet: WorkingSet,
+  { format: timedFormat, elapsed, time = 0, periods }: PayloadHead,
+  limits: Limits,
+): Transaction {
+  const format = timedFormat ?? 1;
+  assert(Number.isSafeInteger(elapsed) && elapsed >= 0, "apply: log time does not run backwards");
+  const before = workingSet.totals();
+  const now = before.logTime + elapsed;
+  const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
+  const writeSet = new WriteSet(
+    workingSet,
+    totals,
+    format === 1 ? Number.POSITIVE_INFINITY : limits.idsRemoved,
+    format >= 4 || before.heldCounters !== undefined,
+  );
+  return { workingSet, limits, format, periods, now, totals, writeSet, sessions: new Map() };
+}
+
+export interface OpenSessionRow {
+  readonly id: number;
+  readonly tenant: string | undefined;
+  /** The session as it is stored; undefined for a new session. */
+  stored: SessionRow | undefined;
+  usedAt: number;
+  firstUnanswered: number;
+  readonly outcomes: Map<number, SessionResponse>;
+  changed: boolean;
+}
+
+export interface CommandRefusal {
+  readonly code: RefusalCode;
+  /**
+   * A human-readable explanation. It is remembered with the outcome, so it is part of the replicated state and must not
+   * change.
+   */
+  readonly detail: string;
+  readonly limit?: MetLimit;
+}
+
+export function done(results: readonly Changed[]): Outcome {
+  return { kind: "done", results, replayed: false };
+}
+
+export function refused({ code, detail, limit }: CommandRefusal, position: number = 0): Outcome {
+  const refusal = { kind: "refused", code, detail, position, replayed: false } as const;
+  return limit === undefined ? refusal : { ...refusal, limit };
+}

@@ -1,0 +1,275 @@
+/** The counters that one log entry uses, and how its commands have changed them so far. */
+
+import { assert, digestAdd, digestRemove } from "../../base/index.ts";
+import { idSetName, NOTHING_LEFT } from "../events/id-sets.ts";
+import { valueType } from "../small-value.ts";
+import { type ExpiryRow, NO_AMOUNTS, type OpenTotals, type Sum } from "../types.ts";
+import type { CounterRows } from "../working-set/counter-rows.ts";
+import { expiryRowHash } from "../working-set/expiry-rows.ts";
+import { idRowHash } from "../working-set/id-rows.ts";
+import type { SumKind } from "../working-set/sum-rows.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import { type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
+
+const NO_CHANGES: NonNullable<OpenCounter["sums"]> = {};
+
+/** A log entry looks each counter up once per command, and updates the counter's row once, however many commands change it. */
+export class WriteSet extends OpenCounters {
+  protected readonly sumsHolds: boolean;
+  readonly #workingSet: WorkingSet;
+  readonly #rows: CounterRows;
+  readonly #totals: OpenTotals;
+  /**
+   * The counters in the order of their first use. That order decides whose IDs are removed first, so it is part of the
+   * replicated behaviour. Each row knows its position here.
+   */
+  readonly #journal: OpenCounter[] = [];
+  /** How many more `once` IDs of deleted counters this log entry may remove. */
+  #idsRemovable: number;
+  #haveExpiriesChanged = false;
+
+  /**
+   * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
+   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
+   */
+  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number, sumsHolds: boolean) {
+    super();
+    this.sumsHolds = sumsHolds;
+    this.#workingSet = workingSet;
+    this.#rows = workingSet.counterRows;
+    this.#totals = totals;
+    this.#idsRemovable = idsRemovable;
+  }
+
+  /**
+   * Loads a counter, which need not exist. If the counter has expired, this removes it and advances the revision.
+   * Undoing a refused batch must not undo that removal, so load all counters of a batch before the batch begins.
+   */
+  at(key: string): OpenCounter {
+    const rows = this.#rows;
+    const slot = rows.load(key);
+    const position = rows.journalPosition(slot);
+    const known = position < this.#journal.length ? this.#journal[position] : undefined;
+    if (known?.slot === slot) return known;
+    const exists = rows.exists(slot);
+    const expiry = rows.expiry(slot);
+    const counter: OpenCounter = {
+      key: rows.key(slot) as string,
+      slot,
+      existed: exists,
+      exists,
+      value: rows.value(slot),
+      small: rows.type(slot) && this.#workingSet.smallRows.value(key),
+      wasSmall: false,
+      revision: exists ? rows.revision(slot) : 0,
+      cleared: false,
+      ids: undefined,
+      expired: false,
+      expiry,
+      set: undefined,
+      sums: undefined,
+    };
+    rows.setJournalPosition(slot, this.#journal.length);
+    this.#journal.push(counter);
+    if (expiry !== undefined && expiry <= this.#totals.time) {
+      assert(!this.isInBatch, "counter: expired counters are removed before a batch begins");
+      this.#totals.revision++;
+      this.expire(counter, this.#totals.revision);
+    }
+    return counter;
+  }
+
+  protected storedId(counter: OpenCounter, name: string): IdState {
+    const { idRows, expiryRows, eventRows } = this.#workingSet;
+    const isStored = idRows.has(this.#setOf(counter), name);
+    const storedHold =
+      isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
+    const storedEvent = isStored ? eventRows.event(this.#setOf(counter), name) : undefined;
+    return { isPresent: isStored, hold: storedHold, event: storedEvent, isStored, storedHold, storedEvent };
+  }
+
+  protected hasMoreIdsThan(counter: OpenCounter, count: number): boolean {
+    return this.#workingSet.idRows.page(this.#setOf(counter), "", count + 1).length > count;
+  }
+
+  protected storedSum(counter: OpenCounter, kind: SumKind): Sum {
+    const { sumRows } = this.#workingSet;
+    return kind === "holds" && !this.#totals.heldCounters ? NO_AMOUNTS : sumRows.sum(kind, counter.key);
+  }
+
+  /**
+   * Removes some of the `once` IDs that were left in the table when a counter was deleted.
+   * @param row - the expiry row that tracks this cleanup (see `Generation` in types.ts).
+   */
+  removeEarlierIds(row: ExpiryRow): void {
+    const { key } = row;
+    const limit = this.#removable();
+    let left = limit;
+    for (const set of this.#workingSet.idRows.setsBefore(key, idSetName(key, row))) {
+      left -= this.#removeIds(set, left);
+      if (left === 0) break;
+    }
+    if (left === 0) {
+      if (row.at !== this.#dueNow) this.#replaceExpiry(row, { ...row, at: this.#dueNow });
+      return;
+    }
+    const counter = this.at(key);
+    // All IDs from before the counter's deletion are gone. If the counter exists again, keep `row`, because it names
+    // the counter's current ID set. Otherwise delete `row`, so that future IDs are stored under the plain key again.
+    counter.set = undefined;
+    this.#replaceExpiry(row, counter.existed ? { ...row, at: NOTHING_LEFT } : undefined);
+  }
+
+  /**
+   * Takes an expiry row that the table has for a held ID, and returns that ID's hold after this entry's commands so far.
+   * Returns undefined if the ID is not held any more, for example because its counter was deleted.
+   */
+  heldBy(counter: OpenCounter, { key, hold }: ExpiryRow): ExpiryRow | undefined {
+    const { id = "" } = hold ?? {};
+    if (key === this.#setOf(counter)) return this.id(counter, id).hold;
+    // The hold dates from before the counter was deleted, so there is nothing to undo. Delete its
+    // expiry row, if the cleanup of old IDs has not already done so.
+    this.#replaceExpiry(this.#workingSet.expiryRows.hold(key, id), undefined);
+    return undefined;
+  }
+
+  /** Puts all changes into the working set and the watch history, and updates the digest and the numbers of rows. */
+  finish(): void {
+    const { sumRows } = this.#workingSet;
+    const changed: OpenCounter[] = [];
+    let isSorted = true;
+    let latest = 0;
+    for (const counter of this.#journal) {
+      if (counter.cleared && counter.existed) this.#clear(counter);
+      if (counter.ids !== undefined)
+        for (const [name, state] of counter.ids) this.#storeId(this.#setOf(counter), name, state);
+      if (counter.ids !== undefined) this.#rows.setLacksIds(counter.slot, false);
+      const { holds, events } = counter.sums ?? NO_CHANGES;
+      if (holds !== undefined) sumRows.put(this.#totals, "holds", counter.key, holds);
+      if (events !== undefined) sumRows.put(this.#totals, "events", counter.key, events);
+      if (!this.#storeRow(counter)) continue;
+      changed.push(counter);
+      isSorted &&= counter.revision > latest;
+      latest = counter.revision;
+    }
+    if (!isSorted) changed.sort((a, b) => a.revision - b.revision);
+    for (const { slot, expired } of changed) this.#workingSet.history.record(slot, expired);
+    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.expiryRows.firstTime() ?? 0;
+  }
+
+  /**
+   * Removes the `once` IDs of a deleted counter. If there are too many for this log entry, later entries remove the
+   * rest, and new IDs go into a new set (see `Generation` in types.ts).
+   */
+  #clear(counter: OpenCounter): void {
+    const { key } = counter;
+    const generation = this.#generationOf(key);
+    const set = idSetName(key, generation);
+    const limit = this.#removable();
+    counter.set = undefined;
+    if (this.#removeIds(set, limit) === limit) {
+      const since = this.#totals.revision;
+      this.#replaceExpiry(generation, { key, at: this.#dueNow, generation: { since } });
+    } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
+  }
+
+  /**
+   * The expiry time for a row that is due now. It is at least 1, because `Totals.nextEnd` uses 0 to mean that nothing
+   * expires.
+   */
+  get #dueNow(): number {
+    return Math.max(1, this.#totals.time);
+  }
+
+  /**
+   * How many IDs of a deleted counter may be removed now. The result is at least 1 even if the log entry's budget is
+   * used up, because the caller learns whether IDs are left only by trying to remove one.
+   */
+  #removable(): number {
+    return Math.max(1, this.#idsRemovable);
+  }
+
+  /** Removes at most `limit` IDs from a set, lowest first, along with their holds. Returns the number removed. */
+  #removeIds(set: string, limit: number): number {
+    const totals = this.#totals;
+    const removed = this.#workingSet.idRows.deleteLowest(set, limit, (id) => {
+      totals.digest = digestRemove(totals.digest, idRowHash(set, id));
+      const hold = totals.ends === 0 ? undefined : this.#workingSet.expiryRows.hold(set, id);
+      if (hold !== undefined) this.#replaceExpiry(hold, undefined);
+      this.#workingSet.eventRows.remove(totals, set, id);
+    });
+    this.#idsRemovable -= removed;
+    return removed;
+  }
+
+  #generationOf(key: string): ExpiryRow | undefined {
+    return this.#totals.ends === 0 ? undefined : this.#workingSet.expiryRows.generation(key);
+  }
+
+  #setOf(counter: OpenCounter): string {
+    counter.set ??= idSetName(counter.key, this.#generationOf(counter.key));
+    return counter.set;
+  }
+
+  #storeId(set: string, name: string, state: IdState): void {
+    const { isPresent, hold, event, isStored, storedHold, storedEvent } = state;
+    const totals = this.#totals;
+    if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, state);
+    if (isPresent && !isStored) {
+      this.#workingSet.idRows.add(set, name);
+      totals.digest = digestAdd(totals.digest, idRowHash(set, name));
+    } else if (!isPresent && isStored) {
+      this.#workingSet.idRows.delete(set, name);
+      totals.digest = digestRemove(totals.digest, idRowHash(set, name));
+    }
+    if (hold !== storedHold)
+      this.#replaceExpiry(storedHold, hold === undefined ? undefined : { ...hold, key: set });
+  }
+
+  /** Inserts, replaces or deletes a row in the table of expiries, and updates the totals. */
+  #replaceExpiry(before: ExpiryRow | undefined, after: ExpiryRow | undefined): void {
+    const totals = this.#totals;
+    this.#haveExpiriesChanged = true;
+    if (before !== undefined) {
+      if (after === undefined) this.#workingSet.expiryRows.delete(before);
+      totals.digest = digestRemove(totals.digest, expiryRowHash(before));
+      totals.ends--;
+    }
+    if (after === undefined) return;
+    this.#workingSet.expiryRows.put(after);
+    totals.digest = digestAdd(totals.digest, expiryRowHash(after));
+    totals.ends++;
+  }
+
+  /** Updates a key's row and its expiry. Returns whether a counter has changed, which watches must report. */
+  #storeRow(counter: OpenCounter): boolean {
+    const { key, slot, existed, exists, value, small, revision, expiry, cleared } = counter;
+    const rows = this.#rows;
+    const totals = this.#totals;
+    // Every change takes a new revision, so an equal revision means that the counter did not change.
+    if (revision === (existed ? rows.revision(slot) : 0)) return false;
+    const before = rows.expiry(slot);
+    if (expiry !== before) this.#replaceExpiry(expiryRow(key, before), expiryRow(key, expiry));
+    if (existed) {
+      totals.digest = digestRemove(totals.digest, rows.hash(slot));
+      totals.counters--;
+    }
+    const isStoredSmall = rows.type(slot) !== undefined;
+    if (isStoredSmall || small !== undefined)
+      this.#workingSet.smallRows.put(totals, key, isStoredSmall, small);
+    const isWatched = (existed && !isStoredSmall) || (exists ? small === undefined : !counter.wasSmall);
+    // Delete the row even if the counter was created again. Lists skip a stored row that has expired or is not a counter,
+    // and find the new counter only among those that were created.
+    if (cleared || (isStoredSmall && small === undefined)) rows.delete(slot, isWatched ? revision : 0);
+    if (exists) {
+      rows.setType(slot, small && valueType(small));
+      totals.digest = digestAdd(totals.digest, rows.put(slot, value, revision, expiry));
+      totals.counters++;
+    } else if (!isWatched) this.#workingSet.history.recordSmallDeletion(revision);
+    return isWatched;
+  }
+}
+
+function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
+  return at === undefined ? undefined : { key, at };
+}

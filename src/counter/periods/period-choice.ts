@@ -1,0 +1,81 @@
+/** Finds the periods that a change with the `per` option may affect. */
+
+import { defined, EVENTS_VERSION, METERING_VERSION, TIMED_VERSION } from "../../base/index.ts";
+import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
+import type { KeyedChange, Period, PeriodChoice } from "../types.ts";
+import { keyInPeriod, periodBytes } from "./periods.ts";
+
+/** In a log entry's table of periods, "previous day utc" is the day before "day utc". */
+export const PREVIOUS_PREFIX = "previous ";
+
+export const CLOCK_SKEW: CommandRefusal = {
+  code: "CLOCK_SKEW",
+  detail: "The node's clock is too far from the cluster's time to find the period.",
+};
+
+export function hasPer(change: KeyedChange): boolean {
+  return change.per !== undefined;
+}
+
+/** The period of the event or of the log entry. Undefined without `per`, or if the resolved periods miss the entry's time. */
+export function currentPeriod(transaction: CounterTransaction, choice: PeriodChoice): Period | undefined {
+  const { per, at, resolved } = choice;
+  if (per === undefined) return undefined;
+  if (resolved === undefined) return namedPeriod(transaction, per);
+  return at === undefined ? findResolved(resolved, transaction.totals.time)[0] : resolved[0];
+}
+
+/** The periods in which an ID is searched: the current and the previous period, or those that were resolved for `at`. */
+export function holdPeriods(transaction: CounterTransaction, choice: PeriodChoice): readonly Period[] {
+  const { per, at, resolved } = choice;
+  if (per === undefined) return [];
+  if (resolved !== undefined)
+    return at === undefined ? findResolved(resolved, transaction.totals.time) : resolved;
+  return [namedPeriod(transaction, per), namedPeriod(transaction, PREVIOUS_PREFIX + per)];
+}
+
+function namedPeriod({ periods }: CounterTransaction, name: string): Period {
+  return defined(periods?.get(name), "apply: an entry names the periods of its commands");
+}
+
+/** The current and the previous period, or neither. The first resolved period has no known start, so it is never current. */
+export function findResolved(resolved: readonly Period[], time: number): Period[] {
+  const index = resolved.findIndex(({ until }) => until > time);
+  return index < 1 ? [] : resolved.slice(index - 1, index + 1).reverse();
+}
+
+/** The keys of all counters that a change may use. */
+export function candidateKeys(
+  transaction: CounterTransaction,
+  change: KeyedChange,
+  rules: { usesPreviousPeriod?(change: KeyedChange): boolean },
+): string[] {
+  if (!hasPer(change)) return [change.key];
+  const periods = rules.usesPreviousPeriod?.(change)
+    ? holdPeriods(transaction, change)
+    : [currentPeriod(transaction, change)];
+  return periods.flatMap((period) => (period === undefined ? [] : [keyInPeriod(change.key, period)]));
+}
+
+/** The values of `per` that version 3 knows: an hour, day or month, and a time zone. */
+const TIMED_PER = /^(?:hour|day|month) [^ ]+$/;
+
+const ANCHORED_WEEK_OR_YEAR = /^(?:week|year) [^ ]+ /;
+
+/** The oldest cluster version whose leader can resolve this value of `per`. */
+export function perVersion(per: string): number {
+  if (TIMED_PER.test(per)) return TIMED_VERSION;
+  return ANCHORED_WEEK_OR_YEAR.test(per) ? EVENTS_VERSION : METERING_VERSION;
+}
+
+/** An upper bound for the bytes of `per`, which is ASCII and is stored twice: in the change and in the table of periods. */
+export function perBytes(per: string): number {
+  return 2 * (per.length + periodBytes(per));
+}
+
+/** An upper bound for the bytes of a period besides its name: the name's length, and a timestamp. */
+const RESOLVED_OVERHEAD_BYTES = 16;
+
+export function resolvedBytes(resolved: readonly Period[]): number {
+  return resolved.reduce((bytes, { name }) => bytes + name.length + RESOLVED_OVERHEAD_BYTES, 0);
+}

@@ -1,0 +1,207 @@
+import { once } from "node:events";
+import { type AddressInfo, createServer, Server, type Socket } from "node:net";
+import { Worker } from "node:worker_threads";
+import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { InvariantViolation } from "../../src/base/index.ts";
+import {
+  connectThread,
+  type FrontEnd,
+  type FrontEndOptions,
+  startFrontEnd,
+} from "../../src/client-threads/front-end.ts";
+import { listenForProbes } from "../../src/client-threads/index.ts";
+import { LocalService } from "../../src/node/index.ts";
+import { nodeId } from "../../src/raft/index.ts";
+import { until } from "../support/until.ts";
+
+const MEMBER = { id: "n1", peer: "127.0.0.1:4100", api: "http://127.0.0.1:4000" };
+const open: FrontEnd[] = [];
+
+afterEach(async () => {
+  await Promise.all(open.splice(0).map((frontEnd) => frontEnd.close(0)));
+});
+
+/** Of a node that is still starting. */
+function startingService(): LocalService {
+  return new LocalService({ id: "n1", clusterId: "c", members: [MEMBER], version: "1.2.3" });
+}
+
+/** The same, but it knows that everybody may do everything. */
+function openService(): LocalService {
+  const service = startingService();
+  const answer = { kind: "settings", settings: new Map() } as const;
+  service.read = async () => ({ kind: "answer", answer, index: 1, term: 1, ageMs: 0 });
+  return service;
+}
+
+function optionsFor(port: number, fatal: Error[] = []): FrontEndOptions {
+  return {
+    api: {},
+    server: { host: "127.0.0.1", port },
+    hooks: {
+      onError: () => undefined,
+      onFatal: (error) => fatal.push(error),
+      onLeftOut: () => undefined,
+      droppedLogLines: () => 7,
+    },
+  };
+}
+
+async function opened(service: LocalService = startingService(), fatal: Error[] = []): Promise<FrontEnd> {
+  const frontEnd = await startFrontEnd(service, optionsFor(0, fatal));
+  open.push(frontEnd);
+  return frontEnd;
+}
+
+async function textOf(port: number, path: string, init: RequestInit = {}): Promise<string> {
+  const response = await fetch(`http://127.0.0.1:${port}${path}`, init);
+  return `${response.status} ${await response.text()}`;
+}
+
+describe("the thread that serves HTTP", () => {
+  it("shows the node as it is, and passes requests on to it", async () => {
+    const { port } = await opened();
+    expect(await textOf(port, "/livez")).toBe("200 ok\n");
+    expect(await textOf(port, "/readyz")).toBeMessage("readyz while starting", 503, "[-]started");
+    expect(JSON.parse((await textOf(port, "/v1/cluster")).slice(4))).toMatchObject({
+      id: "n1",
+      version: "1.2.3",
+    });
+    expect(await textOf(port, "/v1/counters/a")).toContain('"code":"NO_LEADER"');
+    expect(await textOf(port, "/v1/counters/a/increment", { method: "POST" })).toContain(
+      '"code":"NO_LEADER"',
+    );
+    expect(await textOf(port, "/metrics")).toMatch(/^raftally_log_lines_dropped_total 7$/m);
+  });
+
+  it("tells how much waits with a batch, and not only how few bytes cross", async () => {
+    const service = openService();
+    const bytes: number[] = [];
+    service.writeBundle = (bundle, answer) => {
+      bytes.push(bundle.bytes);
+      answer({ kind: "failed", code: "OVERLOADED", detail: "", retryAfterMs: 1 });
+    };
+    const { port } = await opened(service);
+    const operations = Array.from({ length: 1_000 }, (_, at) => ({ op: "increment", key: `k${at}` }));
+    const headers = { "Content-Type": "application/json" };
+    const body = JSON.stringify({ operations });
+    expect(await textOf(port, "/v1/batch", { method: "POST", headers, body })).toContain("OVERLOADED");
+    // The limit for waiting writes is for memory, where a change takes some 100 bytes.
+    expect(bytes[0]).toBeGreaterThan(50_000);
+  });
+
+  it("tells of events as they happen, and no more once nobody listens", async () => {
+    const service = startingService();
+    const { port } = await opened(service);
+    const gone = new AbortController();
+    const response = await fetch(`http://127.0.0.1:${port}/v1/cluster/events`, { signal: gone.signal });
+    const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+    service.telemetry.report({ kind: "stopping" });
+    let text = "";
+    while (!text.includes("n1 stops")) text += (await reader?.read())?.value ?? "";
+    gone.abort();
+    // Its observer is gone with it.
+    await until(() => service.telemetry.watchers === 0, "nobody is told any more");
+  });
+
+  it("says why it cannot listen", async () => {
+    const other = createServer().listen(0, "127.0.0.1");
+    await new Promise((resolve) => other.once("listening", resolve));
+    const { port } = other.address() as { readonly port: number };
+    await expect(startFrontEnd(startingService(), optionsFor(port))).rejects.toMatchObject({
+      name: "ListenError",
+      code: "EADDRINUSE",
+      message: expect.toBeMessage("port in use", port),
+    });
+    other.close();
+  });
+
+  it("ends the process with a sentence if it ends by itself", async () => {
+    const fatal: Error[] = [];
+    const worker = new Worker("throw new RangeError('out of ideas')", { eval: true, stderr: true });
+    await expect(connectThread(worker, startingService(), optionsFor(0, fatal))).rejects.toThrow(
+      /has exited/,
+    );
+    expect(fatal.map(({ message }) => message)).toEqual([
+      expect.toBeMessage("thread exited", "RangeError: out of ideas"),
+    ]);
+  });
+
+  it("ends the process when a request meets a broken invariant of the node", async () => {
+    const fatal: Error[] = [];
+    const service = startingService();
+    service.telemetry.measures = () => Promise.reject(new InvariantViolation("counts never fall"));
+    const { port } = await opened(service, fatal);
+    expect(await textOf(port, "/metrics")).toMatch(/^500 /);
+    expect(fatal).toEqual([new InvariantViolation("counts never fall")]);
+  });
+
+  it("can be closed after it has ended by itself, and again", async () => {
+    const fatal: Error[] = [];
+    // Listens, as far as the main thread knows, and ends.
+    const program = `const { parentPort } = require("node:worker_threads");
+      parentPort.once("message", ([id]) => parentPort.postMessage([-id, 4000, undefined]));`;
+    const worker = new Worker(program, { eval: true });
+    const frontEnd = await connectThread(worker, startingService(), optionsFor(0, fatal));
+    await until(() => fatal.length === 1, "the thread has ended");
+    await frontEnd.close(0);
+    await frontEnd.close(0);
+  });
+
+  it("does not wait for the leader's answer to a request whose client was cut off", async () => {
+    const sockets: Socket[] = [];
+    const leader = createServer((socket) => sockets.push(socket)).listen(0, "127.0.0.1");
+    await once(leader, "listening");
+    const url = `http://127.0.0.1:${(leader.address() as AddressInfo).port}`;
+    const service = openService();
+    service.writeBundle = (_, answer) => answer({ kind: "redirect", leader: nodeId("n2"), url });
+    const options = optionsFor(0);
+    const frontEnd = await startFrontEnd(service, {
+      ...options,
+      api: { writes: "forward", forwardAnswerMs: 3_600_000 },
+    });
+    const answer = textOf(frontEnd.port, "/v1/counters/a/increment", { method: "POST" });
+    const isCut = expect(answer).rejects.toThrow();
+    await until(() => sockets.length === 1, "the leader has the request");
+    await frontEnd.close(50);
+    await isCut;
+    for (const socket of sockets) socket.destroy();
+    leader.close();
+  });
+});
+
+describe("probes at an address of their own", () => {
+  async function probes(silentMs: () => number): Promise<number> {
+    const server = await listenForProbes(startingService(), { host: "127.0.0.1", port: 0, silentMs });
+    return server.port;
+  }
+
+  it("say whether the process lives and the node is ready", async () => {
+    const frontEnd = await opened();
+    const port = await probes(frontEnd.silentMs);
+    expect(await textOf(port, "/livez")).toBe("200 ok\n");
+    expect(await textOf(port, "/livez?verbose")).toBe("200 [+]http ok\nlivez check passed\n");
+    expect(await textOf(port, "/readyz?leader")).toMatch(/^503 \[-\]started failed.*\n\[-\]leads failed/);
+    expect(await textOf(port, "/livez", { method: "HEAD" })).toBe("200 ");
+    expect(await textOf(port, "/v1/counters")).toBeMessage("not a probe", 404);
+  });
+
+  it("say that the thread that serves HTTP hangs", async () => {
+    expect(await textOf(await probes(() => 29_999), "/livez")).toBe("200 ok\n");
+    expect(await textOf(await probes(() => 31_000), "/livez")).toBeMessage(
+      "thread hangs",
+      503,
+      "[-]http",
+      31,
+    );
+  });
+
+  it("go on after errors of single connections", async () => {
+    const listen = vi.spyOn(Server.prototype, "listen");
+    onTestFinished(() => listen.mockRestore());
+    const port = await probes(() => 0);
+    const [server] = listen.mock.contexts as readonly Server[];
+    for (let time = 0; time < 2; time++) server?.emit("error", new Error("accept EMFILE"));
+    expect(await textOf(port, "/livez")).toBe("200 ok\n");
+  });
+});
