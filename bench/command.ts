@@ -65,8 +65,7 @@ const HELP: string = `Usage: npm run bench -- [options]
 Measures Raftally and its peers on this machine: starts each with everything that it needs,
 puts it to work, compares what it has counted with what it acknowledged, and stops it; then
 the next one, and so on, several rounds (A, B, C, A, B, C), because machines are noisy. Says
-how it gets on, and ends with a table of medians with their spread, the targets of the
-project as ratios within this run, a JSON file and a chart.
+how it gets on, and ends with a table of medians with their spread, and a JSON file.
 
 Peers that are not installed are skipped, and named. Nothing else should run on the machine:
 look at the load average that the result gives.
@@ -87,8 +86,7 @@ Options:
   --seconds S      How long each workload is measured, up to ${SECONDS_MAX}. Some need longer and
                    say so in --list; with --quick those are short as well. (default ${FULL.seconds})
   --warmup S       How long each works before anything counts. (default ${FULL.warmupSeconds})
-  --out DIR        Where the results go: DATE.json, DATE.md and DATE.svg.
-                   (default bench/results)
+  --out DIR        Where the results go: DATE.json and DATE.md. (default bench/results)
   --compare FILE   The JSON file of an earlier run: say what has become slower or faster.
   --baseline REV   Also measure this commit, in turn with the working tree, and report the
                    ratios to it.
@@ -110,7 +108,7 @@ Examples:
   npm run bench -- --only raftally/hot-key --only raftally/sessions --fsync-ms 5 --rtt-ms 50
 
 Exit codes:
-  0  everything that was measured counted right (targets may be missed: the table says so)
+  0  everything that was measured counted right
   1  something counted wrong, or failed
   2  the command line is wrong, or there was nothing to measure
   130  interrupted`;

@@ -13,11 +13,9 @@ import { changesOf, changesTable } from "./report/compare.ts";
 import { writeResult } from "./report/files.ts";
 import { resultIn } from "./report/json.ts";
 import { reportOf } from "./report/table.ts";
-import { ROW_TARGETS } from "./rows/rows.ts";
 import { isRight, type Listener, PASSABLE, probed, runRounds } from "./runner.ts";
 import { type Selected, selected, seriesName, unknownNames } from "./selection.ts";
-import { MAIN_TARGETS, PEER_TARGETS } from "./targets.ts";
-import { RESULT_FORMAT, type Result, type Target } from "./types.ts";
+import { RESULT_FORMAT, type Result } from "./types.ts";
 
 const EXIT = { right: 0, wrong: 1, unusable: 2, interrupted: 130 } as const;
 const CLEAR_LINE = "\r\u001b[K";
@@ -53,14 +51,6 @@ async function list(all: readonly Selected[], command: Command): Promise<void> {
       say(`  ${seriesName(contender, workload).padEnd(NAME_WIDTH)} ${workload.about}${long}${full}`);
     }
   }
-}
-
-/** The targets for which something was measured. */
-function targetsFor(result: Pick<Result, "series">): readonly Target[] {
-  const names = result.series.map(({ series }) => series);
-  return [...MAIN_TARGETS, ...PEER_TARGETS, ...ROW_TARGETS].filter(({ bars }) =>
-    bars.some(({ figure }) => names.includes(figure.series)),
-  );
 }
 
 async function measure(command: Command, all: readonly Selected[], signal: AbortSignal): Promise<Result> {
@@ -105,7 +95,6 @@ async function measure(command: Command, all: readonly Selected[], signal: Abort
         commit: commitOf(),
       },
       ...measured,
-      targets: targetsFor(measured),
     };
   } finally {
     remove();

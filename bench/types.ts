@@ -3,8 +3,7 @@
  *
  * A **contender** is a system to measure: Raftally with three nodes, etcd, Raftally with slow disks. A **workload** is
  * one kind of work for it. Each run of a workload gives a **sample**: **figures** (a rate, latencies, bytes), and a
- * **check** that the system holds what it acknowledged. A **series** has the samples of one workload from all rounds. A
- * **target** compares figures with each other, or with a number.
+ * **check** that the system holds what it acknowledged. A **series** has the samples of one workload from all rounds.
  *
  * Each round starts every contender in an empty directory, runs each of its workloads once, and stops it: A, B, C, A,
  * B, C. So a disturbance of a minute affects all of them.
@@ -267,26 +266,6 @@ export interface FigureRef {
   readonly figure: FigureName;
 }
 
-/**
- * One comparison of a target. `least` and `aim` are multiples of the figure `times` from the same run, or without it
- * numbers in the figure's own unit.
- */
-export interface Bar {
-  readonly figure: FigureRef;
-  readonly is: "at least" | "at most";
-  readonly least: number;
-  /** Left out if the aim does not concern this comparison. */
-  readonly aim?: number;
-  readonly times?: FigureRef;
-}
-
-/** A row of the table of targets. It is met when all of its bars are. */
-export interface Target {
-  readonly id: string;
-  readonly about: string;
-  readonly bars: readonly Bar[];
-}
-
 /** The result of a series in one round. */
 export type Round =
   | { readonly outcome: "measured"; readonly sample: Sample }
@@ -320,7 +299,7 @@ export interface Machine {
   readonly loadBefore: number;
 }
 
-/** The version of the JSON file. Raise it when a field changes its meaning or goes away. */
+/** The version of the JSON file. Raise it when `--compare` would misread earlier files. */
 export const RESULT_FORMAT = 1;
 
 /** The JSON file of a run. Everything else can be computed from the series again. */
@@ -340,5 +319,4 @@ export interface Result {
   readonly versions: Readonly<Record<string, string>>;
   readonly participants: readonly Participant[];
   readonly series: readonly Series[];
-  readonly targets: readonly Target[];
 }

@@ -7,13 +7,10 @@ import { ROW_CONTENDERS } from "../rows/rows.ts";
 import { scanRows } from "../rows/scans.ts";
 import { seriesName } from "../selection.ts";
 import type { Contender } from "../types.ts";
-import { bare } from "./bare.ts";
-import { disk } from "./disk.ts";
 import { etcd } from "./etcd.ts";
 import { postgres } from "./postgres.ts";
 import { raftally } from "./raftally.ts";
 import { redis, redisAlone, redisDurable, redisMain } from "./redis.ts";
-import { sqlite } from "./sqlite.ts";
 
 const MAIN_KEYS = 100_000;
 /** Redis runs first, so that its INCR rows are measured right before those of Raftally. */
@@ -38,9 +35,6 @@ export const CONTENDERS: readonly Contender[] = [
   postgres,
   redis,
   redisAlone,
-  bare,
-  disk,
-  sqlite,
   ...ROW_CONTENDERS,
   beyondCache("raftally-1m", 1_000_000, 16),
   beyondCache("raftally-10m", 10_000_000),

@@ -1,8 +1,7 @@
 /**
  * Load over HTTP. Two generators can do the same work:
  *
- * - wrk, if it is installed. It needs 9.8 µs of CPU for a request, and the sockets of this process 12.5 µs. One core of
- *   this process can send at most 80,000 requests a second, too few for a bare server.
+ * - wrk, if it is installed. It needs 9.8 µs of CPU for a request, and the sockets of this process 12.5 µs.
  * - Bare sockets of this process, if wrk is missing, and for two workloads. A client session belongs to one caller, and
  *   a script of wrk does not know its caller. And the latency of one caller includes the generator, so Raftally and
  *   etcd need the same.

@@ -3,7 +3,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Result } from "../types.ts";
-import { chartOf } from "./chart.ts";
 import { jsonOf } from "./json.ts";
 import { reportOf } from "./table.ts";
 
@@ -16,8 +15,7 @@ export function writeResult(directory: string, result: Result): readonly string[
   const name = result.began.replace(/\.\d+/, "").replaceAll(":", "-") + (result.quick ? "-quick" : "");
   const files: readonly (readonly [string, string])[] = [
     [`${name}.json`, jsonOf(result)],
-    [`${name}.md`, `${reportOf(result)}\n![rates as bars](${name}.svg)\n`],
-    [`${name}.svg`, chartOf(result)],
+    [`${name}.md`, reportOf(result)],
   ];
   return files.map(([file, text]) => {
     const path = join(directory, file);

@@ -1,6 +1,6 @@
-/** Medians, ratios and their spread, and whether targets are met. */
+/** Medians, ratios and their spread. */
 
-import type { Bar, FigureName, FigureRef, Round, Series, Target } from "../types.ts";
+import type { FigureName, FigureRef, Round, Series } from "../types.ts";
 
 /** The median and the range of some numbers. */
 export interface Spread {
@@ -51,43 +51,4 @@ export function ratioOf(all: readonly Series[], figure: FigureRef, times: Figure
   });
   const median = ours.median / theirs.median;
   return { median, min: Math.min(median, ...ratios), max: Math.max(median, ...ratios) };
-}
-
-export type Grade = "aim" | "least" | "missed" | "unknown";
-
-/** The result of one comparison. */
-export interface BarVerdict {
-  readonly bar: Bar;
-  /** The value to compare with the bar; undefined if something was not measured. */
-  readonly measured: Spread | undefined;
-  readonly grade: Grade;
-}
-
-export interface TargetVerdict {
-  readonly target: Target;
-  readonly bars: readonly BarVerdict[];
-  /** The worst verdict of its bars; unknown if none could be judged. */
-  readonly grade: Grade;
-  /** Whether a bar could not be judged. */
-  readonly isPartial: boolean;
-}
-
-function reaches(bar: Bar, value: number, wanted: number): boolean {
-  return bar.is === "at least" ? value >= wanted : value <= wanted;
-}
-
-/** Judges by the median. A reached bar without an aim does not hold back the others. */
-export function judgeBar(all: readonly Series[], bar: Bar): BarVerdict {
-  const measured = bar.times === undefined ? figureOf(all, bar.figure) : ratioOf(all, bar.figure, bar.times);
-  if (measured === undefined) return { bar, measured, grade: "unknown" };
-  if (!reaches(bar, measured.median, bar.least)) return { bar, measured, grade: "missed" };
-  const isAim = bar.aim === undefined || reaches(bar, measured.median, bar.aim);
-  return { bar, measured, grade: isAim ? "aim" : "least" };
-}
-
-export function judge(all: readonly Series[], target: Target): TargetVerdict {
-  const bars = target.bars.map((bar) => judgeBar(all, bar));
-  const grades = bars.map(({ grade }) => grade);
-  const grade = (["missed", "least", "aim"] as const).find((one) => grades.includes(one)) ?? "unknown";
-  return { target, bars, grade, isPartial: grade !== "unknown" && grades.includes("unknown") };
 }

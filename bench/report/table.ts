@@ -3,7 +3,7 @@
 import { doubtsOf } from "../machine.ts";
 import { baselineName, FIGURES, type FigureName, type Result, type Round, type Series } from "../types.ts";
 import { figureNames, figureText, numberText, spreadText, wrongText } from "./format.ts";
-import { type BarVerdict, figureOf, type Grade, judge, ratioOf, type TargetVerdict } from "./statistics.ts";
+import { figureOf, ratioOf } from "./statistics.ts";
 
 /** A table with aligned columns. */
 export function tableOf(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -15,7 +15,7 @@ export function tableOf(head: readonly string[], rows: readonly (readonly string
   );
 }
 
-/** Figures that every workload of requests has get a column; the others go into the last one. */
+/** Figures that every workload of requests has get a column; the others are listed under "Workloads". */
 const COLUMNS: readonly FigureName[] = ["rate", "p50", "p99", "p999"];
 
 function cell(series: Series, all: readonly Series[], figure: FigureName): string {
@@ -23,24 +23,33 @@ function cell(series: Series, all: readonly Series[], figure: FigureName): strin
   return spread === undefined ? "" : spreadText(spread);
 }
 
-function outcomeText(rounds: readonly Round[]): string {
+function roundsText(rounds: readonly Round[]): string {
   const wrong = rounds.filter(({ outcome }) => outcome === "wrong").length;
   const failed = rounds.filter(({ outcome }) => outcome === "failed").length;
   const parts = [wrong > 0 ? `COUNTED WRONG in ${wrong}` : "", failed > 0 ? `FAILED in ${failed}` : ""];
-  return parts.filter((part) => part !== "").join(", ");
+  return [String(rounds.length), ...parts].filter((part) => part !== "").join(", ");
 }
 
-function others(series: Series, all: readonly Series[]): string {
+/** A list item, wrapped at spaces. */
+function listItem(text: string): string {
+  return `- ${text.replace(/(.{1,120})(?: +|$)/g, "$1\n  ").trimEnd()}`;
+}
+
+/** Describes a workload, and lists its figures that have no column. */
+function workloadItem(series: Series, { series: all, quick }: Result): string {
   const [first] = series.rounds.flatMap((round) =>
     round.outcome === "measured" ? [round.sample.figures] : [],
   );
-  const names = figureNames(first ?? {}).filter((name) => !COLUMNS.includes(name) && name !== "max");
-  const told = names.map((name) => {
+  const names = figureNames(first ?? {}).filter((name) => !COLUMNS.includes(name));
+  const figures = names.flatMap((name) => {
     const spread = figureOf(all, { series: series.series, figure: name });
-    return spread === undefined ? "" : `${name} ${spreadText(spread, (value) => figureText(name, value))}`;
+    return spread === undefined
+      ? []
+      : `${name} ${spreadText(spread, (value) => figureText(name, value).trim())}`;
   });
-  const outcome = outcomeText(series.rounds);
-  return [...(outcome === "" ? [] : [outcome]), ...told].join(", ");
+  const duration = series.seconds === undefined || quick ? "" : ` (${series.seconds} s)`;
+  const item = listItem(`\`${series.series}\`: ${series.about}${duration}`);
+  return figures.length === 0 ? item : `${item}\n${listItem(figures.join(", ")).replace(/^/gm, "  ")}`;
 }
 
 /** The failures, one sentence for each kind in each series. */
@@ -57,62 +66,15 @@ function troublesOf({ series }: Pick<Result, "series">): readonly string[] {
 }
 
 /** The table of figures: medians and ranges. */
-function figuresTable({ series, quick }: Result): string {
-  const head = [
-    "series",
-    "what",
-    "callers",
-    ...COLUMNS.map((name) => `${name}, ${FIGURES[name].unit}`),
-    "besides",
-  ];
+function figuresTable({ series }: Result): string {
+  const head = ["series", "rounds", "callers", ...COLUMNS.map((name) => `${name}, ${FIGURES[name].unit}`)];
   const rows = series.map((one) => [
     one.series,
-    one.seconds === undefined || quick ? one.about : `${one.about} (${one.seconds} s)`,
+    roundsText(one.rounds),
     numberText(one.connections),
     ...COLUMNS.map((name) => cell(one, series, name)),
-    others(one, series),
   ]);
   return tableOf(head, rows);
-}
-
-const GRADES: Readonly<Record<Grade, string>> = {
-  aim: "aim reached",
-  least: "reached",
-  missed: "MISSED",
-  unknown: "not measured",
-};
-
-function barText({ bar }: BarVerdict, value: number | undefined): string {
-  if (value === undefined) return "";
-  const { figure, times } = bar;
-  return times === undefined ? figureText(figure.figure, value) : `${numberText(value)} ×`;
-}
-
-function measuredText(verdict: BarVerdict): string {
-  const { measured, bar } = verdict;
-  if (measured === undefined) return "";
-  const unit = bar.times === undefined ? (value: number) => figureText(bar.figure.figure, value) : undefined;
-  return spreadText(measured, unit ?? ((value) => `${numberText(value)} ×`));
-}
-
-function comparedText({ bar: { figure, times, is } }: BarVerdict): string {
-  return `${figure.figure} ${is}${times === undefined ? "" : ` … × ${times.series}`}`;
-}
-
-/** The table of targets, one row for each comparison. */
-function targetsTable({ series, targets }: Result): string {
-  const verdicts = targets.map((target) => judge(series, target));
-  const rows = verdicts.flatMap((verdict: TargetVerdict) =>
-    verdict.bars.map((bar, at) => [
-      at === 0 ? verdict.target.about : "",
-      comparedText(bar),
-      measuredText(bar),
-      barText(bar, bar.bar.least),
-      barText(bar, bar.bar.aim),
-      GRADES[bar.grade],
-    ]),
-  );
-  return tableOf(["work", "compared", "measured", "wanted", "aim", "verdict"], rows);
 }
 
 const BASELINE_FIGURES: readonly FigureName[] = [
@@ -151,10 +113,10 @@ function headText(result: Result): string {
     world.memoryMb === undefined ? "" : `a memory limit of ${world.memoryMb} MiB`,
   ].filter((text) => text !== "");
   const lines = [
-    `${result.began}, ${numberText(result.tookSeconds)} s, \`${result.command}\``,
+    `${result.began}, ${numberText(result.tookSeconds)} s`,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGb} GB; ${machine.distribution}, ${machine.kernel}; ` +
       `data on ${machine.filesystem}; load average before: ${machine.loadBefore.toFixed(2)}`,
-    `${result.rounds} rounds, ${result.secondsPerWorkload} s of each workload unless its row gives a time${result.quick ? ", the short form" : ""}`,
+    `${result.secondsPerWorkload} s of each workload unless its description gives a time${result.quick ? ", the short form" : ""}`,
     ...(slow.length > 0 ? [`Raftally's nodes were made slower: ${slow.join(", ")}`] : []),
     Object.entries(versions)
       .map(([name, version]) => `${name} ${version}`)
@@ -165,25 +127,31 @@ function headText(result: Result): string {
         : `${name}: SKIPPED: ${availability.reason}`,
     ),
   ];
-  return lines.map((line) => `- ${line}`).join("\n");
+  return lines.map(listItem).join("\n");
 }
 
-const TARGETS_HEAD =
-  "## Targets\n\nRatios of medians within this run; in brackets the least and the largest ratio within one round.\n";
+/** The command as a shell block. Continuation lines are not indented, because they may continue a list of series. */
+function commandBlock(command: string): string {
+  const lines = command.match(/.{1,120}(?:[ ,]|$)|.+/g) ?? [];
+  return ["```sh", lines.join("\\\n"), "```\n"].join("\n");
+}
 
 /** The whole report. */
 export function reportOf(result: Result): string {
   const doubts = doubtsOf(result.machine).map((doubt) => `\n**${doubt}**\n`);
   const parts = [
     "# Benchmark\n",
+    commandBlock(result.command),
     `${headText(result)}\n`,
     ...doubts,
     "## Figures\n",
-    "Medians over the rounds, and the least and the most. `cpu` is what the generator of the load used itself.\n",
+    "Medians over the rounds, with their ranges in brackets.\n",
     `${figuresTable(result)}\n`,
     ...troublesOf(result).map((trouble) => `- ${trouble}\n`),
     ...baselineSection(result),
-    ...(result.targets.length === 0 ? [] : [TARGETS_HEAD, `${targetsTable(result)}\n`]),
+    "## Workloads\n",
+    "`cpu` is the load generator's own CPU use. `FIGURES` in `bench/types.ts` defines the other figures.\n",
+    `${result.series.map((series) => workloadItem(series, result)).join("\n")}\n`,
   ];
   return parts.join("\n");
 }

@@ -32,9 +32,9 @@ describe("the command line of the benchmark", () => {
   });
 
   it("takes names one by one and with commas", () => {
-    expect(commandOf("--only", "etcd,bare/http", "--only", "redis").only).toEqual([
+    expect(commandOf("--only", "etcd,raftally/batch", "--only", "redis").only).toEqual([
       "etcd",
-      "bare/http",
+      "raftally/batch",
       "redis",
     ]);
   });

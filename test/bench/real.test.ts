@@ -69,8 +69,7 @@ describe("npm run bench", () => {
     async (context) => {
       requires(context, "patience");
       const [directory, out] = [temporary(), temporary()];
-      const only =
-        "raftally/hot-key,raftally/sessions,raftally/read-spread,raftally/combining,bare/http,sqlite,disk";
+      const only = "raftally/hot-key,raftally/sessions,raftally/read-spread,raftally/combining";
       const short = ["--rounds", "1", "--seconds", "1", "--warmup", "0.1"];
       const { child, said } = bench("--only", only, ...short, "--dir", directory, "--out", out, "--sockets");
       const [code] = (await once(child, "close")) as [number];
@@ -80,11 +79,11 @@ describe("npm run bench", () => {
       expect(processesOf(directory)).toEqual([]);
       const json = readdirSync(out).find((name) => name.endsWith(".json"));
       const result = resultIn(readFileSync(join(out, json ?? "none"), "utf8"));
-      expect(result.series).toHaveLength(7);
+      expect(result.series).toHaveLength(4);
       for (const { rounds } of result.series) {
         expect(rounds).toEqual([expect.objectContaining({ outcome: "measured" })]);
       }
-      expect(said()).toContain("× bare/http");
+      expect(said()).toContain("| raftally/combining ");
     },
     PATIENCE,
   );

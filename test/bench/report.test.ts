@@ -30,6 +30,21 @@ describe("the report", () => {
     expect(report).toContain("| raftally-main/plain | 3.5 × (3 to 4) |");
     expect(reportOf(resultOf(ours))).not.toContain("baseline");
   });
+
+  it("gives the number of rounds of each series, and how many failed", () => {
+    const report = reportOf(resultOf(seriesOf("a/x", [100]), seriesOf("b/y", [100, undefined, 90])));
+    expect(report).toMatch(/\| a\/x +\| 1 +\|/);
+    expect(report).toMatch(/\| b\/y +\| 3, FAILED in 1 \|/);
+  });
+
+  it("wraps long commands and descriptions without changing them", () => {
+    const command = `npm run bench -- --only ${"raftally/hot-key,".repeat(30)}etcd`;
+    const about = `${"very ".repeat(60)}long`;
+    const report = reportOf({ ...resultOf({ ...seriesOf("a/x", [100]), about }), command });
+    expect(report.split("\n").filter((line) => line.length > 124)).toEqual([]);
+    expect(report.replaceAll("\\\n", "")).toContain(command);
+    expect(report.replaceAll("\n  ", " ")).toContain(about);
+  });
 });
 
 describe("comparing with an earlier run", () => {

@@ -59,20 +59,5 @@ export function resultOf(...series: readonly Series[]): Result {
       },
     ],
     series,
-    targets: [
-      {
-        id: "hot-key",
-        about: "one hot key",
-        bars: [
-          {
-            figure: { series: "raftally/hot-key", figure: "rate" },
-            is: "at least",
-            least: 3.5,
-            aim: 5,
-            times: { series: "etcd/put", figure: "rate" },
-          },
-        ],
-      },
-    ],
   };
 }

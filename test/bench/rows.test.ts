@@ -10,12 +10,11 @@ import { CONTENDERS } from "../../bench/contenders/all.ts";
 import { limiterRows } from "../../bench/rows/limiter.ts";
 import { mainRows, scriptRows } from "../../bench/rows/main.ts";
 import { manyKeys, manyKeysAlone } from "../../bench/rows/many-keys.ts";
-import { ROW_CONTENDERS, ROW_TARGETS } from "../../bench/rows/rows.ts";
+import { ROW_CONTENDERS } from "../../bench/rows/rows.ts";
 import { scanRows } from "../../bench/rows/scans.ts";
 import { selected } from "../../bench/selection.ts";
 import { FAST_WORLD } from "../../bench/slow/world.ts";
-import { MAIN_TARGETS, PEER_TARGETS } from "../../bench/targets.ts";
-import { type Contender, FIGURES, type Sample, type Timing } from "../../bench/types.ts";
+import type { Contender, Sample, Timing } from "../../bench/types.ts";
 import { requires } from "../support/capability.ts";
 
 const SLOW_WORLD = { fsyncMs: 5, rttMs: 1 };
@@ -44,22 +43,6 @@ describe("the rows", () => {
     ]);
     const [ours, baseline] = [all[2], all[3]].map((one) => one?.workloads.find(({ id }) => id === "plain"));
     expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
-  });
-
-  it("are what their targets are about", () => {
-    const bars = [...MAIN_TARGETS, ...PEER_TARGETS, ...ROW_TARGETS].flatMap((target) => target.bars);
-    for (const { figure, times } of bars) {
-      for (const ref of times === undefined ? [figure] : [figure, times]) {
-        expect(series).toContain(ref.series);
-        expect(Object.keys(FIGURES)).toContain(ref.figure);
-      }
-    }
-    for (const { is, least, aim, figure } of bars) {
-      if (aim === undefined) continue;
-      // The aim is harder than what is asked for at least.
-      if (is === "at most") expect(aim, figure.series).toBeLessThan(least);
-      else expect(aim, figure.series).toBeGreaterThan(least);
-    }
   });
 
   it("leave out what says nothing new where disks and networks are slow, and the other way round", async (context) => {

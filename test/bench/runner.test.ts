@@ -3,10 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { CONTENDERS } from "../../bench/contenders/all.ts";
-import { ROW_TARGETS } from "../../bench/rows/rows.ts";
 import { isRight, type Measured, type Plan, runRounds } from "../../bench/runner.ts";
 import { selected, seriesName, unknownNames } from "../../bench/selection.ts";
-import { PEER_TARGETS } from "../../bench/targets.ts";
 import { type Contender, type ContenderOf, contender, type Sample } from "../../bench/types.ts";
 
 const SAMPLE: Sample = {
@@ -219,25 +217,5 @@ describe("everybody who is measured", () => {
     const names = CONTENDERS.flatMap((one) => one.workloads.map((workload) => seriesName(one, workload)));
     expect(new Set(names).size).toBe(names.length);
     expect(new Set(CONTENDERS.map(({ id }) => id)).size).toBe(CONTENDERS.length);
-  });
-
-  it("is there for every target", () => {
-    const names = CONTENDERS.flatMap((one) => one.workloads.map((workload) => seriesName(one, workload)));
-    const targets = [...PEER_TARGETS, ...ROW_TARGETS];
-    for (const { id, bars } of targets) {
-      for (const { figure, times } of bars) {
-        expect([id, names.includes(figure.series)]).toEqual([id, true]);
-        expect([id, times === undefined || names.includes(times.series)]).toEqual([id, true]);
-      }
-    }
-    expect(new Set(targets.map(({ id }) => id)).size).toBe(targets.length);
-  });
-
-  it("aims no lower than at the least", () => {
-    for (const { bars } of [...PEER_TARGETS, ...ROW_TARGETS]) {
-      for (const { is, least, aim = least } of bars) {
-        expect(is === "at least" ? aim >= least : aim <= least).toBe(true);
-      }
-    }
   });
 });
