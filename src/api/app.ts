@@ -5,15 +5,15 @@ import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
 import { InvariantViolation, type RateLimit } from "../base/index.ts";
 import { MemberAddresses } from "../legacy-forwarding/index.ts";
-import { type NodeLimits, type NodeService, OwnLimits } from "../service/index.ts";
+import { type NodeService, OwnThrottling, type Throttling } from "../service/index.ts";
 import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./http/call.ts";
 import { guardForwardAuth } from "./http/forward-auth.ts";
 import { Gate, Origins, preflightResponse } from "./http/gate.ts";
 import { ProblemError, problemResponse } from "./http/problem.ts";
-import { RateLimiter } from "./http/rate-limit.ts";
 import { type AnsweredRequest, logRequests } from "./http/request-log.ts";
 import { PathRouter } from "./http/router.ts";
 import { pathOf } from "./http/target.ts";
+import { Throttle } from "./http/throttle.ts";
 import { Metrics } from "./metrics/metrics.ts";
 import type { PageOptions } from "./pages/page.ts";
 import { mount, type RouteDeclaration, type RouteServices } from "./route.ts";
@@ -42,7 +42,7 @@ export interface ApiOptions extends ForwardOptions {
   /** Identifies callers by their tokens. Without this option, the API accepts no operator token. */
   readonly access?: Authenticator | undefined;
   /** Counts requests and streams against the node's limits. By default they are counted in this thread only. */
-  readonly limits?: NodeLimits | undefined;
+  readonly throttling?: Throttling | undefined;
   /** Overrides the limits of the change streams of `GET /v1/watch`, for tests. */
   readonly watch?: Partial<WatchLimits>;
   /**
@@ -80,17 +80,17 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   });
   const onError = options.onError ?? ((): void => undefined);
   const metrics = options.metrics ?? new Metrics(service, options);
-  const { rateLimit, limits = new OwnLimits(rateLimit) } = options;
+  const { rateLimit, throttling = new OwnThrottling(rateLimit) } = options;
   const authenticator = options.access ?? new Authenticator(service, []);
   metrics.includeKeyCounts(authenticator.idempotencyKeys);
-  const limiter = new RateLimiter(rateLimit, limits, new MemberAddresses(service), authenticator);
-  const access = new AccessGate(authenticator, limiter, options.onOperated);
+  const throttle = new Throttle(rateLimit, throttling, new MemberAddresses(service), authenticator);
+  const access = new AccessGate(authenticator, throttle, options.onOperated);
   const { toLeader, forward } = new LeaderRouter(service, authenticator, options);
   const services: RouteServices = {
     service,
     toLeader,
     forward,
-    limits,
+    throttling,
     authenticator,
     audit: new CounterAudit(options.onOperated),
     metrics,
@@ -105,7 +105,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const routes = [...new Set([...READ_ROUTES, ...ROUTES])].filter(
     ({ enabled }) => enabled?.(services) ?? true,
   );
-  const gate = new Gate(new Origins(service, options.origins), limiter);
+  const gate = new Gate(new Origins(service, options.origins), throttle);
   const fail = (error: Error, context: ApiContext): Response => {
     access.count(error);
     return respondToError(error, context, options);
@@ -113,7 +113,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   for (const route of routes.map((declaration) => mount(declaration, services))) {
     const handler = access.guard(route);
     if (route.forwardAuth)
-      api.on(METHODS, route.path, metrics.time(route, guardForwardAuth(handler, limiter, fail)));
+      api.on(METHODS, route.path, metrics.time(route, guardForwardAuth(handler, throttle, fail)));
     else api.on(route.method, route.path, metrics.time(route, gate.guard({ ...route, handler })));
   }
   api.notFound(

@@ -6,7 +6,7 @@
 import type { z } from "zod";
 import type { Authenticator } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
-import type { NodeLimits, NodeService } from "../service/index.ts";
+import type { NodeService, Throttling } from "../service/index.ts";
 import { type ApiContext, Call, type Route } from "./http/call.ts";
 import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
 import { refuseParameters } from "./http/target.ts";
@@ -106,7 +106,7 @@ export interface RouteServices {
   readonly toLeader: ToLeader;
   /** Always forwards, for clients that cannot follow a redirect. */
   readonly forward: ToLeader;
-  readonly limits: NodeLimits;
+  readonly throttling: Throttling;
   readonly authenticator: Authenticator;
   readonly audit: CounterAudit;
   readonly metrics: Metrics;

@@ -27,8 +27,8 @@ import {
 } from "../client/index.ts";
 import type { APPLY_OPTIONS } from "./commands/lazy-options.ts";
 import {
-  type Change,
   confirmLostOverrides,
+  type Diff,
   formatTarget,
   printChange,
   type Settings,
@@ -42,7 +42,7 @@ interface WantedPolicy {
   readonly overrides: ReadonlyMap<string, OverrideSettings> | undefined;
 }
 
-interface Step extends Change {
+interface Step extends Diff {
   readonly run: (policies: Policies) => Promise<unknown>;
 }
 
@@ -241,7 +241,7 @@ async function checkNewOverride(
 }
 
 /** Makes a refusal name the part of the file that caused it. */
-async function naming<T>(target: Pick<Change, "policy" | "subject">, check: Promise<T>): Promise<T> {
+async function naming<T>(target: Pick<Diff, "policy" | "subject">, check: Promise<T>): Promise<T> {
   try {
     return await check;
   } catch (error) {

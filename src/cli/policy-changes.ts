@@ -21,7 +21,7 @@ const FIELDS = [
 export type Settings = Partial<Pick<Policy, (typeof FIELDS)[number]>>;
 
 /** `before` is undefined for a new policy or override, and `after` for a deleted one. */
-export interface Change {
+export interface Diff {
   readonly policy: string;
   /** Set if the change is about an override. */
   readonly subject?: string;
@@ -30,7 +30,7 @@ export interface Change {
 }
 
 /** The result is not escaped for a terminal. */
-export function formatTarget({ policy, subject }: Pick<Change, "policy" | "subject">): string {
+export function formatTarget({ policy, subject }: Pick<Diff, "policy" | "subject">): string {
   return subject === undefined ? `policy ${policy}` : `override ${policy} "${subject}"`;
 }
 
@@ -39,7 +39,7 @@ export function formatSettings(settings: Settings | Override): string {
   return entries.map(([name, value]) => `${name} ${value}`).join(", ") || "no settings";
 }
 
-export function printChange(terminal: Terminal, change: Change, json: boolean): void {
+export function printChange(terminal: Terminal, change: Diff, json: boolean): void {
   const { policy, subject, before, after } = change;
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
   const fields = FIELDS.filter((name) => before?.[name] !== after?.[name]);
@@ -59,7 +59,7 @@ export function printChange(terminal: Terminal, change: Change, json: boolean): 
 }
 
 /** Asks for confirmation if the changes delete a policy that has overrides, which no file may be able to restore. */
-export async function confirmLostOverrides(terminal: Terminal, changes: readonly Change[]): Promise<boolean> {
+export async function confirmLostOverrides(terminal: Terminal, changes: readonly Diff[]): Promise<boolean> {
   const losses = changes.filter(({ before, after }) => after === undefined && before?.overrides);
   for (const { policy, before } of losses)
     terminal.error(

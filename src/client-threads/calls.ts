@@ -18,10 +18,10 @@ import type {
   ForwardedMethods,
   MemberUpdate,
   NodeId,
-  NodeLimits,
   NodeMeasures,
   NodeRefusal,
   NodeService,
+  Throttling,
 } from "../service/index.ts";
 
 /** The start-up settings of a front-end thread. They are copied to the thread, so they cannot contain functions. */
@@ -68,9 +68,9 @@ export interface NodeCalls extends ForwardedMethods {
   readonly measures: () => Promise<NodeMeasures>;
   readonly follow: (id: number, node: NodeId, options: FollowOptions) => void;
   readonly unfollow: (id: number) => void;
-  readonly charge: NodeLimits["charge"];
-  readonly enter: NodeLimits["enter"];
-  readonly leave: NodeLimits["leave"];
+  readonly charge: Throttling["charge"];
+  readonly enter: Throttling["enter"];
+  readonly leave: Throttling["leave"];
   readonly otherUses: () => Promise<readonly HttpUse[]>;
   readonly otherTokenUses: () => Promise<readonly TokenUses[]>;
   /** The text of `/metrics`, rendered by the first front-end thread. */

@@ -8,7 +8,12 @@ import type { ApiOptions, ApiServer } from "../api/index.ts";
 import { defined, InvariantViolation, ListenError } from "../base/index.ts";
 import type { LocalService } from "../node/index.ts";
 import { ThreadedScriptEngine } from "../resp/scripting/threaded-engine.ts";
-import { FORWARDED_METHODS, type ForwardedMethods, type NodeLimits, OwnLimits } from "../service/index.ts";
+import {
+  FORWARDED_METHODS,
+  type ForwardedMethods,
+  OwnThrottling,
+  type Throttling,
+} from "../service/index.ts";
 import { Link } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, NodeCalls } from "./calls.ts";
 
@@ -55,7 +60,7 @@ export interface FrontEnd extends ApiServer {
 }
 
 interface SharedState {
-  readonly limits: NodeLimits;
+  readonly throttling: Throttling;
   readonly links: Link<FrontEndCalls>[];
 }
 
@@ -75,7 +80,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
     : options.server;
   const redis = options.redis && { ...options.redis, reusePort: hasSeveralThreads };
   const shared: SharedState = {
-    limits: new OwnLimits(hasSeveralThreads ? api.rateLimit : undefined),
+    throttling: new OwnThrottling(hasSeveralThreads ? api.rateLimit : undefined),
     links: [],
   };
   service.collectLimitActivity = () =>
@@ -155,7 +160,7 @@ export async function connectThread(
   worker: Worker,
   service: LocalService,
   { server, redis, hooks }: Pick<FrontEndOptions, "server" | "redis" | "hooks">,
-  shared: SharedState = { limits: new OwnLimits(undefined), links: [] },
+  shared: SharedState = { throttling: new OwnThrottling(undefined), links: [] },
 ): Promise<FrontEnd> {
   const frontEnd = new Link<FrontEndCalls>(worker, queueMicrotask);
   const unsubscribe = service.cluster.subscribe((view) => frontEnd.notify("setView", view));
@@ -235,14 +240,14 @@ type SharedCalls = "charge" | "enter" | "leave" | "otherUses" | "otherTokenUses"
 
 /** Handlers for the calls that involve the other front-end threads or the limits that they share. */
 function sharedHandlers(
-  { limits, links }: SharedState,
+  { throttling, links }: SharedState,
   frontEnd: Link<FrontEndCalls>,
 ): Pick<NodeCalls, SharedCalls> {
   const others = (): readonly Link<FrontEndCalls>[] => links.filter((link) => link !== frontEnd);
   return {
-    charge: (address, token, own) => limits.charge(address, token, own),
-    enter: (kind, most, tenant) => limits.enter(kind, most, tenant),
-    leave: (kind, tenant) => limits.leave(kind, tenant),
+    charge: (address, token, own) => throttling.charge(address, token, own),
+    enter: (kind, most, tenant) => throttling.enter(kind, most, tenant),
+    leave: (kind, tenant) => throttling.leave(kind, tenant),
     otherUses: () => Promise.all(others().map((link) => link.call("use"))),
     otherTokenUses: () => Promise.all(others().map((link) => link.call("tokenUses"))),
     metrics: (withCounters) =>

@@ -6,7 +6,7 @@ import { Authenticator, memberToken } from "../access/index.ts";
 import { type ApiServer, createApi, Metrics, serveApi } from "../api/index.ts";
 import { defined, ListenError } from "../base/index.ts";
 import type { RedisServer } from "../resp/index.ts";
-import { type NodeLimits, OwnLimits, trustOnly } from "../service/index.ts";
+import { OwnThrottling, type Throttling, trustOnly } from "../service/index.ts";
 import { followSharedClock, Link, toCloneableError } from "../threads/index.ts";
 import type { FrontEndCalls, FrontEndSettings, ListenFailure, NodeCalls } from "./calls.ts";
 import { remoteService } from "./remote-service.ts";
@@ -29,13 +29,13 @@ const metrics = new Metrics(service, {
   ...(settings.threadIndex === 0 ? {} : { elsewhere: (withCounters) => node.call("metrics", withCounters) }),
 });
 /** HTTP and Redis clients count against the same limits. */
-const limits: NodeLimits = settings.hasSeveralThreads
+const throttling: Throttling = settings.hasSeveralThreads
   ? {
       charge: (address, token, own) => node.call("charge", address, token, own),
       enter: (kind, most, tenant) => node.call("enter", kind, most, tenant),
       leave: (kind, tenant) => node.notify("leave", kind, tenant),
     }
-  : new OwnLimits(settings.api.rateLimit);
+  : new OwnThrottling(settings.api.rateLimit);
 let { operatorTokens } = settings;
 const access = new Authenticator(
   service,
@@ -48,7 +48,7 @@ const api = createApi(service, {
   access,
   onOperated: (request) => node.notify("logOperation", request),
   metrics,
-  limits,
+  throttling,
   onFatal: (error) => node.notify("reportViolation", toCloneableError(error)),
   onError: (error, requestId) => node.notify("reportError", toCloneableError(error), requestId),
   ...(settings.reportsRequests ? { onRequest: (request) => node.notify("logRequest", request) } : {}),
@@ -92,7 +92,7 @@ node.serve<FrontEndCalls>({
       writeMs: forwardAnswerMs,
       access,
       token: operatorTokens.length === 0 ? undefined : () => memberToken(operatorTokens[0] ?? ""),
-      rateLimit: { limit: rateLimit, limits },
+      rateLimit: { limit: rateLimit, throttling },
       onCutOff: (isCutOff: boolean) => {
         if (settings.threadIndex === 0) node.notify("logRedisCutOff", isCutOff);
       },

@@ -14,7 +14,7 @@ import { Relay, type RelayResponse, type RelayResult } from "./relay.ts";
 const FORWARDED_BY = "Raftally-Forwarded-By";
 
 /** The parts of the client's request that are forwarded. */
-interface Call {
+interface ClientRequest {
   readonly method: string;
   /** The path and query, exactly as received. */
   readonly target: string;
@@ -24,7 +24,7 @@ interface Call {
 }
 
 interface LeaderRequest {
-  readonly call: Call;
+  readonly call: ClientRequest;
   /** Whether the request may safely be sent twice, for example because it has an idempotency key. */
   readonly repeatable: boolean;
   /** Submits the request to this node again. If no leader is known, the node waits a limited time for an election. */
@@ -179,7 +179,7 @@ export class HttpForwarder {
 
   #finalRelayedResponse(
     sent: RelayResponse,
-    about: { readonly call: Call; readonly repeatable: boolean; readonly progress: ForwardProgress },
+    about: { readonly call: ClientRequest; readonly repeatable: boolean; readonly progress: ForwardProgress },
   ): Promise<Response | undefined> | Response | undefined {
     sent.headers.set(FORWARDED_BY, this.#options.self);
     const response = new Response(sent.body, { status: sent.status, headers: sent.headers });
@@ -215,7 +215,7 @@ export class HttpForwarder {
   }
 
   async #send(
-    call: Call,
+    call: ClientRequest,
     { leader, url }: Redirect,
     { repeatable, startedMs }: { readonly repeatable: boolean; readonly startedMs: number },
   ): Promise<RelayResult> {
@@ -240,7 +240,7 @@ export class HttpForwarder {
     }
   }
 
-  #headersFor(call: Call): Record<string, string> {
+  #headersFor(call: ClientRequest): Record<string, string> {
     const headers: Record<string, string> = {
       "x-request-id": call.requestId(),
       [FORWARDED_BY.toLowerCase()]: this.#options.self,
@@ -267,7 +267,7 @@ export class HttpForwarder {
   }
 }
 
-function parseRedirect({ headers, body }: RelayResponse, call: Call): Redirect | undefined {
+function parseRedirect({ headers, body }: RelayResponse, call: ClientRequest): Redirect | undefined {
   const location = headers.get("location");
   if (location?.endsWith(call.target) !== true) return undefined;
   const url = location.slice(0, location.length - call.target.length);

@@ -7,10 +7,10 @@ import { isSelect } from "./databases.ts";
 import { ErrorTracker, type Faults, type OnErrorReply } from "./error-tracker.ts";
 import { ProtocolError, RequestParser } from "./parser.ts";
 import { CommandError, type OperationPlan, type Plan } from "./plan.ts";
-import type { RateLimiter } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import type { Runner } from "./runner.ts";
 import type { Session } from "./session.ts";
+import type { Throttle } from "./throttle.ts";
 
 const BATCH_OPERATIONS_MAX = 10_000;
 /** The maximum number of commands with an idempotency key that run as one batch. */
@@ -63,7 +63,7 @@ const CHANGES_IDENTITY = /^(?:auth|hello|reset)$/i;
 export interface ConnectionParts {
   readonly session: Session;
   readonly runner: Runner;
-  readonly limiter: Pick<RateLimiter, "applies" | "admit">;
+  readonly throttle: Pick<Throttle, "applies" | "admit">;
   /** Called with the name of each command, for the statistics. */
   readonly count: (name: string) => void;
   readonly onErrorReply: OnErrorReply;
@@ -184,7 +184,7 @@ export class Connection {
    * of requests can ask for megabytes of replies.
    */
   async #parse(): Promise<void> {
-    const { session, limiter } = this.#parts;
+    const { session, throttle } = this.#parts;
     this.#isParsing = true;
     while (this.#hasInput && !this.#isOver) {
       const refreshed = session.identity.refresh();
@@ -195,7 +195,7 @@ export class Connection {
         clearTimeout(this.#authTimer);
         this.#authTimer = undefined;
       }
-      if (limiter.applies) await this.#chargeBuffered();
+      if (throttle.applies) await this.#chargeBuffered();
       else {
         for (let next = this.#planBuffered(); next !== undefined; next = this.#planBuffered())
           if (!this.#socket.destroyed) await this.#checkAndPlan(next);
@@ -247,13 +247,13 @@ export class Connection {
    * the client's identity.
    */
   async #chargeBuffered(): Promise<void> {
-    const { session, limiter } = this.#parts;
+    const { session, throttle } = this.#parts;
     const requests: (readonly string[])[] = [];
     for (let request = this.#nextRequest(); request !== undefined; request = this.#nextRequest()) {
       requests.push(request);
       if (CHANGES_IDENTITY.test(request[0] ?? "")) break;
     }
-    const refusals = await limiter.admit(requests);
+    const refusals = await throttle.admit(requests);
     for (const [at, request] of requests.entries()) {
       if (this.#mustDrain) {
         this.#begin();

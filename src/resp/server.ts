@@ -10,13 +10,13 @@ import { infoText, type PortUse, publicInfoText } from "./info.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leadership } from "./leadership.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
-import { RateLimiter, type RateLimitOptions } from "./rate-limit.ts";
 import { error } from "./replies.ts";
 import { Runner } from "./runner.ts";
 import { ScriptRunner } from "./script-runner.ts";
 import { ScriptTexts } from "./script-texts.ts";
 import { Sentinel } from "./sentinel.ts";
 import { Session } from "./session.ts";
+import { Throttle, type ThrottleOptions } from "./throttle.ts";
 
 export interface RedisOptions extends ListenerOptions {
   /** If set, the port accepts TLS connections. With `only`, it refuses unencrypted connections. */
@@ -25,7 +25,7 @@ export interface RedisOptions extends ListenerOptions {
   readonly writeMs: number;
   /** How long a client may take to authenticate if authentication is required, in ms; 10 s by default. */
   readonly authTimeoutMs?: number;
-  readonly rateLimit: RateLimitOptions;
+  readonly rateLimit: ThrottleOptions;
   readonly access: Pick<Authenticator, "identify" | "find" | "confirm" | "refusals" | "idempotencyKeys">;
   /** Returns the token with which this node forwards writes over HTTP; undefined in a cluster without a secret. */
   readonly token: (() => string) | undefined;
@@ -90,7 +90,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     const connection: Connection = new Connection(socket, {
       session,
       runner,
-      limiter: new RateLimiter(socket.remoteAddress, options.rateLimit, identity, options.access),
+      throttle: new Throttle(socket.remoteAddress, options.rateLimit, identity, options.access),
       count: (name) => commands.set(name, (commands.get(name) ?? 0) + 1),
       onErrorReply: (name, message, fault) =>
         errors.countReply(

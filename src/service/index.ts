@@ -46,11 +46,11 @@ export {
 export { TextCache } from "./text-cache.ts";
 export { threadCpuUsage, threadUse } from "./thread-use.ts";
 export {
-  type Charge,
-  type NodeLimits,
+  type Budget,
   networkOf,
-  OwnLimits,
+  OwnThrottling,
   type StreamKind,
+  type Throttling,
 } from "./throttling.ts";
 export { findZone, isTimeZone, likelyZones } from "./time-zones.ts";
 export { trustOnly } from "./trust.ts";

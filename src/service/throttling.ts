@@ -1,11 +1,11 @@
-/** Node-wide limits, shared by all threads that serve the node's clients. */
+/** The rate limit and the stream limits with which a node protects itself. All its client threads share them. */
 
 import { isIPv6 } from "node:net";
 import type { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
 import { defined, hash52, type RateLimit } from "../base/index.ts";
 
 /** The state of a client's quota after a request was counted. */
-export interface Charge {
+export interface Budget {
   /** Whether the request was counted against an address or a token. */
   readonly of: "address" | "token";
   readonly isRefused: boolean;
@@ -18,13 +18,13 @@ export type StreamKind = "watch" | "events";
 
 export type StreamAdmission = "entered" | "nodeFull" | "tenantFull";
 
-export interface NodeLimits {
+export interface Throttling {
   /**
    * Counts one request against the rate limit of its token or, if it has no valid token, of its client address.
    * @param token - the name of a token that has been verified.
    * @param own - the token's own limit, which replaces the node's. Required if the node has no limit.
    */
-  charge(address: string, token: string | undefined, own?: RateLimit): Charge | Promise<Charge>;
+  charge(address: string, token: string | undefined, own?: RateLimit): Budget | Promise<Budget>;
   /**
    * Reserves a slot for a stream, unless `max` streams of this kind are open. A tenant gets a slot only while it holds
    * fewer slots than remain free: the first tenant can take half of them, and the next one half of the rest. After
@@ -61,7 +61,7 @@ export function networkOf(address: string | undefined): string {
     .join(":")}::/64`;
 }
 
-export class OwnLimits implements NodeLimits {
+export class OwnThrottling implements Throttling {
   readonly #limit: RateLimit | undefined;
   readonly #clients: Clients | undefined;
   /** The accounts for each distinct limit. Only operators create tokens, so this map needs no size limit. */
@@ -75,13 +75,13 @@ export class OwnLimits implements NodeLimits {
     this.#clients = limit && new Clients(limit.seconds * 1_000, CLIENTS_MAX);
   }
 
-  async charge(address: string, token: string | undefined, own?: RateLimit): Promise<Charge> {
+  async charge(address: string, token: string | undefined, own?: RateLimit): Promise<Budget> {
     const accounts = await this.#findAccounts(
-      defined(own ?? this.#limit, "limits: a charge needs a rate limit"),
+      defined(own ?? this.#limit, "throttling: a charge needs a rate limit"),
     );
     // The accounts of tokens need no limit, because only operators create tokens.
     if (token !== undefined) return await consume(accounts, `token ${token}`, "token");
-    const clients = defined(this.#clients, "limits: only the node's rate limit applies to addresses");
+    const clients = defined(this.#clients, "throttling: only the node's rate limit applies to addresses");
     return await consume(accounts, clients.accountOf(`address ${address}`), "address");
   }
 
@@ -120,8 +120,8 @@ export class OwnLimits implements NodeLimits {
   }
 }
 
-async function consume(accounts: RateLimiterMemory, account: string, of: Charge["of"]): Promise<Charge> {
-  const charge = ({ remainingPoints, msBeforeNext }: RateLimiterRes, isRefused: boolean): Charge => {
+async function consume(accounts: RateLimiterMemory, account: string, of: Budget["of"]): Promise<Budget> {
+  const charge = ({ remainingPoints, msBeforeNext }: RateLimiterRes, isRefused: boolean): Budget => {
     return { of, isRefused, remaining: isRefused ? 0 : remainingPoints, resetMs: msBeforeNext };
   };
   try {

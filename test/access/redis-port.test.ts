@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { hashOfToken } from "../../src/access/index.ts";
-import { OwnLimits } from "../../src/service/index.ts";
+import { OwnThrottling } from "../../src/service/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 import { serveMemory } from "../resp/service.ts";
 
@@ -23,7 +23,7 @@ async function start(
   for (const [name, may] of Object.entries(TOKENS))
     await set(`token:${name}`, { hash: hashOfToken(name), may });
   const limit = requests === undefined ? undefined : { requests, seconds: 60 };
-  const server = await serveMemory({ service, rateLimit: { limit, limits: new OwnLimits(limit) } });
+  const server = await serveMemory({ service, rateLimit: { limit, throttling: new OwnThrottling(limit) } });
   onTestFinished(() => server.close(0));
   const connect = (): Pipeline => {
     const client = new RedisConnection(server.port);

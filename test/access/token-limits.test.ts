@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
 import { serveApi } from "../../src/api/index.ts";
-import { OwnLimits } from "../../src/service/index.ts";
+import { OwnThrottling } from "../../src/service/index.ts";
 import { type Bench, bodyOf, expectRefusal, get, INCREMENT, makeBench, OPERATOR, post } from "../api/kit.ts";
 import type { MemoryService } from "../api/memory-service.ts";
 import { exchange, serveRestricted, setSetting } from "../resp/restricted.ts";
@@ -76,9 +76,9 @@ describe("a token with a rate limit", () => {
   });
 
   it("shares its limit between HTTP and the Redis port, from the command after AUTH", async () => {
-    const limits = new OwnLimits(undefined);
-    const { server, service } = await serveRestricted({ rateLimit: { limit: undefined, limits } });
-    const bench = makeBench({ limits });
+    const throttling = new OwnThrottling(undefined);
+    const { server, service } = await serveRestricted({ rateLimit: { limit: undefined, throttling } });
+    const bench = makeBench({ throttling });
     for (const one of [service, bench.service]) await addTokens(one, { a: { rateLimit: TWO } });
     expect((await post(bench, INCREMENT, { headers: bearer("a") })).status).toBe(200);
     const replies = await exchange(server.port, "AUTH a\r\nINCR k\r\nINCR k\r\nAUTH writer\r\nINCR k\r\n");

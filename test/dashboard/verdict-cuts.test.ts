@@ -1,14 +1,14 @@
 /** The verdict on links that are cut, and on voters that come and go. */
 
 import { describe, expect, it } from "vitest";
-import type { Verdict } from "../../src/dashboard/model/view.ts";
+import type { ClusterVerdict } from "../../src/dashboard/model/view.ts";
 import { configurationOf, type Scene, sceneView } from "./status-snapshots.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);
 const FIVE = configurationOf(["n1", "n2", "n3", "n4", "n5"]);
 const LEADS = { role: "leader" } as const;
 
-function verdictOf(scene: Partial<Scene> & Pick<Scene, "nodes">): Verdict {
+function verdictOf(scene: Partial<Scene> & Pick<Scene, "nodes">): ClusterVerdict {
   return sceneView({ configuration: THREE, ...scene }).verdict;
 }
 

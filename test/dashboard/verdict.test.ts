@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
 import { ClusterModel } from "../../src/dashboard/model/cluster.ts";
-import type { Verdict } from "../../src/dashboard/model/view.ts";
+import type { ClusterVerdict } from "../../src/dashboard/model/view.ts";
 import { configurationOf, pictureOf, type Scene, START, sceneView, urlOf } from "./status-snapshots.ts";
 
 const THREE = configurationOf(["n1", "n2", "n3"]);
 const FIVE = configurationOf(["n1", "n2", "n3", "n4", "n5"]);
 const LEADS = { role: "leader" } as const;
 
-function verdictOf(scene: Partial<Scene> & Pick<Scene, "nodes">): Verdict {
+function verdictOf(scene: Partial<Scene> & Pick<Scene, "nodes">): ClusterVerdict {
   return sceneView({ configuration: THREE, ...scene }).verdict;
 }
 

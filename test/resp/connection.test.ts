@@ -233,8 +233,8 @@ it.concurrent("scans on from a key that is gone, and misses none", async () => {
 describe.concurrent("a transaction that has lost a command", () => {
   const limited = (allowed: readonly boolean[]) => {
     let at = 0;
-    const limits = { charge: async () => ({ isRefused: allowed[at++] === false }) };
-    return start({ rateLimit: { limits, limit: { requests: 2, seconds: 60 } } });
+    const throttling = { charge: async () => ({ isRefused: allowed[at++] === false }) };
+    return start({ rateLimit: { throttling, limit: { requests: 2, seconds: 60 } } });
   };
   const sent = [["MULTI"], ["INCR", "a"], ["INCR", "b"], ["EXEC"], ["GET", "a"], ["GET", "b"], INCR];
   it.each([
@@ -253,8 +253,8 @@ describe.concurrent("a transaction that has lost a command", () => {
 
 it.concurrent("carries out nothing of a transaction whose MULTI was refused, also if the rest comes later", async () => {
   let charged = 0;
-  const limits = { charge: async () => ({ isRefused: charged++ === 0 }) };
-  const { client } = await start({ rateLimit: { limits, limit: { requests: 2, seconds: 60 } } });
+  const throttling = { charge: async () => ({ isRefused: charged++ === 0 }) };
+  const { client } = await start({ rateLimit: { throttling, limit: { requests: 2, seconds: 60 } } });
   await client.ask("MULTI");
   expect(await client.ask(...INCR)).toBe("+QUEUED\r\n");
   expect(await client.ask("EXEC")).toMatch(/^-EXECABORT /);
@@ -279,9 +279,9 @@ it.concurrent("refuses one command that is too much, and none of those that came
 });
 
 it.concurrent("refuses what exceeds the rate limit", async () => {
-  const limits = { charge: async () => ({ isRefused: charged++ >= 2 }) };
+  const throttling = { charge: async () => ({ isRefused: charged++ >= 2 }) };
   let charged = 0;
-  const { client } = await start({ rateLimit: { limits, limit: { requests: 2, seconds: 60 } } });
+  const { client } = await start({ rateLimit: { throttling, limit: { requests: 2, seconds: 60 } } });
   client.send(INCR, INCR, INCR);
   expect([await client.reply(), await client.reply(), await client.reply()]).toEqual([
     ...[":1\r\n", ":2\r\n"],

@@ -45,7 +45,7 @@ function connectDeaf(service: MemoryService, isCharged: boolean, info = async ()
     ...{
       session,
       runner,
-      limiter: { applies: isCharged, admit: async (requests) => requests.map(() => undefined) },
+      throttle: { applies: isCharged, admit: async (requests) => requests.map(() => undefined) },
     },
     onErrorReply: () => undefined,
     count: () => planned.commands++,

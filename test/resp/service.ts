@@ -3,7 +3,7 @@
 import { expect } from "vitest";
 import { Authenticator } from "../../src/access/index.ts";
 import { type RedisServer, serveRedis } from "../../src/resp/index.ts";
-import { OwnLimits } from "../../src/service/index.ts";
+import { OwnThrottling } from "../../src/service/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
 
 type Options = Partial<Parameters<typeof serveRedis>[1]> & { readonly service?: MemoryService };
@@ -16,7 +16,7 @@ export function serveMemory({
     ...{ host: "127.0.0.1", port: 0, writeMs: 5_000 },
     access: new Authenticator(service, []),
     token: undefined,
-    rateLimit: { limit: undefined, limits: new OwnLimits(undefined) },
+    rateLimit: { limit: undefined, throttling: new OwnThrottling(undefined) },
     onError: (error) => expect.fail(String(error)),
     ...options,
   });

@@ -7,7 +7,7 @@ import type { ErrorCode } from "../../base/index.ts";
 import { type ApiContext, type ApiHandler, Call } from "./call.ts";
 import type { ProblemFields } from "./error-format.ts";
 import { ProblemError, problemResponse } from "./problem.ts";
-import type { RateLimiter } from "./rate-limit.ts";
+import type { Throttle } from "./throttle.ts";
 
 /** No CORS preflight allows this header, so a web page cannot send it. */
 export const TOKEN_HEADER: string = "raftally-token";
@@ -15,7 +15,7 @@ export const TOKEN_HEADER: string = "raftally-token";
 /** @param respondToError - converts a thrown error to its usual response. */
 export function guardForwardAuth(
   handler: ApiHandler,
-  limiter: RateLimiter,
+  throttle: Throttle,
   respondToError: (error: Error, context: ApiContext) => Response,
 ): ApiHandler {
   const serve = async (context: ApiContext, token: string = ""): Promise<Response> => {
@@ -24,7 +24,7 @@ export function guardForwardAuth(
       throw new ProblemError("TOKEN_REQUIRED", detail);
     }
     context.set("gatewayToken", token);
-    await limiter.admit(context);
+    await throttle.admit(context);
     return await handler(context);
   };
   return async (context) => {

@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import type { ClusterView, NodeService } from "../../service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "./call.ts";
 import { ProblemError } from "./problem.ts";
-import type { RateLimiter } from "./rate-limit.ts";
+import type { Throttle } from "./throttle.ts";
 
 /**
  * The advice in the error message for a request with `Origin: null`. Browsers send that value when they hide a page's
@@ -16,23 +16,23 @@ const NO_ORIGIN =
 
 export class Gate {
   readonly #origins: Origins;
-  readonly #limiter: RateLimiter;
+  readonly #throttle: Throttle;
 
-  constructor(origins: Origins, limiter: RateLimiter) {
+  constructor(origins: Origins, throttle: Throttle) {
     this.#origins = origins;
-    this.#limiter = limiter;
+    this.#throttle = throttle;
   }
 
   /**
    * Wraps a route's handler in the checks. Without `--rate-limit`, a request that has no Origin header costs only one header lookup.
    */
   guard({ handler, unlimited }: Route): ApiHandler {
-    if (!this.#limiter.limitsEveryone || unlimited === true) {
+    if (!this.#throttle.limitsEveryone || unlimited === true) {
       return (context) =>
         requestOrigin(context) === undefined ? handler(context) : this.#pass(context, handler);
     }
     return async (context) => {
-      await this.#limiter.admit(context);
+      await this.#throttle.admit(context);
       return this.#pass(context, handler);
     };
   }
@@ -52,7 +52,7 @@ export class Gate {
   }
 
   async admit(context: ApiContext): Promise<void> {
-    await this.#limiter.admit(context);
+    await this.#throttle.admit(context);
   }
 
   knows(context: ApiContext): boolean {
@@ -64,7 +64,7 @@ export class Gate {
   leave(context: ApiContext, response: Response): Response {
     const origin = requestOrigin(context);
     if (origin !== undefined) this.#origins.mark(response, origin, context);
-    return this.#limiter.mark(response, context);
+    return this.#throttle.mark(response, context);
   }
 }
 

@@ -88,13 +88,13 @@ export const watchCluster = route({
   stream: true,
   async handle(
     { context, query: { pictures: snapshotsMs, after, node }, headers: lastEventId },
-    { service, limits },
+    { service, throttling },
   ) {
     // Check that the member responds, because an error can no longer be sent once the stream has begun.
     const member = node === ALL_MEMBERS ? undefined : node;
     if (member !== undefined) await fetchReport(new Call(context), service, member);
     const whenFull = `${STREAMS_MAX} callers watch this node already`;
-    const freeSlot = await reserveStream(new Call(context), limits, {
+    const freeSlot = await reserveStream(new Call(context), throttling, {
       kind: "events",
       max: STREAMS_MAX,
       whenFull,

@@ -100,7 +100,7 @@ export const watchCounters = route({
   noHead: true,
   stream: true,
   async handle({ context, call, query: given, headers: lastEventId }, node) {
-    const { service, limits } = node;
+    const { service, throttling } = node;
     const hub = watchHub(node);
     const filter = parseFilter(given);
     const needs = (): readonly Need[] => [
@@ -112,7 +112,7 @@ export const watchCounters = route({
       after === undefined || given.consistency === "stale" || (await confirmResume(call, needs));
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
     const whenFull = `this node has ${watchersMax} watchers, and takes no more; ask another node`;
-    const freeSlot = await reserveStream(call, limits, { kind: "watch", max: watchersMax, whenFull });
+    const freeSlot = await reserveStream(call, throttling, { kind: "watch", max: watchersMax, whenFull });
     let forget = (): void => undefined;
     const leave = (): void => {
       forget();

@@ -47,7 +47,7 @@ export interface OperatorRequest {
   readonly omitted?: number;
 }
 
-interface TokenLimiter {
+interface TokenThrottle {
   serve(context: ApiContext, caller: Caller, respond: () => Response | Promise<Response>): Promise<Response>;
 }
 
@@ -58,7 +58,7 @@ interface Routed {
 }
 
 export class AccessGate {
-  readonly #limiter: TokenLimiter;
+  readonly #throttle: TokenThrottle;
   readonly #authenticator: Authenticator;
   readonly #onOperated: ((request: OperatorRequest) => void) | undefined;
   readonly #streams: Map<ServerResponse, OpenStream> = new Map();
@@ -66,10 +66,10 @@ export class AccessGate {
 
   constructor(
     authenticator: Authenticator,
-    limiter: TokenLimiter,
+    throttle: TokenThrottle,
     onOperated: ((request: OperatorRequest) => void) | undefined,
   ) {
-    this.#limiter = limiter;
+    this.#throttle = throttle;
     this.#authenticator = authenticator;
     this.#onOperated = onOperated;
   }
@@ -124,7 +124,7 @@ export class AccessGate {
     if (caller === "unknown") throw unknownTokenError();
     if ("kind" in caller || caller.rateLimit === undefined || request.route.unlimited)
       return this.#serve(context, request, caller);
-    return this.#limiter.serve(context, caller, () => this.#serve(context, request, caller));
+    return this.#throttle.serve(context, caller, () => this.#serve(context, request, caller));
   }
 
   #serve(

@@ -1,7 +1,7 @@
 /** Limits the number of event streams on a node, and each tenant's share of them. */
 
 import { assertNever } from "../../base/index.ts";
-import type { NodeLimits, StreamKind } from "../../service/index.ts";
+import type { StreamKind, Throttling } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 
@@ -20,14 +20,14 @@ interface Slots {
  */
 export async function reserveStream(
   { caller }: Pick<Call, "caller">,
-  limits: NodeLimits,
+  throttling: Throttling,
   { kind, max, whenFull }: Slots,
 ): Promise<() => void> {
   const tenant = caller === undefined || "kind" in caller ? undefined : caller.tenant;
-  const admission = await limits.enter(kind, max, tenant);
+  const admission = await throttling.enter(kind, max, tenant);
   switch (admission) {
     case "entered":
-      return () => limits.leave(kind, tenant);
+      return () => throttling.leave(kind, tenant);
     case "nodeFull":
       throw new ProblemError("OVERLOADED", whenFull);
     case "tenantFull": {

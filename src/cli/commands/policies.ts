@@ -27,8 +27,8 @@ import {
 } from "../../cli-shared/index.ts";
 import { type Override, type Policies, printExact, type SubjectUsage } from "../../client/index.ts";
 import {
-  type Change,
   confirmLostOverrides,
+  type Diff,
   formatSettings,
   formatTarget,
   printChange,
@@ -100,7 +100,7 @@ const show = command({
       // This request comes first, because it fails if the policy does not exist.
       let page = await policies.overrides(name, { limit: Math.min(limit, PAGE_MAX) });
       const policy = await policies.get(name);
-      const print = (settings: Override | typeof policy, target: Pick<Change, "subject">): void => {
+      const print = (settings: Override | typeof policy, target: Pick<Diff, "subject">): void => {
         const text = `${formatTarget({ policy: name, ...target })}: ${formatSettings(settings ?? {})}`;
         terminal.out(json ? printExact({ ...settings }) : printable(text));
       };
@@ -132,7 +132,7 @@ function runChange(
   parsed: Parsed<ClientValues & { readonly dryRun: boolean }>,
   terminal: Terminal,
   operation: string,
-  change: (policies: Policies) => Promise<Change | undefined>,
+  change: (policies: Policies) => Promise<Diff | undefined>,
 ): Promise<number> {
   const { json, dryRun } = parsed.values;
   return explainingErrors(parsed, terminal, operation, async () => {

@@ -42,7 +42,7 @@ export type Effect =
   /** A change to the cluster's membership or settings. If it was already applied, the cluster refuses a retry. */
   | { readonly kind: "change" };
 
-interface Call<T> {
+interface CallSpec<T> {
   readonly request: HttpRequest;
   readonly effect: Effect;
   readonly decode: (response: HttpResponse) => T;
@@ -77,7 +77,7 @@ const LAST_ATTEMPT_MS_MIN = 100;
  */
 const KEY_MS_MAX = 540_000;
 
-type Verdict<T> =
+type NextStep<T> =
   | { readonly kind: "done"; readonly value: T; readonly base: string }
   | Redirect
   /** The cluster refused. Nothing has changed. */
@@ -102,7 +102,7 @@ type Verdict<T> =
       readonly cause?: unknown;
     };
 
-type Retry = Extract<Verdict<never>, { kind: "retry" }>;
+type Retry = Extract<NextStep<never>, { kind: "retry" }>;
 
 interface CallProgress {
   readonly deadline: number;
@@ -139,7 +139,7 @@ export class Caller {
    * @throws {OutcomeUnknown} if a write may have been applied.
    * @throws the signal's reason if the call is aborted before anything may have been applied.
    */
-  async run<T>(call: Call<T>): Promise<T> {
+  async run<T>(call: CallSpec<T>): Promise<T> {
     const { backoffMsMin, backoffMsMax } = this.#options;
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const deadline = performance.now() + timeoutMs;
@@ -173,7 +173,7 @@ export class Caller {
   }
 
   /** Tries each node once, starting with the likely leader, until one gives a definite response. */
-  async #round<T>(call: Call<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
+  async #round<T>(call: CallSpec<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
     const queue = this.#nodes.candidates();
     const failed = new Set<string>();
     const redirectedBy = new Set<string>();
@@ -224,10 +224,10 @@ export class Caller {
   /** Sends the call's request to `base`, and records the result for the call and for the node. */
   async #attempt<T>(
     base: string,
-    call: Call<T>,
+    call: CallSpec<T>,
     progress: CallProgress,
     options: { readonly timeoutMs: number; readonly leftMs: number; readonly forward: boolean },
-  ): Promise<Verdict<T>> {
+  ): Promise<NextStep<T>> {
     const sentMs = performance.now();
     const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;
     const { fetch: fetchFn } = this.#options;
@@ -259,7 +259,7 @@ export class Caller {
  * Whether the call may make another attempt with `leftMs` until its deadline.
  * @throws {OutcomeUnknown} if the cluster may have forgotten the write's idempotency key.
  */
-function mayAttempt(call: Call<unknown>, progress: CallProgress, leftMs: number): boolean {
+function mayAttempt(call: CallSpec<unknown>, progress: CallProgress, leftMs: number): boolean {
   if (leftMs <= 0 || isAborted(call.signal)) return false;
   const { attempts, unknownSinceMs, last } = progress;
   if (unknownSinceMs === undefined) {
@@ -271,7 +271,7 @@ function mayAttempt(call: Call<unknown>, progress: CallProgress, leftMs: number)
   return true;
 }
 
-function record(progress: CallProgress, url: string, verdict: Verdict<unknown>): void {
+function record(progress: CallProgress, url: string, verdict: NextStep<unknown>): void {
   progress.attempts.push({ url, result: describe(verdict) });
   if (progress.attempts.length > ATTEMPTS_KEPT) progress.attempts.shift();
   if (verdict.kind === "retry") progress.last = verdict;
@@ -281,7 +281,7 @@ function record(progress: CallProgress, url: string, verdict: Verdict<unknown>):
  * Decides from the result of one attempt whether the call is done, refused, redirected or to be retried.
  * @param decode - decodes a successful response, and throws {@link Malformed} if the response has the wrong shape.
  */
-export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): Verdict<T> {
+export function classify<T>(result: AttemptResult, decode: (response: HttpResponse) => T): NextStep<T> {
   switch (result.kind) {
     case "redirect":
       return result;
@@ -305,7 +305,7 @@ export function classify<T>(result: AttemptResult, decode: (response: HttpRespon
   }
 }
 
-function classifySuccess<T>(response: HttpResponse, decode: (response: HttpResponse) => T): Verdict<T> {
+function classifySuccess<T>(response: HttpResponse, decode: (response: HttpResponse) => T): NextStep<T> {
   try {
     return { kind: "done", value: decode(response), base: response.base };
   } catch (cause) {
@@ -316,7 +316,7 @@ function classifySuccess<T>(response: HttpResponse, decode: (response: HttpRespo
   }
 }
 
-function failed(response: HttpResponse): Verdict<never> {
+function failed(response: HttpResponse): NextStep<never> {
   const problem = readProblem(response.json);
   if (problem === undefined) {
     const transient = response.status >= 500 || [408, 425, 429].includes(response.status);
@@ -344,7 +344,7 @@ function failed(response: HttpResponse): Verdict<never> {
 }
 
 /** Classifies a response that came from a proxy or another kind of server. The outcome of a write is then unknown. */
-function unexpected(detail: string, retryable: boolean, status?: number): Verdict<never> {
+function unexpected(detail: string, retryable: boolean, status?: number): NextStep<never> {
   // A proxy such as Traefik responds with 404 while no node is running, so that is no sign of a wrong URL.
   const cause = retryable || status === 404 ? undefined : new Malformed(detail);
   return {
@@ -397,15 +397,15 @@ function retryAfterHeaderMs(headers: Headers): number {
   return /^[0-9]{1,5}$/.test(text) ? Number(text) * 1000 : 0;
 }
 
-function isKeyed({ effect }: Call<unknown>): boolean {
+function isKeyed({ effect }: CallSpec<unknown>): boolean {
   return effect.kind === "once" && effect.idempotencyKey !== undefined;
 }
 
 /** Returns `Refused`, or `OutcomeUnknown` if an earlier attempt of the same write may still be applied. */
 function refusal<T>(
-  call: Call<T>,
+  call: CallSpec<T>,
   progress: CallProgress,
-  verdict: Extract<Verdict<T>, { kind: "refused" }>,
+  verdict: Extract<NextStep<T>, { kind: "refused" }>,
 ): RaftallyError {
   const { code, detail, position, limit, prefixes } = verdict;
   if (call.effect.kind !== "none" && progress.unknownSinceMs !== undefined && !ERRORS[code].byState) {
@@ -416,7 +416,7 @@ function refusal<T>(
 }
 
 /** Returns the error for a call that got no definite response from any node. */
-function failure<T>(call: Call<T>, progress: CallProgress): unknown {
+function failure<T>(call: CallSpec<T>, progress: CallProgress): unknown {
   const { attempts, last } = progress;
   const detail = summary(attempts, last);
   const aborted = isAborted(call.signal);
@@ -428,7 +428,7 @@ function failure<T>(call: Call<T>, progress: CallProgress): unknown {
 }
 
 function unknown(
-  { effect }: Call<unknown>,
+  { effect }: CallSpec<unknown>,
   detail: string,
   { attempts }: CallProgress,
   cause?: unknown,
@@ -445,7 +445,7 @@ function summary(attempts: readonly Attempt[], last: Retry | undefined): string 
   return `${last?.detail ?? "no node accepted the request"} (${tried})${todo === undefined ? "" : `; ${todo}`}`;
 }
 
-function describe(verdict: Verdict<unknown>): string {
+function describe(verdict: NextStep<unknown>): string {
   switch (verdict.kind) {
     case "done":
       return "answered";

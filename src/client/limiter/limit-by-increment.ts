@@ -7,7 +7,7 @@ import { Refused } from "../errors.ts";
 import type { Changed } from "../types.ts";
 import { invalid, type KeyedQuota, type LimitResult } from "./limit.ts";
 
-interface Charge extends Increment {
+interface QuotaAdd extends Increment {
   readonly key: string;
   readonly by: bigint;
   readonly max: bigint;
@@ -19,7 +19,7 @@ interface Charge extends Increment {
  */
 export async function limitByIncrement(
   quotas: readonly KeyedQuota[],
-  write: (charges: readonly Charge[]) => Promise<readonly Changed[]>,
+  write: (charges: readonly QuotaAdd[]) => Promise<readonly Changed[]>,
 ): Promise<LimitResult> {
   const charges = toCharges(quotas);
   try {
@@ -60,7 +60,7 @@ function knownTimes(
 }
 
 /** @throws {Refused} INVALID_BODY. */
-export function toCharges(quotas: readonly KeyedQuota[]): readonly Charge[] {
+export function toCharges(quotas: readonly KeyedQuota[]): readonly QuotaAdd[] {
   const counters = new Set<string>();
   return quotas.map((quota) => {
     const charge = toCharge(quota);
@@ -73,7 +73,7 @@ export function toCharges(quotas: readonly KeyedQuota[]): readonly Charge[] {
   });
 }
 
-function toCharge({ max, cost = 1, window, dryRun: _, ...rest }: KeyedQuota): Charge {
+function toCharge({ max, cost = 1, window, dryRun: _, ...rest }: KeyedQuota): QuotaAdd {
   if (window !== undefined && rest.per !== undefined) throw invalid("specify either window or per, not both");
   if (rest.expires !== undefined && rest.per === undefined) {
     throw invalid('expires needs per; for a window that starts with its first call, use "window"');

@@ -8,7 +8,7 @@ import { CLOCK_SKEW } from "../periods/period-choice.ts";
 import { clampToInt64, isInt64 } from "../proposal/validate.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
 import { type Charge, openCharge } from "./charges.ts";
-import { type Call, classifyCall, holdExpiry } from "./limit-events.ts";
+import { classifyCall, type EventStep, holdExpiry } from "./limit-events.ts";
 import { CounterMeter, type LimitView, type Meter } from "./meters.ts";
 import type { Check } from "./types.ts";
 import type { Verdict } from "./verdict.ts";
@@ -48,7 +48,7 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
   return count(view.time, charges, check, call);
 }
 
-function count(time: number, charges: readonly Charge[], check: Check, call: Call): Decision {
+function count(time: number, charges: readonly Charge[], check: Check, call: EventStep): Decision {
   const amounts = charges.map((charge) => amountToAdd(charge, check, call));
   const waits = charges.map((charge, at) => waitMs(time, charge, amounts[at]));
   const isAllowed = charges.every(({ isEnforced }, at) => !isEnforced || waits[at] === 0);
@@ -74,7 +74,7 @@ function count(time: number, charges: readonly Charge[], check: Check, call: Cal
 }
 
 /** How much a limit's usage rises. Undefined if the limit has counted this event already. */
-function amountToAdd({ limit, event }: Charge, { hold }: Check, call: Call): bigint | undefined {
+function amountToAdd({ limit, event }: Charge, { hold }: Check, call: EventStep): bigint | undefined {
   // A sliding window or a bucket has counted the reservation, and cannot correct it.
   if (event === undefined) return call === "settlement" ? undefined : limit.cost;
   if (event.state === "recorded" || (event.state === "held" && hold !== undefined)) return undefined;

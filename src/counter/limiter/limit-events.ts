@@ -41,7 +41,7 @@ export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
   return others.map(open).find(({ event }) => event.state !== "free") ?? first;
 }
 
-export type Call = "new" | "settlement" | "duplicate";
+export type EventStep = "new" | "settlement" | "duplicate";
 
 const NO_COUNTER: CommandRefusal = {
   code: "INVALID_BODY",
@@ -52,11 +52,11 @@ const NO_COUNTER: CommandRefusal = {
 export function classifyCall(
   charges: readonly { readonly limit: Limit; readonly event?: OpenEvent | undefined }[],
   isReservation: boolean,
-): Call | { readonly refusal: CommandRefusal; readonly position: number } {
+): EventStep | { readonly refusal: CommandRefusal; readonly position: number } {
   if (charges.every(({ limit }) => limit.event === undefined)) return "new";
   if (charges.every(({ event }) => event === undefined)) return { refusal: NO_COUNTER, position: 0 };
   const hasPeriods = charges.some(({ event }) => event?.hasPeriod === true);
-  let call: Call = "new";
+  let call: EventStep = "new";
   for (const [position, { limit, event }] of charges.entries()) {
     if (event?.hasPeriod !== hasPeriods || event.state === "free") continue;
     const record = event.event?.record;

@@ -95,7 +95,7 @@ export interface ResolvedPeriods {
   readonly others?: readonly CandidatePeriod[];
 }
 
-interface Charge {
+interface LimitBase {
   /** A negative cost is a refund. */
   readonly cost: bigint;
   /** The timestamp that selects the period instead of the cluster time, ms since 1970. */
@@ -105,13 +105,13 @@ interface Charge {
   readonly event?: string | undefined;
 }
 
-interface PolicyLimit extends Charge {
+interface PolicyLimit extends LimitBase {
   readonly policy: string;
   /** Escaped, so that it is one segment of a key. */
   readonly subject: string;
 }
 
-interface InlineLimit extends Charge {
+interface InlineLimit extends LimitBase {
   readonly key: string;
   readonly rule: Rule;
   /** A result of `perOf`. */

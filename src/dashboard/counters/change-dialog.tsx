@@ -3,14 +3,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import type { Changed } from "../../client/index.ts";
 import { formatInteger } from "../format.ts";
-import {
-  type Before,
-  type Change,
-  formatTimestamp,
-  type Guard,
-  parseChange,
-  previewChange,
-} from "./change.ts";
+import { type Before, type Edit, formatTimestamp, type Guard, parseChange, previewChange } from "./change.ts";
 import { type ChangeFlow, useChange } from "./use-change.ts";
 
 const TEXTS = {
@@ -22,7 +15,7 @@ const TEXTS = {
 
 interface ChangeDialogProps {
   readonly counterKey: string;
-  readonly kind: Change["kind"];
+  readonly kind: Edit["kind"];
   /** The strongest guard that the token allows. */
   readonly guard: Guard;
   /** Shown if the user may expect the change to affect another counter. */
@@ -131,7 +124,7 @@ function Field({ label, text, problem, isLocked, onInput }: FieldProps): VNode {
 }
 
 interface PreviewProps {
-  readonly change: Change | undefined;
+  readonly change: Edit | undefined;
   readonly before: Before;
   readonly guard: Guard;
 }
@@ -178,7 +171,7 @@ function describeGuard(guard: Guard, { revision, value }: Before): string {
 }
 
 interface ButtonsProps {
-  readonly kind: Change["kind"];
+  readonly kind: Edit["kind"];
   readonly flow: ChangeFlow;
   readonly isValid: boolean;
   readonly onCancel: () => void;
@@ -207,7 +200,7 @@ function Buttons({ kind, flow, isValid, onCancel }: ButtonsProps): VNode {
   );
 }
 
-function describeOutcome(kind: Change["kind"], result: Changed | undefined): string {
+function describeOutcome(kind: Edit["kind"], result: Changed | undefined): string {
   if (kind === "delete" || result === undefined) return "The counter was deleted.";
   if (kind === "add") return `Added. The value after your change was ${formatInteger(result.value)}.`;
   if (kind === "set") return `The counter was set to ${formatInteger(result.value)}.`;

@@ -4,7 +4,7 @@ import { durationMs, INCREMENT_MAX, isAmbiguousDuration } from "../../base/index
 import type { Counter, ExpireOperation, Operation } from "../../client/index.ts";
 import { formatInteger } from "../format.ts";
 
-export type Change =
+export type Edit =
   | { readonly kind: "add"; readonly by: bigint }
   | { readonly kind: "set"; readonly value: bigint }
   /** `expires` is a duration, a timestamp or "never". */
@@ -27,10 +27,10 @@ const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$
 
 /** Returns the change, or a message that says what is wrong with the text. */
 export function parseChange(
-  kind: Change["kind"],
+  kind: Edit["kind"],
   input: string,
   { before, guard, nowMs }: { readonly before: Before; readonly guard: Guard; readonly nowMs: number },
-): Change | string {
+): Edit | string {
   const text = input.trim();
   if (before.revision === 0 && (kind === "delete" || kind === "expire")) return "The counter does not exist.";
   if (kind === "delete") return { kind };
@@ -66,7 +66,7 @@ function expiryMs(text: string, nowMs: number): number {
 
 /** The operations of one batch, which is applied as a whole or not at all. */
 export function changeOperations(
-  change: Change,
+  change: Edit,
   { key, value, revision }: Counter,
   guard: Guard,
 ): readonly (Operation | ExpireOperation)[] {
@@ -90,7 +90,7 @@ export interface Preview {
 }
 
 /** Without a valid change, the second column is left open. */
-export function previewChange(change: Change | undefined, before: Before, nowMs: number): Preview {
+export function previewChange(change: Edit | undefined, before: Before, nowMs: number): Preview {
   const exists = before.revision > 0;
   const value = exists ? formatInteger(before.value) : "does not exist";
   const kept = before.expiresAt === undefined ? "never" : formatTimestamp(before.expiresAt);

@@ -6,7 +6,7 @@ import type { Permissions } from "../app/permissions.ts";
 import { counterAddress, limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import { formatInteger } from "../format.ts";
-import { type Change, formatTimestamp } from "./change.ts";
+import { type Edit, formatTimestamp } from "./change.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import type { Quota } from "./current-period.ts";
 import { type Selection, selectionParameters, splitKey } from "./periods.ts";
@@ -164,7 +164,7 @@ function Actions({
   onChanged,
 }: SummaryProps): VNode | null {
   // An open dialog keeps its counter when the next period begins, so that it changes only what it has previewed.
-  const [open, setOpen] = useState<{ readonly kind: Change["kind"]; readonly key: string }>();
+  const [open, setOpen] = useState<{ readonly kind: Edit["kind"]; readonly key: string }>();
   const [outcome, setOutcome] = useState<string>();
   const key = open?.key ?? data?.key;
   if (key === undefined || !permissions.may("increment", key)) return null;
@@ -174,7 +174,7 @@ function Actions({
   const hasEnded = key !== counterKey && data !== undefined && data.key !== key;
   const isPlain = key === counterKey && onSwitch !== undefined;
   // Inapplicable buttons stay in place, so that the focus can return to them after a deletion.
-  const button = (kind: Change["kind"], label: string, isEnabled = true): VNode => (
+  const button = (kind: Edit["kind"], label: string, isEnabled = true): VNode => (
     <button
       class={kind === "delete" ? "button danger" : "button"}
       type="button"

@@ -11,7 +11,7 @@ import {
 import { useServices } from "../app/services.ts";
 import { randomKey } from "../live/writer.ts";
 import type { ClusterView } from "../model/view.ts";
-import { type Before, type Change, changeOperations, type Guard } from "./change.ts";
+import { type Before, changeOperations, type Edit, type Guard } from "./change.ts";
 import { describeError, REQUEST_TIMEOUT_MS } from "./use-read.ts";
 
 /** A request that is repeated unchanged until its outcome is known. */
@@ -36,7 +36,7 @@ interface Progress {
 
 export interface ChangeFlow extends Progress {
   load(): void;
-  send(change: Change, guard: Guard): void;
+  send(change: Edit, guard: Guard): void;
   retry(): void;
 }
 

@@ -2,11 +2,11 @@ import { compareDigests } from "../../base/index.ts";
 import { formatAgo, formatInteger, formatList } from "../format.ts";
 import { collectNotes, type Note } from "./notes.ts";
 import {
+  type ClusterVerdict,
   type ClusterView,
   FIRST_RESPONSE_MS,
   soleRelay,
   type Tone,
-  type Verdict,
   type VerdictKind,
   type ViewedNode,
 } from "./view.ts";
@@ -16,7 +16,7 @@ export interface Facts extends Omit<ClusterView, "verdict"> {
   readonly waitedMs: number;
 }
 
-export function judge(facts: Facts): Verdict {
+export function judge(facts: Facts): ClusterVerdict {
   if (facts.health.state === "silent") return silent(facts);
   const diverged = divergence(facts);
   if (diverged !== undefined) return diverged;
@@ -41,7 +41,7 @@ interface Draft {
   readonly concerns?: readonly string[];
 }
 
-function verdict({ notes, concerns = [], ...rest }: Draft): Verdict {
+function verdict({ notes, concerns = [], ...rest }: Draft): ClusterVerdict {
   const all = [...new Set([...concerns, ...notes.flatMap((note) => note.concerns)])];
   return { ...rest, notes: notes.map(({ text }) => text), concerns: all };
 }
@@ -50,7 +50,7 @@ function advice(text: string): Note {
   return { text, serious: true, concerns: [] };
 }
 
-function silent({ nodes, home, waitedMs }: Facts): Verdict {
+function silent({ nodes, home, waitedMs }: Facts): ClusterVerdict {
   const host = URL.canParse(home.url) ? new URL(home.url).host : home.url;
   if (waitedMs < FIRST_RESPONSE_MS) {
     return verdict({ kind: "unheard", tone: "none", sentence: `Connecting to ${host} …`, notes: [] });
@@ -69,7 +69,7 @@ function silent({ nodes, home, waitedMs }: Facts): Verdict {
   return verdict({ kind: "unheard", tone: "bad", sentence: `No node answers at ${host}`, notes });
 }
 
-function divergence({ nodes }: Facts): Verdict | undefined {
+function divergence({ nodes }: Facts): ClusterVerdict | undefined {
   const alarmed = nodes.filter(({ report }) => report?.alarm !== undefined);
   const { fault } = compareDigests(nodes);
   if (alarmed.length === 0 && fault === undefined) return undefined;
@@ -89,7 +89,7 @@ function divergence({ nodes }: Facts): Verdict | undefined {
   return verdict({ kind: "digests", tone: "bad", sentence, notes: [...alarms, warning], concerns });
 }
 
-function forming({ nodes }: Facts): Verdict {
+function forming({ nodes }: Facts): ClusterVerdict {
   const ids = nodes.filter(({ fresh }) => fresh).map(({ id }) => id);
   const joining = nodes.filter(({ report }) => report?.state === "joining").map(({ id }) => id);
   const sentence =
@@ -99,7 +99,7 @@ function forming({ nodes }: Facts): Verdict {
   return verdict({ kind: "forming", tone: "busy", sentence, notes: [] });
 }
 
-function withoutQuorum(facts: Facts): Verdict {
+function withoutQuorum(facts: Facts): ClusterVerdict {
   const { best, voters, spare, halves } = facts.health.quorum;
   const needed = best.length - spare(best);
   const together =
@@ -126,7 +126,7 @@ function withoutQuorum(facts: Facts): Verdict {
   });
 }
 
-function electing(facts: Facts): Verdict {
+function electing(facts: Facts): ClusterVerdict {
   const { leader, nodes, health } = facts;
   const isCandidate = (role: string | undefined): boolean => role === "candidate" || role === "preCandidate";
   const candidates = nodes.filter(({ report }) => isCandidate(report?.role));
@@ -156,7 +156,7 @@ function reportedTerm(node: ViewedNode): number {
   return node.statusSnapshot?.status.term ?? 0;
 }
 
-function withLeader(facts: Facts): Verdict {
+function withLeader(facts: Facts): ClusterVerdict {
   const { leader, nodes, health } = facts;
   const { reach, spare, voters } = health.quorum;
   const id = leader?.id ?? "";

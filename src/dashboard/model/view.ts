@@ -90,7 +90,7 @@ export interface ClusterView {
   /** The highest commit index that any node has reported. */
   readonly commit: number;
   readonly health: ClusterHealth;
-  readonly verdict: Verdict;
+  readonly verdict: ClusterVerdict;
   readonly promises: Promises;
   /** The last {@link EVENTS_MAX} events, oldest first. */
   readonly events: readonly FeedEvent[];
@@ -121,7 +121,7 @@ export const EVENTS_MAX = 500;
  */
 export type Tone = "good" | "busy" | "warn" | "bad" | "none";
 
-export interface Verdict {
+export interface ClusterVerdict {
   readonly kind: VerdictKind;
   readonly tone: Tone;
   /** One line: "3 of 3 nodes, n2 leads term 7, can lose 1 more". */

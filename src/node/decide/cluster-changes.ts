@@ -20,7 +20,7 @@ import type { NodeSettings, NodeTrace, RequestId, Response } from "./events.ts";
 import { type Fitness, Handover } from "./handover.ts";
 import { LastContact } from "./last-contact.ts";
 import {
-  type Change,
+  type ClusterChange,
   isSameMember,
   judge,
   judgeOperatorRequest,
@@ -190,7 +190,7 @@ export class ClusterChanges {
   }
 
   /** Whether a membership request should wait, because it is not yet clear whether the affected member is running. */
-  #isUncertain(request: Change): boolean {
+  #isUncertain(request: ClusterChange): boolean {
     switch (request.kind) {
       case "move":
         return !this.#isInformed && !this.isReachable(request.member.id);
@@ -291,7 +291,7 @@ export class ClusterChanges {
   }
 
   /** Proposes a change that this leader initiates itself. @returns false if the change is not possible now. */
-  #proposeOwn(request: Change, nowMs: number): boolean {
+  #proposeOwn(request: ClusterChange, nowMs: number): boolean {
     const judgement = judge(this.#view(this.#raft.status()), request);
     if (judgement.kind !== "change") return false;
     const id = this.#changes.propose({ id: undefined, request, arrivedMs: nowMs });

@@ -28,7 +28,7 @@ interface Attempt<Write> extends Forward {
 }
 
 /** What the leader's response means for a forwarded write. */
-type Verdict<Write> = { readonly write: Write; readonly action: "respond" | "retry" } | undefined;
+type Reaction<Write> = { readonly write: Write; readonly action: "respond" | "retry" } | undefined;
 
 /** The refusals of a node that no longer leads, or is about to stop leading. The next leader may accept the write. */
 const LEADER_GONE: ReadonlySet<string> = new Set(["NO_LEADER", "SHUTTING_DOWN", "STATE_DIVERGED"]);
@@ -92,7 +92,7 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
   }
 
   /** Handles the leader's response. Returns undefined if it decides nothing, and the log has to decide. */
-  onResult(seq: number, result: BundleResult): Verdict<Write> {
+  onResult(seq: number, result: BundleResult): Reaction<Write> {
     const attempt = this.#attempts.get(seq);
     if (attempt === undefined) return undefined;
     if (result.kind === "applied") return { write: this.#remove(attempt), action: "respond" };

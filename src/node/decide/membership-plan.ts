@@ -24,7 +24,7 @@ import type {
   MembershipRequest,
 } from "../../service/index.ts";
 
-export type Change =
+export type ClusterChange =
   | MembershipRequest
   | { readonly kind: "raise"; readonly version: number; readonly databases?: true };
 
@@ -53,7 +53,7 @@ type Judgement =
  * Like {@link judge}, but refuses to change the addresses of a running node. The node would announce its real addresses
  * again, and so undo the change.
  */
-export function judgeOperatorRequest(view: LeaderView, request: Change): Judgement {
+export function judgeOperatorRequest(view: LeaderView, request: ClusterChange): Judgement {
   const judgement = judge(view, request);
   if (judgement.kind !== "change" || request.kind !== "move") return judgement;
   const { id } = request.member;
@@ -67,7 +67,7 @@ export function judgeOperatorRequest(view: LeaderView, request: Change): Judgeme
 }
 
 /** Decides whether a request can be proposed now, and converts it to a Raft configuration change. */
-export function judge(view: LeaderView, request: Change): Judgement {
+export function judge(view: LeaderView, request: ClusterChange): Judgement {
   const { configuration } = view;
   if (isSatisfied(configuration, request)) return { kind: "done" };
   const change = toConfigurationChange(configuration, request);
@@ -100,7 +100,7 @@ function votersAfter(configuration: Configuration, request: MembershipRequest): 
  * Whether the configuration already contains the requested change. Such a request succeeds without a new log entry,
  * which makes retries harmless.
  */
-export function isSatisfied(configuration: Configuration, request: Change): boolean {
+export function isSatisfied(configuration: Configuration, request: ClusterChange): boolean {
   const isGone = (id: NodeId): boolean => configuration.removed.some((gone) => gone.id === id);
   switch (request.kind) {
     case "add":
@@ -124,7 +124,7 @@ export function isSameMember(a: Member, b: Member): boolean {
   return a.id === b.id && a.incarnation === b.incarnation && a.peer === b.peer && a.api === b.api;
 }
 
-function toConfigurationChange(configuration: Configuration, request: Change): ConfigurationChange {
+function toConfigurationChange(configuration: Configuration, request: ClusterChange): ConfigurationChange {
   const none: ConfigurationChange = { add: [], promote: [], remove: [], move: [] };
   switch (request.kind) {
     case "add":
@@ -154,7 +154,7 @@ function tolerance({ reachable }: LeaderView, voters: readonly NodeId[]): FaultT
 }
 
 /** Returns a refusal if the request is impossible in this configuration. */
-function contradiction(configuration: Configuration, request: Change): MembershipRefusal | undefined {
+function contradiction(configuration: Configuration, request: ClusterChange): MembershipRefusal | undefined {
   switch (request.kind) {
     case "raise":
       return undefined;

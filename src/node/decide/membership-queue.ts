@@ -2,13 +2,13 @@ import { assert, defined } from "../../base/index.ts";
 import type { Configuration, EntryId, ProposalId, ProposalOutcome } from "../../raft/index.ts";
 import type { MembershipRefusal, MembershipResult, NodeRefusal } from "../../service/index.ts";
 import type { RequestId, Response } from "./events.ts";
-import { type Change, isSatisfied, refusedByCore } from "./membership-plan.ts";
+import { type ClusterChange, isSatisfied, refusedByCore } from "./membership-plan.ts";
 import { noLeader, stopping } from "./refusals.ts";
 
 export interface PendingChange {
   /** Undefined if the leader initiated the change itself, such as promoting a learner or removing a silent member. */
   readonly id: RequestId | undefined;
-  readonly request: Change;
+  readonly request: ClusterChange;
   readonly arrivedMs: number;
 }
 

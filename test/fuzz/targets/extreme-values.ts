@@ -8,7 +8,7 @@ import type { Prng } from "../../../src/base/index.ts";
 import { applyPayload, EMPTY_TOTALS, LIMITS, WorkingSet } from "../../../src/counter/index.ts";
 import { NO_CONFIGURATION } from "../../../src/raft/index.ts";
 import { serveRedis } from "../../../src/resp/index.ts";
-import { OwnLimits } from "../../../src/service/index.ts";
+import { OwnThrottling } from "../../../src/service/index.ts";
 import { RowWriter } from "../../../src/store/state/row-writer.ts";
 import { createState, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
 import { StoredState } from "../../../src/store/state/stored-state.ts";
@@ -83,7 +83,7 @@ export async function runSteps(steps: readonly Step[]): Promise<readonly Step[]>
     access,
     token: undefined,
     onError,
-    rateLimit: { limit: undefined, limits: new OwnLimits(undefined) },
+    rateLimit: { limit: undefined, throttling: new OwnThrottling(undefined) },
   });
   const connection = new RedisConnection(redis.port);
   const logged: Step[] = [];

@@ -115,7 +115,7 @@ function answered(bytes: Buffer): Promise<string> {
     const parts = {
       session,
       runner,
-      limiter: { applies: false, admit: async () => [] },
+      throttle: { applies: false, admit: async () => [] },
       count: () => undefined,
       onErrorReply: () => undefined,
       onError: reject,

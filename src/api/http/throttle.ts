@@ -9,31 +9,31 @@
 import { type Authenticator, type Caller, validCaller } from "../../access/index.ts";
 import type { RateLimit } from "../../base/index.ts";
 import type { MemberAddresses } from "../../legacy-forwarding/index.ts";
-import { type Charge, type NodeLimits, networkOf } from "../../service/index.ts";
+import { type Budget, networkOf, type Throttling } from "../../service/index.ts";
 import { tokenOf } from "../steps/access.ts";
 import type { ApiContext } from "./call.ts";
 import { ProblemError } from "./problem.ts";
 
-export class RateLimiter {
+export class Throttle {
   readonly #limit: RateLimit | undefined;
-  readonly #limits: NodeLimits;
+  readonly #throttling: Throttling;
   readonly #peers: MemberAddresses;
   readonly #access: Pick<Authenticator, "identify">;
-  readonly #charges = new WeakMap<ApiContext, { readonly charge: Charge; readonly limit: RateLimit }>();
+  readonly #charges = new WeakMap<ApiContext, { readonly charge: Budget; readonly limit: RateLimit }>();
 
   /**
    * @param limit - the node's `--rate-limit`, if any.
-   * @param limits - keeps the request counts of the whole node.
+   * @param throttling - keeps the request counts of the whole node.
    */
   constructor(
     limit: RateLimit | undefined,
-    limits: NodeLimits,
+    throttling: Throttling,
     peers: MemberAddresses,
     access: Pick<Authenticator, "identify">,
   ) {
     this.#access = access;
     this.#limit = limit;
-    this.#limits = limits;
+    this.#throttling = throttling;
     this.#peers = peers;
   }
 
@@ -74,7 +74,7 @@ export class RateLimiter {
     const limit = caller?.rateLimit ?? this.#limit;
     if (limit === undefined) return;
     const address = networkOf(context.env?.incoming?.socket.remoteAddress);
-    const charge = await this.#limits.charge(address, caller?.token, caller?.rateLimit);
+    const charge = await this.#throttling.charge(address, caller?.token, caller?.rateLimit);
     this.#charges.set(context, { charge, limit });
     if (!charge.isRefused) return;
     const { requests, seconds } = limit;

@@ -5,27 +5,27 @@
 
 import { type Authenticator, type Caller, validCaller } from "../access/index.ts";
 import type { RateLimit } from "../base/index.ts";
-import { type NodeLimits, networkOf } from "../service/index.ts";
+import { networkOf, type Throttling } from "../service/index.ts";
 import type { Identity } from "./identity.ts";
 import { error } from "./replies.ts";
 
 type Request = readonly string[];
 
-export interface RateLimitOptions {
+export interface ThrottleOptions {
   /** The node's `--rate-limit`, if any. */
   readonly limit: RateLimit | undefined;
-  readonly limits: NodeLimits;
+  readonly throttling: Throttling;
 }
 
-export class RateLimiter {
+export class Throttle {
   readonly #address: string;
-  readonly #options: RateLimitOptions;
+  readonly #options: ThrottleOptions;
   readonly #identity: Pick<Identity, "tokenHolder">;
   readonly #access: Pick<Authenticator, "find">;
 
   constructor(
     remoteAddress: string | undefined,
-    options: RateLimitOptions,
+    options: ThrottleOptions,
     identity: Pick<Identity, "tokenHolder">,
     access: Pick<Authenticator, "find">,
   ) {
@@ -63,7 +63,7 @@ export class RateLimiter {
     const own = caller?.rateLimit;
     const limit = own ?? this.#options.limit;
     if (limit === undefined) return undefined;
-    const { isRefused, resetMs } = await this.#options.limits.charge(this.#address, caller?.token, own);
+    const { isRefused, resetMs } = await this.#options.throttling.charge(this.#address, caller?.token, own);
     if (!isRefused) return undefined;
     const advice = own === undefined ? "" : ` with this token; retry in ${Math.ceil(resetMs / 1_000)} s`;
     return error(`TOOMANYREQUESTS more than ${limit.requests} commands in ${limit.seconds} s${advice}`);
