@@ -5,7 +5,7 @@ import { Hono } from "hono";
 import { Authenticator } from "../access/index.ts";
 import { InvariantViolation, type RateLimit } from "../base/index.ts";
 import { MemberAddresses } from "../legacy-forwarding/index.ts";
-import { type NodeService, OwnThrottling, type Throttling } from "../service/index.ts";
+import { Limiter, type NodeService, OwnThrottling, type Throttling } from "../service/index.ts";
 import { type Api, type ApiContext, type ApiEnv, Call, targetOf } from "./http/call.ts";
 import { guardForwardAuth } from "./http/forward-auth.ts";
 import { Gate, Origins, preflightResponse } from "./http/gate.ts";
@@ -91,6 +91,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     toLeader,
     forward,
     throttling,
+    limiter: new Limiter(() => Date.now()),
     authenticator,
     audit: new CounterAudit(options.onOperated),
     metrics,

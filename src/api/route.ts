@@ -6,7 +6,7 @@
 import type { z } from "zod";
 import type { Authenticator } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
-import type { NodeService, Throttling } from "../service/index.ts";
+import type { Limiter, NodeService, Throttling } from "../service/index.ts";
 import { type ApiContext, Call, type Route } from "./http/call.ts";
 import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
 import { refuseParameters } from "./http/target.ts";
@@ -107,6 +107,7 @@ export interface RouteServices {
   /** Always forwards, for clients that cannot follow a redirect. */
   readonly forward: ToLeader;
   readonly throttling: Throttling;
+  readonly limiter: Limiter;
   readonly authenticator: Authenticator;
   readonly audit: CounterAudit;
   readonly metrics: Metrics;

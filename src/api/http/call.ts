@@ -4,9 +4,8 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
 import type { HttpBindings } from "@hono/node-server";
 import type { Context, Hono } from "hono";
-import type { Identified, Permission } from "../../access/index.ts";
+import type { Caller, Identified, Permission } from "../../access/index.ts";
 import { BODY_BYTES_MAX, encodingOf } from "../../base/index.ts";
-import type { AccessVersion } from "../../service/index.ts";
 import { whyNotUtf8 } from "../request/unreadable.ts";
 import { LaneRequest } from "./fast-lane.ts";
 import { ProblemError } from "./problem.ts";
@@ -24,7 +23,7 @@ export type ApiEnv = {
 type KnownCaller = Exclude<Identified, "unknown">;
 /** The rules by which a request was admitted. */
 interface Authorization {
-  readonly accessVersion: AccessVersion;
+  readonly caller: Caller;
   /** Identifies the caller again (see `Authenticator.confirm`). */
   confirm(): Promise<Identified>;
 }

@@ -8,9 +8,9 @@ import { choice, query, wholeNumber } from "../request/query.ts";
 import { POLICY } from "../request/rules.ts";
 import { parseSubjectHeader } from "../request/subject-header.ts";
 import { type Parameter, route } from "../route.ts";
-import { type Checked, decidingVerdict, performLimit, remainingAmount, toChecked } from "../steps/limit.ts";
+import type { Checked } from "../steps/check-limits.ts";
+import { decidingVerdict, performLimit, remainingAmount } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
-import type { WriteResponder } from "../steps/write.ts";
 
 const HEADER_NAME = /^[A-Za-z0-9][\w-]{0,99}$/;
 
@@ -87,9 +87,9 @@ export const gateRequest = route({
   handle({ call, param: policy, query: { header, hash, cost, refusal } }, node) {
     const subject = escapeSubject(parseSubjectHeader(call, header.toLowerCase(), hash !== undefined));
     const operation = { kind: "limit", limits: [{ policy, subject, cost: BigInt(cost) }] } as const;
-    const done: WriteResponder["done"] = (_, outcome) =>
-      respondToGateway(policy, toChecked(outcome), Number(refusal), call.requestId());
-    return performLimit({ call, operation, responder: { positions: false, done } }, node);
+    return performLimit(call, { operation }, node, (checked) =>
+      respondToGateway(policy, checked, Number(refusal), call.requestId()),
+    );
   },
 });
 

@@ -10,9 +10,8 @@ import { IDEMPOTENT } from "../request/parameters.ts";
 import { encodePeriod, periodOptions, periodProblem } from "../request/period.ts";
 import { policyName, ruleFields, toRule } from "../request/rules.ts";
 import { route } from "../route.ts";
-import { limitText, performLimit, toChecked } from "../steps/limit.ts";
+import { limitText, performLimit } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
-import { type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent } from "./content.ts";
 
 const limitFields = z.strictObject({
@@ -198,10 +197,7 @@ export const checkLimit = route({
   curl: { options: `--json '{"key":"logins:ada","max":5,"window":"15m"}'`, target: "/v1/limit" },
   handle({ call, headers: idempotency, body }, node) {
     const isList = body.limits !== undefined;
-    const done: WriteResponder["done"] = (_, outcome) =>
-      new Response(limitText(toChecked(outcome), isList), { headers: writeHeaders(call, outcome) });
-    const operation = toCheck(body);
-    const responder = { positions: isList, done };
-    return performLimit({ call, operation, idempotency, isDryRun: body.dryRun, responder }, node);
+    const request = { operation: toCheck(body), idempotency, isDryRun: body.dryRun, isList };
+    return performLimit(call, request, node, (checked) => limitText(checked, isList));
   },
 });

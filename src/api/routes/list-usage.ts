@@ -20,7 +20,7 @@ import { choice, query, wholeNumber } from "../request/query.ts";
 import { policyName } from "../request/rules.ts";
 import { route } from "../route.ts";
 import { toProblemError } from "../steps/access.ts";
-import { requireLimiter } from "../steps/limit.ts";
+import { requireLimiter } from "../steps/check-limits.ts";
 import { LINEARIZABLE, readAsCaller, withCaller } from "../steps/read.ts";
 import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
 import { RULE_ERRORS, requirePolicy } from "../steps/rules.ts";

@@ -11,10 +11,9 @@ import { IDEMPOTENT } from "../request/parameters.ts";
 import { periodOptions } from "../request/period.ts";
 import { policyName } from "../request/rules.ts";
 import { route } from "../route.ts";
-import { performLimit, remainingAmount, toChecked } from "../steps/limit.ts";
+import { performLimit, remainingAmount } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
 import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
-import { type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent } from "./content.ts";
 
 const usageEvent = z.strictObject({
@@ -51,7 +50,7 @@ function describeResult(outcome: Outcome): ResponseBody<"UsageResult"> {
     const { code, detail } = outcome;
     return { status: code === "EVENT_TOO_LATE" ? "tooLate" : "conflict", code, detail };
   }
-  const verdict = defined(toChecked(outcome).verdicts[0], "usage: an event has a verdict");
+  const verdict = defined(outcome.verdicts?.[0], "usage: an event has a verdict");
   const { isDuplicate, at } = defined(verdict.event, "usage: a verdict has its event");
   const { counter: key, capacity: limit, used, held = 0n } = verdict;
   return {
@@ -119,16 +118,11 @@ export const recordUsage = route({
   curl: { options: `--json '${JSON.stringify(EVENT)}'`, target: "/v1/usage" },
   handle({ call, body }, node) {
     const isList = "events" in body;
-    const done: WriteResponder["done"] = (_, outcome) => {
-      const results = defined(outcome.parts, "usage: each event has an outcome").map(describeResult);
-      const text = exactJson(isList ? { results } : { ...results[0] });
-      return new Response(text, { headers: writeHeaders(call, outcome) });
-    };
-    const operation = {
-      kind: "limit",
-      limits: (isList ? body.events : [body]).map(toLimit),
-      isUsage: true,
-    } as const;
-    return performLimit({ call, operation, responder: { positions: isList, done } }, node);
+    const limits = (isList ? body.events : [body]).map(toLimit);
+    const operation = { kind: "limit", limits, isUsage: true } as const;
+    return performLimit(call, { operation, isList }, node, ({ parts }) => {
+      const results = defined(parts, "usage: each event has an outcome").map(describeResult);
+      return exactJson(isList ? { results } : { ...results[0] });
+    });
   },
 });

@@ -13,9 +13,10 @@ import { query, wholeNumber } from "../request/query.ts";
 import { POLICY, ruleFields, SUBJECT, type SubjectPath, toCalendar } from "../request/rules.ts";
 import { type RouteServices, route } from "../route.ts";
 import { toProblemError } from "../steps/access.ts";
-import { limiterOf, performLimit, requireLimiter, runCheck, toChecked, usageFields } from "../steps/limit.ts";
+import { type Checked, requireLimiter, runCheck, toChecked } from "../steps/check-limits.ts";
+import { performLimit, usageFields } from "../steps/limit.ts";
 import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
-import { type DoneOutcome, exactJson } from "../steps/response-bodies.ts";
+import { exactJson } from "../steps/response-bodies.ts";
 import {
   changeRule,
   DRY_RUN,
@@ -24,7 +25,6 @@ import {
   readRules,
   requirePolicy,
 } from "../steps/rules.ts";
-import { type WriteResponder, writeHeaders } from "../steps/write.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
@@ -158,8 +158,7 @@ function usageCheck(policy: string, subject: string): CheckLimits {
   return { kind: "limit", limits: [{ policy, subject, cost: 0n }] };
 }
 
-function usageText(subject: string, outcome: DoneOutcome, override: OverrideSettings | undefined): string {
-  const { verdicts, time } = toChecked(outcome);
+function usageText(subject: string, { verdicts, time }: Checked, override?: OverrideSettings): string {
   const verdict = defined(verdicts[0], "limit: each limit has a verdict");
   const own = override === undefined ? "" : `,"override":${exactJson(overrideFields(override))}`;
   return `{"subject":${JSON.stringify(subject)},${usageFields(verdict, time)},"enforce":${verdict.isEnforced}${own}}`;
@@ -183,12 +182,12 @@ const readSubject = route({
   curl: { target: "/v1/policies/api/subjects/acme" },
   async handle({ call, param }, node) {
     const { subject, before } = await readOverride(call, node, param, false);
-    const check = limiterOf(node).check({ operation: usageCheck(param.policy, subject) }, true);
+    const check = node.limiter.check({ operation: usageCheck(param.policy, subject) }, true);
     const result = await runCheck(node.service, check);
     assert(result.kind !== "redirect", "limit: every node serves a dry run");
     if (result.kind === "failed") throw toProblemError(result);
     if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
-    return uncached(call, usageText(param.subject, result.outcome, before));
+    return uncached(call, usageText(param.subject, toChecked(result.outcome), before));
   },
 });
 
@@ -216,10 +215,9 @@ const resetSubject = route({
   curl: { options: "-X POST", target: "/v1/policies/api/subjects/acme/reset" },
   async handle({ call, param, headers: idempotency }, node) {
     const { subject, before } = await readOverride(call, node, param, true);
-    const done: WriteResponder["done"] = (_, outcome) =>
-      new Response(usageText(param.subject, outcome, before), { headers: writeHeaders(call, outcome) });
     const operation: CheckLimits = { ...usageCheck(param.policy, subject), resets: true };
-    return await performLimit({ call, operation, idempotency, responder: { positions: false, done } }, node);
+    const format = (checked: Checked): string => usageText(param.subject, checked, before);
+    return await performLimit(call, { operation, idempotency }, node, format);
   },
 });
 

@@ -140,12 +140,11 @@ export class AccessGate {
       if (isForOperators(route)) throw toProblemError(caller);
     } else {
       checkRoutePermission(caller, need);
-      const { accessVersion } = caller;
       const confirm = (): Promise<Identified> => this.#authenticator.confirm(token);
       // Membership changes carry no access version, and operators' requests are too rare for the extra read to matter.
       if (needsConfirmation(caller) && isForOperators(route) && route.skipsConfirmation !== true)
         return confirm().then((confirmed) => this.#serve(context, request, requireKnownToken(confirmed)));
-      context.set("authorization", { accessVersion, confirm });
+      context.set("authorization", { caller, confirm });
     }
     if ("kind" in caller || caller.permissions !== EVERYTHING || caller.token !== undefined)
       context.set("caller", caller);

@@ -1,125 +1,44 @@
-/** Runs limit checks for the routes, and formats their verdicts. */
+/** Responds to the HTTP requests that have one limit check, and formats verdicts. */
 
 import { defined, LIMITER_VERSION } from "../../base/index.ts";
-import {
-  type CheckLimits,
-  type IdempotencyToken,
-  isRefusal,
-  type LimitCommand,
-  type Verdict,
-} from "../../counter/index.ts";
-import {
-  type AccessVersion,
-  type LimitCheck,
-  Limiter,
-  type NodeService,
-  type WriteResult,
-} from "../../service/index.ts";
+import { isRefusal, type Verdict } from "../../counter/index.ts";
+import type { NodeRefusal } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
-import { perNode, type RouteServices } from "../route.ts";
-import { requireClusterVersion } from "./cluster-version.ts";
-import { type DoneOutcome, eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
-import { waitForHolds } from "./retry-after.ts";
-import { performWrite, type WriteResponder } from "./write.ts";
+import { problemResponse } from "../http/problem.ts";
+import type { RouteServices } from "../route.ts";
+import { type Checked, checkLimits, type LimitRequest, requireLimiter } from "./check-limits.ts";
+import { eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
+import { authorizeWrite, type RefusedOutcome, refusalDetails, toCommand, writeHeaders } from "./write.ts";
 
-export const limiterOf: (node: RouteServices) => Limiter = perNode(() => new Limiter(() => Date.now()));
-
-/** @throws {ProblemError} UPGRADE_PENDING. Without this check, a read would report that no policy exists. */
-export function requireLimiter(service: NodeService): Promise<void> {
-  return requireClusterVersion(service, LIMITER_VERSION, "a policy or a limit check");
-}
-
-interface LimitRequest {
-  readonly call: Call;
-  readonly operation: CheckLimits;
-  readonly idempotency?: IdempotencyToken | undefined;
-  readonly isDryRun?: boolean | undefined;
-  readonly responder: WriteResponder;
-}
-
-/** Like `performWrite`. A dry run or a certain refusal is answered by a read at this node. */
-export async function performLimit(request: LimitRequest, node: RouteServices): Promise<Response> {
-  const { call, operation, idempotency, isDryRun = false, responder } = request;
-  const { service } = node;
-  if (service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(service);
-  const command = idempotency === undefined || isDryRun ? { operation } : { operation, idempotency };
-  const done: WriteResponder["done"] = (_, outcome, at) => {
-    const isCall = !isDryRun && operation.resets !== true && operation.isUsage !== true;
-    if (isCall && !outcome.replayed) node.metrics.limits.count(operation.limits, toChecked(outcome).verdicts);
-    return responder.done(call, outcome, at);
-  };
-  return await performWrite(
-    {
-      call,
-      command,
-      responder: { ...responder, done },
-      async submit(owned, accessVersion, forward) {
-        const check = limiterOf(node).check(owned as LimitCommand, isDryRun);
-        const result = await runCheck(service, check, accessVersion, forward);
-        if (result.kind !== "applied" || result.outcome.kind !== "done") return result;
-        if (result.outcome.verdicts?.some(waitsForHolds) !== true) return result;
-        const verdicts = await withHoldExpiries(service, operation, toChecked(result.outcome), result.index);
-        return { ...result, outcome: { ...result.outcome, verdicts } };
-      },
+/** Like `performWrite`. @param format - returns the response, or its JSON body. */
+export async function performLimit(
+  call: Call,
+  check: LimitRequest,
+  node: RouteServices,
+  format: (checked: Checked) => string | Response,
+): Promise<Response> {
+  const { operation, idempotency, isDryRun, isList = false } = check;
+  // If `toLeader` cannot identify the caller, it skips `checkLimits`, whose errors take precedence over that failure.
+  if (node.service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(node.service);
+  const command = toCommand(operation, isDryRun ? undefined : idempotency);
+  let caller = call.authorization?.caller;
+  return await node.toLeader<Checked | RefusedOutcome | NodeRefusal>({
+    call,
+    authorize(current) {
+      caller = current;
     },
-    node,
-  );
-}
-
-function waitsForHolds(verdict: Verdict): boolean {
-  return isRefusal(verdict) && (verdict.held ?? 0n) > 0n;
-}
-
-/** Shortens the wait of a refusal if expiring holds free enough before the limit resets. */
-function withHoldExpiries(
-  service: NodeService,
-  { limits }: CheckLimits,
-  { verdicts, time }: Checked,
-  index: number,
-): Promise<Verdict[]> {
-  const shorten = async (verdict: Verdict, position: number): Promise<Verdict> => {
-    const { counter: key, used, capacity, retryAfterMs } = verdict;
-    const { cost = 0n } = limits[position] ?? {};
-    if (!waitsForHolds(verdict) || key === undefined) return verdict;
-    const waitMs = await waitForHolds(service, key, used + cost - capacity, { index, time });
-    return waitMs !== undefined && waitMs < (retryAfterMs ?? Number.POSITIVE_INFINITY)
-      ? { ...verdict, retryAfterMs: waitMs }
-      : verdict;
-  };
-  return Promise.all(verdicts.map(shorten));
-}
-
-export async function runCheck(
-  service: NodeService,
-  check: LimitCheck,
-  accessVersion?: AccessVersion,
-  forward: boolean = false,
-): Promise<WriteResult> {
-  const write = (command: LimitCommand): Promise<WriteResult> =>
-    forward ? service.forward(command, accessVersion) : service.write(command, accessVersion);
-  let next = check.next();
-  while (next.done !== true) {
-    const step = next.value;
-    next = check.next(
-      await (step.kind === "write"
-        ? write(step.command)
-        : service.read(step.query, step.consistency, 0, accessVersion)),
-    );
-  }
-  return next.value;
-}
-
-/** The verdicts of a limit check, and the cluster time at which it ran. */
-export interface Checked {
-  readonly verdicts: readonly Verdict[];
-  readonly time: number;
-}
-
-export function toChecked({ verdicts, time }: DoneOutcome): Checked {
-  return {
-    verdicts: defined(verdicts, "limit: a check has verdicts"),
-    time: defined(time, "limit: a check has a time"),
-  };
+    submit: ({ forward }) => checkLimits(defined(caller, "limit: the caller is known"), check, node, forward),
+    respond(result) {
+      if (result.kind === "done") {
+        const body = format(result);
+        return typeof body === "string" ? new Response(body, { headers: writeHeaders(call, result) }) : body;
+      }
+      if (caller !== undefined) authorizeWrite(caller, command, isList);
+      const details = result.kind === "refused" ? refusalDetails(result, isList) : result;
+      return problemResponse(result.code, details, call.requestId());
+    },
+    repeatable: command.idempotency !== undefined,
+  });
 }
 
 export function remainingAmount({ capacity, used }: Verdict): bigint {

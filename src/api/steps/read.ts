@@ -5,7 +5,7 @@ import { type Consistency, isAccessChanged, type NodeService, type ReadResult } 
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { choice, limitedText, wholeNumber } from "../request/query.ts";
-import { confirmCaller, requirePermissions } from "./access.ts";
+import { confirmCaller, requirePermissions, toProblemError } from "./access.ts";
 import type { Position } from "./response-bodies.ts";
 
 export const READ_ERRORS: readonly ErrorCode[] = [
@@ -83,7 +83,7 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
 ): Promise<StateRead<Kind>> {
   requirePermissions(call, needs);
   const named = withCaller(query, call);
-  let result = await service.read(named, consistency, minIndex, call.authorization?.accessVersion);
+  let result = await service.read(named, consistency, minIndex, call.authorization?.caller.accessVersion);
   if (isAccessChanged(result)) {
     requirePermissions({ caller: await confirmCaller(call) }, needs);
     result = await service.read(named, consistency, minIndex);
@@ -132,9 +132,7 @@ function toStateRead<Kind extends StateQuery["kind"]>(
   kind: Kind,
   consistency: Consistency,
 ): StateRead<Kind> {
-  if (result.kind === "failed") {
-    throw new ProblemError(result.code, result.detail, { retryAfterMs: result.retryAfterMs });
-  }
+  if (result.kind === "failed") throw toProblemError(result);
   const { index, term, ageMs } = result;
   const answer: QueryAnswer = result.answer;
   if (hasKind(answer, "tooMuch")) {

@@ -1,4 +1,4 @@
-/** Computes the `Retry-After` of LIMIT_REACHED: the earliest time at which the command fits, if there are no other writes. */
+/** Computes the `Retry-After` of a refusal: the earliest time at which the command fits, if there are no other writes. */
 
 import type { Change, MetLimit, RequiredRange } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
@@ -6,6 +6,10 @@ import { HoldReader, type HoldSnapshot, type RefusedAt } from "./hold-reader.ts"
 
 /** A refusal waits this long for its counters' holds, and then uses earlier snapshots, if there are any. */
 const HOLDS_WAIT_MS = 1_000;
+
+/** With `hasOffset`, `value` is what a limit has used, which differs from its counter's value after a reset. */
+type Range = Pick<RequiredRange, "key" | "value" | "min" | "max" | "hasHolds"> &
+  Partial<RequiredRange & { readonly hasOffset: boolean }>;
 
 const readers = new WeakMap<NodeService, HoldReader>();
 
@@ -23,7 +27,7 @@ export function waitForReset(change: Change | undefined, { expiry }: MetLimit): 
 /** The wait in ms until all counters are in their ranges. Undefined if that never happens. */
 export async function waitForRanges(
   service: NodeService,
-  ranges: readonly RequiredRange[],
+  ranges: readonly Range[],
   at: RefusedAt,
 ): Promise<number | undefined> {
   const keys = ranges.filter(({ hasHolds }) => hasHolds).map(({ key }) => key);
@@ -43,24 +47,6 @@ export async function waitForRanges(
     }
     if (time === start) return time - at.time;
   }
-}
-
-/** The wait in ms until a counter's expiring holds have freed `amount`. Undefined if they never do. */
-export async function waitForHolds(
-  service: NodeService,
-  key: string,
-  amount: bigint,
-  at: RefusedAt,
-): Promise<number | undefined> {
-  const snapshot = (await readHolds(service, [key], at)).get(key);
-  const { times = [], amounts = [] } = snapshot?.page?.expiries ?? {};
-  let freed = 0n;
-  for (const [position, time] of times.entries()) {
-    // An earlier snapshot may list holds that were undone before the refusal.
-    if (time > at.time || (snapshot?.index ?? 0) >= at.index) freed += amounts[position] ?? 0n;
-    if (freed >= amount) return Math.max(1, time - at.time);
-  }
-  return undefined;
 }
 
 /** Reads one counter at a time, so that a large batch does not fill the node's queues. */
@@ -90,18 +76,18 @@ async function readHolds(
 
 /** Yields the spans of cluster time in which the counter's value is in its range, in order. A span excludes `until`. */
 function* spansInRange(
-  range: RequiredRange,
+  range: Range,
   snapshot: HoldSnapshot | undefined,
   { index, time: now }: RefusedAt,
 ): Generator<{ readonly from: number; readonly until: number }, undefined> {
-  const { min, max, resetAt, deadline } = range;
+  const { min, max, resetAt = Infinity, deadline = Infinity, ownHolds = [] } = range;
   const fits = (value: bigint): boolean => min <= value && value <= max;
   const { times = [], amounts = [] } = snapshot?.page?.expiries ?? {};
   // A snapshot from before the refusal has an outdated value, and may list holds that have been undone since.
   const current = snapshot !== undefined && snapshot.index >= index ? snapshot.page : undefined;
-  let value = current === undefined ? range.value : (current.row?.value ?? 0n);
+  let value = current === undefined || range.hasOffset ? range.value : (current.row?.value ?? 0n);
   const own = new Map<number, bigint>();
-  for (const { by, expiresAt } of range.ownHolds) own.set(expiresAt, (own.get(expiresAt) ?? 0n) + by);
+  for (const { by, expiresAt } of ownHolds) own.set(expiresAt, (own.get(expiresAt) ?? 0n) + by);
   const end = Math.min(resetAt, deadline);
   let from = now;
   for (let position = 0; position < times.length; position++) {

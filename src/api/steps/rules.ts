@@ -14,7 +14,7 @@ import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { choice, query } from "../request/query.ts";
 import type { RouteServices } from "../route.ts";
-import { requireLimiter } from "./limit.ts";
+import { requireLimiter } from "./check-limits.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "./read.ts";
 import { exactJson } from "./response-bodies.ts";
 import { performWrite, toCommand, type WriteResponder, writeHeaders } from "./write.ts";

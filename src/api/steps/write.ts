@@ -12,7 +12,7 @@ import {
   parseExceededLimit,
   withTenant,
 } from "../../counter/index.ts";
-import type { AccessVersion, NodeService, Redirect, WriteResult } from "../../service/index.ts";
+import type { NodeService, Redirect, WriteResult } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
 import { prefersText } from "../request/headers.ts";
@@ -33,8 +33,6 @@ interface Write {
   readonly call: Call;
   readonly command: Command;
   readonly responder: WriteResponder;
-  /** Replaces the plain write of the command, which has its tenant by then. */
-  submit?(command: Command, accessVersion: AccessVersion, forward: boolean): Promise<WriteResult>;
 }
 
 /**
@@ -46,10 +44,10 @@ export function performWrite(
   { service, toLeader, authenticator, audit }: NodeAccess,
 ): Promise<Response> {
   const { call, command } = write;
-  let authorized: Caller | undefined;
+  let authorized = call.authorization?.caller;
   // A request that is forwarded is authorized again, and only then may its caller and tenant become known.
   const authorize = (caller: Caller): void => {
-    authorizeWrite(write, caller);
+    authorizeWrite(caller, command, write.responder.positions);
     authorized = caller;
   };
   // `toLeader` submits nothing for a caller whom the node cannot identify.
@@ -59,8 +57,7 @@ export function performWrite(
     authorize,
     submit: ({ forward }) => {
       const owned = withTenant(command, authorized?.tenant);
-      const accessVersion = (authorized ?? call.authorization)?.accessVersion;
-      if (write.submit !== undefined) return write.submit(owned, accessVersion, forward === true);
+      const accessVersion = authorized?.accessVersion;
       return forward ? service.forward(owned, accessVersion) : service.write(owned, accessVersion);
     },
     respond: (result) => {
@@ -76,11 +73,15 @@ export function performWrite(
 }
 
 /** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */
-function authorizeWrite({ command: { operation, idempotency }, responder }: Write, caller: Caller): void {
+export function authorizeWrite(
+  caller: Caller,
+  { operation, idempotency }: Command,
+  positions: boolean,
+): void {
   if (operation.kind === "setting" || operation.kind === "resetClock")
     checkRoutePermission(caller, "operator");
   if (operation.kind === "openSession") return requireSessionToken({ caller });
-  requirePermissions({ caller }, () => needsOfOperation(operation), responder.positions);
+  requirePermissions({ caller }, () => needsOfOperation(operation), positions);
   if (idempotency?.kind === "session") requireSessionToken({ caller });
 }
 
@@ -88,7 +89,7 @@ export function toCommand(operation: Operation, idempotency: IdempotencyToken | 
   return idempotency === undefined ? { operation } : { operation, idempotency };
 }
 
-export function writeHeaders(call: Call, outcome: DoneOutcome): Record<string, string> {
+export function writeHeaders(call: Call, outcome: Pick<Outcome, "replayed">): Record<string, string> {
   const headers: Record<string, string> = {
     "Content-Type": "application/json",
     "X-Request-Id": call.requestId(),
@@ -116,7 +117,12 @@ function respondToWrite(
 
 const WHOLE_REQUEST_ERROR = /^(?:IDEMPOTENCY|SESSION)_/;
 
-type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
+export type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
+
+/** An error about the idempotency key or the session concerns the whole batch, so it reports no `position`. */
+export function refusalDetails({ code, detail, replayed, position }: RefusedOutcome, positions: boolean) {
+  return { detail, replayed, ...(positions && !WHOLE_REQUEST_ERROR.test(code) && { position }) };
+}
 
 function respondToRefusal(
   { call, command, responder }: Write,
@@ -124,20 +130,14 @@ function respondToRefusal(
   { index }: Position,
   service: NodeService,
 ): Response | Promise<Response> {
-  const { code, detail, position, replayed, limit } = outcome;
-  // An error about the idempotency key or the session concerns the whole batch, so it reports no `position`.
-  const where = responder.positions && !WHOLE_REQUEST_ERROR.test(code) ? { position } : {};
-  if (limit === undefined) return problemResponse(code, { detail, replayed, ...where }, call.requestId());
+  const { code, detail, position, limit } = outcome;
+  const details = refusalDetails(outcome, responder.positions);
+  if (limit === undefined) return problemResponse(code, details, call.requestId());
   const change = changesOf(command.operation)[position];
   const { held } = limit.required?.ranges.find(({ key }) => isCounterOf(change, key)) ?? {};
-  const fields = {
-    detail,
-    replayed,
-    limit: { remaining: remainingAmount(change, limit.value, detail), ...limit, held },
-    ...where,
-  };
+  const counter = { remaining: remainingAmount(change, limit.value, detail), ...limit, held };
   const respond = (retryAfterMs: number | undefined): Response =>
-    problemResponse(code, { ...fields, retryAfterMs }, call.requestId());
+    problemResponse(code, { ...details, limit: counter, retryAfterMs }, call.requestId());
   if (limit.required === undefined) return respond(waitForReset(change, limit));
   const { ranges, time } = limit.required;
   return waitForRanges(service, ranges, { index, time }).then(respond);

@@ -1,0 +1,113 @@
+/** Runs limit checks, whatever request has brought them. Checks are independent, so one request can run many at once. */
+
+import type { Caller } from "../../access/index.ts";
+import { defined, INT64_MIN, LIMITER_VERSION } from "../../base/index.ts";
+import {
+  type CheckLimits,
+  type IdempotencyToken,
+  isRefusal,
+  type LimitCommand,
+  type Verdict,
+  withTenant,
+} from "../../counter/index.ts";
+import type {
+  AccessVersion,
+  LimitCheck,
+  NodeRefusal,
+  NodeService,
+  Redirect,
+  WriteResult,
+} from "../../service/index.ts";
+import type { RouteServices } from "../route.ts";
+import { requireClusterVersion } from "./cluster-version.ts";
+import type { RefusedAt } from "./hold-reader.ts";
+import type { DoneOutcome } from "./response-bodies.ts";
+import { waitForRanges } from "./retry-after.ts";
+import { authorizeWrite, type RefusedOutcome, toCommand } from "./write.ts";
+
+export interface LimitRequest {
+  readonly operation: CheckLimits;
+  readonly idempotency?: IdempotencyToken | undefined;
+  readonly isDryRun?: boolean | undefined;
+  /** Whether an error reports the position of its limit. */
+  readonly isList?: boolean;
+}
+
+/** `time` is the cluster time of the check. Usage has no `verdicts`, but an outcome for each event in `parts`. */
+export type Checked = DoneOutcome & { readonly verdicts: readonly Verdict[]; readonly time: number };
+
+/** @throws {ProblemError} UPGRADE_PENDING. Without this check, a read would report that no policy exists. */
+export function requireLimiter(service: NodeService): Promise<void> {
+  return requireClusterVersion(service, LIMITER_VERSION, "a policy or a limit check");
+}
+
+/**
+ * A call over its limit is `done`, with a verdict that refuses it. After a failure with `isAccessChanged`, identify the
+ * caller again and repeat the check.
+ * @param forward - whether a follower sends a write to the leader. `caller` must then come from a current token list.
+ * @throws {ProblemError} NOT_ALLOWED, TOKEN_REQUIRED, or an error of `requireClusterVersion`. Nothing is counted then.
+ */
+export async function checkLimits(
+  caller: Caller,
+  { operation, idempotency, isDryRun = false, isList = false }: LimitRequest,
+  node: Pick<RouteServices, "service" | "limiter" | "metrics" | "authenticator">,
+  forward = false,
+): Promise<Checked | RefusedOutcome | NodeRefusal | Redirect> {
+  const { service } = node;
+  if (service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(service);
+  const command = toCommand(operation, isDryRun ? undefined : idempotency);
+  authorizeWrite(caller, command, isList);
+  const steps = node.limiter.check(withTenant(command, caller.tenant) as LimitCommand, isDryRun);
+  const result = await runCheck(service, steps, caller.accessVersion, forward);
+  if (result.kind !== "applied") return result;
+  const { outcome, index } = result;
+  node.authenticator.idempotencyKeys.count(caller.token, command, outcome);
+  if (outcome.kind === "refused") return outcome;
+  const checked = toChecked(outcome);
+  const { verdicts, time, replayed } = checked;
+  if (!isDryRun && !replayed && operation.resets !== true)
+    node.metrics.limits.count(operation.limits, verdicts);
+  if (!verdicts.some(waitsForHolds)) return checked;
+  const shortened = verdicts.map((verdict, position) =>
+    withHoldExpiries(service, verdict, operation.limits[position]?.cost ?? 0n, { index, time }),
+  );
+  return { ...checked, verdicts: await Promise.all(shortened) };
+}
+
+export function toChecked(outcome: DoneOutcome): Checked {
+  const { verdicts = [], time } = outcome;
+  return { ...outcome, verdicts, time: defined(time, "limit: a check has a time") };
+}
+
+function waitsForHolds(verdict: Verdict): boolean {
+  return isRefusal(verdict) && (verdict.held ?? 0n) > 0n;
+}
+
+/** Shortens the wait of a refusal if expiring holds free enough before the limit resets. */
+async function withHoldExpiries(service: NodeService, verdict: Verdict, cost: bigint, at: RefusedAt) {
+  const { counter: key, used, capacity, retryAfterMs = Infinity } = verdict;
+  if (!waitsForHolds(verdict) || key === undefined) return verdict;
+  const range = { key, value: used, hasOffset: true, min: INT64_MIN, max: capacity - cost, hasHolds: true };
+  const waitMs = Math.max(1, (await waitForRanges(service, [range], at)) ?? Infinity);
+  return waitMs < retryAfterMs ? { ...verdict, retryAfterMs: waitMs } : verdict;
+}
+
+export async function runCheck(
+  service: NodeService,
+  check: LimitCheck,
+  accessVersion?: AccessVersion,
+  forward: boolean = false,
+): Promise<WriteResult> {
+  const write = (command: LimitCommand): Promise<WriteResult> =>
+    forward ? service.forward(command, accessVersion) : service.write(command, accessVersion);
+  let next = check.next();
+  while (next.done !== true) {
+    const step = next.value;
+    next = check.next(
+      await (step.kind === "write"
+        ? write(step.command)
+        : service.read(step.query, step.consistency, 0, accessVersion)),
+    );
+  }
+  return next.value;
+}
