@@ -47,6 +47,14 @@ export { type ConfigurationFields, type MemberFields, readMember } from "./membe
 export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
+export {
+  type FieldName,
+  type FieldScope,
+  type FieldValue,
+  fieldNames,
+  mapFields,
+  POLICY_FIELDS,
+} from "./policy-fields.ts";
 export { Prng } from "./prng.ts";
 export { countOf, formatBytes } from "./quantities.ts";
 export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";

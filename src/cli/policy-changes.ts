@@ -1,24 +1,14 @@
 /** Prints the settings of policies and overrides, and the differences that a change makes. */
 
-import { countOf } from "../base/index.ts";
+import { countOf, type FieldName, fieldNames } from "../base/index.ts";
 import { printable, type Terminal } from "../cli-shared/index.ts";
 import { type Json, type Override, type Policy, printExact } from "../client/index.ts";
 import { confirmDeletion } from "./confirm.ts";
 
-const FIELDS = [
-  "max",
-  "window",
-  "per",
-  "algorithm",
-  "burst",
-  "zone",
-  "anchor",
-  "expires",
-  "lateEvents",
-  "enforce",
-] as const;
+/** The rate comes first. */
+const FIELDS = [...new Set<FieldName>(["max", "window", "per", ...fieldNames("policy")])];
 
-export type Settings = Partial<Pick<Policy, (typeof FIELDS)[number]>>;
+export type Settings = Partial<Pick<Policy, FieldName>>;
 
 /** `before` is undefined for a new policy or override, and `after` for a deleted one. */
 export interface Diff {

@@ -1,40 +1,32 @@
 /** The options that describe a rate limit or a quota, for `raftally limit` and `raftally policy`. */
 
-import { choice, int64, optional, text } from "../cli-shared/index.ts";
+import { type FieldName, type FieldScope, mapFields, POLICY_FIELDS } from "../base/index.ts";
+import { choice, int64, type Option, omitUndefined, optional, text, toggle } from "../cli-shared/index.ts";
+import type { PolicySettings } from "../client/index.ts";
 import { PERIOD_OPTIONS } from "./period-options.ts";
 
-export const RULE_OPTIONS = {
-  max: optional("max", {
-    placeholder: "N",
-    help: "The total cost that is allowed in one window or period.",
-    read: int64,
-  }),
-  window: optional("window", {
-    placeholder: "TIME",
-    help: "The length of the window, such as 1m.",
-    read: text,
-  }),
-  algorithm: optional("algorithm", {
-    placeholder: "NAME",
-    help:
-      "fixed (the default): count in a window that starts with its first call. sliding: add a falling share of " +
-      "the previous window. bucket: allow --burst at once, and then --max per window at an even rate.",
-    read: choice("fixed", "sliding", "bucket"),
-  }),
-  burst: optional("burst", {
-    placeholder: "N",
-    help: "The most that a bucket allows at once. The default is --max.",
-    read: int64,
-  }),
-  per: {
-    ...PERIOD_OPTIONS.per,
-    help: "Instead of --window: limit each minute, hour, day, week, month or year.",
-  },
-  zone: PERIOD_OPTIONS.zone,
-  anchor: PERIOD_OPTIONS.anchor,
-  expires: optional("expires", {
-    placeholder: "TIME",
-    help: "With --per: keep a period's counter for this long after the period. By default, it is kept forever.",
-    read: text,
-  }),
-};
+const toFlag = (name: string): string => name.replace(/[A-Z]/g, "-$&").toLowerCase();
+
+export function fieldOptions<Scope extends FieldScope>(scope: Scope) {
+  return mapFields(scope, (name, { kind, choices = [], help: markdown }): Option<unknown> => {
+    const help = `${markdown}.`.replace(/`(.+?)`/g, (_, word) =>
+      word in POLICY_FIELDS ? `--${toFlag(word)}` : word,
+    );
+    const { placeholder, read } = {
+      ...PERIOD_OPTIONS,
+      amount: { placeholder: "N", read: int64 },
+      duration: { placeholder: "TIME", read: text },
+      boolean: { placeholder: "true|false", read: toggle(name, help).read },
+      choice: { placeholder: "NAME", read: choice(...choices) },
+    }[kind];
+    return optional<unknown>(toFlag(name), { placeholder, help, read });
+  });
+}
+
+/** The values of those `fieldOptions` that were given. */
+export function givenFields<Scope extends FieldScope>(
+  scope: Scope,
+  values: Record<FieldName<Scope>, unknown>,
+) {
+  return omitUndefined(mapFields(scope, (name) => values[name])) as Partial<PolicySettings>;
+}

@@ -1,6 +1,7 @@
 /** The responses of limit checks, policies and overrides. */
 
 import { z } from "zod";
+import { type FieldName, type FieldScope, type FieldValue, mapFields } from "../base/index.ts";
 import { int64, whole } from "./fields.ts";
 import { eventFields } from "./usage.ts";
 
@@ -41,29 +42,26 @@ const changed = z
   .boolean()
   .describe("Only in the response to a change: false if everything was as requested already")
   .optional();
-const calendar = { zone: z.string().optional(), anchor: z.string().optional() };
 
+function fields<Scope extends FieldScope>(scope: Scope) {
+  return mapFields(scope, (_, { kind, choices }): z.ZodType => {
+    if (choices !== undefined) return z.enum(choices).optional();
+    return (kind === "amount" ? int64 : kind === "boolean" ? z.boolean() : z.string()).optional();
+  }) as { [Name in FieldName<Scope>]: z.ZodOptional<z.ZodType<FieldValue<Name>>> };
+}
+
+const { max, algorithm, enforce, ...optionalFields } = fields("policy");
 const policy = z.object({
   name: z.string(),
-  max: int64,
-  algorithm: z.enum(["fixed", "sliding", "bucket"]),
-  window: z.string().optional(),
-  burst: int64.optional(),
-  per: z.string().optional(),
-  ...calendar,
-  expires: z.string().optional(),
-  lateEvents: z.string().optional(),
-  enforce: z.boolean(),
+  max: max.unwrap(),
+  algorithm: algorithm.unwrap(),
+  ...optionalFields,
+  enforce: enforce.unwrap(),
   overrides: whole.describe("The number of subjects that have an override"),
   changed,
 });
 
-const overrideFields = z.object({
-  max: int64.optional(),
-  burst: int64.optional(),
-  ...calendar,
-  enforce: z.boolean().optional(),
-});
+const overrideFields = z.object(fields("override"));
 const override = z.object({ subject: z.string(), ...overrideFields.shape, changed });
 
 const checked = { policy: z.string().describe("Absent for rules in requests").optional() };

@@ -9,11 +9,15 @@ export const UNAMBIGUOUS_FORM =
   'written without "M", which is ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w" for about a month ' +
   '(a counter for each calendar month is "per":"month")';
 
+export function parseDuration(text: string): number | undefined {
+  const ms = durationMs(text);
+  return ms >= 1 && ms <= DURATION_MS_MAX && !isAmbiguousDuration(text) ? ms : undefined;
+}
+
 /** Parses a duration such as `12h`, or a timestamp. Returns undefined if the text is neither, or is ambiguous. */
 export function parseExpiry(text: string): Expiry | undefined {
-  if (isAmbiguousDuration(text)) return undefined;
-  const afterMs = durationMs(text);
-  if (afterMs >= 1 && afterMs <= DURATION_MS_MAX) return { afterMs };
+  const afterMs = parseDuration(text);
+  if (afterMs !== undefined) return { afterMs };
   const at = parseTimestamp(text);
   return Number.isNaN(at) ? undefined : { at };
 }

@@ -25,7 +25,7 @@ import { oneOf, parsedString } from "./fields.ts";
 import { choice } from "./query.ts";
 
 /** The start of a subscription: a timestamp, or midnight of a date in the request's time zone. */
-type Anchor = { readonly time: number } | { readonly local: number };
+export type Anchor = { readonly time: number } | { readonly local: number };
 
 export interface PeriodOptions {
   readonly per?: PeriodUnit | undefined;

@@ -1,14 +1,23 @@
 /** The fields of rules in request bodies, and the policy and the subject in a path. */
 
 import { z } from "zod";
-import { INT64_MAX, isAmbiguousDuration } from "../../base/index.ts";
-import { ALGORITHMS, type Calendar, POLICY_NAME, type Rule } from "../../counter/index.ts";
+import {
+  type FieldName,
+  type FieldScope,
+  fieldNames,
+  formatExactDuration,
+  INT64_MAX,
+  isAmbiguousDuration,
+  mapFields,
+  POLICY_FIELDS,
+} from "../../base/index.ts";
+import { POLICY_NAME, type PolicySettings } from "../../counter/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { decodeStrictly, pathOf } from "../http/target.ts";
 import type { Parameter, PathInput } from "../route.ts";
-import { parseExpiry, UNAMBIGUOUS_FORM } from "./expiry.ts";
+import { parseDuration, UNAMBIGUOUS_FORM } from "./expiry.ts";
 import { checkedString, integer, oneOf, parsedString } from "./fields.ts";
-import { type PeriodOptions, periodOptions } from "./period.ts";
+import { type Anchor, periodOptions } from "./period.ts";
 
 const NAME_FORM =
   "must have 1 to 64 characters (letters, digits, dot, _ and -), and begin with a letter or digit";
@@ -18,53 +27,46 @@ export const policyName: z.ZodType<string> = checkedString(
   "INVALID_BODY",
 ).meta({ description: "The name of a policy" });
 
-function amount(least: bigint, description: string): z.ZodType<bigint> {
-  return integer(least, INT64_MAX).meta({
-    type: "integer",
-    format: "int64",
-    minimum: Number(least),
-    description,
+const duration = parsedString(parseDuration, (text) =>
+  isAmbiguousDuration(text) ? UNAMBIGUOUS_FORM : 'a duration such as "10s" or "1h30m", at most 100 years',
+).meta({ type: "string" });
+
+/** The schemas of a scope's fields, which are all optional. */
+export function fieldSchemas<Scope extends FieldScope>(scope: Scope) {
+  return mapFields(scope, (_, { kind, min = 0n, choices = [], help }) => {
+    const amount = integer(min, INT64_MAX).meta({ type: "integer", format: "int64", minimum: Number(min) });
+    const schema: z.ZodType = {
+      ...periodOptions,
+      amount,
+      duration,
+      boolean: z.boolean(),
+      choice: oneOf(choices),
+    }[kind];
+    return schema.describe(help).optional();
   });
 }
 
-export function duration(description: string): z.ZodType<number> {
-  const read = (text: string): number | undefined => {
-    const expiry = parseExpiry(text);
-    return expiry !== undefined && "afterMs" in expiry ? expiry.afterMs : undefined;
-  };
-  const describe = (text: string): string =>
-    isAmbiguousDuration(text) ? UNAMBIGUOUS_FORM : 'a duration such as "10s" or "1h30m", at most 100 years';
-  return parsedString(read, describe).meta({ type: "string", description });
+/** Converts the output of `fieldSchemas` to the state machine's names and values. */
+export function toSettings(body: Partial<Record<FieldName, unknown>>): Partial<PolicySettings> {
+  const settings: Record<string, unknown> = {};
+  for (const name of fieldNames("policy")) {
+    const [value, { kind, stored = name }] = [body[name], POLICY_FIELDS[name]];
+    if (value !== undefined) settings[stored] = kind === "anchor" ? anchorText(value as Anchor) : value;
+  }
+  return settings;
 }
 
-export const ruleFields = {
-  max: amount(0n, "The total cost that is allowed in one window or period"),
-  window: duration('The length of the window, such as "1m"').optional(),
-  algorithm: oneOf(ALGORITHMS)
-    .describe(
-      "`fixed` (the default) counts in a window that starts with its first call. `sliding` adds a falling share " +
-        "of the previous window. `bucket` allows `burst` at once, and then `max` per window at an even rate",
-    )
-    .optional(),
-  burst: amount(1n, "The most that a bucket allows at once; `max` by default").optional(),
-  per: periodOptions.per,
-  zone: periodOptions.zone,
-  anchor: periodOptions.anchor,
-  expires: duration(
-    "With `per`: how long a period's counter is kept after the period; forever by default",
-  ).optional(),
-};
-
-type RuleBody = z.output<z.ZodObject<typeof ruleFields>>;
-
-export function toRule({ max, algorithm = "fixed", window, burst, expires }: RuleBody): Rule {
-  return { max, algorithm, windowMs: window, burst, keepMs: expires };
+/** Converts the state machine's settings to the fields of a response. */
+export function describeSettings(settings: object): object {
+  return mapFields("policy", (name, { kind, stored = name }) => {
+    const value: unknown = Reflect.get(settings, stored);
+    return kind === "duration" && typeof value === "number" ? formatExactDuration(value) : value;
+  });
 }
 
-export function toCalendar({ zone, anchor }: PeriodOptions): Calendar {
-  if (anchor === undefined) return { zone };
+function anchorText(anchor: Anchor): string {
   const text = new Date("time" in anchor ? anchor.time : anchor.local).toISOString();
-  return { zone, anchor: "time" in anchor ? text : text.slice(0, text.indexOf("T")) };
+  return "time" in anchor ? text : text.slice(0, text.indexOf("T"));
 }
 
 const POLICY_PARAMETER: Parameter = {

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { LIMITS_MAX } from "../../base/index.ts";
+import { fieldNames, LIMITS_MAX } from "../../base/index.ts";
 import { type CheckLimits, type Limit, POLICY_NAME, ruleProblem } from "../../counter/index.ts";
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -7,8 +7,8 @@ import { check, customBody } from "../request/body.ts";
 import { counterKey, eventId, expiry, int64 } from "../request/fields.ts";
 import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
-import { encodePeriod, periodOptions, periodProblem } from "../request/period.ts";
-import { policyName, ruleFields, toRule } from "../request/rules.ts";
+import { encodePeriod, type PeriodOptions, periodOptions, periodProblem } from "../request/period.ts";
+import { fieldSchemas, policyName, toSettings } from "../request/rules.ts";
 import { route } from "../route.ts";
 import { limitText, performLimit } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
@@ -25,8 +25,7 @@ const limitFields = z.strictObject({
   key: counterKey
     .describe("Instead of a policy and a subject: the key that the rule in this request limits")
     .optional(),
-  ...ruleFields,
-  max: ruleFields.max.optional(),
+  ...fieldSchemas("rule"),
 });
 
 const limitBody = limitFields.extend({
@@ -72,7 +71,7 @@ function toCheck(body: z.output<typeof limitBody>): CheckLimits {
 }
 
 /** The fields that describe a rule in the request. */
-const RULE_FIELDS: ReadonlySet<string> = new Set(["key", ...Object.keys(ruleFields)]);
+const RULE_FIELDS: ReadonlySet<string> = new Set(["key", ...fieldNames("rule")]);
 
 function toLimits(body: z.output<typeof limitBody>, isEvent: boolean): Limit[] {
   const { limits, subject, cost, at } = body;
@@ -95,10 +94,11 @@ function toLimit(fields: LimitFields, isEvent: boolean, where: Where): Limit {
     if (subject === undefined) throw invalid("subject is missing");
     return { policy, subject: escapeSubject(subject), cost, at };
   }
-  const { key, max, per: unit, zone, anchor } = fields;
+  const { key, anchor } = fields as LimitFields & PeriodOptions;
+  const { max, algorithm = "fixed", unit, zone, anchor: _, ...others } = toSettings(fields);
   if (key === undefined || max === undefined || subject !== undefined)
     throw invalid("specify either policy and subject, or key and max");
-  const rule = toRule({ ...fields, max });
+  const rule = { max, algorithm, ...others };
   const problem =
     ruleProblem(rule, unit !== undefined) ??
     periodProblem({ per: unit, zone, anchor, at: isEvent ? undefined : at });

@@ -1,22 +1,17 @@
 import { z } from "zod";
-import type { Need } from "../../access/index.ts";
-import { formatExactDuration } from "../../base/index.ts";
 import { type Policy, type PolicySettings, policyConflict, policyProblem } from "../../counter/index.ts";
-import type { ResponseBody } from "../../schemas/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
-import { IDEMPOTENT } from "../request/parameters.ts";
-import { duration, POLICY, ruleFields, toCalendar, toRule } from "../request/rules.ts";
+import { describeSettings, fieldSchemas, POLICY, toSettings } from "../request/rules.ts";
 import { route } from "../route.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller, readState } from "../steps/read.ts";
 import { exactJson } from "../steps/response-bodies.ts";
 import {
   changeRule,
-  DRY_RUN,
-  inspectionNeed,
   listingNeeds,
   mayInspect,
+  RULE_CHANGE,
   RULE_ERRORS,
   readRules,
   requirePolicy,
@@ -25,32 +20,21 @@ import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
 const EXAMPLE = { name: "api", max: 100, algorithm: "sliding", window: "1m", enforce: true, overrides: 0 };
+const FIELDS = fieldSchemas("policy");
 
-function describePolicy({
-  name,
-  settings,
-  overrides,
-}: Pick<Policy, "name" | "settings" | "overrides">): ResponseBody<"Policy"> {
-  const { max, algorithm, windowMs, burst, unit: per, zone, anchor, keepMs, lateMs, enforce } = settings;
-  const [window, expires, lateEvents] = [windowMs, keepMs, lateMs].map((ms) =>
-    ms === undefined ? undefined : formatExactDuration(ms),
-  );
-  return { name, max, algorithm, window, burst, per, zone, anchor, expires, lateEvents, enforce, overrides };
+function describePolicy({ name, settings, overrides }: Pick<Policy, "name" | "settings" | "overrides">) {
+  return { name, max: settings.max, algorithm: settings.algorithm, ...describeSettings(settings), overrides };
 }
 
 async function hasCounters(service: NodeService, name: string): Promise<boolean> {
-  const { answer } = await readState(
-    service,
-    { kind: "list", prefix: `${name}:`, after: undefined, limit: 1 },
-    LINEARIZABLE,
-  );
-  return answer.rows.length > 0;
+  const first = { kind: "list", prefix: `${name}:`, after: undefined, limit: 1 } as const;
+  return (await readState(service, first, LINEARIZABLE)).answer.rows.length > 0;
 }
 
 const putPolicy = route({
   method: "PUT",
   path: "/v1/policies/:policy",
-  permission: "policies",
+  ...RULE_CHANGE,
   id: "putPolicy",
   tag: "Limiting",
   summary: "Create or replace a policy",
@@ -65,19 +49,11 @@ const putPolicy = route({
     "counters keep their holds until these expire. Requests to the counters themselves ignore closing.",
   help: '{"max":100,"window":"1m","algorithm":"sliding"}; also GET and DELETE',
   param: POLICY,
-  query: DRY_RUN,
-  headers: IDEMPOTENT,
   body: jsonBody({
     name: "PolicyBody",
     schema: z.strictObject({
-      ...ruleFields,
-      lateEvents: duration(
-        "With `per`: how long after its end a period closes; never by default. `expires` must be longer",
-      ).optional(),
-      enforce: z
-        .boolean()
-        .describe("If false, every call is allowed and counted, and the response says `exceeded`")
-        .optional(),
+      ...FIELDS,
+      max: FIELDS.max.unwrap(),
       adopt: z
         .boolean()
         .describe("Create the policy even if counters have its prefix, and count in them")
@@ -102,36 +78,24 @@ const putPolicy = route({
     options: `-X PUT --json '{"max":100,"window":"1m","algorithm":"sliding"}'`,
     target: "/v1/policies/api",
   },
-  async handle({ call, param: name, query: { dryRun }, headers: idempotency, body }, node) {
-    const { per: unit, lateEvents: lateMs, enforce = true, adopt = false } = body;
-    const settings: PolicySettings = { ...toRule(body), ...toCalendar(body), unit, enforce, lateMs };
+  async handle(request, node) {
+    const { call, param: name, body: fields } = request;
+    const settings = { algorithm: "fixed", enforce: true, ...toSettings(fields) } as PolicySettings;
     const problem = policyProblem(settings);
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
-    const {
-      policy: before,
-      policies,
-      time,
-    } = await readRules(call, node, { policy: name }, changeNeed(name));
-    const mayCreate = adopt || (before === undefined && !(await hasCounters(node.service, name)));
+    const { policy, policies, time } = await readRules(call, node, { policy: name }, "change");
+    const mayCreate = fields.adopt || (policy === undefined && !(await hasCounters(node.service, name)));
     const operation = { kind: "policy", name, settings, mayCreate } as const;
-    const after = describePolicy({ name, settings, overrides: before?.overrides ?? 0 });
-    const changed = before === undefined || exactJson(describePolicy(before)) !== exactJson(after);
-    const conflict = policyConflict({ before, policies, time }, operation);
-    return await changeRule(
-      { call, operation, idempotency, dryRun, conflict, body: { ...after, changed } },
-      node,
-    );
+    const body = describePolicy({ name, settings, overrides: policy?.overrides ?? 0 });
+    const conflict = policyConflict({ before: policy, policies, time }, operation);
+    return await changeRule(request, { operation, before: policy?.settings, conflict, body }, node);
   },
 });
-
-function changeNeed(name: string): Need {
-  return { permission: "policies", start: `${name}:` };
-}
 
 const deletePolicy = route({
   method: "DELETE",
   path: "/v1/policies/:policy",
-  permission: "policies",
+  ...RULE_CHANGE,
   id: "deletePolicy",
   tag: "Limiting",
   summary: "Delete a policy and its overrides",
@@ -140,8 +104,6 @@ const deletePolicy = route({
     "adopts the counters does not know when their periods closed, so an invoice job gets those periods again.",
   help: false,
   param: POLICY,
-  query: DRY_RUN,
-  headers: IDEMPOTENT,
   body: noBody("deleting a policy"),
   responses: {
     200: {
@@ -152,13 +114,10 @@ const deletePolicy = route({
   },
   errors: RULE_ERRORS,
   curl: { options: "-X DELETE", target: "/v1/policies/api" },
-  async handle({ call, param: name, query: { dryRun }, headers: idempotency }, node) {
-    const { policy } = await readRules(call, node, { policy: name }, changeNeed(name));
-    const operation = { kind: "policy", name, settings: undefined, mayCreate: false } as const;
-    return await changeRule(
-      { call, operation, idempotency, dryRun, body: { changed: policy !== undefined } },
-      node,
-    );
+  async handle(request, node) {
+    const { policy } = await readRules(request.call, node, { policy: request.param }, "change");
+    const operation = { kind: "policy", name: request.param, settings: undefined, mayCreate: false } as const;
+    return await changeRule(request, { operation, before: policy?.settings }, node);
   },
 });
 
@@ -176,7 +135,7 @@ const readPolicy = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND"],
   curl: { target: "/v1/policies/api" },
   async handle({ call, param: name }, node) {
-    const { policy } = await readRules(call, node, { policy: name }, inspectionNeed(call, `${name}:`));
+    const { policy } = await readRules(call, node, { policy: name }, "inspect");
     return uncached(call, exactJson(describePolicy(requirePolicy(policy))));
   },
 });

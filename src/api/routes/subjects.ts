@@ -3,14 +3,20 @@
 import { z } from "zod";
 import { assert, defined, PAGE_MAX } from "../../base/index.ts";
 import { type CheckLimits, type OverrideSettings, overrideConflict } from "../../counter/index.ts";
-import type { ResponseBody } from "../../schemas/index.ts";
 import { escapeSubject, isShortened, unescapeSubject } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
-import { POLICY, ruleFields, SUBJECT, type SubjectPath, toCalendar } from "../request/rules.ts";
+import {
+  describeSettings,
+  fieldSchemas,
+  POLICY,
+  SUBJECT,
+  type SubjectPath,
+  toSettings,
+} from "../request/rules.ts";
 import { type RouteServices, route } from "../route.ts";
 import { toProblemError } from "../steps/access.ts";
 import { type Checked, requireLimiter, runCheck, toChecked } from "../steps/check-limits.ts";
@@ -19,8 +25,8 @@ import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
 import { exactJson } from "../steps/response-bodies.ts";
 import {
   changeRule,
-  DRY_RUN,
   inspectionNeed,
+  RULE_CHANGE,
   RULE_ERRORS,
   readRules,
   requirePolicy,
@@ -43,33 +49,16 @@ const USAGE = {
   override: { max: 500 },
 };
 
-/** A policy and an escaped subject, with the prefix of that subject's keys. */
-function escapePath({ policy, subject: given }: SubjectPath): SubjectPath & { readonly start: string } {
-  const subject = escapeSubject(given);
-  return { policy, subject, start: `${policy}:${subject}:` };
-}
-
-function overrideFields({
-  max,
-  burst,
-  zone,
-  anchor,
-  enforce,
-}: OverrideSettings): Omit<ResponseBody<"Override">, "subject"> {
-  return { max, burst, zone, anchor, enforce };
-}
-
-async function readOverride(call: Call, node: RouteServices, path: SubjectPath, isChange: boolean) {
-  const { policy: name, subject, start } = escapePath(path);
-  const need = isChange ? ({ permission: "policies", start } as const) : inspectionNeed(call, start);
-  const { policy, override } = await readRules(call, node, { policy: name, subject }, need);
+async function readOverride(call: Call, node: RouteServices, path: SubjectPath, to: "change" | "inspect") {
+  const subject = escapeSubject(path.subject);
+  const { policy, override } = await readRules(call, node, { policy: path.policy, subject }, to);
   return { policy: requirePolicy(policy), subject, before: override?.settings };
 }
 
 const putOverride = route({
   method: "PUT",
   path: PATH,
-  permission: "policies",
+  ...RULE_CHANGE,
   id: "putOverride",
   tag: "Limiting",
   summary: "Give one subject its own limit, anchor or time zone",
@@ -79,17 +68,9 @@ const putOverride = route({
     "period. Otherwise it applies when that period ends, beginning with one short period.",
   help: '{"max":500}; GET shows the usage, DELETE removes the override',
   param: SUBJECT,
-  query: DRY_RUN,
-  headers: IDEMPOTENT,
   body: jsonBody({
     name: "OverrideBody",
-    schema: z.strictObject({
-      max: ruleFields.max.optional(),
-      burst: ruleFields.burst,
-      zone: ruleFields.zone,
-      anchor: ruleFields.anchor,
-      enforce: z.boolean().describe("If false, every call of this subject is allowed and counted").optional(),
-    }),
+    schema: z.strictObject(fieldSchemas("override")),
     missing: 'an override needs a body such as {"max":500}',
     examples: {
       raised: { max: 500 },
@@ -105,24 +86,22 @@ const putOverride = route({
   },
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
   curl: { options: `-X PUT --json '{"max":500}'`, target: "/v1/policies/api/subjects/acme" },
-  async handle({ call, param, query: { dryRun }, headers: idempotency, body }, node) {
-    const { policy, subject, before } = await readOverride(call, node, param, true);
-    const { max, burst, enforce } = body;
+  async handle(request, node) {
+    const { call, param } = request;
+    const { policy, subject, before } = await readOverride(call, node, param, "change");
     const fullSubject = isShortened(subject) ? param.subject : undefined;
-    const settings: OverrideSettings = { max, burst, enforce, ...toCalendar(body), fullSubject };
+    const settings = { ...toSettings(request.body), fullSubject };
     const operation = { kind: "override", policy: policy.name, subject, settings } as const;
-    const after = overrideFields(settings);
-    const changed = before === undefined || exactJson(overrideFields(before)) !== exactJson(after);
-    const response = { subject: param.subject, ...after, changed };
+    const body = { subject: param.subject, ...describeSettings(settings) };
     const conflict = overrideConflict(policy, settings);
-    return await changeRule({ call, operation, idempotency, dryRun, conflict, body: response }, node);
+    return await changeRule(request, { operation, before, conflict, body }, node);
   },
 });
 
 const deleteOverride = route({
   method: "DELETE",
   path: PATH,
-  permission: "policies",
+  ...RULE_CHANGE,
   id: "deleteOverride",
   tag: "Limiting",
   summary: "Delete the override of a subject",
@@ -131,8 +110,6 @@ const deleteOverride = route({
     "running period with usage still ends on time.",
   help: false,
   param: SUBJECT,
-  query: DRY_RUN,
-  headers: IDEMPOTENT,
   body: noBody("deleting an override"),
   responses: {
     200: {
@@ -143,13 +120,10 @@ const deleteOverride = route({
   },
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
   curl: { options: "-X DELETE", target: "/v1/policies/api/subjects/acme" },
-  async handle({ call, param, query: { dryRun }, headers: idempotency }, node) {
-    const { subject, before } = await readOverride(call, node, param, true);
-    const operation = { kind: "override", policy: param.policy, subject, settings: undefined } as const;
-    return await changeRule(
-      { call, operation, idempotency, dryRun, body: { changed: before !== undefined } },
-      node,
-    );
+  async handle(request, node) {
+    const { policy, subject, before } = await readOverride(request.call, node, request.param, "change");
+    const operation = { kind: "override", policy: policy.name, subject, settings: undefined } as const;
+    return await changeRule(request, { operation, before }, node);
   },
 });
 
@@ -160,7 +134,7 @@ function usageCheck(policy: string, subject: string): CheckLimits {
 
 function usageText(subject: string, { verdicts, time }: Checked, override?: OverrideSettings): string {
   const verdict = defined(verdicts[0], "limit: each limit has a verdict");
-  const own = override === undefined ? "" : `,"override":${exactJson(overrideFields(override))}`;
+  const own = override === undefined ? "" : `,"override":${exactJson(describeSettings(override))}`;
   return `{"subject":${JSON.stringify(subject)},${usageFields(verdict, time)},"enforce":${verdict.isEnforced}${own}}`;
 }
 
@@ -181,7 +155,7 @@ const readSubject = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { target: "/v1/policies/api/subjects/acme" },
   async handle({ call, param }, node) {
-    const { subject, before } = await readOverride(call, node, param, false);
+    const { subject, before } = await readOverride(call, node, param, "inspect");
     const check = node.limiter.check({ operation: usageCheck(param.policy, subject) }, true);
     const result = await runCheck(node.service, check);
     assert(result.kind !== "redirect", "limit: every node serves a dry run");
@@ -214,7 +188,7 @@ const resetSubject = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { options: "-X POST", target: "/v1/policies/api/subjects/acme/reset" },
   async handle({ call, param, headers: idempotency }, node) {
-    const { subject, before } = await readOverride(call, node, param, true);
+    const { subject, before } = await readOverride(call, node, param, "change");
     const operation: CheckLimits = { ...usageCheck(param.policy, subject), resets: true };
     const format = (checked: Checked): string => usageText(param.subject, checked, before);
     return await performLimit(call, { operation, idempotency }, node, format);
@@ -267,7 +241,7 @@ const listOverrides = route({
     const page = requirePolicy(answer.page);
     const overrides = page.overrides.map(({ subject, settings }) => ({
       subject: settings.fullSubject ?? unescapeSubject(subject),
-      ...overrideFields(settings),
+      ...describeSettings(settings),
     }));
     return uncached(
       call,

@@ -12,20 +12,25 @@ import {
 } from "../../counter/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
 import { choice, query } from "../request/query.ts";
-import type { RouteServices } from "../route.ts";
+import { describeSettings } from "../request/rules.ts";
+import type { ParsedRequest, RouteServices } from "../route.ts";
 import { requireLimiter } from "./check-limits.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "./read.ts";
 import { exactJson } from "./response-bodies.ts";
-import { performWrite, toCommand, type WriteResponder, writeHeaders } from "./write.ts";
+import { performWrite, toCommand, writeHeaders } from "./write.ts";
 
 export const RULE_ERRORS: readonly ErrorCode[] = [...READ_ERRORS, "UPGRADE_PENDING"];
 
-export const DRY_RUN = query({
+const DRY_RUN = query({
   dryRun: choice(["true", "false"])
     .optional()
     .meta({ description: "With `true`, respond as usual, but change nothing." }),
 });
+
+/** The part of a route's declaration that `changeRule` relies on. */
+export const RULE_CHANGE = { permission: "policies", query: DRY_RUN, headers: IDEMPOTENT } as const;
 
 /** The permission with which the caller may see the rules of keys that begin with `start`. */
 export function inspectionNeed({ caller }: Call, start: string): Need {
@@ -55,9 +60,11 @@ export async function readRules(
   call: Call,
   { service }: RouteServices,
   wanted: { readonly policy: string; readonly subject?: string },
-  need: Need,
+  purpose: "change" | "inspect",
 ): Promise<SubjectRules & { readonly policies: number; readonly time: number }> {
   await requireLimiter(service);
+  const start = wanted.subject === undefined ? `${wanted.policy}:` : `${wanted.policy}:${wanted.subject}:`;
+  const need: Need = purpose === "change" ? { permission: "policies", start } : inspectionNeed(call, start);
   const read = { ...LINEARIZABLE, needs: () => [need] };
   const { answer } = await readAsCaller(call, service, { kind: "rules", subjects: [wanted] }, read);
   const { rules, policies, time } = answer;
@@ -71,24 +78,29 @@ export function requirePolicy<Found = Policy>(found: Found | undefined): Found {
 }
 
 interface RuleChange {
-  readonly call: Call;
   readonly operation: PutPolicy | PutOverride;
-  readonly idempotency: IdempotencyToken | undefined;
-  readonly dryRun: "true" | "false" | undefined;
-  /** Why the state machine would refuse the change, by the rules that the route has read. */
+  /** The settings that the route has read, and why the state machine would refuse to change them. */
+  readonly before: object | undefined;
   readonly conflict?: { readonly code: ErrorCode; readonly detail: string } | undefined;
-  readonly body: object;
+  /** The response, without `changed`. */
+  readonly body?: object;
 }
 
-export function changeRule(change: RuleChange, node: RouteServices): Response | Promise<Response> {
-  const { call, operation, idempotency, dryRun, conflict, body } = change;
-  const done: WriteResponder["done"] = (_, outcome) =>
-    new Response(exactJson(body), { headers: writeHeaders(call, outcome) });
-  if (dryRun !== "true")
-    return performWrite(
-      { call, command: toCommand(operation, idempotency), responder: { positions: false, done } },
-      node,
-    );
+export function changeRule(
+  {
+    call,
+    query,
+    headers,
+  }: ParsedRequest<unknown, { dryRun?: unknown }, IdempotencyToken | undefined, unknown>,
+  { operation, before, conflict, body }: RuleChange,
+  node: RouteServices,
+): Response | Promise<Response> {
+  const [old, wanted] = [before, operation.settings].map((one) => one && exactJson(describeSettings(one)));
+  const done = (_: Call, outcome: { readonly replayed: boolean }): Response =>
+    new Response(exactJson({ ...body, changed: old !== wanted }), { headers: writeHeaders(call, outcome) });
+  const command = toCommand(operation, headers);
+  if (query.dryRun !== "true")
+    return performWrite({ call, command, responder: { positions: false, done } }, node);
   if (conflict !== undefined) throw new ProblemError(conflict.code, conflict.detail);
-  return done(call, { kind: "done", results: [], replayed: false }, { index: 0, term: 0 });
+  return done(call, { replayed: false });
 }

@@ -20,7 +20,7 @@ import {
 } from "../../cli-shared/index.ts";
 import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
 import { PERIOD_OPTIONS } from "../period-options.ts";
-import { RULE_OPTIONS } from "../rule-options.ts";
+import { fieldOptions, givenFields } from "../rule-options.ts";
 import { EVENT_OPTION, noteEvent } from "./changes.ts";
 
 const OPTIONS = {
@@ -37,7 +37,7 @@ const OPTIONS = {
     read: text,
   }),
   dryRun: toggle("dry-run", "Print the usual result, but count nothing."),
-  ...RULE_OPTIONS,
+  ...fieldOptions("rule"),
   at: {
     ...PERIOD_OPTIONS.at,
     help: "Count in the period that contains TIMESTAMP, instead of the current one.",
@@ -85,15 +85,15 @@ export const limitCommand = command({
 });
 
 function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof OPTIONS>): Limit {
-  const { cost, at, event, hold, max, window, algorithm, burst, per, zone, anchor, expires } = values;
-  const rule = omitUndefined({ max, window, algorithm, burst, per, zone, anchor, expires });
+  const { cost, at, event, hold } = values;
+  const rule = givenFields("rule", values);
   if (hold !== undefined && event === undefined)
     throw new UsageError("--hold needs --event with an ID for the hold", "limit");
   const call = { cost, ...omitUndefined({ at, event, hold }) };
   if (subject === undefined) {
-    if (max === undefined)
+    if (rule.max === undefined)
       throw new UsageError("specify a SUBJECT for a policy, or --max for a key", "limit");
-    return { key: name, max, algorithm: "fixed", ...rule, ...call };
+    return { key: name, max: rule.max, algorithm: "fixed", ...rule, ...call };
   }
   const [flag] = Object.keys(rule);
   if (flag === undefined) return { policy: name, subject, ...call };

@@ -11,15 +11,11 @@ import {
   createClient,
   EXIT,
   explainingErrors,
-  type Option,
-  omitUndefined,
-  optional,
   type Parsed,
   printable,
   SHARED,
   type Terminal,
   table,
-  text,
   toggle,
   USUAL_EXITS,
   UsageError,
@@ -33,7 +29,7 @@ import {
   formatTarget,
   printChange,
 } from "../policy-changes.ts";
-import { RULE_OPTIONS } from "../rule-options.ts";
+import { fieldOptions, givenFields } from "../rule-options.ts";
 import { APPLY_OPTIONS } from "./lazy-options.ts";
 
 export const POLICY_GROUP: CommandGroup = {
@@ -44,12 +40,6 @@ export const POLICY_GROUP: CommandGroup = {
       "override gives one subject its own limit. raftally limit checks a call against a policy.",
     "Changes need a token with the policies permission, or the cluster secret.",
   ],
-};
-
-const ENFORCE: Option<boolean | undefined> = {
-  ...toggle("enforce", "With false, allow and count every call, and report the calls that exceed the limit."),
-  placeholder: "true|false",
-  fallback: undefined,
 };
 
 const COLUMNS: readonly Column[] = [
@@ -154,13 +144,7 @@ const set = command({
   ],
   positionals: ["NAME"],
   options: {
-    ...RULE_OPTIONS,
-    lateEvents: optional("late-events", {
-      placeholder: "TIME",
-      help: "With --per: close each period this long after its end, such as 3d. A closed period accepts no events.",
-      read: text,
-    }),
-    enforce: ENFORCE,
+    ...fieldOptions("policy"),
     adopt: APPLY_OPTIONS.adopt,
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
@@ -178,17 +162,13 @@ const set = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = ""] = parsed.positionals;
-    const { max, window, algorithm, burst, per, zone, anchor, expires, lateEvents, enforce, adopt, dryRun } =
-      parsed.values;
-    if (max === undefined || (window ?? per) === undefined)
+    const { adopt, dryRun } = parsed.values;
+    const { max, ...others } = givenFields("policy", parsed.values);
+    if (max === undefined || (others.window ?? others.per) === undefined)
       throw new UsageError("a policy needs --max, and --window or --per", "policy set");
-    const settings = {
-      max,
-      ...omitUndefined({ window, algorithm, burst, per, zone, anchor, expires, lateEvents, enforce }),
-    };
     return runChange(parsed, terminal, `set the policy ${policy}`, async (policies) => {
       const before = await policies.get(policy);
-      return { policy, before, after: await policies.put(policy, settings, { adopt, dryRun }) };
+      return { policy, before, after: await policies.put(policy, { max, ...others }, { adopt, dryRun }) };
     });
   },
 });
@@ -226,11 +206,7 @@ const override = command({
   ],
   positionals: ["NAME", "SUBJECT"],
   options: {
-    max: RULE_OPTIONS.max,
-    burst: RULE_OPTIONS.burst,
-    zone: { ...RULE_OPTIONS.zone, help: "The time zone of the subject's periods, such as Europe/Berlin." },
-    anchor: { ...RULE_OPTIONS.anchor, help: "Start the subject's periods on the day and time of START." },
-    enforce: ENFORCE,
+    ...fieldOptions("override"),
     deletes: toggle("delete", "Delete the override, so that the subject follows the policy again."),
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
@@ -242,8 +218,8 @@ const override = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = "", subject = ""] = parsed.positionals;
-    const { max, burst, zone, anchor, enforce, deletes, dryRun } = parsed.values;
-    const settings = omitUndefined({ max, burst, zone, anchor, enforce });
+    const { deletes, dryRun } = parsed.values;
+    const settings = givenFields("override", parsed.values);
     if (deletes === Object.keys(settings).length > 0)
       throw new UsageError("specify either settings such as --max, or --delete", "policy override");
     return runChange(parsed, terminal, `change an override of the policy ${policy}`, async (policies) => {

@@ -16,6 +16,7 @@ import { INCREMENT, type Increment } from "../counters/increment.ts";
 import { PERIOD } from "../counters/period.ts";
 import type { EventsOptions } from "../counters/statement.ts";
 import { Refused } from "../errors.ts";
+import { fieldTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
 import type {
   ActivityOptions,
@@ -53,7 +54,6 @@ import {
   BOOLEAN,
   CALLBACK,
   CHECKED_LATER,
-  DURATION,
   EXPIRY,
   type Fields,
   type FieldType,
@@ -285,33 +285,14 @@ export const PERMISSIONS: Shape = body<Rights>("the permissions", {
   operate: PREFIXES,
 });
 
-const OVERRIDE: Fields<OverrideSettings> = {
-  max: CHECKED_LATER,
-  burst: CHECKED_LATER,
-  zone: PERIOD.zone,
-  anchor: PERIOD.anchor,
-  enforce: BOOLEAN,
-};
-
 /* The ignored fields let a program read a policy or an override, change a field, and pass the object back. */
-export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", OVERRIDE, {
+export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", fieldTypes("override"), {
   ignored: ["subject", "changed"],
 });
-export const POLICY_SETTINGS: Shape = body<PolicySettings>(
-  "the policy",
-  {
-    ...OVERRIDE,
-    window: DURATION,
-    algorithm: STRING,
-    per: PERIOD.per,
-    expires: DURATION,
-    lateEvents: DURATION,
-  },
-  {
-    ignored: ["name", "overrides", "changed"],
-    sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
-  },
-);
+export const POLICY_SETTINGS: Shape = body<PolicySettings>("the policy", fieldTypes("policy"), {
+  ignored: ["name", "overrides", "changed"],
+  sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
+});
 
 /** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
 const FROM_MEMBERS: Extras = {

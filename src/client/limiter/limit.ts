@@ -1,16 +1,18 @@
 /** The arguments and the result of `limit()`, and its requests to `POST /v1/limit`. */
 
+import { type FieldName, fieldNames } from "../../base/index.ts";
 import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
-import type { Increment } from "../counters/increment.ts";
-import { PERIOD, type PeriodOptions, periodFields } from "../counters/period.ts";
-import { checkKey, describeType, formatTime, type Int64, int64, optionalInt64 } from "../encoding/checks.ts";
+import { INCREMENT, type Increment } from "../counters/increment.ts";
+import { PERIOD, type PeriodOptions } from "../counters/period.ts";
+import { checkKey, describeType, formatTime, type Int64, optionalInt64 } from "../encoding/checks.ts";
 import { BODY } from "../encoding/decode.ts";
 import { type Json, printExact } from "../encoding/json.ts";
 import { object } from "../encoding/readers.ts";
-import { BOOLEAN, CHECKED_LATER, DURATION, EXPIRY, type Fields, Shape, STRING } from "../encoding/shape.ts";
+import { BOOLEAN, CHECKED_LATER, EXPIRY, type Fields, Shape, STRING } from "../encoding/shape.ts";
 import * as wire from "../encoding/wire.ts";
 import { Refused } from "../errors.ts";
 import type { WriteOptions } from "../types.ts";
+import { encodeFields, fieldTypes } from "./fields.ts";
 import type { PolicySettings } from "./policy-types.ts";
 
 interface DryRun {
@@ -42,11 +44,10 @@ export interface PolicyLimit extends DryRun, LimitEvent {
  * `burst`, `event` and `dryRun`, the call is an increment with a maximum, which every release of the server accepts.
  */
 export interface Quota
-  extends PeriodOptions,
-    DryRun,
+  extends DryRun,
     LimitEvent,
     Pick<Increment, "once">,
-    Pick<PolicySettings, "max" | "window" | "algorithm" | "burst" | "expires"> {
+    Pick<PolicySettings, FieldName<"rule">> {
   /** How much of the quota this call uses, 1 by default. With `algorithm` or `event`, a negative cost is a refund. */
   readonly cost?: Int64;
 }
@@ -82,16 +83,11 @@ export interface LimitResult extends LimitVerdict {
 
 export const EVENT: Fields<LimitEvent> = { event: STRING, hold: EXPIRY, at: PERIOD.at };
 const QUOTA: Fields<Quota> = {
-  max: CHECKED_LATER,
+  ...fieldTypes("rule"),
   cost: CHECKED_LATER,
-  window: DURATION,
-  algorithm: STRING,
-  burst: CHECKED_LATER,
-  expires: { ...STRING, expected: 'a duration such as "60d"' },
   once: STRING,
   dryRun: BOOLEAN,
   ...EVENT,
-  ...PERIOD,
 };
 const POLICY_LIMIT: Fields<PolicyLimit> = {
   policy: STRING,
@@ -142,9 +138,12 @@ function isPolicyLimit(limit: Limit): limit is PolicyLimit {
   return policy !== undefined || subject !== undefined;
 }
 
+const BEYOND_INCREMENTS = fieldNames("rule").filter((name) => name !== "window" && !(name in INCREMENT));
+
 /** Whether an increment with a maximum can check the limit. */
 export function isPlainQuota(limit: Limit): limit is KeyedQuota {
-  return !isPolicyLimit(limit) && (limit.algorithm ?? limit.burst ?? limit.event ?? limit.hold) === undefined;
+  if (isPolicyLimit(limit) || (limit.event ?? limit.hold) !== undefined) return false;
+  return BEYOND_INCREMENTS.every((name) => limit[name] === undefined || limit[name] === null);
 }
 
 /** @throws {Refused} INVALID_BODY if only a part of a list is a dry run. */
@@ -172,13 +171,11 @@ export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: 
 }
 
 function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
-  const shared = { cost: optionalInt64("cost", limit.cost), ...periodFields(limit) };
+  const shared = { cost: optionalInt64("cost", limit.cost), at: formatTime(limit.at, "at") };
   if (isPolicyLimit(limit)) return { policy: limit.policy, subject: limit.subject, ...shared };
-  const { key, max, window, algorithm, burst, expires, once } = limit;
-  if (once !== undefined)
+  if (limit.once !== undefined)
     throw invalid("once cannot be combined with algorithm, burst, event, hold, dryRun or a policy");
-  const amounts = { max: int64("max", max), burst: optionalInt64("burst", burst) };
-  return { key, ...amounts, window, algorithm, expires, ...shared };
+  return { key: limit.key, ...encodeFields("rule", limit), ...shared };
 }
 
 const readResult = object(wire.LimitResult);

@@ -2,13 +2,14 @@
 
 import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
 import { OPTIONS, OVERRIDE_SETTINGS, POLICY_SETTINGS } from "../encoding/arguments.ts";
-import { checkText, formatCount, formatQuery, formatTime, int64, optionalInt64 } from "../encoding/checks.ts";
+import { checkText, formatCount, formatQuery } from "../encoding/checks.ts";
 import { BODY } from "../encoding/decode.ts";
 import { printExact } from "../encoding/json.ts";
 import { boolean, object, type Readers } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { Refused } from "../errors.ts";
 import type { CallOptions, WriteOptions } from "../types.ts";
+import { encodeFields } from "./fields.ts";
 import type {
   ActivityOptions,
   LimitActivity,
@@ -70,9 +71,7 @@ export class Policies {
   ): Promise<Policy & PolicyChange> {
     POLICY_SETTINGS.check(settings);
     OPTIONS.putPolicy.check(options);
-    const { max, window, algorithm, per, expires, lateEvents } = settings;
-    const rule = { ...overrideBody(settings), max: int64("max", max), window, algorithm, per, expires };
-    const body = printExact({ ...rule, lateEvents, adopt: options.adopt });
+    const body = printExact({ ...encodeFields("policy", settings), adopt: options.adopt });
     return this.#change({ method: "PUT", path: policyPath(name), headers: {}, body }, options, decodeStored);
   }
 
@@ -108,7 +107,7 @@ export class Policies {
   ): Promise<Override & PolicyChange> {
     OVERRIDE_SETTINGS.check(settings);
     OPTIONS.changePolicy.check(options);
-    const [path, body] = [subjectPath(name, subject), printExact(overrideBody(settings))];
+    const [path, body] = [subjectPath(name, subject), printExact(encodeFields("override", settings))];
     return this.#change({ method: "PUT", path, headers: {}, body }, options, decodeOverride);
   }
 
@@ -158,11 +157,6 @@ export class Policies {
     if (options.dryRun !== true) return this.#requests.write(request, options, decode);
     return this.#requests.read({ ...request, path: `${request.path}?dryRun=true` }, options, decode);
   }
-}
-
-function overrideBody({ max, burst, zone, anchor, enforce }: OverrideSettings) {
-  const amounts = { max: optionalInt64("max", max), burst: optionalInt64("burst", burst) };
-  return { ...amounts, zone, anchor: formatTime(anchor, "anchor"), enforce };
 }
 
 function policyPath(name: string): string {

@@ -1,11 +1,12 @@
 /** Turns the texts of the override form into a request. */
 
+import { type FieldName, fieldNames, mapFields } from "../../base/index.ts";
 import type { OverrideSettings, RaftallyClient, SubjectUsage } from "../../client/index.ts";
 
-const NAMES = ["max", "burst", "zone", "anchor", "enforce"] as const;
+const NAMES = fieldNames("override");
 
 /** An empty text is a field that the override lacks. */
-export type OverrideTexts = Readonly<Record<(typeof NAMES)[number], string>>;
+export type OverrideTexts = Readonly<Record<FieldName<"override">, string>>;
 
 export interface OverrideForm {
   /** The override that the form was filled from. */
@@ -13,12 +14,8 @@ export interface OverrideForm {
   readonly texts: OverrideTexts;
 }
 
-export function overrideTexts(text: (name: keyof OverrideTexts) => unknown): OverrideTexts {
-  return Object.fromEntries(NAMES.map((name) => [name, `${text(name) ?? ""}`])) as OverrideTexts;
-}
-
 export function fillForm(override: SubjectUsage["override"]): OverrideForm {
-  const stored = overrideTexts((name) => override?.[name]);
+  const stored = mapFields("override", (name) => `${override?.[name] ?? ""}`);
   return { stored, texts: stored };
 }
 
@@ -38,21 +35,19 @@ export async function saveOverride(
   if (NAMES.some((name) => latest[name] !== stored[name] && latest[name] !== `${settings[name] ?? ""}`))
     return {
       stored: latest,
-      texts: overrideTexts((name) => (texts[name] === stored[name] ? latest : texts)[name]),
+      texts: mapFields("override", (name) => (texts[name] === stored[name] ? latest : texts)[name]),
     };
   await policies.override(policy, subject, settings);
   return undefined;
 }
 
-function parseSettings({ max, burst, zone, anchor, enforce }: OverrideTexts): OverrideSettings {
-  if (!(max || burst || zone || anchor || enforce)) throw new Error("Set at least one field.");
-  return {
-    ...(max && { max: parseAmount("limit", max) }),
-    ...(burst && { burst: parseAmount("burst", burst) }),
-    ...(zone && { zone }),
-    ...(anchor && { anchor }),
-    ...(enforce && { enforce: enforce === "true" }),
-  };
+function parseSettings(texts: OverrideTexts): OverrideSettings {
+  if (NAMES.every((name) => texts[name] === "")) throw new Error("Set at least one field.");
+  return mapFields("override", (name, { kind, label = name }) => {
+    if (texts[name] === "") return undefined;
+    if (kind === "amount") return parseAmount(label.toLowerCase(), texts[name]);
+    return kind === "boolean" ? texts[name] === "true" : texts[name];
+  }) as OverrideSettings;
 }
 
 /** Accepts thousands separators, because the page shows numbers with them. */

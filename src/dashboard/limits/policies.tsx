@@ -96,11 +96,15 @@ function PolicyRow({
   );
 }
 
-function describeRule({ max, window, per, algorithm, burst, zone, anchor, lateEvents }: Policy): string {
+/** `enforce` and `overrides` have their own places in the row. */
+function describeRule({ name, overrides, enforce, expires, ...rule }: Policy): string {
+  const { max, window, per, algorithm, zone, anchor, lateEvents, ...others } = rule;
   const parts = [
     `${formatInteger(max)} per ${window ?? per}`,
     window && (algorithm === "bucket" ? algorithm : `${algorithm} window`),
-    burst && `burst ${formatInteger(burst)}`,
+    ...Object.entries(others).map(
+      ([field, value]) => `${field} ${typeof value === "bigint" ? formatInteger(value) : value}`,
+    ),
     anchor && `from ${anchor}`,
     zone,
     lateEvents && `late events for ${lateEvents}`,

@@ -1,12 +1,13 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
 import type { Policy, SubjectUsage } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { formatSubject } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
-import { fillForm, type OverrideTexts, overrideTexts, saveOverride } from "./override-form.ts";
+import { fillForm, saveOverride } from "./override-form.ts";
 
 export interface Target {
   readonly policy: string;
@@ -19,7 +20,8 @@ const CHANGES = {
   override: {
     title: "Override the limit of",
     action: "Save",
-    effect: "An empty field comes from the policy. The subject keeps what it has used.",
+    effect:
+      "An empty field comes from the policy. The subject keeps what it has used, and a running period with usage ends on time.",
     done: "Saved the override.",
   },
   remove: {
@@ -56,7 +58,7 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
   // A poll must not change the form while the user edits it.
   const [form, setForm] = useState(() => fillForm(override));
   const save = async (fields: FormData): Promise<void> => {
-    const texts = overrideTexts((name) => readField(fields, name));
+    const texts = mapFields("override", (name) => readField(fields, name));
     const updated = await saveOverride(writer.client(), target, { ...form, texts });
     if (updated === undefined) return;
     setForm(updated);
@@ -79,50 +81,38 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
         {...callbacks}
       >
         <p>{effect}</p>
-        {change === "override" && (
-          <OverrideFields key={JSON.stringify(form)} rule={rule} initial={form.texts} />
-        )}
+        {change === "override" &&
+          fieldNames("override").map((name) => (
+            <OverrideField key={name + JSON.stringify(form)} {...{ name, rule }} initial={form.texts[name]} />
+          ))}
       </RequestForm>
     </Dialog>
   );
 }
 
+type FieldProps = Pick<Target, "rule"> & { readonly name: FieldName; readonly initial: string };
+
 /** Saving replaces the whole override, so the form has every field that fits the policy. */
-function OverrideFields({
-  rule,
-  initial,
-}: Pick<Target, "rule"> & { readonly initial: OverrideTexts }): VNode {
-  const field = (name: "max" | "burst" | "zone" | "anchor", label: string, hint: string): VNode => (
-    <Field {...{ name, label, hint }} defaultValue={initial[name]} placeholder={`${rule?.[name] ?? ""}`} />
-  );
-  const [enforce, setEnforce] = useState(initial.enforce);
+function OverrideField({ name, rule, initial }: FieldProps): VNode | null {
+  const [value, setValue] = useState(initial);
+  const { kind, label = name, help, needs: [other, ...values] = [] } = POLICY_FIELDS[name];
+  if (rule && other && !(values.length > 0 ? values.includes(rule[other] ?? "") : rule[other])) return null;
+  const hint = `${help.replaceAll("`max`", "the limit").replaceAll("`", "")}.`;
+  if (kind !== "boolean")
+    return <Field {...{ name, label, hint }} defaultValue={initial} placeholder={`${rule?.[name] ?? ""}`} />;
+  const id = `field-${name}`;
   return (
-    <>
-      {field(
-        "max",
-        "Limit",
-        `The total cost that is allowed per ${rule?.window ?? rule?.per ?? "window or period"}.`,
-      )}
-      {(rule === undefined || rule.algorithm === "bucket") &&
-        field("burst", "Burst", "The most that a bucket allows at once.")}
-      {(rule === undefined || rule.per !== undefined) &&
-        field("zone", "Time zone", "Such as Europe/Berlin. A running period with usage still ends on time.")}
-      {(rule === undefined || rule.per === "week" || rule.per === "month" || rule.per === "year") &&
-        field("anchor", "Anchor", "The date from which periods are counted, such as 2026-01-31.")}
-      <div class="ops-field">
-        <label for="field-enforce">Calls over the limit</label>
-        <select
-          class="field"
-          id="field-enforce"
-          name="enforce"
-          value={enforce}
-          onChange={({ currentTarget }) => setEnforce(currentTarget.value)}
-        >
-          <option value="">As in the policy</option>
-          <option value="true">Refuse</option>
-          <option value="false">Allow and count</option>
-        </select>
-      </div>
-    </>
+    <div class="ops-field">
+      <label for={id}>{label}</label>
+      <select
+        class="field"
+        {...{ id, name, value }}
+        onChange={(event) => setValue(event.currentTarget.value)}
+      >
+        <option value="">As in the policy</option>
+        <option value="true">{name === "enforce" ? "Refuse" : "Yes"}</option>
+        <option value="false">{name === "enforce" ? "Allow and count" : "No"}</option>
+      </select>
+    </div>
   );
 }

@@ -1,0 +1,116 @@
+/** The fields of a policy. The API, the client, the CLI and the dashboard derive theirs from this table. */
+
+/** A `rule` is sent with a limit check, instead of the name of a policy. */
+export type FieldScope = "policy" | "rule" | "override";
+
+interface PolicyField {
+  /** `per`, `zone` and `anchor` take the same values as these options of a counter. */
+  readonly kind: "amount" | "duration" | "boolean" | "choice" | "per" | "zone" | "anchor";
+  readonly alsoIn?: readonly Exclude<FieldScope, "policy">[];
+  /** The least amount; 0 by default. */
+  readonly min?: bigint;
+  readonly choices?: readonly string[];
+  /** The name in the state machine, if it differs. A duration is in ms there. */
+  readonly stored?: string;
+  /** Markdown without a final period. */
+  readonly help: string;
+  /** The name in forms. */
+  readonly label?: string;
+  /** Forms offer the field only if the policy has this other field, with one of these values if any are listed. */
+  readonly needs?: readonly [name: "algorithm" | "per", ...values: string[]];
+}
+
+const FIELDS = {
+  max: {
+    kind: "amount",
+    alsoIn: ["rule", "override"],
+    help: "The total cost that is allowed in one window or period",
+    label: "Limit",
+  },
+  window: {
+    kind: "duration",
+    alsoIn: ["rule"],
+    stored: "windowMs",
+    help: "The length of the window, such as `1m`",
+  },
+  algorithm: {
+    kind: "choice",
+    alsoIn: ["rule"],
+    choices: ["fixed", "sliding", "bucket"],
+    help: "`fixed` (the default) counts in a window that starts with its first call. `sliding` adds a falling share of the previous window. `bucket` allows `burst` at once, and then `max` per window at an even rate",
+  },
+  burst: {
+    kind: "amount",
+    alsoIn: ["rule", "override"],
+    min: 1n,
+    help: "The most that a bucket allows at once; `max` by default",
+    label: "Burst",
+    needs: ["algorithm", "bucket"],
+  },
+  per: {
+    kind: "per",
+    alsoIn: ["rule"],
+    stored: "unit",
+    help: "Instead of `window`: limit each minute, hour, day, week, month or year",
+  },
+  zone: {
+    kind: "zone",
+    alsoIn: ["rule", "override"],
+    help: "The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC",
+    label: "Time zone",
+    needs: ["per"],
+  },
+  anchor: {
+    kind: "anchor",
+    alsoIn: ["rule", "override"],
+    help: "A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods",
+    label: "Anchor",
+    needs: ["per", "week", "month", "year"],
+  },
+  expires: {
+    kind: "duration",
+    alsoIn: ["rule"],
+    stored: "keepMs",
+    help: "With `per`: how long a period's counter is kept after the period; forever by default",
+  },
+  lateEvents: {
+    kind: "duration",
+    stored: "lateMs",
+    help: "With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be longer",
+  },
+  enforce: {
+    kind: "boolean",
+    alsoIn: ["override"],
+    help: "If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`",
+    label: "Calls over the limit",
+  },
+} as const;
+
+type Table = typeof FIELDS;
+type Scopes<Field> = "policy" | (Field extends { alsoIn: readonly (infer Scope)[] } ? Scope : never);
+
+export type FieldName<Scope extends FieldScope = "policy"> = {
+  [Name in keyof Table]: Scope extends Scopes<Table[Name]> ? Name : never;
+}[keyof Table];
+
+/** The type of a field in a response. */
+export type FieldValue<Name extends FieldName> = Table[Name] extends { choices: readonly (infer Word)[] }
+  ? Word
+  : ({ amount: bigint; boolean: boolean } & Record<string, string>)[Table[Name]["kind"]];
+
+export const POLICY_FIELDS: Readonly<Record<FieldName, PolicyField>> = FIELDS;
+
+export function fieldNames<Scope extends FieldScope>(scope: Scope): FieldName<Scope>[] {
+  const names = Object.keys(FIELDS) as FieldName<Scope>[];
+  return scope === "policy" ? names : names.filter((name) => POLICY_FIELDS[name].alsoIn?.includes(scope));
+}
+
+/** Returns an object with a value for each field of the scope. */
+export function mapFields<Scope extends FieldScope, Value>(
+  scope: Scope,
+  toValue: (name: FieldName<Scope>, field: PolicyField) => Value,
+): Record<FieldName<Scope>, Value> {
+  const values = {} as Record<FieldName<Scope>, Value>;
+  for (const name of fieldNames(scope)) values[name] = toValue(name, POLICY_FIELDS[name]);
+  return values;
+}
