@@ -128,7 +128,7 @@ describe("once access is required", () => {
     expect(await authenticator.identify("old")).toBe("unknown");
   });
 
-  it("a token that has ended is refused", async () => {
+  it("an expired token is refused", async () => {
     const service = await closed();
     await setting(service, "token:past", { hash: hashOfToken("past"), may: {}, ends: Date.now() - 1 });
     await setting(service, "token:later", { hash: hashOfToken("later"), may: {}, ends: Date.now() + 60_000 });

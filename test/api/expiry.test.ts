@@ -22,7 +22,7 @@ function put(path: string, body: object, headers = {}) {
 
 const MINUTE_LATER = "2030-01-31T12:01:00.000Z";
 
-describe("a counter with an end", () => {
+describe("a counter with an expiry", () => {
   it("begins its window with the first count, and begins anew after it", async () => {
     expect(await (await increment({ expires: "1m" })).json()).toMatchObject({
       value: 1,
@@ -47,7 +47,7 @@ describe("a counter with an end", () => {
     }
   });
 
-  it("loses its end when it is set, unless told otherwise", async () => {
+  it("loses its expiry when it is set, unless told otherwise", async () => {
     await increment({ expires: "1m" });
     expect(await (await put(HITS, { value: 5, expires: "keep" })).json()).toMatchObject({
       expiresAt: MINUTE_LATER,
@@ -69,7 +69,7 @@ describe("a limit within a window", () => {
     expect(problem).toMatchObject({ value: 8, remaining: 2, expiresAt: MINUTE_LATER, retryAfterMs: 44_500 });
   });
 
-  it("has no time to wait for if the counter does not end", async () => {
+  it("has no time to wait for if the counter does not expire", async () => {
     await increment({ by: 8 });
     const refused = await increment({ by: 3, max: 10 });
     expect(refused.headers.get("retry-after")).toBeNull();
@@ -118,7 +118,7 @@ describe("a limit within a window", () => {
 });
 
 describe("a sum", () => {
-  it("has the end of a group that is one counter", async () => {
+  it("has the expiry of a group that is one counter", async () => {
     for (const key of ["hits", "hits:a", "hits:b"])
       await post(bench, `/v1/counters/${key}/increment`, { body: '{"expires":"1m"}' });
     const { groups } = (await (await get(bench, "/v1/sum?depth=1")).json()) as { groups: object[] };
@@ -129,7 +129,7 @@ describe("a sum", () => {
   });
 });
 
-describe("the end of a counter by itself", () => {
+describe("the expiry of a counter", () => {
   it("is given, changed and taken away, each as a change", async () => {
     await increment({});
     const given = await put(`${HITS}/expiry`, { expires: "1m" });
@@ -155,8 +155,10 @@ describe("the end of a counter by itself", () => {
       { op: "expire", key: "b", expires: "1m" },
     ];
     const done = await post(bench, "/v1/batch", { body: JSON.stringify({ operations }) });
-    const ending = { value: 4, revision: 2, expiresAt: MINUTE_LATER };
-    expect(await done.json()).toMatchObject({ results: [{ expiresAt: MINUTE_LATER }, { key: "b" }, ending] });
+    const expiring = { value: 4, revision: 2, expiresAt: MINUTE_LATER };
+    expect(await done.json()).toMatchObject({
+      results: [{ expiresAt: MINUTE_LATER }, { key: "b" }, expiring],
+    });
   });
 });
 
@@ -257,7 +259,7 @@ describe("a hold whose time is over before it begins", () => {
   });
 });
 
-describe("what is no end", () => {
+describe("an invalid expiry", () => {
   it.each([
     [{ expires: "60" }, message("invalid expiry", "expires", GOT)],
     [{ expires: 60 }, message("not a string", "expires", "60")],

@@ -33,7 +33,7 @@ describe("POST /v1/operations", () => {
     await expectRefusal(await pass(makeBench(), operation), "INVALID_BODY");
   });
 
-  it("refuses keys that no counter may have, and ends after all dates", async () => {
+  it("refuses keys that no counter may have, and expiries after all dates", async () => {
     await expectRefusal(await pass(makeBench(), list({ kind: "read", key: "\n" })), "INVALID_KEY");
     const expiry = { afterMs: Number.MAX_SAFE_INTEGER };
     await expectRefusal(await pass(makeBench(), list({ kind: "expire", key: "a", expiry })), "INVALID_BODY");

@@ -41,7 +41,7 @@ describe("a counter of a period", () => {
     expect(await (await send("b")).json()).toMatchObject({ key: "b:2030-01-31", value: 1 });
   });
 
-  it("ends as long after its period as was said", async () => {
+  it("expires the given time after its period", async () => {
     const said = { ...DAILY, expires: "24h" };
     expect(await (await increment(said)).json()).toMatchObject({ expiresAt: "2030-02-01T23:00:00.000Z" });
     const held = await (await increment({ ...DAILY, once: "a", hold: "1m" })).json();

@@ -51,7 +51,7 @@ async function hasAsked({ service, url }: Served, before: number): Promise<boole
 }
 
 describe("a watch", () => {
-  it("says of a deleted counter whether it has ended", async () => {
+  it("says whether a deleted counter has expired", async () => {
     const bench = await serve();
     bench.service.time = 1_000;
     await change(bench, { kind: "add", key: "ends", by: 1n, expiry: { afterMs: 60_000 } });

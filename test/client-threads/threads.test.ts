@@ -85,7 +85,7 @@ describe("several threads that serve HTTP", () => {
     expect((await ask(port, "/livez")).status).toBe(200);
   });
 
-  it("all take a new certificate over, and tell when it ends", async () => {
+  it("all load a new certificate, and report when it expires", async () => {
     const authority = new Authority();
     const frontEnd = await opened({
       tls: { certificate: { ...authority.issue(), expiresMs: 5_000 }, only: false },

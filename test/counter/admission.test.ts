@@ -16,7 +16,7 @@ import {
   type Operation,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
-import { add, apply, batch, command, ending, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
+import { add, apply, batch, command, expire, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
 import {
   extremeBillingCommand,
   extremeCommand,
@@ -27,15 +27,15 @@ import { MemoryTable } from "./memory-table.ts";
 
 const UNDECODABLE: readonly (readonly [string, Command])[] = [
   ["a negative TTL", command(add("a", 1n, { expiry: { afterMs: -2_000 } }))],
-  ["an expiry after all dates", command(ending("a", { at: EXPIRY_MS_MAX + 1 }))],
-  ["an expiry that is not a number", command(ending("a", { at: Number.NaN }))],
+  ["an expiry after all dates", command(expire("a", { at: EXPIRY_MS_MAX + 1 }))],
+  ["an expiry that is not a number", command(expire("a", { at: Number.NaN }))],
   ["a maximum beyond 64 bits", command(add("a", 1n, { max: INT64_MAX + 1n }))],
   ["a revision beyond 2^53", command(set("a", 1n, 2 ** 53))],
   ["a saturating add without a limit", command(add("a", 1n, { saturate: true }))],
   ["a hold without an ID", command(add("a", 1n, { expiry: { afterMs: 1, holds: true } }))],
   ["an empty batch", command(batch())],
   ["a negative session number", command(add("a"), place(1, -1))],
-  ["a fault inside a list", command({ kind: "list", operations: [add("b"), ending("a", { at: -1 })] })],
+  ["a fault inside a list", command({ kind: "list", operations: [add("b"), expire("a", { at: -1 })] })],
 ];
 
 describe("a command that the decoder would reject", () => {
@@ -103,7 +103,7 @@ describe("the length of a list", () => {
   });
 
   it("counts INCREX with PERSIST as one operation", () => {
-    const persisting = { kind: "batch", changes: [add("a"), ending("a", undefined)] } as const;
+    const persisting = { kind: "batch", changes: [add("a"), expire("a", undefined)] } as const;
     const of = (length: number): Command =>
       command({ kind: "list", operations: Array.from({ length }, () => persisting) });
     expect(commandProblem(of(LIST_MAX))).toBeUndefined();

@@ -85,7 +85,7 @@ describe("an entry", () => {
   });
 });
 
-describe("more ends at once than one entry clears away", () => {
+describe("more expiries at once than one entry clears away", () => {
   /** The values that the commands of one entry lead to; undefined for one that is refused. */
   function applyAt(table: MemoryTable, time: number, ...operations: Operation[]): readonly unknown[] {
     const items = operations.map((one) => item(one));
@@ -113,7 +113,7 @@ describe("more ends at once than one entry clears away", () => {
     expect([2_002, 2_003, 2_004].flatMap((time) => applyAt(table, time, calls()))).toEqual([2n, 3n, 4n]);
   });
 
-  it("do not let an ended hold pass for one that goes on", () => {
+  it("do not let an expired hold pass for an active one", () => {
     const expiry = { afterMs: 900, holds: true } as const;
     const seat = (): Operation => add("seats", -2n, { once: "order-1", min: -2n, expiry });
     const table = crowded(add("seats", -2n, { once: "order-1", expiry: { at: 2_001, holds: true } }));

@@ -61,7 +61,7 @@ export function set(key: string, value: bigint, ifRevision?: number | "any"): Ch
   return ifRevision === undefined ? { kind: "set", key, value } : { kind: "set", key, value, ifRevision };
 }
 
-export function ending(key: string, expiry: Expiry | undefined, ifRevision?: ExpectedRevision): SetExpiry {
+export function expire(key: string, expiry: Expiry | undefined, ifRevision?: ExpectedRevision): SetExpiry {
   return { kind: "expire", key, expiry, ...(ifRevision === undefined ? {} : { ifRevision }) };
 }
 
@@ -155,7 +155,7 @@ function half<T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> {
 }
 
 /** Of payloads whose times lie close together. */
-const anyEnd: fc.Arbitrary<Expiry> = fc.oneof(
+const anyExpiry: fc.Arbitrary<Expiry> = fc.oneof(
   fc.nat(200).map((at) => ({ at })),
   fc.nat(60).map((afterMs) => ({ afterMs })),
 );
@@ -179,7 +179,7 @@ const anyAdd: fc.Arbitrary<Add> = fc
     half(fc.constantFrom("m", "n", "o")),
     fc.boolean(),
     fc.tuple(
-      half(anyEnd),
+      half(anyExpiry),
       fc.boolean(),
       fc.option(fc.constantFrom("day utc", "day asia/tokyo"), { nil: undefined }),
     ),
@@ -211,7 +211,7 @@ export const anyChange: fc.Arbitrary<Change> = fc.oneof(
   { weight: 1, arbitrary: fc.tuple(key, revision).map(([k, r]) => remove(k, r)) },
   {
     weight: 1,
-    arbitrary: fc.tuple(key, value64, revision, half(anyEnd)).map(([k, v, r, expiry]): Change => {
+    arbitrary: fc.tuple(key, value64, revision, half(anyExpiry)).map(([k, v, r, expiry]): Change => {
       const rest = expiry === undefined ? { keepExpiry: true as const } : { expiry };
       return { ...set(k, v, r), ...rest } as SetValue;
     }),
@@ -219,9 +219,14 @@ export const anyChange: fc.Arbitrary<Change> = fc.oneof(
   {
     weight: 1,
     arbitrary: fc
-      .tuple(key, half(anyEnd), revision, half(fc.constantFrom("none", "some", "later", "earlier", "sooner")))
+      .tuple(
+        key,
+        half(anyExpiry),
+        revision,
+        half(fc.constantFrom("none", "some", "later", "earlier", "sooner")),
+      )
       .map(([k, expiry, r, ifExpiry]) => ({
-        ...ending(k, expiry, r),
+        ...expire(k, expiry, r),
         ...(ifExpiry === undefined ? {} : { ifExpiry }),
       })),
   },

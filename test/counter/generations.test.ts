@@ -69,7 +69,7 @@ describe("a deleted counter with very many members", () => {
     expect(counters.table.totals()).toMatchObject({ counters: 0, digest });
   });
 
-  it("can be deleted again before that, and by its own end", () => {
+  it("can be deleted again before that, and by its own expiry", () => {
     const counters = withMembers(35);
     counters.apply(remove("a"));
     counters.apply(...Array.from({ length: 25 }, (_, at) => add("a", 1n, { once: `n${at}` })));
@@ -152,7 +152,7 @@ describe("a counter that is deleted with very many holds that are due", () => {
   });
 });
 
-it("does not hold up what ends meanwhile, however many such counters there are", () => {
+it("does not delay other expiries, however many such counters there are", () => {
   const counters = new Counters();
   const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
   const DAYS = 1_500;

@@ -122,7 +122,7 @@ describe("an idempotency key", () => {
         const snapshot = table.clone();
         for (const payload of after) applyPayload(table, payload, WIDE);
         for (const place of [table, snapshot]) {
-          // What has ended goes with the next entry, whatever is in it.
+          // Expired rows go with the next entry, whatever is in it.
           pass(place, 0, WIDE);
           const state = seen(place);
           expect(apply(place, operation, { once, limits: WIDE })).toEqual(again(first));
@@ -150,7 +150,7 @@ describe("the window", () => {
     expect(apply(table, add("a"), { once: K, elapsed: 1 })).toMatchObject({ replayed: false });
   });
 
-  it("ends late, never early, however log time advances", () => {
+  it("expires late, never early, however log time advances", () => {
     const steps = fc.array(fc.nat(40), { minLength: 1, maxLength: 12, size: "max" });
     fc.assert(
       fc.property(steps, (elapsed) => {

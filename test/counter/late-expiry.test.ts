@@ -1,4 +1,4 @@
-/** Ends that entries clear away late, because very many are due at once: nobody sees a difference. */
+/** Expiries that entries clear away late, because very many are due at once: nobody sees a difference. */
 
 import fc from "fast-check";
 import { expect, it } from "vitest";
@@ -16,10 +16,10 @@ import { MemoryTable } from "./memory-table.ts";
 import { isSmallChange } from "./naive-small.ts";
 
 /**
- * Revisions depend on when what has ended is removed, so nothing may ask for one. What is held is not held here: that is given back
+ * Revisions depend on when expired counters are removed, so nothing may ask for one. What is held is not held here: that is given back
  * late, and clients see it until then.
  */
-const anyEnding = anyChange.map((change): Change => {
+const anyExpiring = anyChange.map((change): Change => {
   if (change.kind === "resolveHold" || change.kind === "resizeHold" || isSmallChange(change))
     return add(change.key);
   if (change.kind === "add") {
@@ -33,13 +33,13 @@ const anyEnding = anyChange.map((change): Change => {
 
 const anyItems: fc.Arbitrary<readonly Item[]> = fc.array(
   fc.oneof(
-    anyEnding.map((change) => item(change)),
-    fc.array(anyEnding, { minLength: 1, maxLength: 4 }).map((changes) => item(batch(...changes))),
+    anyExpiring.map((change) => item(change)),
+    fc.array(anyExpiring, { minLength: 1, maxLength: 4 }).map((changes) => item(batch(...changes))),
   ),
   { maxLength: 3 },
 );
 
-/** What ends first of all, and so stands before all other ends. */
+/** The counters that expire before all others. */
 const CROWD = Array.from({ length: 60 }, (_, at) => item(add(`crowd${at}`, 1n, { expiry: { at: 2 } })));
 
 const anyEntries = fc.array(fc.tuple(fc.nat(40), anyItems), { minLength: 1, maxLength: 12, size: "max" });

@@ -27,7 +27,7 @@ import {
   resolvePeriods,
   subjectSchedule,
 } from "../../src/service/limiter/limit-periods.ts";
-import { add, command, ending, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
+import { add, command, expire, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 export const HOUR_MS = 3_600_000;
@@ -267,7 +267,7 @@ class HistoryMaker {
     if (dice < 0.96)
       return putOverride(name, subject, prng.chance(0.7) ? this.#rules.override(shape) : undefined);
     const key = this.#verdict?.counter ?? "a:x:window";
-    return prng.pick([add(key, 2n), set(key, -2n), remove(key), ending(key, { afterMs: 10 })]);
+    return prng.pick([add(key, 2n), set(key, -2n), remove(key), expire(key, { afterMs: 10 })]);
   }
 
   #policy(): "a" | "b" {

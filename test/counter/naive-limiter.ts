@@ -313,7 +313,7 @@ export class NaiveLimiter {
       if (isReopened)
         this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
       if (closesAt <= now || isExpired) return refusal("EVENT_TOO_LATE", position);
-      if (id && hold && holdEnd(hold, now) <= now) return refusal("EXPIRY_PASSED", position);
+      if (id && hold && holdExpiry(hold, now) <= now) return refusal("EXPIRY_PASSED", position);
     }
     const settles = deciding.some(({ id }) => id?.state === "held");
     return this.#countAll(charges, check, { settles, isDryRun });
@@ -377,7 +377,7 @@ export class NaiveLimiter {
     const value = (account.value ?? 0n) - (reserved ?? 0n);
     const held = (account.held ?? 0n) - (reserved ?? 0n);
     const by = isUsage ? cost : most(cost, -most(0n, value));
-    const wanted = hold && holdEnd(hold, time);
+    const wanted = hold && holdExpiry(hold, time);
     const edit: Edit = (counter) => {
       if (wanted === undefined) {
         const settled = state === "held" ? reserved : undefined;
@@ -678,7 +678,7 @@ export class NaiveLimiter {
   }
 }
 
-function holdEnd(hold: Expiry, now: number): number {
+function holdExpiry(hold: Expiry, now: number): number {
   return "at" in hold ? hold.at : now + hold.afterMs;
 }
 

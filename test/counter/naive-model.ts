@@ -184,7 +184,7 @@ export class NaiveModel {
     this.#periods = periods;
     this.now += elapsed;
     this.time = Math.max(this.time, time);
-    this.#removeEnded();
+    this.#removeExpired();
     this.limiter.removeExpired(this.time);
     drop(this.keys, (one) => this.now - one.at > this.#limits.windowMs);
     drop(this.sessions, (one) => this.now - one.usedAt > this.#limits.windowMs);
@@ -287,7 +287,7 @@ export class NaiveModel {
     return this.#place(change)?.change.key;
   }
 
-  /** Whether the counter that refused the first attempt has ended. */
+  /** Whether the counter that refused the first attempt has expired. */
   #isOver({ outcome, resets }: Memory): boolean {
     if (outcome.kind === "done" || outcome.limit?.expiry === undefined) return false;
     return outcome.limit.expiry.at <= this.time || resets < this.#resets;
@@ -299,8 +299,8 @@ export class NaiveModel {
       return { ...outcome, parts, replayed: true };
     }
     if (outcome.kind === "done" || outcome.limit?.expiry === undefined) return { ...outcome, replayed: true };
-    const { value, expiry: ends } = outcome.limit;
-    const limit = { value, expiry: { at: ends.at, inMs: ends.at - this.time } };
+    const { value, expiry } = outcome.limit;
+    const limit = { value, expiry: { at: expiry.at, inMs: expiry.at - this.time } };
     return { ...outcome, limit, replayed: true };
   }
 
@@ -821,8 +821,8 @@ export class NaiveModel {
    */
   tieBreak: (row: ExpiryRow) => number = expiryRowHash;
 
-  /** The first to end goes first. Each removal has a revision. */
-  #removeEnded(): void {
+  /** The first to expire goes first. Each removal has a revision. */
+  #removeExpired(): void {
     const due = [...this.counters].flatMap(([key, { expiry, holds = [] }]): ExpiryRow[] =>
       [...(expiry === undefined ? [] : [{ key, at: expiry }]), ...holds].filter(({ at }) => at <= this.time),
     );
@@ -831,7 +831,7 @@ export class NaiveModel {
       const counter = this.counters.get(row.key);
       if (counter === undefined) continue;
       this.revision++;
-      // A counter that has ended takes its members along.
+      // An expired counter takes its IDs along.
       if ((counter.expiry ?? this.time + 1) <= this.time) this.counters.delete(row.key);
       else this.counters.set(row.key, { ...without(counter, row), revision: this.revision });
     }
@@ -850,7 +850,7 @@ export class NaiveModel {
   #write(key: string, counter: Counter): Changed {
     this.counters.set(key, counter);
     const { value, revision, expiry } = counter;
-    // Nobody sees a counter whose end is over.
+    // Nobody sees an expired counter.
     if (expiry !== undefined && expiry <= this.time) this.counters.delete(key);
     return { key, value, revision, changed: true, ...(expiry === undefined ? {} : { expiresAt: expiry }) };
   }

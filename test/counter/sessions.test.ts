@@ -107,7 +107,7 @@ describe("a session", () => {
     expect(table.totals().digest).toBe(table.digestOfRows());
   });
 
-  it("ends one millisecond after the window since its last use, a replay included", () => {
+  it("expires one millisecond after the window since its last use, a replay included", () => {
     apply(table, add("a"), { once: place(1, 1) });
     apply(table, add("a"), { once: place(1, 1), elapsed: 60 });
     expect(apply(table, add("a"), { once: place(1, 2), elapsed: SMALL.windowMs })).toMatchObject({

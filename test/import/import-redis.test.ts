@@ -29,7 +29,7 @@ async function node(aheadMs = 0): Promise<{ readonly service: MemoryService; rea
   return { service, url };
 }
 
-it("copies the integers of a Redis with their ends, and then only what differs", async (context) => {
+it("copies the integers of a Redis with their TTLs, and then only what differs", async (context) => {
   requires(context, "redis-server");
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());

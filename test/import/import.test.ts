@@ -95,7 +95,7 @@ describe("a file is read right", () => {
     expect(values(...Object.keys(wanted))).toEqual(Object.values(wanted));
   });
 
-  it("with the end of each counter", async () => {
+  it("with the expiry of each counter", async () => {
     await imported("key,value,expires\na,1,2030-01-31T00:00:00.000Z\nb,2,\n");
     const { answer } = (await service.read({ kind: "getMany", keys: ["a", "b"] }, "stale")) as {
       answer: object;

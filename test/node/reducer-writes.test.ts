@@ -399,7 +399,7 @@ describe("snapshots", () => {
 describe("the next tick that matters", () => {
   const RARE = { raft: { heartbeatTicks: 8, electionTicks: 24 } };
 
-  it("is soon on a leader, however rare its heartbeats are: counters end by themselves", () => {
+  it("is soon on a leader, however rare its heartbeats are: counters must expire", () => {
     const { cluster, leader } = led(3, RARE);
     expect(leader.reducer.nextTick).toBeLessThanOrEqual(5);
     expect(cluster.at(2).reducer.nextTick).toBeGreaterThan(5);

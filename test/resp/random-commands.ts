@@ -8,7 +8,7 @@ const VALUES = ["0", "1", "-1", "7", "42", "9223372036854775807", "-922337203685
 const NO_INTEGERS = ["", "+5", "007", "-0", " 1", "1.5", "9223372036854775808", "1e3"] as const;
 /** Far away, so that nothing ends while the test runs. */
 const SECONDS = ["1000", "2000", "5000"] as const;
-const ENDS = ["EX", "PX", "EXAT", "PXAT"] as const;
+const EXPIRY_OPTIONS = ["EX", "PX", "EXAT", "PXAT"] as const;
 
 function key(prng: Prng): string {
   return prng.pick(KEYS);
@@ -36,7 +36,7 @@ function amount(prng: Prng): string {
 
 /** Of all forms, mostly in the future. */
 function end(prng: Prng): string[] {
-  const unit = prng.pick(ENDS);
+  const unit = prng.pick(EXPIRY_OPTIONS);
   if (prng.chance(0.1)) return [unit, prng.pick(["0", "-1", "x"])];
   const seconds = Number(prng.pick(SECONDS)) + (unit.endsWith("AT") ? 4_000_000_000 : 0);
   return [prng.chance(0.2) ? unit.toLowerCase() : unit, String(seconds * (unit.startsWith("P") ? 1_000 : 1))];

@@ -3,7 +3,7 @@ import { applyPayload, LIMITS } from "../../src/counter/index.ts";
 import type { Effects } from "../../src/node/index.ts";
 import { type Message, nodeId, term } from "../../src/raft/index.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
-import { endsInTime } from "./checkers/ends-in-time.ts";
+import { expiresInTime } from "./checkers/expires-in-time.ts";
 import { Reference } from "./checkers/reference.ts";
 import { timersRunOut } from "./checkers/timers-run-out.ts";
 import { command, effects, entry, fake, hook, IDS, INITIAL, LEADS, PROFILE, payload } from "./fakes.ts";
@@ -87,7 +87,7 @@ describe("the checker of timers", () => {
   });
 });
 
-describe("the checker of ends", () => {
+describe("the checker of expiries", () => {
   const DAY = 86_400_000;
 
   /** Three nodes whose clocks are so far off, and a leader that writes entries. */
@@ -101,7 +101,7 @@ describe("the checker of ends", () => {
     const useVoters = (...voters: string[]): void => {
       effective = { ...configuration, voters: voters.map(nodeId) };
     };
-    const checker = endsInTime({ profile, views, log, reference, virtualMs: () => nowMs });
+    const checker = expiresInTime({ profile, views, log, reference, virtualMs: () => nowMs });
     const nodes = aheadMs.map((ahead, at) =>
       Object.assign(fake(at + 1), {
         clock: {
@@ -144,7 +144,7 @@ describe("the checker of ends", () => {
     else expect(() => write(DAY)).not.toThrow();
   });
 
-  it("sees a counter that is still there long after its end", () => {
+  it("sees a counter that is still there long after its expiry", () => {
     for (const [expiresMs, isOverdue] of [
       [100, true],
       [9_000, false],

@@ -8,7 +8,7 @@ import { commitOnMajority } from "./checkers/commit-on-majority.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { committedStays } from "./checkers/committed-stays.ts";
 import { countsLikeTheModel } from "./checkers/counts-like-the-model.ts";
-import { endsInTime } from "./checkers/ends-in-time.ts";
+import { expiresInTime } from "./checkers/expires-in-time.ts";
 import { forwardedOnceInOrder } from "./checkers/forwarded-once-in-order.ts";
 import { forwardedWritesSurvive } from "./checkers/forwarded-writes-survive.ts";
 import { forwardingIsBounded } from "./checkers/forwarding-is-bounded.ts";
@@ -103,7 +103,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     revocationsHold(reference, (event) => coverage.count(event)),
     requestsEndOnce(profile, now),
     logTime(now),
-    endsInTime(watched),
+    expiresInTime(watched),
     ...(profile.resetEveryMs > 0 ? [clockResetsHold(watched)] : []),
     stalledLeaderYields(profile, now),
     transfersEnd(profile, now),
@@ -120,8 +120,8 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     countingForwards((event) => coverage.count(event)),
     {
       ended() {
-        coverage.count("counters that ended", reference.ended);
-        coverage.count("holds that ended", reference.table.totals().holdsEnded);
+        coverage.count("counters that expired", reference.expired);
+        coverage.count("holds that expired", reference.table.totals().holdsEnded);
         coverage.count("settings changed", reference.table.totals().settingsChanged);
       },
     },

@@ -110,10 +110,10 @@ const CLUSTER_EVENTS = [
   "sessions that had expired",
   "batches",
   "members counted",
-  "counters that ended",
-  "holds that ended",
+  "counters that expired",
+  "holds that expired",
   "entries that held only the time",
-  "refusals that ended with their counter",
+  "refusals that expired with their counter",
   "runs of several adds",
   "runs cut short by overflow",
   "log time passed",
@@ -323,7 +323,7 @@ export function countingRuns(coverage: Coverage): Watcher {
     }
     for (const { command, outcome } of executions) {
       if (outcome.kind === "refused" && outcome.limit?.expiry !== undefined)
-        coverage.count("refusals that ended with their counter");
+        coverage.count("refusals that expired with their counter");
       const plain = command.idempotency === undefined && command.operation.kind === "add";
       if (plain && outcome.kind === "refused" && outcome.code === "COUNTER_OVERFLOW") {
         coverage.count("runs cut short by overflow");

@@ -19,7 +19,7 @@ import { START_MS } from "./wall-clock.ts";
 /** Counters that only get the commands that the history checkers support. The first one only counts up. */
 const PLAIN = ["plain-count", "plain-mixed"] as const;
 const CHANCE_OF_PLAIN = 0.15;
-const CHANCE_OF_END = 0.08;
+const CHANCE_OF_EXPIRY = 0.08;
 /** Right clocks show a full hour at the start (`START_MS`), and wrong ones other hours. */
 const PER = perOf("hour", "UTC");
 
@@ -92,10 +92,10 @@ export class Workload {
     return saidOnce(changes);
   }
 
-  /** Some changes give their counter an end, or take it away. */
+  /** Some changes give their counter an expiry, or take it away. */
   #change(dice: number, prng: Prng): Change {
     const change = this.#lasting(dice, prng);
-    if (!prng.chance(CHANCE_OF_END)) return change;
+    if (!prng.chance(CHANCE_OF_EXPIRY)) return change;
     const expiry = prng.chance(0.8)
       ? { afterMs: prng.between(1, 2_000) }
       : { at: START_MS + prng.between(0, 5_000) };

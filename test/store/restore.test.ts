@@ -53,7 +53,7 @@ async function opened(path: string, clusterId = "c2") {
 }
 
 describe("a restore", { timeout: 120_000 }, () => {
-  it("says how many counters have ended since the backup", async () => {
+  it("says how many counters have expired since the backup", async () => {
     const now = Date.now();
     const ends = [now - 5_000, now - 1, now + 3_600_000];
     const { file } = await oldBackup(directory.path, 4, { ends });

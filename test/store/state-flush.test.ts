@@ -222,20 +222,21 @@ describe("a running flush", () => {
 });
 
 describe("a list", () => {
-  it("looks up the ends of what has changed since the last flush, among rows of SQLite", () => {
+  it("looks up the expiries of counters that have changed since the last flush, among rows of SQLite", () => {
     const options = { path, clusterId: CLUSTER, initial: INITIAL, walBytesMax: WAL_BYTES_MAX };
     const state = new StateDatabase(options);
     const log = new LogMaker(32);
-    const ending = { kind: "add", key: "k0000009", by: 1n, end: { afterMs: 1_000_000 } } as const;
+    const expiring = { kind: "add", key: "k0000009", by: 1n, expiry: { afterMs: 1_000_000 } } as const;
     state.apply(
-      [log.adds("k", 0, 5), log.commands([{ kind: "command", command: { operation: ending } }])],
+      [log.adds("k", 0, 5), log.commands([{ kind: "command", command: { operation: expiring } }])],
       false,
     );
     state.flush();
     state.apply([log.adds("k", 2, 1)], false);
     const { answers } = state.query([{ kind: "list", prefix: "k", after: undefined, limit: 9 }]);
-    const rows = [1n, 1n, 2n, 1n, 1n, 1n].map((value) => ({ value }));
-    expect(answers[0]).toMatchObject({ rows, more: false });
+    const rows = [1n, 1n, 2n, 1n, 1n].map((value) => ({ value }));
+    const last = { value: 1n, expiresAt: expect.any(Number) };
+    expect(answers[0]).toMatchObject({ rows: [...rows, last], more: false });
     state.close();
   });
 });

@@ -66,8 +66,9 @@ async function feed(input: Buffer): Promise<Verdict> {
       !isRefused || service.digest === before,
       `${method} ${path} is refused, and has changed something`,
     );
-    const isEnded = token.ends !== undefined && !(typeof token.ends === "number" && token.ends > Date.now());
-    const holders = isEnded ? [] : [written["may"], written["anyone"]];
+    const isExpired =
+      token.ends !== undefined && !(typeof token.ends === "number" && token.ends > Date.now());
+    const holders = isExpired ? [] : [written["may"], written["anyone"]];
     const may = holders.some((holder) => allows(holder, right, start));
     demand(
       isRefused === !may,

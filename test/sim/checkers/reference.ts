@@ -43,8 +43,8 @@ export type Watcher = (payload: Payload, executions: readonly Execution[], entry
 
 export class Reference {
   readonly table: MemoryTable = new MemoryTable();
-  /** Counters that have ended by themselves. */
-  ended = 0;
+  /** The number of counters that have expired. */
+  expired = 0;
   readonly #log: CommittedLog;
   readonly #limits: Limits;
   readonly #watchers: readonly Watcher[];
@@ -153,7 +153,7 @@ export class Reference {
     this.#rows.set(key, changes);
     const row = this.table.readKey(key);
     const last = changes.at(-1)?.row;
-    if (last?.expiresAt !== undefined && last.expiresAt <= this.table.totals().time) this.ended++;
+    if (last?.expiresAt !== undefined && last.expiresAt <= this.table.totals().time) this.expired++;
     if (last?.revision !== row?.revision || last?.expiresAt !== row?.expiresAt || last?.held !== row?.held)
       changes.push({ index, row });
   }
@@ -202,15 +202,15 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
       return canonicalText(change);
     switch (change.kind) {
       case "add":
-        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${endText(change.expiry)} ${endText(change.counterExpiry)} ${periodText(change)} ${canonicalText(change.event)}`;
+        return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${expiryText(change.expiry)} ${expiryText(change.counterExpiry)} ${periodText(change)} ${canonicalText(change.event)}`;
       case "set":
-        return `set ${change.key} ${change.value} ${change.ifRevision} ${endText(change.expiry)} ${change.keepExpiry} ${change.refusesPast} ${periodText(change)}`;
+        return `set ${change.key} ${change.value} ${change.ifRevision} ${expiryText(change.expiry)} ${change.keepExpiry} ${change.refusesPast} ${periodText(change)}`;
       case "expire":
-        return `end ${change.key} ${endText(change.expiry)} ${change.ifRevision} ${periodText(change)}`;
+        return `end ${change.key} ${expiryText(change.expiry)} ${change.ifRevision} ${periodText(change)}`;
       case "resolveHold":
         return `settle ${change.key} ${change.id} ${change.confirms} ${change.by} ${periodText(change)}`;
       case "resizeHold":
-        return `resize ${change.key} ${change.id} ${change.by} ${change.min} ${change.max} ${endText(change.expiry)} ${periodText(change)}`;
+        return `resize ${change.key} ${change.id} ${change.by} ${change.min} ${change.max} ${expiryText(change.expiry)} ${periodText(change)}`;
       case "delete":
         return `delete ${change.key} ${change.ifRevision} ${periodText(change)}`;
       case "openSession":
@@ -235,7 +235,7 @@ export function canonicalText(value: unknown): string {
   });
 }
 
-function endText(expiry: Add["expiry"]): string {
+function expiryText(expiry: Add["expiry"]): string {
   if (expiry === undefined) return "";
   return `${"at" in expiry ? `at ${expiry.at}` : `after ${expiry.afterMs}`} ${expiry.renews} ${expiry.holds}`;
 }

@@ -1,5 +1,5 @@
 /**
- * Counters end by the clocks of a majority of the voters, whatever single clocks show: no entry has a later time than such
+ * Counters expire by the clocks of a majority of the voters, whatever single clocks show: no entry has a later time than such
  * a majority shows or its leader has counted since an earlier entry, and once all faults are gone no counter is overdue.
  */
 
@@ -38,7 +38,7 @@ interface World {
   readonly virtualMs: () => number;
 }
 
-export function endsInTime({ profile, views, log, reference, virtualMs }: World): Partial<Observer> {
+export function expiresInTime({ profile, views, log, reference, virtualMs }: World): Partial<Observer> {
   const clocks = new Map<NodeId, Sample[]>();
   /** When each node last used a configuration. A read moves its time too, so an entry's time can come from earlier voters. */
   const used = new Map<NodeId, Map<Configuration, number>>();
@@ -142,5 +142,5 @@ export function endsInTime({ profile, views, log, reference, virtualMs }: World)
 }
 
 function fail(text: string): never {
-  throw new Violation("counters end in time", text);
+  throw new Violation("counters expire in time", text);
 }
