@@ -35,7 +35,7 @@ export interface ClientOptions {
   /**
    * The timeout of the first attempt at each node, in ms; 1,500 by default. It doubles each time all nodes have been
    * tried, so that a paused node costs little time but a slow cluster still gets enough. A sum, a ranking and a list
-   * with `match` or by value wait longer, as long as the node passes its readiness probe.
+   * with `match` or by value wait until `timeoutMs`, as long as the node passes its readiness probe.
    */
   readonly attemptTimeoutMs?: number;
   /**
