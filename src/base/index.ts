@@ -1,5 +1,6 @@
 /** Pure helpers and limits for all other folders. This folder imports nothing. */
 
+export { formatAddress, isLoopback } from "./address.ts";
 export { assert, assertNever, defined, InvariantViolation } from "./assert.ts";
 export { addHistograms, Buckets, type Histogram } from "./buckets.ts";
 export { type CertificateProblem, certificateProblem, certificateReason } from "./certificates.ts";
@@ -42,7 +43,6 @@ export {
 export { ListenError } from "./listening.ts";
 export { insertSorted, joined, takeAll } from "./lists.ts";
 export { parseLongIntegers } from "./long-integers.ts";
-export { isLoopback } from "./loopback.ts";
 export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
 export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";

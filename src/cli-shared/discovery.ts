@@ -2,15 +2,8 @@
 
 import { lookup } from "node:dns/promises";
 import { networkInterfaces } from "node:os";
-import {
-  type Address,
-  address,
-  formatAddress,
-  invalid,
-  isWildcard,
-  type ValueResult,
-  valid,
-} from "./values.ts";
+import { formatAddress } from "../base/index.ts";
+import { type Address, address, invalid, isWildcard, type ValueResult, valid } from "./values.ts";
 
 /** A DNS name that resolves to the addresses of the nodes. */
 export interface DnsName {

@@ -103,7 +103,6 @@ export {
   choice,
   describeInvalid,
   duration,
-  formatAddress,
   formatMembers,
   formatRate,
   type Grant,

@@ -1,12 +1,12 @@
 /** The functions that declare an option, and the options that several commands share. */
 
+import { formatAddress } from "../base/index.ts";
 import {
   type Address,
   address,
   bearerToken,
   choice,
   duration,
-  formatAddress,
   formatDuration,
   id,
   int64,

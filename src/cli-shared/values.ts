@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import {
   BEARER_TOKEN,
   durationMs,
+  formatAddress,
   INT64_MAX,
   INT64_MIN,
   isRateLimit,
@@ -306,10 +307,6 @@ function list<T>(
 
 export function addresses(text: string): ValueResult<readonly Address[]> {
   return list(text, address, "host:port, separated by commas, such as 10.0.0.1:4100,10.0.0.2:4100");
-}
-
-export function formatAddress({ host, port }: Address): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /** Returns true for the wildcard address, which listens on all interfaces and cannot be used to reach a node. */

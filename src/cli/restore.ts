@@ -2,11 +2,10 @@
 
 import { randomBytes } from "node:crypto";
 import { isIP } from "node:net";
-import { CLUSTER_TIME_OFF_MS, countOf, defined, formatTimeSpan } from "../base/index.ts";
+import { CLUSTER_TIME_OFF_MS, countOf, defined, formatAddress, formatTimeSpan } from "../base/index.ts";
 import {
   address,
   EXIT,
-  formatAddress,
   type ParsedBy,
   StartRefusal,
   type Terminal,

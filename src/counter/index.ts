@@ -136,7 +136,6 @@ export {
 export { type Combined, Combiner, outcomeOf, type Ticket } from "./proposal/combiner.ts";
 export {
   clampToInt64,
-  hasLoneSurrogate,
   idempotencyKeyProblem,
   idProblem,
   isInt64,

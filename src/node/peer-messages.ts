@@ -38,7 +38,7 @@ export function isPeerMessage(body: PeerRequest): body is PeerRequest & PeerMess
     case "planMembership":
       return isMembershipRequest(body["request"]);
     case "transferLeadership":
-      return [body["to"], body["from"]].every((id) => id === undefined || isId(id));
+      return [body["to"], body["from"]].every((id) => id === undefined || isNodeId(id));
     case "report":
     case "leaderReport":
     case "limitActivity":
@@ -70,9 +70,9 @@ function isMembershipRequest(request: unknown): boolean {
       return isMember(request["member"]);
     case "promote":
     case "remove":
-      return isId(request["id"]);
+      return isNodeId(request["id"]);
     case "replace":
-      return isId(request["id"]) && isId(request["by"]);
+      return isNodeId(request["id"]) && isNodeId(request["by"]);
     default:
       return false;
   }
@@ -81,15 +81,11 @@ function isMembershipRequest(request: unknown): boolean {
 function isMember(member: unknown): boolean {
   if (!isObject(member)) return false;
   const { id, incarnation, peer, api } = member;
-  return isId(id) && [incarnation, peer, api].every((text) => typeof text === "string" && text !== "");
+  return isNodeId(id) && [incarnation, peer, api].every((text) => typeof text === "string" && text !== "");
 }
 
 function isString(value: unknown): boolean {
   return typeof value === "string";
-}
-
-function isId(value: unknown): boolean {
-  return typeof value === "string" && isNodeId(value);
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

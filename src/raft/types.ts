@@ -232,8 +232,8 @@ export function index(value: number): Index {
   return value as Index;
 }
 
-export function isNodeId(value: string): boolean {
-  return NODE_ID.test(value);
+export function isNodeId(value: unknown): value is NodeId {
+  return typeof value === "string" && NODE_ID.test(value);
 }
 
 /** @throws {InvariantViolation} unless {@link isNodeId}. */

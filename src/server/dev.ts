@@ -5,12 +5,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { operatorToken } from "../access/index.ts";
-import { NEWEST_VERSION } from "../base/index.ts";
+import { formatAddress, NEWEST_VERSION } from "../base/index.ts";
 import {
   type Adapt,
   address,
   type DEV_OPTIONS,
-  formatAddress,
   isWildcard,
   reservePort,
   resolveSecret,

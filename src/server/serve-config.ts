@@ -1,12 +1,11 @@
 /** Builds the configuration of `raftally serve`, and checks that the options are consistent with each other. */
 
 import { hostname } from "node:os";
-import { isLoopback } from "../base/index.ts";
+import { formatAddress, isLoopback } from "../base/index.ts";
 import {
   type Address,
   address,
   discovery,
-  formatAddress,
   isWildcard,
   type JoinAs,
   id as parseId,

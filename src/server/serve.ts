@@ -5,13 +5,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import type { Logger } from "pino";
 import { accessOf, operatorToken } from "../access/index.ts";
-import { isLoopback } from "../base/index.ts";
+import { formatAddress, isLoopback } from "../base/index.ts";
 import {
   type Adapt,
   type Address,
   COMPOSE_SECRET,
   EXIT,
-  formatAddress,
   makeDataDirectory,
   onStopSignal,
   readAuthorities,

@@ -1,5 +1,6 @@
 /** Addresses of peers: `host:port`, with an IPv6 host in brackets. */
 
+import { formatAddress } from "../base/index.ts";
 import { isNeeded, type Secret } from "./secret.ts";
 
 /** A host without brackets, and a port. */
@@ -36,10 +37,6 @@ export type Detours = ReadonlyMap<string, string>;
 export function resolveDetour(address: HostPort, detours: Detours | undefined): HostPort {
   const detour = detours?.get(formatAddress(address));
   return (detour === undefined ? undefined : parseAddress(detour)) ?? address;
-}
-
-export function formatAddress({ host, port }: HostPort): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 /**

@@ -461,10 +461,6 @@ export function isIncarnation(value: unknown): value is string {
   return typeof value === "string" && INCARNATION.test(value);
 }
 
-export function isNodeName(value: unknown): value is string {
-  return typeof value === "string" && isNodeId(value);
-}
-
 /**
  * Reads the elements of an array in order. Extra elements are ignored, so that a newer node can add
  * a field without a new protocol version.
@@ -525,7 +521,7 @@ class WireFields {
 
   node(name: string): NodeId {
     const value = this.raw();
-    return isNodeName(value) ? nodeId(value) : this.#refuse(name, "is not a node id");
+    return isNodeId(value) ? nodeId(value) : this.#refuse(name, "is not a node id");
   }
 
   /** Reads a string of 1 to 2,048 UTF-16 code units. */

@@ -24,9 +24,9 @@
 
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { FIRST_VERSION, NEWEST_VERSION } from "../base/index.ts";
-import { type NodeId, nodeId } from "../raft/index.ts";
+import { isNodeId, type NodeId, nodeId } from "../raft/index.ts";
 import { parseAddress } from "./address.ts";
-import { isIncarnation, isNodeName } from "./codec.ts";
+import { isIncarnation } from "./codec.ts";
 import type { RosterStatus } from "./roster.ts";
 import { type Secret, secretsIn } from "./secret.ts";
 import type { HandshakeRefusal } from "./types.ts";
@@ -168,7 +168,7 @@ export function decodeHello(json: Uint8Array): Hello | undefined {
   const versions = parseVersions(value);
   if (versions === undefined) return undefined;
   const { clusterId, from, fromIncarnation, to, toIncarnation, nonce, keepaliveMs, address } = value;
-  if (typeof clusterId !== "string" || !isNodeName(from) || !isNodeName(to)) return undefined;
+  if (typeof clusterId !== "string" || !isNodeId(from) || !isNodeId(to)) return undefined;
   if (!isIncarnation(fromIncarnation) || !isNonce(nonce)) return undefined;
   if (toIncarnation !== null && !isIncarnation(toIncarnation)) return undefined;
   if (typeof keepaliveMs !== "number" || !(keepaliveMs >= 1 && keepaliveMs <= 600_000)) return undefined;
@@ -193,7 +193,7 @@ export function decodeHandshakeReply(json: Uint8Array): HandshakeReply | undefin
   const value = parse(json);
   const { kind, version, from, incarnation, refusal, detail } = value;
   if (kind === "welcome") {
-    if (!isVersion(version) || !isNodeName(from) || !isIncarnation(incarnation)) return undefined;
+    if (!isVersion(version) || !isNodeId(from) || !isIncarnation(incarnation)) return undefined;
     return { kind, version, from: nodeId(from), incarnation };
   }
   if (kind !== "refused" || typeof refusal !== "string" || typeof detail !== "string") return undefined;

@@ -23,7 +23,7 @@ import { FIRST_VERSION, readMember } from "../base/index.ts";
 import { isNodeId, type Member, nodeId } from "../raft/index.ts";
 import { addressFault, parseAddress, resolveDetour } from "./address.ts";
 import { HandshakeChannel, HandshakeFailure } from "./channel.ts";
-import { isIncarnation, isNodeName } from "./codec.ts";
+import { isIncarnation } from "./codec.ts";
 import type { Context } from "./context.ts";
 import {
   commonVersion,
@@ -382,7 +382,7 @@ export function decodeRequest(json: Uint8Array): JoinRequest | undefined {
   const value = parse(json);
   const versions = parseVersions(value);
   const { id, incarnation, peer, api, ask, clusterId = null, nonce } = value;
-  if (versions === undefined || !isNonce(nonce) || !isNodeName(id) || !isIncarnation(incarnation))
+  if (versions === undefined || !isNonce(nonce) || !isNodeId(id) || !isIncarnation(incarnation))
     return undefined;
   if (typeof peer !== "string" || typeof api !== "string") return undefined;
   if (ask !== "wait" && ask !== "learner") return undefined;
@@ -427,7 +427,7 @@ export function decodeJoinReply(json: Uint8Array): JoinReply | undefined {
 
 function decodeMember(value: unknown): Member | undefined {
   const member = readMember(value);
-  if (member === undefined || !isNodeName(member.id) || !isIncarnation(member.incarnation)) return undefined;
+  if (member === undefined || !isNodeId(member.id) || !isIncarnation(member.incarnation)) return undefined;
   if (parseAddress(member.peer) === undefined || !isApi(member.api)) return undefined;
   return { ...member, id: nodeId(member.id) };
 }

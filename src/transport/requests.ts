@@ -8,9 +8,10 @@
  */
 
 import type { Socket } from "node:net";
+import { formatAddress } from "../base/index.ts";
 import type { NodeId } from "../raft/index.ts";
 import type { Accepted } from "./accept.ts";
-import { formatAddress, type HostPort } from "./address.ts";
+import type { HostPort } from "./address.ts";
 import type { Context } from "./context.ts";
 import { dialPeer, redialDelayMs, type Welcomed } from "./dial.ts";
 import { FRAME_HEADER_BYTES, FrameReader } from "./frame.ts";

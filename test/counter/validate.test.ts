@@ -1,14 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
-import {
-  hasLoneSurrogate,
-  idempotencyKeyProblem,
-  idProblem,
-  isInt64,
-  keyProblem,
-  utf8Bytes,
-} from "../../src/counter/index.ts";
+import { idempotencyKeyProblem, idProblem, isInt64, keyProblem, utf8Bytes } from "../../src/counter/index.ts";
+import { hasLoneSurrogate } from "../../src/counter/proposal/validate.ts";
 import { anyText } from "../support/any-text.ts";
 import { cases } from "../support/cases.ts";
 

@@ -459,6 +459,6 @@ function describe(verdict: NextStep<unknown>): string {
 }
 
 /** This is a function because TypeScript would otherwise narrow `aborted` and assume that it cannot change. */
-function isAborted(signal: AbortSignal | undefined): boolean {
+export function isAborted(signal: AbortSignal | undefined): boolean {
   return signal?.aborted === true;
 }

@@ -29,7 +29,7 @@ import type {
   WatchOptions,
 } from "../types.ts";
 import type { HttpRequest, HttpResponse } from "./attempt.ts";
-import type { Caller } from "./call.ts";
+import { type Caller, isAborted } from "./call.ts";
 import { sleep } from "./sleep.ts";
 
 /** @throws {Refused} INVALID_KEY, INVALID_QUERY. The generator throws the errors of `follow`. */
@@ -265,11 +265,6 @@ function withTimeout<T>(read: Promise<T>, ms: number): Promise<T> {
 function describeError(error: unknown): string {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   return cause instanceof Error ? cause.message : String(cause);
-}
-
-/** This is a function because TypeScript would otherwise narrow `aborted` and assume that it cannot change. */
-function isAborted(signal: AbortSignal | undefined): boolean {
-  return signal?.aborted === true;
 }
 
 /** A server-sent event, before its data is decoded. */

@@ -436,7 +436,7 @@ function decodeText(bytes: Uint8Array, path: string): string {
 
 function decodeJoining(fields: Record<string, unknown>, path: string): JoiningIdentity {
   const { id, incarnation } = fields;
-  if (!isId(id)) throw wrongField(path, "id");
+  if (!isNodeId(id)) throw wrongField(path, "id");
   if (!isIncarnation(incarnation)) throw wrongField(path, "incarnation");
   return { ...fields, format: 1, joining: true, id: nodeId(id), incarnation };
 }
@@ -469,13 +469,9 @@ function decodeMemberOfCluster(
 function decodeMember(value: unknown): KnownMember | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   const { id, peer, api, incarnation } = value as Record<string, unknown>;
-  if (!isId(id) || typeof peer !== "string" || typeof api !== "string") return undefined;
+  if (!isNodeId(id) || typeof peer !== "string" || typeof api !== "string") return undefined;
   if (incarnation !== undefined && !isIncarnation(incarnation)) return undefined;
   return { ...value, id: nodeId(id), peer, api, incarnation };
-}
-
-function isId(value: unknown): value is NodeId {
-  return typeof value === "string" && isNodeId(value);
 }
 
 function isIncarnation(value: unknown): value is string {

@@ -22,9 +22,9 @@ import {
   parseSession,
   prefersText,
 } from "../../../src/api/request/headers.ts";
-import type { Prng } from "../../../src/base/index.ts";
+import { formatAddress, type Prng } from "../../../src/base/index.ts";
 import { idempotencyKeyProblem, keyProblem } from "../../../src/counter/index.ts";
-import { formatAddress, parseAddress } from "../../../src/transport/address.ts";
+import { parseAddress } from "../../../src/transport/address.ts";
 import { HOSTILE } from "../bytes.ts";
 import { Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
