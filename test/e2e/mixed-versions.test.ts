@@ -5,7 +5,7 @@ import { type Cluster, RedisConnection } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { startLoad } from "../resp/load.ts";
 import { requires } from "../support/capability.ts";
-import { FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
+import { FIRST_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";
 import {
   expectEqualStates,
@@ -75,7 +75,7 @@ async function useEverything(cluster: Cluster, round: string): Promise<void> {
   await expectEqualStates(cluster);
 }
 
-it.for([SECOND_RELEASE, THIRD_RELEASE])(
+it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])(
   "keeps TTLs, the Redis port and tokens working throughout an upgrade from version $clusterVersion",
   LONG,
   async (release, context) => {
@@ -105,7 +105,13 @@ it.for([SECOND_RELEASE, THIRD_RELEASE])(
 
     await cluster.terminate("n1");
     programs.set("n1", program);
-    await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
+    const downgrade = cluster.startNode("n1");
+    if (release.clusterVersion < NEWEST_VERSION)
+      await expect(downgrade).rejects.toThrow(/start the newer version/);
+    else {
+      await downgrade;
+      await useEverything(cluster, "downgraded");
+    }
   },
 );
 

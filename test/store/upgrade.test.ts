@@ -13,7 +13,7 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
-import { check } from "../counter/limiter-commands.ts";
+import { check, DAY_MS } from "../counter/limiter-commands.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
@@ -126,9 +126,33 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
       { row: { value: 5n, held: 5n }, events: [] },
     ]);
     expect(await store.totals()).toMatchObject({ heldCounters: 2, closingPolicies: 1 });
-    expect((await store.query([{ kind: "get", key: "bucket" }])).answers).toMatchObject([
-      { smallRow: { small: "h\0\x06tokens\0\x034.5" } },
+  });
+
+  it("data-v0.4.0 has the options of policies and overrides, and usage under an anchor", async () => {
+    cpSync(join(FIXTURES, "data-v0.4.0", "n1"), data, { recursive: true });
+    const store = await open("fixture");
+    const subjects = ["plan", "bursty"].map((policy) => ({ policy, subject: "acme" }));
+    const plan = {
+      policy: { settings: { unit: "month", zone: "Europe/Berlin", anchor: "2025-12-15", keepMs: DAY_MS } },
+      override: { settings: { max: 70n, zone: "Asia/Tokyo", anchor: "2025-12-31", enforce: false } },
+    };
+    const bursty = {
+      policy: { settings: { burst: 8n, enforce: false } },
+      override: { settings: { burst: 9n } },
+    };
+    expect((await store.query([{ kind: "rules", subjects }])).answers).toMatchObject([
+      { rules: [plan, bursty] },
     ]);
+    expect((await countersOf(store))["plan:acme:2025-12@31T000000"]?.[0]).toBe("6");
+  });
+
+  it("data-v0.4.0 has a hash, a string and a float", async () => {
+    cpSync(join(FIXTURES, "data-v0.4.0", "n1"), data, { recursive: true });
+    const store = await open("fixture");
+    const { answers } = await store.query(["bucket", "text", "spend"].map((key) => ({ kind: "get", key })));
+    expect(answers).toMatchObject(
+      ["h\0\x06tokens\0\x034.5", "s007", "s0.25"].map((small) => ({ smallRow: { small } })),
+    );
   });
 });
 

@@ -13,7 +13,8 @@ export interface Release {
 export const FIRST_RELEASE: Release = { commit: "de31cc2", clusterVersion: 2 };
 export const SECOND_RELEASE: Release = { commit: "d00d9b88", clusterVersion: 3 };
 export const THIRD_RELEASE: Release = { commit: "39982b0e", clusterVersion: 4 };
-export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE];
+export const FOURTH_RELEASE: Release = { commit: "28349bca", clusterVersion: 5 };
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
 
 /**
  * The sources of the release, with the packages of this clone. To be removed by `remove`.

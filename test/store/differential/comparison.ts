@@ -1,7 +1,6 @@
 /** Feeds one random log to the release and to this program, and compares everything that can be observed. */
 
 import { join } from "node:path";
-import { isDeepStrictEqual } from "node:util";
 import { expect } from "vitest";
 import { defined, Prng } from "../../../src/base/index.ts";
 import {
@@ -13,6 +12,7 @@ import {
   type Totals,
 } from "../../../src/counter/index.ts";
 import { openToRead, readMeta, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
+import { expectEqual } from "../../support/equal.ts";
 import { CLUSTER, makeDirectory, removeDirectory } from "../state-log.ts";
 import type { Coverage } from "./coverage.ts";
 import { COLLIDING_KEYS, Current, type CurrentOptions } from "./current.ts";
@@ -53,11 +53,6 @@ export function compareWithRelease(trial: Trial): void {
     comparison.close();
     removeDirectory(directory);
   }
-}
-
-/** Like `toEqual`, which is too slow to run on every value. */
-function expectEqual(ours: unknown, theirs: unknown, what: string): void {
-  if (!isDeepStrictEqual(ours, theirs)) expect(ours, what).toEqual(theirs);
 }
 
 class Comparison {

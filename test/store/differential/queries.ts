@@ -32,22 +32,23 @@ export function watch(machine: Queries, after: number, limit: number): readonly 
   return [...latest.values()];
 }
 
-const TABLES = ["counters", "members", "ends", "outcomes", "sessions", "settings"];
-
 export interface Dump {
   readonly format: number;
-  /** Every column of every row, by table. A table that has not been created yet counts as empty. */
+  /** Every column of every row, by table. Empty tables are left out, because they need not have been created. */
   readonly rows: Readonly<Record<string, readonly unknown[]>>;
 }
 
 export function dump(database: Database): Dump {
-  const created = database.prepare("SELECT name FROM sqlite_schema").pluck().all();
-  const read = (table: string): readonly unknown[] =>
-    created.includes(table)
-      ? database.prepare(`SELECT * FROM ${table} ORDER BY 1, 2`).raw().safeIntegers().all()
-      : [];
+  const tables = database
+    .prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT IN ('meta', 'digests')")
+    .pluck()
+    .all()
+    .map(
+      (table) =>
+        [table, database.prepare(`SELECT * FROM ${table} ORDER BY 1, 2`).raw().safeIntegers().all()] as const,
+    );
   return {
     format: Number(database.pragma("user_version", { simple: true })),
-    rows: Object.fromEntries(TABLES.map((table) => [table, read(table)])),
+    rows: Object.fromEntries(tables.filter(([, rows]) => rows.length > 0)),
   };
 }

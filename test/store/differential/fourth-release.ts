@@ -1,0 +1,17 @@
+/** Loads the state machine of the fourth release, with the driver from that release's own tests. */
+
+import { join } from "node:path";
+import type * as counter from "../../../src/counter/index.ts";
+import type { readFewHolds } from "../../../src/store/state/holds.ts";
+import type { Current } from "./current.ts";
+
+export interface Program extends Pick<typeof counter, "readStatement" | "runLimiterQuery"> {
+  readonly readFewHolds: typeof readFewHolds;
+  readonly Current: typeof Current;
+}
+
+/** @param folder - a checkout of the release that includes test/store. */
+export async function loadFourthRelease(folder: string): Promise<Program> {
+  const files = ["src/counter/index.ts", "src/store/state/holds.ts", "test/store/differential/current.ts"];
+  return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, file))))));
+}
