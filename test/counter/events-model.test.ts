@@ -1,6 +1,5 @@
 /** Events, statements and the sums of holds, compared with the naive model on seeded histories. */
 
-import { isDeepStrictEqual } from "node:util";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import {
@@ -8,7 +7,6 @@ import {
   decodePayload,
   EMPTY_TOTALS,
   encodePayload,
-  idSetName,
   type ListedEvent,
   type Payload,
   packOutcomes,
@@ -16,20 +14,16 @@ import {
   unpackOutcomes,
   WorkingSet,
 } from "../../src/counter/index.ts";
-import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
 import { readFewHolds } from "../../src/store/state/holds.ts";
 import { cases } from "../support/cases.ts";
+import { expectEqual } from "../support/equal.ts";
 import { WIDE } from "./commands.ts";
 import { EVENT_IDS, eventHistory } from "./event-commands.ts";
+import { storedOrder } from "./expiry-order.ts";
 import { usageHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { ADD_EVENT_CASES, type Counter, findId, LIMIT_EVENT_CASES, sumHolds } from "./naive-events.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
-
-/** Like `toEqual`, which is too slow to run on every value. */
-function expectEqual(found: unknown, expected: unknown, where: string): void {
-  if (!isDeepStrictEqual(found, expected)) expect(found, where).toEqual(expected);
-}
 
 function readAll(table: WorkingSet, key: string, isNewestFirst: boolean): ListedEvent[] {
   const events: ListedEvent[] = [];
@@ -87,8 +81,7 @@ function expectAgreement(seed: number, history: readonly Payload[], reached: Set
   const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: prng.pick([100, 1e6]), seed });
   const model = new NaiveModel(limits);
   model.reachedInEvents = (name) => reached.add(name);
-  model.tieBreak = (row) =>
-    expiryRowHash(row.hold ? { ...row, key: idSetName(row.key, table.expiryRows.generation(row.key)) } : row);
+  model.expiryOrder = storedOrder(table, limits.idsRemoved);
   let steps: (() => void)[] = [];
   for (const [at, payload] of history.entries()) {
     const where = `seed ${seed}, entry ${at}`;

@@ -1,7 +1,7 @@
 /** Expiries that entries clear away late, because very many are due at once: nobody sees a difference. */
 
 import fc from "fast-check";
-import { expect, it } from "vitest";
+import { it } from "vitest";
 import {
   applyPayload,
   type Change,
@@ -11,6 +11,7 @@ import {
   outcomeOf,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
+import { expectEqual } from "../support/equal.ts";
 import { add, anyChange, batch, item, periodsAt, ticketAt, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 import { isSmallChange } from "./naive-small.ts";
@@ -71,16 +72,18 @@ it("change no answer and no value, and no change is older than the state", () =>
         const payload = { format, elapsed: passed, time, periods: periodsAt(time), items };
         const told = ([table, limits]: readonly [MemoryTable, Limits]): unknown => {
           const outcomes = applyPayload(table, payload, limits);
-          expect(table.digestOfRows()).toBe(table.totals().digest);
-          for (const { revision } of table.counters())
-            expect(revision).toBeLessThanOrEqual(table.totals().revision);
+          expectEqual(table.digestOfRows(), table.totals().digest);
+          expectEqual(
+            [...table.counters()].filter(({ revision }) => revision > table.totals().revision),
+            [],
+          );
           return items.map((one, at) => {
             if (one.kind === "run") throw new Error("there are no runs here");
             return withoutRevisions(outcomeOf(outcomes, ticketAt(at)));
           });
         };
-        expect(told([slow, late])).toEqual(told([prompt, WIDE]));
-        expect(valuesIn(slow)).toEqual(valuesIn(prompt));
+        expectEqual(told([slow, late]), told([prompt, WIDE]));
+        expectEqual(valuesIn(slow), valuesIn(prompt));
       }
     }),
     { numRuns: cases(1_000) },

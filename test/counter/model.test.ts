@@ -10,10 +10,11 @@ import {
   type Payload,
 } from "../../src/counter/index.ts";
 import { storedKey } from "../../src/counter/retries/tenants.ts";
-import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
 import { cases } from "../support/cases.ts";
+import { expectEqual } from "../support/equal.ts";
 import { anyBillingHistory } from "./billing-commands.ts";
 import { anyHistory, SMALL, WIDE } from "./commands.ts";
+import { storedOrder } from "./expiry-order.ts";
 import { MemoryTable } from "./memory-table.ts";
 import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
 import { anyPeriodHistory } from "./period-commands.ts";
@@ -21,15 +22,12 @@ import { anyPeriodHistory } from "./period-commands.ts";
 function agrees(limits: Limits, history: readonly Payload[], reached?: (name: BillingCase) => void): void {
   const table = new MemoryTable();
   const model = new NaiveModel(limits, reached);
-  model.tieBreak = (row) =>
-    expiryRowHash(
-      row.hold === undefined ? row : { ...row, key: idSetName(row.key, table.generation(row.key)) },
-    );
+  model.expiryOrder = storedOrder(table, limits.idsRemoved);
   for (const payload of history) {
-    // The model goes first, because its tie-break reads the table as it is before the payload.
+    // The model goes first, because it reads the table as it is before the payload.
     const expected = model.applyPayload(payload);
     const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
-    expect(bareOutcomes(payload.items, outcomes)).toEqual(expected);
+    expectEqual(bareOutcomes(payload.items, outcomes), expected);
     compareStates(table, model);
   }
 }
@@ -37,17 +35,19 @@ function agrees(limits: Limits, history: readonly Payload[], reached?: (name: Bi
 function compareStates(table: MemoryTable, model: NaiveModel): void {
   const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
   const counters = [...model.counters].map(([key, { value, revision }]) => ({ key, value, revision }));
-  expect([...table.counters()].sort(byKey)).toEqual(counters.sort(byKey));
+  expectEqual([...table.counters()].sort(byKey), counters.sort(byKey));
   for (const [key, { ids, expiry, holds = [] }] of model.counters) {
-    expect(table.expiry(key)).toBe(expiry);
+    expectEqual(table.expiry(key), expiry);
     const set = idSetName(key, table.generation(key));
     for (const id of ["m", "n", "o"]) {
-      expect(table.hasId(set, id)).toBe(ids.includes(id));
+      expectEqual(table.hasId(set, id), ids.includes(id));
       const [found, expected] = [table.hold(set, id), holds.find(({ hold }) => hold?.id === id)];
-      expect([found?.at, found?.hold]).toEqual([expected?.at, expected?.hold]);
+      expectEqual([found?.at, found?.hold], [expected?.at, expected?.hold]);
     }
   }
-  expect(table.totals()).toMatchObject({
+  const totals = table.totals();
+  expectEqual(totals, {
+    ...totals,
     revision: model.revision,
     logTime: model.now,
     counters: model.counters.size,
@@ -58,13 +58,12 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
     settingsChanged: model.settingsChanged,
     digest: table.digestOfRows(),
   });
-  expect(table.settings()).toEqual(model.settings);
-  for (const { key, tenant, at } of model.keys) expect(table.outcome(storedKey(key, tenant))?.at).toBe(at);
+  expectEqual(table.settings(), model.settings);
+  for (const { key, tenant, at } of model.keys) expectEqual(table.outcome(storedKey(key, tenant))?.at, at);
   for (const { id, tenant, usedAt, first, seqs } of model.sessions) {
     const row = table.session(id);
-    expect(row).toMatchObject({ usedAt, firstUnanswered: first });
-    expect(row?.tenant).toBe(tenant);
-    expect(new Set(row?.outcomes.keys())).toEqual(new Set(seqs.keys()));
+    expectEqual([row?.usedAt, row?.firstUnanswered, row?.tenant], [usedAt, first, tenant]);
+    expectEqual(new Set(row?.outcomes.keys()), new Set(seqs.keys()));
   }
 }
 
@@ -155,25 +154,40 @@ describe("applying payloads", () => {
         // What the leader goes on to do must not reach into the snapshot.
         for (const payload of history.slice(cut)) applyPayload(leader, payload, SMALL);
         const rest = history.slice(cut).map((payload) => applyPayload(follower, payload, SMALL));
-        expect(rest).toEqual(all.slice(cut));
-        expect(follower.totals()).toEqual(straight.totals());
-        expect(leader.totals()).toEqual(straight.totals());
-        expect(follower.digestOfRows()).toBe(straight.totals().digest);
+        expectEqual(rest, all.slice(cut));
+        expectEqual(follower.totals(), straight.totals());
+        expectEqual(leader.totals(), straight.totals());
+        expectEqual(follower.digestOfRows(), straight.totals().digest);
       }),
       { numRuns: cases(200) },
     );
   });
 });
 
+function hold(once: string, by: bigint, key: string = "a", afterMs: number = 10): Operation {
+  return { kind: "add", key, by, once, expiry: { afterMs, holds: true } };
+}
+
+function entry(time: number, ...operations: readonly Operation[]): Payload {
+  const items = operations.map((operation) => ({ kind: "command", command: { operation } }) as const);
+  return { elapsed: 10, time, format: 3, items };
+}
+
+it("removes an expired counter ahead of an earlier hold only if the cleanup of its former IDs finishes", () => {
+  const expiring = { kind: "add", key: "a", by: 1n, once: "n", expiry: { afterMs: 10 } } as const;
+  const held = hold("m", 1n, "a", 200);
+  // With a third ID, the cleanup outlasts the history.
+  for (const holds of [[held], [held, hold("o", 1n, "a", 200)]])
+    agrees({ ...WIDE, idsRemoved: 1 }, [
+      entry(120, ...holds),
+      entry(150, expiring),
+      entry(180, hold("m", 1n, "b", 5)),
+      entry(180, expiring),
+      entry(210),
+    ]);
+});
+
 it("releases holds that expire together in the stored order, after their counter has expired once", () => {
-  const hold = (once: string, by: bigint) =>
-    ({ kind: "add", key: "a", by, once, expiry: { afterMs: 10, holds: true } }) as const;
-  const entry = (time: number, ...operations: readonly Operation[]): Payload => ({
-    elapsed: 10,
-    time,
-    format: 3,
-    items: operations.map((operation) => ({ kind: "command", command: { operation } })),
-  });
   // Earlier writes change the revision that names the generation, and with it the order.
   for (let writes = 0; writes < 8; writes++)
     agrees({ ...WIDE, idsRemoved: 1 }, [

@@ -27,7 +27,7 @@ import {
   type ResolveHold,
   type SetSetting,
 } from "../../src/counter/index.ts";
-import { expiryRowHash } from "../../src/counter/working-set/expiry-rows.ts";
+import { byTimeAndHash, type ExpiryOrder } from "./expiry-order.ts";
 import {
   type Counter,
   clamped,
@@ -815,19 +815,14 @@ export class NaiveModel {
     if (isReached) this.#reached(name);
   }
 
-  /**
-   * Orders the rows that expire at the same time. The real order of holds also depends on the generation of their
-   * counter's IDs, which this model does not track.
-   */
-  tieBreak: (row: ExpiryRow) => number = expiryRowHash;
+  expiryOrder: ExpiryOrder = (due) => due.toSorted(byTimeAndHash);
 
   /** The first to expire goes first. Each removal has a revision. */
   #removeExpired(): void {
     const due = [...this.counters].flatMap(([key, { expiry, holds = [] }]): ExpiryRow[] =>
       [...(expiry === undefined ? [] : [{ key, at: expiry }]), ...holds].filter(({ at }) => at <= this.time),
     );
-    due.sort((a, b) => a.at - b.at || this.tieBreak(a) - this.tieBreak(b));
-    for (const row of due) {
+    for (const row of due.length > 1 ? this.expiryOrder(due, this.time) : due) {
       const counter = this.counters.get(row.key);
       if (counter === undefined) continue;
       this.revision++;
