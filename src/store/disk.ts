@@ -177,3 +177,11 @@ export const realDisk: Disk = {
     }
   },
 };
+
+type Blocks = Pick<fs.StatsFs, "bavail" | "blocks" | "bsize"> & { readonly frsize?: number };
+
+/** `statfs` counts in `frsize`, which older versions of Node.js lack. `bsize` is larger on Docker Desktop's mounts. */
+export function diskBytes(stats: Blocks): { readonly freeBytes: number; readonly totalBytes: number } {
+  const unit = stats.frsize ?? stats.bsize;
+  return { freeBytes: stats.bavail * unit, totalBytes: stats.blocks * unit };
+}

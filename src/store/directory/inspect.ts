@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { assert } from "../../base/index.ts";
 import { index, NO_CONFIGURATION, type SnapshotMeta } from "../../raft/index.ts";
-import { fileSize, realDisk } from "../disk.ts";
+import { diskBytes, fileSize, realDisk } from "../disk.ts";
 import { CorruptionError, stateDamage, stateFailure } from "../errors.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { findMismatch } from "../snapshots/snapshot-content.ts";
@@ -108,8 +108,8 @@ class Scratch {
   /** Returns the path to copy state.db to, or undefined if the free disk space is less than twice `bytes`. */
   async reserve(bytes: number): Promise<string | undefined> {
     this.#folder ??= await mkdtemp(join(tmpdir(), "raftally-look-"));
-    const { bavail, bsize } = await statfs(this.#folder);
-    return bavail * bsize < 2 * bytes ? undefined : join(this.#folder, STATE_FILE);
+    const { freeBytes } = diskBytes(await statfs(this.#folder));
+    return freeBytes < 2 * bytes ? undefined : join(this.#folder, STATE_FILE);
   }
 
   async remove(): Promise<void> {
@@ -119,7 +119,7 @@ class Scratch {
 }
 
 async function inspect(directory: string, scratch: Scratch): Promise<DirectoryReport> {
-  const { bavail, blocks, bsize } = await statfs(directory);
+  const disk = diskBytes(await statfs(directory));
   const damage: Error[] = [];
   const rebuilt: DirectoryReport["rebuilt"][number][] = [];
   const failing: StoppingEntry[] = [];
@@ -172,7 +172,7 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
     failing,
     skipped: skips.map((skip) => skip.index),
     damage,
-    disk: { freeBytes: bavail * bsize, totalBytes: blocks * bsize },
+    disk,
   };
 }
 

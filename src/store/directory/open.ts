@@ -16,7 +16,7 @@ import {
   type SnapshotMeta,
   term,
 } from "../../raft/index.ts";
-import { type Disk, realDisk } from "../disk.ts";
+import { type Disk, diskBytes, realDisk } from "../disk.ts";
 import { EntryFailure, type EntryName } from "../entry-failure.ts";
 import { CorruptionError, NoRoom, StorageFailure } from "../errors.ts";
 import { closeToOthers } from "../file-modes.ts";
@@ -290,8 +290,7 @@ class OpenStore implements NodeStore {
     try {
       // Measure the state first, so that the free space shows at least the entries up to `storedIndex`.
       const sizes = await state.space();
-      const { bavail, blocks, bsize } = await statfs(this.#lock.directory);
-      const [freeBytes, totalBytes] = [bavail * bsize, blocks * bsize];
+      const { freeBytes, totalBytes } = diskBytes(await statfs(this.#lock.directory));
       // Some network and FUSE file systems report no size at all.
       if (totalBytes === 0) return undefined;
       const snapshotBytes = snapshots.latest()?.manifest.bytes ?? 0;

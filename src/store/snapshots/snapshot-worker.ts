@@ -4,7 +4,7 @@ import { rmSync, statfsSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 import { dirname } from "node:path";
 import { workerData } from "node:worker_threads";
-import { syncNow } from "../disk.ts";
+import { diskBytes, syncNow } from "../disk.ts";
 import { type Room, stateFailure } from "../errors.ts";
 import { openToRead } from "../state/sqlite-schema.ts";
 import type { SnapshotManifest } from "../types.ts";
@@ -39,8 +39,7 @@ function copy(source: string, target: string, givenSpareBytes: number | undefine
     const count = (pragma: string): number => Number(state.pragma(pragma, { simple: true }));
     const neededBytes = (count("page_count") - count("freelist_count")) * count("page_size");
     const spareBytes = givenSpareBytes ?? Math.min(SPARE_BYTES.min + neededBytes, SPARE_BYTES.max);
-    const { bavail, bsize } = statfsSync(dirname(target));
-    const freeBytes = bavail * bsize;
+    const { freeBytes } = diskBytes(statfsSync(dirname(target)));
     if (freeBytes < neededBytes + spareBytes) return { neededBytes: neededBytes + spareBytes, freeBytes };
     state.prepare("VACUUM INTO ?").run(target);
   } finally {

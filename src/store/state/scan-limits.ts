@@ -1,6 +1,7 @@
 /** Decides when a scan must stop. SQLite cannot restart its WAL while a scan reads, so the WAL grows with each flush. */
 
 import { statfsSync, statSync } from "node:fs";
+import { diskBytes } from "../disk.ts";
 
 /** A scan that ends within this time holds back few flushes, and need not watch the disk. */
 export const SHORT_SCAN_MS = 2_000;
@@ -29,8 +30,8 @@ export function realEnvironment(path: string, reserveBytes: number | undefined):
     nowMs: () => performance.now(),
     walBytes: () => statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0,
     spareBytes() {
-      const { bavail, bsize } = statfsSync(path);
-      return Math.max(0, bavail * bsize - (reserveBytes ?? 2 * statSync(path).size + BASE_RESERVE_BYTES));
+      const { freeBytes } = diskBytes(statfsSync(path));
+      return Math.max(0, freeBytes - (reserveBytes ?? 2 * statSync(path).size + BASE_RESERVE_BYTES));
     },
   };
 }
