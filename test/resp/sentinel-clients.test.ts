@@ -46,13 +46,18 @@ async function startCluster(options: Parameters<typeof Cluster.start>[0] = {}): 
   return cluster;
 }
 
-/** A count may be applied without a reply, or twice, but no acknowledged count is lost. */
-function expectNoLoss({ clients }: Awaited<ReturnType<typeof startClients>>): void {
-  for (const { name, values } of clients)
+/** A count may be applied without a reply, but never twice, and no acknowledged count is lost. */
+function expectCountedOnce({ clients }: Awaited<ReturnType<typeof startClients>>): void {
+  for (const { name, lines, values } of clients) {
+    expect(
+      lines.filter((line, at) => Number(line) > at + 1),
+      name,
+    ).toEqual([]);
     expect(
       values().filter((value, at, all) => value <= (all[at - 1] ?? 0)),
       name,
     ).toEqual([]);
+  }
 }
 
 it.for(["killed", "frozen"])("clients fail over when the leader is %s", async (fault, context) => {
@@ -66,7 +71,7 @@ it.for(["killed", "frozen"])("clients fail over when the leader is %s", async (f
   } finally {
     if (fault === "frozen") cluster.resume(running.leader);
   }
-  expectNoLoss(running);
+  expectCountedOnce(running);
 });
 
 it("clients fail over when the leader is cut off from its peers", async (context) => {
@@ -79,7 +84,7 @@ it("clients fail over when the leader is cut off from its peers", async (context
     await network.links.trouble(running.leader, id, { cut: true });
   }
   await running.progress();
-  expectNoLoss(running);
+  expectCountedOnce(running);
 });
 
 it("leadership transfers under load leave every count exact", async (context) => {
