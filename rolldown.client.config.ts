@@ -18,12 +18,14 @@ function read(path: string): string {
 }
 
 function manifest(): object {
-  const { version, license } = JSON.parse(read("package.json")) as { version: string; license: string };
+  // The release workflow sets `repository`.
+  const { version, license, repository } = JSON.parse(read("package.json")) as Record<string, unknown>;
   return {
     name: "raftally-client",
     version,
     description: "The client for Raftally, a replicated counter service. For Node.js and browsers.",
     license,
+    repository,
     // This makes the declarations CommonJS, which both kinds of module can import.
     type: "commonjs",
     engines: { node: ">=20.4" },

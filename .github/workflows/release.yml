@@ -45,6 +45,8 @@ jobs:
             exit 1
           fi
       - run: npm ci --no-fund --no-audit
+      # npm accepts a package's provenance only if the package names the repository that publishes it.
+      - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm pack && npm run pack:client
       - name: Build the image, and count with it
         run: |
@@ -90,11 +92,14 @@ jobs:
           tags: ${{ steps.metadata.outputs.tags }}
           labels: ${{ steps.metadata.outputs.labels }}
 
-  # Last, because a version on npm cannot be replaced. This job has the token, so it runs no code of the project.
+  # Last, because a version on npm cannot be replaced. This job may publish, so it runs no code of the project.
   npm:
     needs: image
     runs-on: ubuntu-24.04
     timeout-minutes: 10
+    permissions:
+      # For trusted publishing: npm exchanges the job's OIDC token for a short-lived one of its own.
+      id-token: write
     strategy:
       # Each package has its own job, so that a failed one can be rerun alone.
       fail-fast: false
@@ -103,7 +108,8 @@ jobs:
     steps:
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          # Trusted publishing needs npm 11.5.1, which early versions of Node.js 24 lack.
+          node-version: ^24.21.0
           registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v4
         with:
@@ -112,4 +118,3 @@ jobs:
         env:
           PACKAGE: ${{ matrix.package }}
           DIST_TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
