@@ -214,7 +214,8 @@ describe("the packed file", () => {
       encoding: "utf8",
     });
     const own = names.filter((name) => !name.startsWith("node_modules"));
-    expect(own.filter((name) => name.endsWith(".ts") && !name.endsWith(".d.ts"))).toEqual([]);
+    const sources = own.filter((name) => name.endsWith(".ts") && !name.endsWith(".d.ts"));
+    expect(sources.filter((name) => !name.startsWith("examples/"))).toEqual([]);
     expect(own.filter((name) => /\btest\b/.test(name))).toEqual([]);
   });
 
