@@ -43,7 +43,7 @@ export function duplicateName(text: string): string | undefined {
 }
 
 /** The position of the closing quote of the string that begins at `start`. */
-function endOfString(text: string, start: number): number {
+export function endOfString(text: string, start: number): number {
   let at = start + 1;
   while (at < text.length && text.charCodeAt(at) !== QUOTE) at += text[at] === "\\" ? 2 : 1;
   return at;

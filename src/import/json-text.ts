@@ -3,6 +3,7 @@
  * for each bracket, so it only receives text that is within the limits below.
  */
 
+import { endOfString } from "../base/index.ts";
 import { type Json, parseExact } from "../client/index.ts";
 import { ImportError } from "./findings.ts";
 
@@ -43,7 +44,7 @@ export function* splitMembers(text: string): Generator<string, void, void> {
 /** Yields the name and the text of each field of an object. Unlike `JSON.parse`, it keeps duplicate names. */
 export function* splitFields(text: string): Generator<readonly [string, string], void, void> {
   for (const member of splitMembers(text)) {
-    const end = findStringEnd(member, 0) + 1;
+    const end = endOfString(member, 0) + 1;
     const [name, rest] = [parseMember(member.slice(0, end)), member.slice(end).trimStart()];
     if (typeof name !== "string" || !rest.startsWith(":")) throw notJson();
     yield [name, rest.slice(1).trimStart()];
@@ -62,7 +63,7 @@ function findMemberEnd(text: string, start: number, bytesMax: number): number {
   let [depth, digits, bytes] = [0, 0, 0];
   for (let at = start; at < text.length; at += 1) {
     const character = text.charAt(at);
-    if (character === '"') at = findStringEnd(text, at);
+    if (character === '"') at = endOfString(text, at);
     else if (character === "[" || character === "{") depth += 1;
     else if (character === "]" || character === "}") depth -= 1;
     if (depth < 0 || (depth === 0 && character === ",")) return at;
@@ -73,12 +74,6 @@ function findMemberEnd(text: string, start: number, bytesMax: number): number {
     if (bytes > bytesMax) throw tooLarge("has a row of more than 1 MB, not counting its strings");
   }
   return text.length;
-}
-
-function findStringEnd(text: string, start: number): number {
-  let at = start + 1;
-  while (at < text.length && text[at] !== '"') at += text[at] === "\\" ? 2 : 1;
-  return at;
 }
 
 function tooLarge(what: string): ImportError {

@@ -204,15 +204,13 @@ const OUTER_ERRORS: readonly ErrorCode[] = [
   "NOT_LEADER",
 ];
 
-function responsesOf({
-  responses: answers,
-  errors: refusals,
-  errorFormat,
-  method,
-}: RouteOperation): Readonly<Record<string, ResponseObject>> {
+function responsesOf(operation: RouteOperation): Readonly<Record<string, ResponseObject>> {
+  const { responses: answers, errors: refusals, errorFormat, method, parameters } = operation;
+  const replayed = parameters.some(({ name }) => name === "Idempotency-Key") ? ["Idempotency-Replayed"] : [];
   const isWrite = method !== "GET";
   const responses: Record<string, ResponseObject> = {};
-  for (const [status, answer] of Object.entries(answers)) responses[status] = describeResponse(answer);
+  for (const [status, answer] of Object.entries(answers))
+    responses[status] = describeResponse(answer, status.startsWith("2") ? replayed : []);
   const asProblems =
     errorFormat === undefined ? refusals : refusals.filter((code) => OUTER_ERRORS.includes(code));
   for (const [status, codes] of byStatus(asProblems)) {
@@ -236,12 +234,9 @@ function merged(one: ResponseObject | undefined, other: ResponseObject): Respons
   };
 }
 
-function describeResponse({
-  description,
-  headers: names = [],
-  content,
-}: ResponseDescription): ResponseObject {
-  const headers = headerRefs([...names, ...ANY_HEADERS]);
+function describeResponse(response: ResponseDescription, extraHeaders: readonly string[]): ResponseObject {
+  const { description, headers: names = [], content } = response;
+  const headers = headerRefs([...names, ...extraHeaders, ...ANY_HEADERS]);
   if (content === undefined) return { description, headers };
   const described = Object.entries(content).map(([type, form]) => [type, describeContent(form)] as const);
   return { description, headers, content: Object.fromEntries(described) };

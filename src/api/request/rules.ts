@@ -79,10 +79,8 @@ const POLICY_PARAMETER: Parameter = {
 };
 
 const SUBJECT_PARAMETER: Parameter = {
+  ...POLICY_PARAMETER,
   name: "subject",
-  in: "path",
-  required: true,
-  schema: z.string().meta({ minLength: 1 }),
   example: "acme",
   description: "The subject as `POST /v1/limit` takes it, percent-encoded as one path segment.",
 };

@@ -74,7 +74,6 @@ export const hitBadge = route({
   responses: {
     200: {
       description: "The badge.",
-      headers: ["Idempotency-Replayed"],
       content: { "image/svg+xml": { schema: z.string().meta({ description: "An SVG image" }) } },
     },
   },

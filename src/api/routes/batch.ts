@@ -224,7 +224,6 @@ export const writeBatch = route({
   responses: {
     200: {
       description: "All operations are applied.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("BatchDone", { one: { results: [{ ...ROW, changed: true }], ...POSITION } }),
     },
   },

@@ -36,7 +36,6 @@ import { onlyResult, performWrite, toCommand, type WriteResponder, writeHeaders 
 import { jsonContent, POSITION } from "./content.ts";
 
 const TAG = "Forms of other services";
-const REPLAYED = ["Idempotency-Replayed"];
 const AGE = ["Raftally-Age-Ms"];
 
 const SENTENCE: ErrorFormat = {
@@ -90,7 +89,6 @@ const incrementElsewhere = route({
   responses: {
     200: {
       description: "The increment is applied.",
-      headers: REPLAYED,
       content: jsonContent("Incremented", {
         one: { key: "visits", value: 5, revision: 12, changed: true, ...POSITION },
       }),
@@ -121,7 +119,6 @@ const incrementData = route({
   responses: {
     200: {
       description: "The increment is applied.",
-      headers: REPLAYED,
       content: jsonContent("DataValue", { one: { data: { value: 5 } } }),
     },
     422: {
@@ -263,7 +260,6 @@ const countItems = route({
   responses: {
     200: {
       description: "The items are counted.",
-      headers: REPLAYED,
       content: jsonContent("ItemsCounted", {
         two: { received: 2, counted: 2, counts: { acme: 7 }, ...POSITION },
         none: { received: 0, counted: 0, counts: {} },
@@ -362,7 +358,6 @@ const incrementLabels = route({
   responses: {
     200: {
       description: "The values of the counters.",
-      headers: REPLAYED,
       content: jsonContent("LabelValues", { two: { a: 5, b: 7 } }),
     },
   },

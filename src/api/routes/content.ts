@@ -26,5 +26,5 @@ export function textContent(example: string): ContentByType {
 
 export function counterDone(description: string, schema: string, examples: Examples): ResponseDescription {
   const content = { ...jsonContent(schema, examples), ...BARE_NUMBER };
-  return { description, headers: ["ETag", "Idempotency-Replayed"], content };
+  return { description, headers: ["ETag"], content };
 }

@@ -167,7 +167,6 @@ export const checkLimit = route({
   responses: {
     200: {
       description: "The call is allowed or refused.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("LimitResult", {
         allowed: ALLOWED,
         refused: {

@@ -50,7 +50,6 @@ export const carryOutOperation = route({
   responses: {
     200: {
       description: "The result of the operation.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("CarriedOut", {
         counted: { outcome: "lAECkZMBAJMBAcPLQnm0iBbAAAA=", ...POSITION },
       }),

@@ -69,7 +69,6 @@ const putPolicy = route({
   responses: {
     200: {
       description: "The policy is stored.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("Policy", { stored: { ...EXAMPLE, changed: true } }),
     },
   },
@@ -108,7 +107,6 @@ const deletePolicy = route({
   responses: {
     200: {
       description: "The policy is deleted, or did not exist.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("RuleDeleted", { deleted: { changed: true } }),
     },
   },

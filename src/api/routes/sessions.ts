@@ -24,7 +24,6 @@ export const openSession = route({
   responses: {
     201: {
       description: "The session is open.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("Session", { opened: { session: 12, ...POSITION } }),
     },
   },

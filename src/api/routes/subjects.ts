@@ -7,6 +7,7 @@ import { escapeSubject, isShortened, unescapeSubject } from "../../service/index
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
+import { pageCursor } from "../request/cursor.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import {
@@ -80,7 +81,6 @@ const putOverride = route({
   responses: {
     200: {
       description: "The override is stored.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("Override", { raised: { subject: "acme", max: 500, changed: true } }),
     },
   },
@@ -114,7 +114,6 @@ const deleteOverride = route({
   responses: {
     200: {
       description: "The override is deleted, or did not exist.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("RuleDeleted", { deleted: { changed: true } }),
     },
   },
@@ -181,7 +180,6 @@ const resetSubject = route({
   responses: {
     200: {
       description: "The subject is reset.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("SubjectUsage", { reset: { ...USAGE, used: 0, remaining: 500 } }),
     },
   },
@@ -198,13 +196,9 @@ const resetSubject = route({
 /** Begins every cursor, because the subject after which a page begins can be empty. */
 const CURSOR_MARK = "s";
 
-function encodeCursor(subject: string): string {
-  return Buffer.from(CURSOR_MARK + subject).toString("base64url");
-}
-
 function decodeCursor(cursor: string): string {
-  const subject = Buffer.from(cursor, "base64url").toString().slice(CURSOR_MARK.length);
-  if (encodeCursor(subject) === cursor) return subject;
+  const text = pageCursor.decode(cursor).join("\0");
+  if (text.startsWith(CURSOR_MARK)) return text.slice(CURSOR_MARK.length);
   throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of a page of overrides");
 }
 
@@ -243,10 +237,8 @@ const listOverrides = route({
       subject: settings.fullSubject ?? unescapeSubject(subject),
       ...describeSettings(settings),
     }));
-    return uncached(
-      call,
-      exactJson({ overrides, next: page.next === undefined ? undefined : encodeCursor(page.next) }),
-    );
+    const next = page.next === undefined ? undefined : pageCursor.encode([CURSOR_MARK + page.next]);
+    return uncached(call, exactJson({ overrides, next }));
   },
 });
 

@@ -169,7 +169,6 @@ const deleteCounter = route({
   responses: {
     200: {
       description: "The counter is deleted, or did not exist.",
-      headers: ["Idempotency-Replayed"],
       content: jsonContent("Changed", {
         deleted: { key: "visits", value: 0, revision: 13, changed: true, ...POSITION },
       }),
@@ -238,7 +237,7 @@ const allocateNumbers = route({
   responses: {
     200: {
       description: "The numbers are allocated.",
-      headers: ["ETag", "Idempotency-Replayed"],
+      headers: ["ETag"],
       content: jsonContent("Allocated", {
         hundred: { key: "orders", from: 1, to: 100, count: 100, value: 100, revision: 3, ...POSITION },
       }),

@@ -11,6 +11,7 @@ import type { Identity, JoiningIdentity, NodeStore } from "../types.ts";
 import {
   IdentityFile,
   type InitialMember,
+  type InitOptions,
   initIdentity,
   initialBase,
   initJoining,
@@ -26,17 +27,6 @@ import { openStore, type StoreLimits } from "./open.ts";
 interface StoreOptions extends StoreLimits {
   /** Called once when the store fails, even if no call is waiting. */
   readonly onFailure: (failure: Error) => void;
-}
-
-interface OpenDirectoryOptions {
-  readonly directory: string;
-  readonly clusterId: string;
-  readonly id: NodeId;
-  /**
-   * All initial members, including this node. Until the cluster has formed, the list must be the same on every node and
-   * at every start. Afterwards the list only supplies this node's own current addresses, and may be empty.
-   */
-  readonly members: readonly InitialMember[];
 }
 
 export interface DataDirectory {
@@ -63,7 +53,7 @@ export interface DataDirectory {
  * format, belongs to a joining node, or holds an interrupted recovery. Also thrown if the member list changes before
  * the cluster has formed.
  */
-export async function openDirectory(options: OpenDirectoryOptions): Promise<DataDirectory> {
+export async function openDirectory(options: InitOptions): Promise<DataDirectory> {
   const { directory, clusterId, id } = options;
   const lock = lockDirectory(directory);
   try {
@@ -117,7 +107,7 @@ function removeLeftovers(directory: string): void {
 }
 
 /** Refuses a non-empty member list that does not include this node. Such a list was meant for another node. */
-function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirectoryOptions): void {
+function refuseWithoutSelf({ id }: Identity, { directory, members }: InitOptions): void {
   if (members.length === 0 || members.some((member) => member.id === id)) return;
   throw new IdentityError(
     "otherMembers",
@@ -129,7 +119,7 @@ function refuseWithoutSelf({ id }: Identity, { directory, members }: OpenDirecto
  * Refuses a member list that has changed before the cluster has formed. Otherwise this node would form a different
  * cluster with the nodes that have the changed list.
  */
-function refuseOtherMembers(identity: Identity, { directory, members }: OpenDirectoryOptions): void {
+function refuseOtherMembers(identity: Identity, { directory, members }: InitOptions): void {
   const text = (list: readonly InitialMember[]): string =>
     list
       .map(({ id, peer, api }) => `${id}=${peer}@${api}`)

@@ -35,12 +35,15 @@ export interface InitialMember {
   readonly api: string;
 }
 
-interface InitOptions {
+export interface InitOptions {
   readonly directory: string;
   /** 1 to 64 of `A-Z a-z 0-9 . _ -`, beginning and ending with a letter or digit. */
   readonly clusterId: string;
   readonly id: NodeId;
-  /** All initial members, this one included, in any order; the same list on every node. */
+  /**
+   * All initial members, including this node, in any order. Until the cluster has formed, the list must be the same on
+   * every node and at every start. Afterwards it only supplies this node's own current addresses, and may be empty.
+   */
   readonly members: readonly InitialMember[];
 }
 
