@@ -6,7 +6,7 @@ import type { OverrideSettings, RaftallyClient, SubjectUsage } from "../../clien
 const NAMES = fieldNames("override");
 
 /** An empty text is a field that the override lacks. */
-export type OverrideTexts = Readonly<Record<FieldName<"override">, string>>;
+type OverrideTexts = Readonly<Record<FieldName<"override">, string>>;
 
 export interface OverrideForm {
   /** The override that the form was filled from. */
