@@ -15,6 +15,14 @@ export type { Launch } from "./node-process.ts";
 export { mergedLaunch } from "./node-process.ts";
 export type { Played } from "./play.ts";
 export { freePortRange, freePorts, PEER_PORT_OFFSET, REDIS_PORT_OFFSET } from "./ports.ts";
-export { type Ended, EXECUTABLE, isAlive, type Running, type StartOptions, startProgram } from "./program.ts";
+export {
+  type Ended,
+  EXECUTABLE,
+  isAlive,
+  type Running,
+  SOURCE_EXECUTABLE,
+  type StartOptions,
+  startProgram,
+} from "./program.ts";
 export { RedisConnection } from "./redis-connection.ts";
 export type { Target } from "./target.ts";

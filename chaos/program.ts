@@ -4,7 +4,11 @@ import { type ChildProcessByStdio, spawn } from "node:child_process";
 import type { Readable } from "node:stream";
 import { fileURLToPath } from "node:url";
 
-export const EXECUTABLE: string = fileURLToPath(new URL("../bin/raftally.js", import.meta.url));
+/** Runs the sources, as a fault hook that replaces parts of them requires. */
+export const SOURCE_EXECUTABLE: string = fileURLToPath(new URL("../bin/raftally.js", import.meta.url));
+
+/** The program under test. Vitest and `.ci/run` set the variable to a bundle of the sources. */
+export const EXECUTABLE: string = process.env["TEST_PROGRAM"] ?? SOURCE_EXECUTABLE;
 
 /** The exit code and the output of a command. */
 export interface Ended {

@@ -15,14 +15,11 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
-env:
-  # Nightly runs and runs started by hand test everything.
-  CI_FLAGS: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
-
 jobs:
   check:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 40
     strategy:
       fail-fast: false
       matrix:
@@ -39,19 +36,32 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
-      - run: sudo env "PATH=$PATH" .ci/run ${CI_FLAGS:+"$CI_FLAGS"}
+      - run: sudo env "PATH=$PATH" .ci/run
 
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/all-tests.yml
+    with:
+      seed: ${{ github.run_number }}
+
+  # Unlike .ci/run, this job first checks that each mutant's killers pass without the mutant.
   mutants:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # Some killers check out released commits.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24
           cache: npm
       - run: npm ci --no-fund --no-audit
-      - run: sudo env "PATH=$PATH" npm run mutants
+      - run: sudo env "PATH=$PATH" npm run mutants -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}

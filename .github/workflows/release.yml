@@ -13,19 +13,7 @@ concurrency:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-          # The upgrade tests check out released commits.
-          fetch-depth: 0
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 24
-      # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
-      - run: sudo env "PATH=$PATH" .ci/run --all
+    uses: ./.github/workflows/all-tests.yml
 
   build:
     runs-on: ubuntu-24.04

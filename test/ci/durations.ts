@@ -1,12 +1,34 @@
-import { readFileSync } from "node:fs";
+/** The recorded duration of each job. The numbers only balance and order the work, so an outdated one does no harm. */
 
-/**
- * Returns the seconds that each slow test file or step takes. The numbers only balance and order the work, so a missing
- * or outdated entry does no harm. `.ci/run --all --save-durations` rewrites them.
- */
-export function readDurations(): ReadonlyMap<string, number> {
-  const text = readFileSync(new URL("durations.tsv", import.meta.url), "utf8");
+import { readFileSync, writeFileSync } from "node:fs";
+import type { Job } from "./jobs.ts";
+
+export interface Duration {
+  readonly seconds: number;
+  /** Includes the job's child processes. */
+  readonly cpuSeconds: number;
+}
+
+const FILE = new URL("durations.tsv", import.meta.url);
+
+export function readDurations(): ReadonlyMap<Job, Duration> {
+  const rows = readFileSync(FILE, "utf8").matchAll(/^([\d.]+)\t([\d.]+)\t(.+)$/gm);
   return new Map(
-    [...text.matchAll(/^(\d+)\t(.+)$/gm)].map(([, seconds, name = ""]) => [name, Number(seconds)]),
+    [...rows].map(([, seconds, cpu, job = ""]) => [
+      job,
+      { seconds: Number(seconds), cpuSeconds: Number(cpu) },
+    ]),
   );
+}
+
+/** Replaces the durations that were measured, and drops those of jobs that are not in `jobs`. */
+export function saveDurations(jobs: readonly Job[], measured: ReadonlyMap<Job, Duration>): void {
+  const recorded = readDurations();
+  const rows = jobs.toSorted().flatMap((job) => {
+    const duration = measured.get(job) ?? recorded.get(job);
+    return duration === undefined
+      ? []
+      : [`${duration.seconds.toFixed(1)}\t${duration.cpuSeconds.toFixed(1)}\t${job}\n`];
+  });
+  writeFileSync(FILE, `seconds\tCPU seconds\tjob\n${rows.join("")}`);
 }

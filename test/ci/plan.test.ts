@@ -1,32 +1,76 @@
-import { globSync } from "node:fs";
-import { expect, it } from "vitest";
-import { INSTALLED, LONG, NOT_QUICK, QUICK, SLOW, TEST_FILES } from "../support/projects.ts";
-import { ALWAYS_FILES, allCommands, balance, jobsOfPart, PARTS } from "./plan.ts";
+import { existsSync, readdirSync } from "node:fs";
+import { describe, expect, it } from "vitest";
+import { listTestFiles, TIERS } from "../support/tiers.ts";
+import { AFFECTED, findAffectedJobs, matchLongTests } from "./affected.ts";
+import { CONTAINERS, mutants, NPM_TEST, SEED_COVERAGE } from "./jobs.ts";
+import { parseOptions } from "./options.ts";
+import { balance, PARTS, planAll, planPart, selectShare } from "./plan.ts";
 
-it("runs every job in the course of one rotation, except the commands reserved for a full run", () => {
-  const jobs = Array.from({ length: PARTS }, (_, at) => jobsOfPart(at + 1)).flat();
-  const unsharded = jobs.map((job) => job.replace(/ --shard .*/, ""));
-  const rotating = allCommands().filter((command) => command !== "npm run containers");
-  expect(new Set(unsharded)).toEqual(
-    new Set([...globSync(TEST_FILES, { exclude: [INSTALLED] }), ...rotating]),
-  );
-  expect(allCommands()).toContain("npm run containers");
-  expect(new Set(jobs.filter((job) => job.includes("--shard"))).size).toBe(PARTS);
-});
-
-it("balances the parts by duration, whatever the order of the jobs", () => {
-  const expected = [
-    ["9", "1"],
-    ["5", "3", "2"],
-  ];
-  expect(balance(["1", "2", "3", "5", "9"], Number, 2)).toEqual(expected);
-  expect(balance(["3", "9", "2", "1", "5"], Number, 2)).toEqual(expected);
-});
-
-it("has no file pattern that a rename has left without a match", () => {
-  const patterns = [...ALWAYS_FILES, ...QUICK, ...NOT_QUICK, ...SLOW, ...LONG].flatMap((pattern) => {
-    const [before = "", alternatives = "", after = ""] = pattern.split(/[{}]/);
-    return alternatives.split(",").map((alternative) => before + alternative + after);
+describe("the plan", () => {
+  it("has each test file in exactly one tier", () => {
+    const files = readdirSync("test", { recursive: true, encoding: "utf8" })
+      .filter((name) => name.endsWith(".test.ts") && !name.includes("node_modules"))
+      .map((name) => `test/${name}`);
+    expect(TIERS.flatMap(listTestFiles).sort()).toEqual(files.sort());
   });
-  expect(patterns.filter((pattern) => globSync(pattern).length === 0)).toEqual([]);
+
+  it("runs every job in one rotation, except the longest and the tests of tools", () => {
+    const parts = Array.from({ length: PARTS }, (_, at) => planPart(at + 1));
+    const always = [NPM_TEST, ...listTestFiles("slow")];
+    for (const part of parts) expect(part).toEqual(expect.arrayContaining(always));
+    const tools = matchLongTests(["{bench,chaos,sim/tool}/**/*", "fuzz/fuzzer"]);
+    expect(new Set([...parts.flat(), ...tools, CONTAINERS, SEED_COVERAGE])).toEqual(new Set(planAll()));
+  });
+
+  it("gives each job to one shard", () => {
+    const all = planAll();
+    expect([1, 2, 3].flatMap((shard) => selectShare(all, shard, 3)).sort()).toEqual(all.toSorted());
+  });
+
+  it("balances the parts by duration, whatever the order of the jobs", () => {
+    const expected = [
+      ["9", "1"],
+      ["5", "3", "2"],
+    ];
+    expect(balance(["1", "2", "3", "5", "9"], Number, 2)).toEqual(expected);
+    expect(balance(["3", "9", "2", "1", "5"], Number, 2)).toEqual(expected);
+  });
+
+  it.each(["--part 0", "--shard 3/2", "--all --since HEAD", "--resume --failed", "--quick"])(
+    "refuses %s",
+    (line) => {
+      expect(() => parseOptions(line.split(" "))).toThrow(line.split(" ")[0]);
+    },
+  );
+});
+
+describe("the jobs for changed files", () => {
+  it("are listed for every source folder", () => {
+    const folders = readdirSync("src", { withFileTypes: true }).filter((entry) => entry.isDirectory());
+    expect(folders.map(({ name }) => `src/${name}`).filter((path) => !(path in AFFECTED))).toEqual([]);
+  });
+
+  it("have no path, pattern or command that a rename has left behind", () => {
+    const rows = Object.values(AFFECTED);
+    expect(Object.keys(AFFECTED).filter((path) => !existsSync(path))).toEqual([]);
+    const patterns = new Set(rows.flatMap(({ tests = [] }) => tests));
+    expect([...patterns].filter((pattern) => matchLongTests([pattern]).length === 0)).toEqual([]);
+    expect(planAll()).toEqual(expect.arrayContaining(rows.flatMap(({ commands = [] }) => commands)));
+  });
+
+  it("include a folder's own long tests, its row and its mutants", () => {
+    const jobs = findAffectedJobs(["src/client-threads/thread.ts"]);
+    expect(jobs).toEqual(
+      expect.arrayContaining([
+        ...matchLongTests(["client-threads/*", "resp/*"]),
+        mutants("--folder client-threads"),
+      ]),
+    );
+    expect(jobs.filter((job) => /^test\/(?:cli|client|docs)\//.test(job))).toEqual([]);
+  });
+
+  it("include a changed long test, and all long tests beside a changed helper", () => {
+    expect(findAffectedJobs([SEED_COVERAGE, "test/sim/any.test.ts", "LICENSE"])).toEqual([SEED_COVERAGE]);
+    expect(findAffectedJobs(["test/docs/scene.ts"])).toContain("test/docs/runbook.long.test.ts");
+  });
 });

@@ -8,7 +8,7 @@ import { createApi } from "../../src/api/index.ts";
 import type { NodePicture } from "../../src/client/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
-import { PAGE } from "./build.ts";
+import { PAGE } from "../support/bundle.ts";
 import { type Change, changed, healthy, type Seat } from "./recorded.ts";
 
 const PICTURE_MS = 100;

@@ -13,9 +13,9 @@ import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import type { LocalCluster } from "../../chaos/index.ts";
 import { Prng } from "../../src/base/index.ts";
+import { buildPage } from "../support/bundle.ts";
 import { launch } from "../support/chromium.ts";
 import { open, type PageOptions, verdict } from "./browser.ts";
-import { buildPage } from "./build.ts";
 import { Film } from "./film.ts";
 import { npmStart } from "./stage.ts";
 
@@ -32,7 +32,7 @@ const cluster = await npmStart();
 const browser = await launch();
 try {
   mkdirSync(IMAGES, { recursive: true });
-  buildPage();
+  await buildPage();
   await fill(cluster);
   const { page } = await open(browser, cluster.home, { width: 1_280, height: NODE_STATES_HEIGHT });
   await verdict(page, WELL);

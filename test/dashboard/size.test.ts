@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import { beforeAll, describe, expect, it } from "vitest";
-import { buildPage, PAGE } from "./build.ts";
+import { PAGE } from "../support/bundle.ts";
 
 const COMPRESSED_BYTES_MAX = 150_000;
 
@@ -12,7 +12,6 @@ describe("the built page", () => {
   const assets = join(PAGE, "assets");
   let names: readonly string[] = [];
   beforeAll(() => {
-    buildPage();
     names = readdirSync(assets).filter((name) => !/\.(?:br|gz)$/.test(name));
   }, 180_000);
 

@@ -9,7 +9,6 @@ import { LocalCluster } from "../../chaos/index.ts";
 import { type Capability, requires } from "../support/capability.ts";
 import { launch } from "../support/chromium.ts";
 import { open, type PageOptions, type Watched } from "./browser.ts";
-import { buildPage } from "./build.ts";
 import { FakeCluster } from "./fake-cluster.ts";
 
 /** Starts a cluster as `npm start` does in a clone, so that the page shows commands that work there. */
@@ -44,9 +43,8 @@ export class Stage {
   }
 
   /** Starts only the browser, for a test that brings its own cluster. Skips like {@link real}. */
-  async begin(context: Pick<TestContext, "skip">, needed: readonly Capability[]): Promise<void> {
+  async begin(context: Pick<TestContext, "skip">, needed: readonly Capability[] = []): Promise<void> {
     requires(context, ...(this.#browser === undefined ? (["chromium"] as const) : []), ...needed);
-    buildPage();
     this.#browser ??= await launch();
   }
 

@@ -1,7 +1,7 @@
 /** The code blocks that need special treatment. A block that no test can run is marked in its document (see blocks.ts). */
 
 /**
- * Blocks of docs/operations/ that need several machines or a certain history. runbook.test.ts plays them in an order that
+ * Blocks of docs/operations/ that need several machines or a certain history. runbook.long.test.ts plays them in an order that
  * suits a cluster. Each is named by a text that no other block has.
  */
 export const PLAYED: readonly string[] = [

@@ -14,22 +14,22 @@ const PEER = 4100;
 
 export class Scene {
   readonly directory: string;
+  readonly env: Readonly<Record<string, string>>;
   readonly #base: number;
-  readonly #tools: Readonly<Record<string, string>>;
   readonly #launcher: Running;
 
-  private constructor({ directory, port }: LocalCluster, launcher: Running) {
+  private constructor({ directory, port, urls }: LocalCluster, launcher: Running) {
     this.directory = directory;
     this.#base = port;
-    this.#tools = layTools(directory);
+    this.env = { ...layTools(directory), RAFTALLY_URL: urls.join(",") };
     this.#launcher = launcher;
   }
 
   /** Starts a local cluster that ends with the test. With `--chaos` it is the one of `npm start`. */
-  static async open(...flags: readonly string[]): Promise<Scene> {
-    const cluster = await LocalCluster.make({ spare: NODES - 3 });
+  static async open(size: number, ...flags: readonly string[]): Promise<Scene> {
+    const cluster = await LocalCluster.make({ size, spare: NODES - size });
     onTestFinished(() => cluster.stop());
-    return new Scene(cluster, await cluster.launch(...flags));
+    return new Scene(cluster, await cluster.launch("--nodes", String(size), ...flags));
   }
 
   /** What the launcher of the cluster has printed. */
@@ -58,11 +58,6 @@ export class Scene {
         .replaceAll(`-p ${this.#base + REDIS_PORT_OFFSET + at}`, `-p ${API + REDIS_PORT_OFFSET + at}`);
     }
     return changed;
-  }
-
-  get env(): Record<string, string> {
-    const RAFTALLY_URL = [0, 1, 2].map((at) => `http://127.0.0.1:${this.#base + at}`).join(",");
-    return { ...this.#tools, RAFTALLY_URL };
   }
 
   /** Runs commands with `bash -e`, as a reader would type them. */

@@ -14,8 +14,7 @@ export const NODES: readonly string[] = ["n1", "n2", "n3"];
 
 export function programOf({ commit }: Release): string {
   const release = checkOutRelease(commit);
-  onTestFinished(release.remove);
-  return join(release.folder, "bin/raftally.js");
+  return join(release, "bin/raftally.js");
 }
 
 /** @param programs by node. A node without an entry runs this program. The map is read at each start. */

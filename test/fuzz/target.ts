@@ -47,7 +47,7 @@ export interface Target {
   readonly about: string;
   /** The number of inputs in a full `npm run fuzz`. */
   readonly inputs: number;
-  /** The number of inputs in `npm test`. */
+  /** The number of inputs in the test of this target. */
   readonly sample: number;
   /** Maximum time for an input, ms. */
   readonly msMax: number;

@@ -2,9 +2,10 @@
 
 import { type ChildProcess, fork, spawn } from "node:child_process";
 import { once } from "node:events";
+import { join } from "node:path";
 import { isDeclared, testOf } from "./catalogue.ts";
 
-/** The simulator hangs if it takes this much longer than its budget, s. */
+/** The simulator hangs if one seed takes this long, s. */
 const HANG_SECONDS = 60;
 /** Tests hang if they take longer than this, s. */
 const TESTS_SECONDS = 180;
@@ -35,20 +36,20 @@ export function endAll(): void {
   for (const child of running) child.kill("SIGKILL");
 }
 
-function runNode(cwd: string, args: readonly string[], seconds: number): Promise<Ended> {
+function runNode(cwd: string, args: readonly string[]): Promise<Ended> {
   const startedMs = performance.now();
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [...args], {
       cwd,
       env: { ...process.env, CI: "true", FORCE_COLOR: "0" },
       stdio: ["ignore", "pipe", "pipe"],
-      timeout: seconds * 1_000,
-      killSignal: "SIGKILL",
     });
+    const watchdog = setTimeout(() => child.kill("SIGKILL"), HANG_SECONDS * 1_000);
     running.add(child);
     let stdout = "";
     child.stdout.setEncoding("utf8").on("data", (text: string) => {
       stdout += text;
+      watchdog.refresh();
     });
     let stderr = "";
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
@@ -56,6 +57,7 @@ function runNode(cwd: string, args: readonly string[], seconds: number): Promise
     });
     child.on("error", reject);
     child.on("close", (_code, signal) => {
+      clearTimeout(watchdog);
       running.delete(child);
       resolve({ stdout, stderr, hung: signal === "SIGKILL", ms: performance.now() - startedMs });
     });
@@ -73,21 +75,21 @@ interface Simulated {
   readonly strays: Readonly<Record<string, number>>;
 }
 
-/** Runs seeds until one notices the mutant as declared, or the time is over. */
+/** Runs seeds until one notices the mutant as declared, or the seeds or the time are used up. */
 export async function runSimulator(
   cwd: string,
   plan: {
     readonly from: number;
-    readonly seeds?: number;
-    readonly seconds: number;
+    readonly seeds: number;
+    readonly seconds?: number | undefined;
     readonly until: readonly string[];
   },
 ): Promise<Finding> {
   const { from, seeds, seconds, until } = plan;
-  const args = ["test/mutants/simulate.ts", "--from", String(from), "--seconds", String(seconds)];
-  if (seeds !== undefined) args.push("--seeds", String(seeds));
+  const args = ["test/mutants/simulate.ts", "--from", String(from), "--seeds", String(seeds)];
+  if (seconds !== undefined) args.push("--seconds", String(seconds));
   for (const declared of until) args.push("--until", declared);
-  const { stdout, stderr, hung, ms } = await runNode(cwd, args, seconds + HANG_SECONDS);
+  const { stdout, stderr, hung, ms } = await runNode(cwd, args);
   const last = stdout.trimEnd().split("\n").at(-1) ?? "";
   if (hung) {
     const seed = Number(/seed (\d+)/.exec(last)?.[1] ?? from);
@@ -143,7 +145,15 @@ function runnerIn(cwd: string): ChildProcess {
   if (known !== undefined) return known;
   const runner = fork("test/mutants/test-runner.ts", {
     cwd,
-    env: { ...process.env, CI: "true", FORCE_COLOR: "0" },
+    // Few killers start the program, so bundling it for each mutant would not pay.
+    env: {
+      ...process.env,
+      CI: "true",
+      FORCE_COLOR: "0",
+      TEST_PROGRAM: join(cwd, "bin/raftally.js"),
+      TEST_SEED: "",
+      TEST_SHRINK: "off",
+    },
     stdio: ["ignore", "ignore", "ignore", "ipc"],
   });
   runners.set(cwd, runner);

@@ -4,21 +4,25 @@
  * something else, or its text is not in the sources; 2: bad arguments.
  */
 
+import { existsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { CATALOGUE, EQUIVALENTS, MUTANTS, type Mutant, plant, sourcesOf } from "./catalogue.ts";
+import { EQUIVALENTS, MUTANTS, type Mutant, plant, sourcesOf } from "./catalogue.ts";
 import { endAll, runSimulator, runTests } from "./killers.ts";
+import { saveKillingSeeds } from "./seeds.ts";
 import { isKilled, type Plan, Trials, type Verdict } from "./trial.ts";
 import { Workspace } from "./workspace.ts";
 
 const HELP = `npm run mutants                     plants each bug, until one of its declared killers notices
 npm run mutants -- --only NAME      only this one (may be said more than once)
+npm run mutants -- --folder NAME    only those that change this folder of src
 npm run mutants -- --quick          only those that die within 20 s
 npm run mutants -- --shard I/N      only every Nth of the selected ones, starting with number I
 npm run mutants -- --all            every declared killer, not only the first: all of them have to notice
 npm run mutants -- --simulator      the simulator alone, also where it is not declared
-npm run mutants -- --seconds N      the simulator's budget for each mutant (120; with --quick 20)
+npm run mutants -- --seconds N      limits the simulator's search for a killing seed, which otherwise tries 250
+npm run mutants -- --save-seeds     stores each killing seed, to be tried first from then on
 npm run mutants -- --jobs N         so many at a time (as many as there are cores, at most 4)
 npm run mutants -- --trusted        not first without a mutant, for where all tests have just passed
 npm run mutants -- --list           what there is, without running it
@@ -33,6 +37,7 @@ interface Chosen extends Plan {
   readonly jobs: number;
   readonly list: boolean;
   readonly trusted: boolean;
+  readonly saveSeeds: boolean;
 }
 
 function choose(args: readonly string[]): Chosen {
@@ -40,6 +45,8 @@ function choose(args: readonly string[]): Chosen {
     args: [...args],
     options: {
       only: { type: "string", multiple: true },
+      folder: { type: "string" },
+      "save-seeds": { type: "boolean", default: false },
       quick: { type: "boolean", default: false },
       shard: { type: "string", default: "1/1" },
       all: { type: "boolean", default: false },
@@ -58,10 +65,12 @@ function choose(args: readonly string[]): Chosen {
   for (const name of values.only ?? []) {
     if (!MUTANTS.some((mutant) => mutant.name === name)) throw new Error(`there is no mutant ${name}`);
   }
-  const named = MUTANTS.filter(({ name }) => values.only?.includes(name) ?? true);
-  const seconds = Number(values.seconds ?? (values.quick ? 20 : 120));
+  const named = (values.folder === undefined ? MUTANTS : findMutantsInFolder(values.folder)).filter(
+    ({ name }) => values.only?.includes(name) ?? true,
+  );
+  const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
   const jobs = Number(values.jobs ?? Math.min(4, availableParallelism()));
-  if (!(seconds > 0)) throw new Error("--seconds takes a number above 0");
+  if (seconds !== undefined && !(seconds > 0)) throw new Error("--seconds takes a number above 0");
   if (!(jobs >= 1)) throw new Error("--jobs takes a number of at least 1");
   const [shard = 0, shards = 0] = /^(\d+)\/(\d+)$/.exec(values.shard)?.slice(1).map(Number) ?? [];
   if (shard < 1 || shard > shards) throw new Error("--shard takes I/N, with I from 1 to N");
@@ -72,9 +81,18 @@ function choose(args: readonly string[]): Chosen {
     simulatorOnly: values.simulator,
     list: values.list,
     trusted: values.trusted,
+    saveSeeds: values["save-seeds"],
     seconds,
     jobs,
   };
+}
+
+function findMutantsInFolder(folder: string): readonly Mutant[] {
+  if (!existsSync(join(ROOT, "src", folder))) throw new Error(`there is no folder src/${folder}`);
+  const sources = sourcesOf(ROOT);
+  return MUTANTS.filter((mutant) =>
+    [...plant(mutant, sources).keys()].some((path) => path.startsWith(`src/${folder}/`)),
+  );
 }
 
 function list(): void {
@@ -92,7 +110,7 @@ function list(): void {
 /** Everything must pass without a mutant. Otherwise false alarms would kill mutants. */
 async function control(
   workspace: Workspace,
-  { mutants, simulatorOnly, seconds }: Chosen,
+  { mutants, simulatorOnly }: Chosen,
 ): Promise<string | undefined> {
   const tests = simulatorOnly ? [] : [...new Set(mutants.flatMap(({ tests }) => tests))];
   if (tests.length > 0) {
@@ -103,7 +121,7 @@ async function control(
   }
   if (mutants.every(({ simulator }) => simulator.length === 0) && !simulatorOnly) return undefined;
   process.stdout.write(`control: ${CONTROL_SEEDS} seeds without any mutant\n`);
-  const plan = { from: 1, seeds: CONTROL_SEEDS, seconds: Math.max(seconds, 120), until: [] };
+  const plan = { from: 1, seeds: CONTROL_SEEDS, until: [] };
   const { strays } = await runSimulator(workspace.path, plan);
   return strays.length === 0 ? undefined : `the simulator fails without any mutant: ${strays.join(", ")}`;
 }
@@ -158,7 +176,7 @@ async function run(chosen: Chosen): Promise<number> {
     const sound = new Workspace(ROOT, packages);
     workspaces.push(sound);
     const sources = sourcesOf(ROOT);
-    for (const one of CATALOGUE) plant(one, sources);
+    for (const one of mutants) plant(one, sources);
     const problem = chosen.trusted ? undefined : await control(sound, chosen);
     if (problem !== undefined) throw new Error(problem);
     const queue = [...mutants];
@@ -179,6 +197,8 @@ async function run(chosen: Chosen): Promise<number> {
     await Promise.all(Array.from({ length: Math.min(jobs, mutants.length) }, work));
     const order = new Map(mutants.map(({ name }, at) => [name, at]));
     verdicts.sort((a, b) => (order.get(a.mutant.name) ?? 0) - (order.get(b.mutant.name) ?? 0));
+    if (chosen.saveSeeds)
+      saveKillingSeeds(new Map(verdicts.filter(isKilled).map(({ mutant, seed }) => [mutant.name, seed])));
     const alive = verdicts.filter((verdict) => !isKilled(verdict));
     process.stdout.write(
       `\n${table(verdicts)}\n\n${verdicts.length - alive.length} of ${verdicts.length} killed`,

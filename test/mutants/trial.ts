@@ -2,6 +2,7 @@
 
 import { type Mutant, testOf } from "./catalogue.ts";
 import { type Finding, runSimulator, runTests } from "./killers.ts";
+import { KILLING_SEEDS } from "./seeds.ts";
 import type { Workspace } from "./workspace.ts";
 
 export interface Plan {
@@ -9,11 +10,11 @@ export interface Plan {
   readonly everyKiller: boolean;
   /** Run only the simulator. Any failure counts. */
   readonly simulatorOnly: boolean;
-  /** The simulator's budget. */
-  readonly seconds: number;
+  /** A time limit for the search of a killing seed. Without one, the result does not depend on the machine's speed. */
+  readonly seconds: number | undefined;
 }
 
-export interface Verdict extends Omit<Finding, "seed"> {
+export interface Verdict extends Finding {
   readonly mutant: Mutant;
   /** Added to the names of the killers. */
   readonly note: string | undefined;
@@ -26,7 +27,10 @@ export function isKilled({ by, failed }: Verdict): boolean {
 }
 
 /** Tests without processes and disks: they end before the simulator has begun. */
-const PURE = /^test\/(?:(?:raft|counter|base|paper|api)\/|node\/[^.]+\.test\.ts$)/;
+const PURE = /^test\/(?:(?:raft|counter|base|paper|api)\/|node\/[^.]+(?:\.slow)?\.test\.ts$)/;
+
+/** A mutant survives the simulator if this many seeds miss it. */
+const SEARCHED_SEEDS = 250;
 
 export class Trials {
   readonly #workspace: Workspace;
@@ -58,22 +62,22 @@ export class Trials {
       if (this.#plan.everyKiller) failed.push(...missedBy(finding));
       else if (finding.by.length > 0) break;
     }
-    const seeds = findings.find((finding) => finding.seeds !== undefined)?.seeds;
+    const { seed, seeds } = findings.find((finding) => finding.seeds !== undefined) ?? {};
     const ms = findings.reduce((sum, finding) => sum + finding.ms, 0);
     const by = findings.flatMap((finding) => finding.by);
     const strays = findings.flatMap((finding) => finding.strays);
     const note = failed.length === 0 ? undefined : ` BUT NOT BY ${failed.join("; ")}`;
-    return { mutant, by, strays, seeds, ms, note, failed };
+    return { mutant, by, strays, seed, seeds, ms, note, failed };
   }
 
   /** Cheapest first. */
-  #killersOf({ simulator, tests }: Mutant): readonly Killer[] {
-    if (this.#plan.simulatorOnly) return [this.#simulator([""])];
+  #killersOf({ name, simulator, tests }: Mutant): readonly Killer[] {
+    if (this.#plan.simulatorOnly) return [this.#simulator(name, [""])];
     const pure = tests.filter((test) => PURE.test(testOf(test).file));
     const other = tests.filter((test) => !pure.includes(test));
     return [
       ...(pure.length === 0 ? [] : [this.#tests(pure)]),
-      ...(simulator.length === 0 ? [] : [this.#simulator(simulator)]),
+      ...(simulator.length === 0 ? [] : [this.#simulator(name, simulator)]),
       ...(other.length === 0 ? [] : [this.#tests(other)]),
     ];
   }
@@ -85,23 +89,27 @@ export class Trials {
     };
   }
 
-  #simulator(until: readonly string[]): Killer {
+  #simulator(name: string, until: readonly string[]): Killer {
     return {
-      look: () => this.#simulate(until),
+      look: () => this.#simulate(KILLING_SEEDS[name], until),
       missedBy: ({ by }) => (by.length > 0 ? [] : ["the simulator"]),
     };
   }
 
   /** A seed that also fails without the mutant does not count. */
-  async #simulate(until: readonly string[]): Promise<Finding> {
-    const finding = await runSimulator(this.#workspace.path, { from: 1, seconds: this.#plan.seconds, until });
+  async #simulate(known: number | undefined, until: readonly string[]): Promise<Finding> {
+    const { path } = this.#workspace;
+    let finding =
+      known === undefined ? undefined : await runSimulator(path, { from: known, seeds: 1, until });
+    if (finding === undefined || finding.by.length === 0)
+      finding = await runSimulator(path, {
+        from: 1,
+        seeds: SEARCHED_SEEDS,
+        seconds: this.#plan.seconds,
+        until,
+      });
     if (finding.seed === undefined) return finding;
-    const again = await runSimulator(this.#sound.path, {
-      from: finding.seed,
-      seeds: 1,
-      seconds: 60,
-      until: [],
-    });
+    const again = await runSimulator(this.#sound.path, { from: finding.seed, seeds: 1, until: [] });
     if (again.strays.length === 0) return finding;
     return { ...finding, by: [], strays: [`seed ${finding.seed} fails without the mutant too`] };
   }

@@ -1,7 +1,7 @@
 /** Release 0.3.0 packs the outcome of a batch of plain adds as a series, which this program reads but never writes. */
 
 import { join } from "node:path";
-import { afterAll, describe, expect, it, type TestContext } from "vitest";
+import { describe, expect, it, type TestContext } from "vitest";
 import { batchText } from "../../src/api/steps/response-bodies.ts";
 import { defined, INT64_MIN } from "../../src/base/index.ts";
 import * as counter from "../../src/counter/index.ts";
@@ -19,13 +19,9 @@ type Released = typeof counter & {
   batchText: typeof batchText;
 };
 
-let checkout: ReturnType<typeof checkOutRelease> | undefined;
-afterAll(() => checkout?.remove());
-
 async function load(context: TestContext): Promise<Released> {
   requires(context, "history");
-  checkout ??= checkOutRelease(THIRD_RELEASE.commit, ["test/counter"]);
-  const { folder } = checkout;
+  const folder = checkOutRelease(THIRD_RELEASE.commit);
   const files = [
     "src/counter/index.ts",
     "src/service/bundler.ts",

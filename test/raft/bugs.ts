@@ -97,27 +97,27 @@ export const BUGS: readonly Bug[] = [
   bug("T46", "a second snapshot while the first is on its way to the disk", SNAPSHOTS),
   bug("T47", "campaigning half through an install; a transfer that never ends", SNAPSHOTS),
   bug("T48", "the log cut although the snapshot failed", {
-    elsewhere: "store/open.test.ts",
+    elsewhere: "store/open.long.test.ts",
     title: "refuses to compact beyond the snapshot",
   }),
   bug("T49", "a snapshot of another incarnation of the cluster", SNAPSHOTS),
   bug("T50", "a snapshot acknowledged to a leader that has gone", SNAPSHOTS),
   bug("T51", "an fsync that failed, retried, and believed", {
-    elsewhere: "store/fsync.test.ts",
+    elsewhere: "store/fsync.slow.test.ts",
     title: "ends the process with an error, and nothing is acknowledged after it",
   }),
   bug("T52", "the applied index apart from the state", {
-    elsewhere: "store/state-crash.test.ts",
+    elsewhere: "store/state-crash.slow.test.ts",
     title:
       "holds all that was flushed and whole applies after it, exactly what its index says; the log does the rest again",
   }),
   bug("T53", "a state older than the log's beginning, skipped in silence", {
-    elsewhere: "store/open.test.ts",
+    elsewhere: "store/open.long.test.ts",
     title:
       "takes a lost snapshot again while the state is at hand, and refuses once that is older than the log",
   }),
   bug("T54", "a damaged record dropped in silence", {
-    elsewhere: "store/wal-damage.test.ts",
+    elsewhere: "store/wal-damage.slow.test.ts",
     title: "is refused for a flipped bit anywhere before the last append",
   }),
   bug("T55", "a proposal that never ends", SNAPSHOTS),

@@ -17,7 +17,7 @@ interface Restricted {
 
 /** A rate limit that charges every command and refuses none. */
 export const GENEROUS_RATE_LIMIT = {
-  limits: { charge: async () => ({ isRefused: false }) },
+  throttling: { charge: async () => ({ isRefused: false }) },
   limit: { requests: 1, seconds: 1 },
 } as unknown as NonNullable<Options["rateLimit"]>;
 

@@ -1,4 +1,4 @@
-/** The limits of strings and hashes, and their differences from Redis. like-redis.test.ts compares everything else. */
+/** The limits of strings and hashes, and their differences from Redis. like-redis.long.test.ts compares everything else. */
 
 import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";

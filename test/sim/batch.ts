@@ -1,8 +1,9 @@
 /** Runs a range of seeds as a test. Each seed must pass, and together they must cover everything. */
 
+import { availableParallelism } from "node:os";
 import { Coverage } from "./coverage.ts";
 import { storyOf } from "./tool/failure.ts";
-import { tryCase } from "./tool/trial.ts";
+import { runPool } from "./tool/pool.ts";
 import type { RunResult } from "./world.ts";
 
 export interface Batch {
@@ -11,21 +12,25 @@ export interface Batch {
 }
 
 /** @throws {Error} for the first seed that fails, with its last events and the command to repeat it. */
-export function runBatch(seeds: Iterable<number>): Batch {
+export async function runBatch(seeds: Iterable<number>): Promise<Batch> {
+  const waiting = [...seeds];
   const coverage = new Coverage();
   const results: RunResult[] = [];
-  for (const seed of seeds) {
-    const result = run(seed);
-    coverage.add(result.coverage);
-    results.push(result);
-  }
+  const failed: number[] = [];
+  await runPool({
+    jobs: availableParallelism(),
+    next: () => {
+      const seed = failed.length === 0 ? waiting.shift() : undefined;
+      return seed === undefined ? undefined : { drawn: { seed }, check: false };
+    },
+    done: ({ seed, broken, result }) => {
+      if (broken === undefined && result !== undefined) results.push(result);
+      else failed.push(seed);
+    },
+  });
+  if (failed.length > 0) throw new Error(storyOf({ seed: Math.min(...failed) }));
+  for (const result of results) coverage.add(result.coverage);
   return { coverage, results };
-}
-
-function run(seed: number): RunResult {
-  const { broken, result } = tryCase({ seed });
-  if (broken === undefined && result !== undefined) return result;
-  throw new Error(storyOf({ seed }));
 }
 
 export function* range(first: number, last: number): Iterable<number> {

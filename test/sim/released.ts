@@ -18,17 +18,13 @@ import { decodeValid } from "../counter/commands.ts";
 import { checkOutRelease } from "../support/released.ts";
 
 /**
- * Returns the reducer of the release. Its source files exist only temporarily.
+ * Returns the reducer of the release.
  * @throws {Error} if this clone does not contain the release.
  */
 export async function releasedReducer(): Promise<typeof NodeReducer> {
-  const { folder, remove } = checkOutRelease();
-  try {
-    const module: unknown = await import(pathToFileURL(join(folder, "src/node/reducer.ts")).href);
-    return bundled((module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer);
-  } finally {
-    remove();
-  }
+  const folder = checkOutRelease();
+  const module: unknown = await import(pathToFileURL(join(folder, "src/node/reducer.ts")).href);
+  return bundled((module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer);
 }
 
 /**

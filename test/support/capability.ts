@@ -6,8 +6,8 @@
  *       ...
  *     });
  *
- * A run ends with the number of skipped tests for each reason. `.ci/run` installs the packages below and runs the long
- * tests with `RAFTALLY_TEST_ALL=1`. With this variable, a test fails if root could have installed what it lacks.
+ * A run ends with the number of skipped tests for each reason. `.ci/run` installs the packages below, so in CI a test
+ * fails if root could have installed what it lacks.
  */
 
 import { spawnSync } from "node:child_process";
@@ -16,7 +16,7 @@ import { networkInterfaces, tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "vitest";
 
-const IS_ALL = process.env["RAFTALLY_TEST_ALL"] === "1";
+const IS_CI = process.env["CI"] === "true";
 
 /** `absent`: it is not installed. `refused`: this machine or user may not use it. */
 type Presence = "present" | "absent" | "refused";
@@ -66,8 +66,7 @@ export type Capability =
   | "terminal"
   | "chromium"
   | "ipv6"
-  | "history"
-  | "patience";
+  | "history";
 
 /** The browser of Debian. The tests do not install one. */
 export const CHROMIUM: string = "/usr/bin/chromium";
@@ -232,34 +231,23 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     probe: () =>
       probeCommand("git", ["cat-file", "-e", "de31cc2^{commit}"]) === "present" ? "present" : "refused",
   },
-  // `npm test` should end within three minutes. Tests that watch real processes for long run only in .ci/run.
-  patience: {
-    lack: "RAFTALLY_TEST_ALL=1, because it takes long; .ci/run --all runs all long tests",
-    package: undefined,
-    probe: () => (IS_ALL ? "present" : "refused"),
-  },
   // wrk prints its version with an exit code other than 0, so accept any.
   wrk: { lack: "wrk", package: "wrk", probe: () => (started("wrk", ["-v"]) ? "present" : "absent") },
 };
 
 /**
  * Skips the running test, with the reason, unless this machine has everything that is named.
- * @throws {Error} with `RAFTALLY_TEST_ALL=1`, if root could have installed what is missing.
+ * @throws {Error} in CI, if root could have installed what is missing.
  */
 export function requires(context: Pick<TestContext, "skip">, ...needed: readonly Capability[]): void {
   for (const name of needed) {
     const { lack, package: debian, probe } = CAPABILITIES[name];
     const presence = probe();
     if (presence === "present") continue;
-    if (IS_ALL && presence === "absent" && isRoot())
+    if (IS_CI && presence === "absent" && isRoot())
       throw new Error(`needs ${lack}, which the Debian package ${debian} would bring`);
     context.skip(`needs ${lack}`);
   }
-}
-
-/** The part of `whole` that this run should try: everything with `RAFTALLY_TEST_ALL=1`, and otherwise a third. */
-export function portion(whole: number): number {
-  return IS_ALL ? whole : Math.ceil(whole / 3);
 }
 
 function isRoot(): boolean {

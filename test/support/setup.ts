@@ -1,8 +1,23 @@
 /** Runs for each test file. */
 
-import { afterAll, expect } from "vitest";
+import { getRequestListener } from "@hono/node-server";
+import fc from "fast-check";
+import { afterAll, expect, TestRunner } from "vitest";
+import { cases, SEED } from "./cases.ts";
+import { cpuSeconds } from "./cpu-time.ts";
 import { endFile } from "./file-end.ts";
 import { toBeMessage } from "./messages.ts";
 
 expect.extend({ toBeMessage });
-afterAll(endFile);
+// A mutant is killed by the first failure, and shrinking it would take most of the time.
+fc.configureGlobal({ numRuns: cases(100), seed: SEED, endOnFailure: process.env["TEST_SHRINK"] === "off" });
+
+// The first listener replaces the global Request and Response, so without this one they would depend on earlier files.
+getRequestListener(() => new Response());
+
+const cpuBefore = cpuSeconds();
+const { file } = TestRunner.getCurrentSuite();
+afterAll(async () => {
+  await endFile();
+  Object.assign(file.meta, { cpuSeconds: cpuSeconds() - cpuBefore });
+});

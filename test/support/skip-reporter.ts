@@ -3,14 +3,8 @@
 import type { Reporter, TestModule, Vitest } from "vitest/node";
 
 export class SkipReporter implements Reporter {
-  readonly #demandReasons: boolean;
   /** With `-t`, vitest skips the tests that do not match and gives no reason. They are not counted. */
   #isFiltered = false;
-
-  /** @param demandReasons whether a skip without a reason makes the run fail. */
-  constructor(demandReasons: boolean) {
-    this.#demandReasons = demandReasons;
-  }
 
   onInit(vitest: Vitest): void {
     this.#isFiltered = vitest.config.testNamePattern !== undefined;
@@ -22,7 +16,6 @@ export class SkipReporter implements Reporter {
       const result = test.result();
       const note = result.state === "skipped" ? result.note : undefined;
       if (note === undefined && this.#isFiltered) continue;
-      if (note === undefined && this.#demandReasons) process.exitCode = 1;
       const reason = note ?? `no reason given, in ${test.module.relativeModuleId}`;
       counts.set(reason, (counts.get(reason) ?? 0) + 1);
     }

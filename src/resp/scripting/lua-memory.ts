@@ -1,6 +1,6 @@
 /**
  * Direct access to the memory of lua-redis-wasm, for two things that its API does not offer. The offsets are those of the
- * pinned version. After an upgrade, test/resp/script-engine.test.ts fails if they are wrong.
+ * pinned version. After an upgrade, test/resp/script-engine.slow.test.ts fails if they are wrong.
  */
 
 import { assert } from "../../base/index.ts";

@@ -4,10 +4,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePortRange, PEER_PORT_OFFSET } from "../../../chaos/index.ts";
+import { EXECUTABLE, freePortRange, PEER_PORT_OFFSET } from "../../../chaos/index.ts";
 import { demand, Fault } from "../target.ts";
 
-const PROGRAM: string = join(import.meta.dirname, "../../../bin/raftally.js");
 export const NODE_SECRET = "a secret of the fuzzer";
 /** The number of log lines to keep. */
 const LINES_MAX = 400;
@@ -29,7 +28,7 @@ export class NodeProcess {
     const listen = ["--listen", `127.0.0.1:${port}`, "--listen-peer", `127.0.0.1:${this.peerPort}`];
     const founding = ["--new-cluster", "--founding-wait", "0s"];
     const own = ["--id", "n1", "--cluster-id", "c1", ...founding, "--data", join(directory, "n1")];
-    this.#child = spawn(process.execPath, [PROGRAM, "serve", ...own, ...listen], {
+    this.#child = spawn(process.execPath, [EXECUTABLE, "serve", ...own, ...listen], {
       env: {
         PATH: process.env["PATH"],
         RAFTALLY_SECRET: NODE_SECRET,

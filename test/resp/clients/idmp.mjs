@@ -1,4 +1,4 @@
-// See test/resp/clients.test.ts. ioredis as it comes: it sends again what has no answer, and with IDMP it counts once.
+// See test/resp/clients.long.test.ts. ioredis as it comes: it sends again what has no answer, and with IDMP it counts once.
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";

@@ -1,5 +1,5 @@
 <?php
-// See test/resp/clients.test.ts.
+// See test/resp/clients.long.test.ts.
 
 function connected(): Redis
 {

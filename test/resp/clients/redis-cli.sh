@@ -1,5 +1,5 @@
 #!/bin/sh
-# See test/resp/clients.test.ts.
+# See test/resp/clients.long.test.ts.
 
 ask() { redis-cli -p "$port" "$@" 2>&1; }
 port=$1

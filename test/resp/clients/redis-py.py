@@ -1,4 +1,4 @@
-# See test/resp/clients.test.ts.
+# See test/resp/clients.long.test.ts.
 import sys
 import time
 

@@ -1,6 +1,6 @@
 /** The bodies of the differential tests, for a range of seeds. */
 
-import { afterAll, expect, type TestContext } from "vitest";
+import { expect, type TestContext } from "vitest";
 import { LIMITS, type Limits } from "../../../src/counter/index.ts";
 import { requires } from "../../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE, THIRD_RELEASE } from "../../support/released.ts";
@@ -40,13 +40,6 @@ export function differentialTests(
   firstSeed: number,
   seeds: number,
 ): Record<"tiny" | "small" | "production", (context: TestContext) => Promise<void>> {
-  let second: ReturnType<typeof checkOutRelease> | undefined;
-  let third: typeof second;
-  afterAll(() => {
-    second?.remove();
-    third?.remove();
-  });
-
   async function compare(
     context: TestContext,
     limits: Limits,
@@ -54,10 +47,10 @@ export function differentialTests(
     cases: readonly Case[],
   ): Promise<void> {
     requires(context, "history");
-    second ??= checkOutRelease(SECOND_RELEASE.commit);
-    third ??= checkOutRelease(THIRD_RELEASE.commit);
-    const openSecond = await loadSecondRelease(second.folder);
-    const openThird = await loadThirdRelease(third.folder);
+    const second = checkOutRelease(SECOND_RELEASE.commit);
+    const third = checkOutRelease(THIRD_RELEASE.commit);
+    const openSecond = await loadSecondRelease(second);
+    const openThird = await loadThirdRelease(third);
     const coverage = new Coverage();
     // Each set of limits has its own seeds, and so its own mixes of commands.
     const from = firstSeed + 1_000 * limits.idsRemoved;

@@ -1,0 +1,52 @@
+/** The commands that `.ci/run` runs besides test files. */
+
+/** The path of a test file, or a shell command. */
+export type Job = string;
+
+export function isTestFile(job: Job): boolean {
+  return job.startsWith("test/");
+}
+
+export function chaos(...scenarios: readonly string[]): readonly Job[] {
+  return scenarios.map((scenario) => `npm run chaos -- ${scenario} --seed $TEST_SEED`);
+}
+
+export function mutants(selection: string): Job {
+  return `npm run mutants -- --trusted ${selection}`;
+}
+
+export const NPM_TEST: Job = "npm test";
+export const EXAMPLE: Job = "npm run example";
+export const FUZZ: Job = "npm run fuzz -- --seed $TEST_SEED --inputs 50000";
+export const CONTAINERS: Job = "npm run containers";
+
+/** Runs seeds 1 to 250 of the simulator, and checks their coverage. */
+export const SEED_COVERAGE: Job = "test/sim/coverage.long.test.ts";
+
+export const MORE_SEEDS: readonly Job[] = [301, 351, 401, 451].map(
+  (from) => `npm run sim -- --from ${from} --seeds 50`,
+);
+
+export const MORE_CHAOS: readonly Job[] = chaos(
+  "isolate-leader",
+  "kill-all",
+  "rolling-restart",
+  "change-members",
+  "back-up",
+);
+
+const MUTANT_SHARDS = 20;
+
+export const COMMANDS_OF_EVERY_RUN: readonly Job[] = [
+  "npm run sim -- --from 251 --seeds 50",
+  ...chaos("kill-leader", "power-loss"),
+];
+
+export const LONG_COMMANDS: readonly Job[] = [
+  EXAMPLE,
+  FUZZ,
+  ...MORE_SEEDS,
+  ...MORE_CHAOS,
+  ...Array.from({ length: MUTANT_SHARDS }, (_, at) => mutants(`--shard ${at + 1}/${MUTANT_SHARDS}`)),
+  CONTAINERS,
+];

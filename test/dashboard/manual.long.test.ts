@@ -1,0 +1,149 @@
+/** The manual at /docs in a real browser, behind a proxy that serves the node under a sub-path. */
+
+import { once } from "node:events";
+import { createServer, type Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { Browser, Page } from "playwright-core";
+import { afterAll, describe, expect, it, onTestFinished, type TestContext } from "vitest";
+import { makeBench } from "../api/kit.ts";
+import { requires } from "../support/capability.ts";
+import { launch } from "../support/chromium.ts";
+import { violations } from "./axe.ts";
+import { open, type PageOptions, type Watched } from "./browser.ts";
+
+const PREFIX = "/tools/raftally";
+
+let browser: Browser | undefined;
+let proxy: Server | undefined;
+let root = "";
+
+afterAll(async () => {
+  await browser?.close();
+  proxy?.close();
+});
+
+async function start(context: TestContext): Promise<Browser> {
+  if (browser !== undefined) return browser;
+  requires(context, "chromium");
+  const { api } = makeBench();
+  proxy = createServer(async ({ url = "" }, response) => {
+    if (!url.startsWith(PREFIX)) return void response.writeHead(404).end();
+    const answer = await api.request(url.slice(PREFIX.length));
+    // @hono/node-server replaces the global `Response` once any test file has listened, and its `bytes()` throws.
+    const body = Buffer.from(await answer.arrayBuffer());
+    response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(body);
+  }).listen(0, "127.0.0.1");
+  await once(proxy, "listening");
+  root = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}${PREFIX}`;
+  browser = await launch();
+  return browser;
+}
+
+async function visit(context: TestContext, path: string, options?: PageOptions): Promise<Watched> {
+  const watched = await open(await start(context), root + path, options);
+  onTestFinished(() => watched.context.close());
+  return watched;
+}
+
+/** Copies the first block that has the text, and returns what the clipboard then pastes. */
+async function copy(page: Page, text: string): Promise<string> {
+  const block = page.locator(".code", { hasText: text }).first();
+  await block.getByRole("button").click();
+  await block.getByRole("button", { name: "Copied", exact: true }).waitFor();
+  await page.evaluate(() => document.body.appendChild(document.createElement("textarea")).focus());
+  await page.keyboard.press("ControlOrMeta+V");
+  return page.locator("body > textarea").inputValue();
+}
+
+describe("the manual", { timeout: 120_000 }, () => {
+  it.for(["/docs", "/docs/", "/docs/security"])(
+    "is searched with the keyboard from %s",
+    async (path, context) => {
+      const { page, complaints } = await visit(context, path);
+      await page.keyboard.press("/");
+      await page.keyboard.type("hold_too_sm");
+      await page.locator("dialog li:first-child", { hasText: "HOLD_TOO_SMALL" }).waitFor();
+      await page.keyboard.press("ArrowDown");
+      await page.keyboard.press("Enter");
+      await page.waitForURL(`${root}/docs/errors#hold-too-small`);
+      expect(complaints).toEqual([]);
+    },
+  );
+
+  it.for(["light", "dark"] as const)(
+    "forgives a typo, and shows accessible results on a %s phone",
+    async (scheme, context) => {
+      const { page } = await visit(context, "/docs/errors", { width: 320, height: 640, scheme });
+      await page.getByRole("button", { name: "Search" }).click();
+      await page.getByRole("searchbox").fill("kuberentes");
+      await page.locator("dialog mark", { hasText: "Kubernetes" }).first().waitFor();
+      expect(await violations(page)).toEqual([]);
+      await page.getByRole("searchbox").fill("zzzzqq(((");
+      await expect.poll(() => page.locator("dialog li").count()).toBe(0);
+      await page.keyboard.press("Escape");
+      expect(await page.getByRole("dialog").isVisible()).toBe(false);
+    },
+  );
+
+  it("reports a search index that fails to load, and loads it at the next key", async (context) => {
+    const { page } = await visit(context, "/docs/errors");
+    await page.route("**/search.json", (route) => route.fulfill({ status: 429 }), { times: 1 });
+    await page.keyboard.press("Control+k");
+    await page.getByRole("status").filter({ hasText: "429" }).waitFor();
+    await page.keyboard.type("backup");
+    await page.locator("dialog li").first().waitFor();
+  });
+
+  it.for([true, false])(
+    "copies a command with the proxy's URL (secure context: %s)",
+    async (isSecure, context) => {
+      const { page } = await visit(context, "/docs/reference/api-other");
+      if (!isSecure)
+        await page.evaluate(
+          "Object.defineProperty(window, 'isSecureContext', { value: false }); delete Navigator.prototype.clipboard",
+        );
+      expect(await copy(page, "/items/acme/count")).toBe(`curl ${root}/items/acme/count`);
+    },
+  );
+
+  it("copies the commands of a transcript without prompts and output", async (context) => {
+    const { page } = await visit(context, "/docs/operations/diagnose");
+    const block = page.locator(".code:has(kbd)").first();
+    const text = (await block.locator("code").textContent()) ?? "";
+    const [first = ""] = text.split("\n");
+    const copied = await copy(page, first);
+    expect(`$ ${copied}`.split("\n")[0]).toBe(first);
+    expect(copied).not.toContain(text.split("\n").at(-1));
+  });
+
+  it("shares the chosen theme with the dashboard, and draws diagrams in it", async (context) => {
+    const { page, complaints } = await visit(context, "/docs/internals/architecture");
+    const ink = (): Promise<string> =>
+      page
+        .locator(".diagram text")
+        .first()
+        .evaluate((text) => getComputedStyle(text).fill);
+    expect(await ink()).toBe("rgb(23, 24, 28)");
+    await page.locator("button.theme").click();
+    await page.reload();
+    expect(await ink()).toBe("rgb(238, 241, 244)");
+    expect(await page.evaluate(() => localStorage.getItem("raftally-theme"))).toBe("dark");
+    expect(complaints).toEqual([]);
+  });
+
+  it("has diagrams, highlighting and the dark theme without JavaScript, and no dead buttons", async (context) => {
+    const page = await (await start(context)).newPage({ javaScriptEnabled: false, colorScheme: "dark" });
+    onTestFinished(() => page.close());
+    await page.goto(`${root}/docs/internals/architecture`);
+    expect(await page.locator(".diagram svg").first().isVisible()).toBe(true);
+    await page.getByRole("link", { name: "Errors", exact: true }).first().click();
+    await page.waitForURL(`${root}/docs/errors`);
+    expect(
+      await page
+        .locator(".str")
+        .first()
+        .evaluate((token) => getComputedStyle(token).color),
+    ).toBe("rgb(79, 211, 170)");
+    expect(await page.getByRole("button").count()).toBe(0);
+  });
+});

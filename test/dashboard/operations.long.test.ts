@@ -1,0 +1,206 @@
+/** The operations view, in a browser with real nodes. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Redis } from "ioredis";
+import type { Page } from "playwright-core";
+import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
+import { NodeClient } from "../../src/client/index.ts";
+import { raftally } from "../cli/terminal.ts";
+import { temporaryDirectory } from "../store/real-log.ts";
+import { Authority } from "../support/certificates.ts";
+import { type HiddenNode, SECRET, startBalancer, startHiddenNodes } from "../support/one-address.ts";
+import { violations } from "./axe.ts";
+import { Stage } from "./stage.ts";
+
+const stage = new Stage();
+afterEach(() => stage.closePages());
+afterAll(() => stage.close(), 60_000);
+
+async function operate(url: string, line: string): Promise<string> {
+  const { exitCode, out, error } = await raftally([...line.split(" "), "--url", url], {
+    RAFTALLY_SECRET: SECRET,
+  });
+  expect(exitCode, error).toBe(0);
+  return out;
+}
+
+function temporaryFile(name: string): string {
+  const directory = temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  return join(directory.path, name);
+}
+
+async function signIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel("Token", { exact: true }).fill(token);
+  await page.keyboard.press("Enter");
+}
+
+/** Waits for the color transitions to end, because axe would measure the contrast in the middle of them. */
+async function switchToDark(page: Page): Promise<void> {
+  await page.getByRole("button", { name: "Switch to dark" }).click();
+  await page.waitForFunction(() => !document.getAnimations().some((each) => each instanceof CSSTransition));
+}
+
+async function sendUnsupportedCommand({ redisPort }: HiddenNode): Promise<void> {
+  const redis = new Redis(redisPort, "127.0.0.1");
+  await expect(redis.lpush("queue", "job")).rejects.toThrow();
+  redis.disconnect();
+}
+
+async function checkAgain(page: Page, code: string): Promise<void> {
+  await expect
+    .poll(
+      async () => {
+        await page.getByRole("button", { name: "Check again" }).click();
+        await page.getByRole("button", { name: "Check again" }).waitFor();
+        return findingCodes(page);
+      },
+      { timeout: 60_000 },
+    )
+    .toContain(code);
+}
+
+/** Leaves out the findings that depend on the load and the disk of the test machine. */
+async function findingCodes(page: Page): Promise<readonly string[]> {
+  const codes = await page.locator(".ops-finding-head code").allTextContents();
+  return codes.filter((code) => !["slow-fsync", "disk-nearly-full", "short-timeout"].includes(code));
+}
+
+/** Creates the token `shop` with every option, and returns its secret. */
+async function createToken(page: Page): Promise<string> {
+  await page.getByRole("button", { name: "Create token" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Name").fill("admin");
+  await dialog.getByLabel("Key prefix 1").fill("<b>stock:");
+  await dialog.getByRole("button", { name: "Add permission" }).click();
+  await dialog.getByLabel("Permission 2", { exact: true }).selectOption("count");
+  await dialog.getByLabel("Expires").fill("90d");
+  await dialog.getByLabel("Tenant").fill("acme");
+  await dialog.getByLabel("Rate limit").fill("500");
+  await dialog.getByLabel("Per seconds").fill("2");
+  await dialog.getByRole("button", { name: "Create" }).click();
+  await dialog.getByRole("alert").filter({ hasText: "a token named admin already exists" }).waitFor();
+  expect(await violations(page)).toEqual([]);
+  await dialog.getByLabel("Name").fill("shop");
+  await page.keyboard.press("Enter");
+  return page.getByLabel("Secret of shop").inputValue();
+}
+
+async function revoke(page: Page, name: string, choice: "Cancel" | "Revoke"): Promise<void> {
+  await page.getByRole("button", { name: `Revoke ${name}` }).click();
+  await page.getByRole("dialog").getByRole("button", { name: choice }).click();
+  await page.getByRole("dialog").waitFor({ state: "hidden" });
+}
+
+it("shows findings, backups, tokens and refusals, only to operators, through one address", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const nodes = await startHiddenNodes({ size: 3, advertised: "closed", writes: "redirect", redis: true });
+  const balancer = await startBalancer(nodes.map(({ url }) => url));
+  const { url } = balancer;
+  for (const node of nodes.slice(1)) await sendUnsupportedCommand(node);
+  const admin = JSON.parse(await operate(url, "token create admin --may read,operate --json")).token;
+  await operate(url, "access require --anyone-may count=views:");
+  const { index } = JSON.parse(await operate(url, `backup ${temporaryFile("one.backup")} --json`));
+
+  const { page, complaints } = await stage.open(`${url}/operations`);
+  await signIn(page, admin);
+  await page.locator("#doctor-card", { hasText: "Asked 3 nodes" }).waitFor();
+  const unsupported = "redis-unsupported-command";
+  expect(await findingCodes(page)).toEqual([unsupported, unsupported, "anonymous-count"]);
+  expect(await page.locator("#doctor-card").textContent()).not.toMatch(/could not/);
+  const refused = await page.locator('#refusals-card td[data-label="Node"]').allTextContents();
+  expect(refused.toSorted()).toEqual(["raftally-1", "raftally-2"]);
+  await page.locator("#backups-card", { hasText: `0 counters at log index ${index}` }).waitFor();
+
+  const secret = await createToken(page);
+  const row = page.locator("#tokens-card tr", { hasText: "shop" });
+  expect(await row.textContent()).toMatch(/read <b>stock:\*count \*acme500 per 2 s(?!.*Never)/);
+  expect(await violations(page)).toEqual([]);
+  await page.getByRole("button", { name: "Done" }).click();
+  await page.getByLabel("Secret of shop").waitFor({ state: "detached" });
+  await revoke(page, "shop", "Cancel");
+
+  const restricted = await stage.open(`${url}/operations`, { width: 390, scheme: "dark" });
+  await signIn(restricted.page, secret);
+  await restricted.page.getByRole("button", { name: "Sign out" }).waitFor();
+  await restricted.page.getByText("This view is for operators").waitFor();
+  expect(await restricted.page.locator("#tokens-card").count()).toBe(0);
+  expect(await violations(restricted.page)).toEqual([]);
+  await restricted.context.close();
+
+  await revoke(page, "shop", "Revoke");
+  await row.waitFor({ state: "detached" });
+  expect(await operate(url, "token list")).not.toContain("shop");
+
+  balancer.route(nodes.slice(1).map((node) => node.url));
+  nodes[0]?.process.child.kill("SIGKILL");
+  await checkAgain(page, "unreachable-peer");
+  await page.setViewportSize({ width: 390, height: 800 });
+  await switchToDark(page);
+  expect(await violations(page)).toEqual([]);
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+
+  await revoke(page, "admin", "Revoke");
+  await page.locator("#doctor-card").waitFor({ state: "detached" });
+  expect(await page.content()).not.toContain("LPUSH");
+  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+});
+
+it("works over https with 100,000 counters, and needs a token only for tokens while access is open", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const certificate = new Authority().issue({ ends: new Date(Date.now() + 5 * 86_400_000) });
+  const nodes = await startHiddenNodes({ size: 3, advertised: "own", writes: "forward", certificate });
+  const url = nodes[0]?.url ?? "";
+  const table = temporaryFile("counters.csv");
+  writeFileSync(table, `key,value\n${Array.from({ length: 100_000 }, (_, at) => `item:${at},1\n`).join("")}`);
+  await operate(url, `import ${table} --yes`);
+  const anonymous = await raftally(["backup", temporaryFile("unrecorded.backup"), "--json", "--url", url]);
+  expect(anonymous).toMatchObject({ exitCode: 0, error: "" });
+
+  const {
+    page,
+    context: browser,
+    complaints,
+  } = await stage.open(`${url.replace("http", "https")}/operations`);
+  await page.locator("#backups-card", { hasText: /None recorded.*Not scheduled/ }).waitFor();
+  await page.locator("#doctor-card", { hasText: "Asked 3 nodes" }).waitFor();
+  expect(await findingCodes(page)).toEqual(["certificate-ends", "certificate-ends", "certificate-ends"]);
+  const finding = page.locator(".ops-findings li", { hasText: "certificate-ends" }).first();
+  expect(await finding.textContent()).toMatch(/What to do: \w+/);
+  const [manual] = await Promise.all([browser.waitForEvent("page"), finding.getByRole("link").click()]);
+  await manual.locator("#https:target").waitFor({ state: "attached" });
+  await manual.close();
+  await page.getByText("No Redis command has been refused.").waitFor();
+  expect(await page.getByRole("button", { name: "Create token" }).count()).toBe(0);
+  expect(await violations(page)).toEqual([]);
+
+  await operate(url, `backup ${temporaryFile("all.backup")}`);
+  const { out: token } = await raftally(["token", "operator"], { RAFTALLY_SECRET: SECRET });
+  await new NodeClient(url, { token }).announceBackup("6h");
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await signIn(page, token);
+  await page.locator("#backups-card", { hasText: /with 100,000 counters.*Within 5 h/ }).waitFor();
+  await page.getByRole("button", { name: "Create token" }).click();
+  await page.getByRole("dialog").getByLabel("Name").fill("reports");
+  await page.keyboard.press("Enter");
+  const secret = await page.getByLabel("Secret of reports").inputValue();
+  await browser.grantPermissions(["clipboard-read", "clipboard-write"]);
+  await page.getByRole("button", { name: "Copy" }).click();
+  await page.getByRole("button", { name: "Copied" }).waitFor();
+  expect(await page.evaluate(() => navigator.clipboard.readText())).toBe(secret);
+  await switchToDark(page);
+  expect(await violations(page)).toEqual([]);
+  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+
+  await new NodeClient(url, { token }).announceBackup("1ms");
+  const balancer = await startBalancer(nodes.map((node) => node.url));
+  const proxied = await stage.open(`${balancer.url.replace("http", "https")}/operations`, { width: 390 });
+  await proxied.page.locator("#backups-card", { hasText: "Overdue by" }).waitFor();
+  await proxied.page.locator("#doctor-card", { hasText: "Asked 3 nodes" }).waitFor();
+  expect(await violations(proxied.page)).toEqual([]);
+});

@@ -1,0 +1,82 @@
+/** Hand-overs between this program and the reducer of the previous release, which accepts every `timeoutNow`. */
+
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { beforeEach, expect, it } from "vitest";
+import { defined } from "../../src/base/index.ts";
+import { decodePayload, joinBundles } from "../../src/counter/index.ts";
+import { type Effects, NODE_SETTINGS, type NodeEvent, type NodeReducer } from "../../src/node/index.ts";
+import { periodAt } from "../../src/service/index.ts";
+import { requires } from "../support/capability.ts";
+import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
+import { add, Cluster, RAFT, TICK_MS } from "./cluster.ts";
+
+const STALL_TICKS = NODE_SETTINGS.applyStallMs / TICK_MS;
+
+let Released: typeof NodeReducer | undefined;
+
+beforeEach(async (context) => {
+  requires(context, "history");
+  if (Released !== undefined) return;
+  const folder = checkOutRelease(SECOND_RELEASE.commit);
+  const module: unknown = await import(pathToFileURL(join(folder, "src/node/decide/reducer.ts")).href);
+  Released = withDecodedBundles((module as { readonly NodeReducer: typeof NodeReducer }).NodeReducer);
+}, 120_000);
+
+/** The release takes the items of a bundle as objects instead of bytes. */
+function withDecodedBundles(released: typeof NodeReducer): typeof NodeReducer {
+  return class extends released {
+    override step(event: NodeEvent, nowMs: number): void {
+      if (event.kind !== "write") return super.step(event, nowMs);
+      const entry = joinBundles({ elapsed: 0 }, [event.bundle]);
+      const bundle = {
+        items: decodePayload(entry).items,
+        commands: event.bundle.commands,
+        bytes: entry.length,
+      };
+      super.step({ ...event, bundle } as unknown as NodeEvent, nowMs);
+    }
+
+    override drain(nowMs: number): Effects {
+      return { ...super.drain(nowMs), forward: [] };
+    }
+  };
+}
+
+/** Three members led by n1. The members in `old` run the release. */
+function mixed(old: readonly string[]): Cluster {
+  const Reducer = defined(Released, "test: the release is loaded");
+  const cluster = new Cluster(3, { version: SECOND_RELEASE.clusterVersion });
+  for (const [seed, member] of cluster.members.entries()) {
+    if (!old.includes(member.id)) continue;
+    const { id: self, position: base } = member;
+    const hardState = { term: base.term, vote: undefined, commit: base.index };
+    const settings = { ...RAFT, retainedBytesMax: 1 };
+    const raft = {
+      self,
+      seed,
+      hardState,
+      base,
+      snapshot: undefined,
+      entries: [],
+      applied: base.index,
+      settings,
+    };
+    Object.assign(member, { reducer: new Reducer({ raft, periodAt, senderId: 1, settings: NODE_SETTINGS }) });
+  }
+  cluster.elect(cluster.at(1));
+  return cluster;
+}
+
+it.each([
+  { old: ["n2", "n3"], stuck: ["n1"], leader: "n2", term: 2 },
+  { old: ["n1"], stuck: ["n1"], leader: "n2", term: 2 },
+  { old: ["n1"], stuck: ["n1", "n2", "n3"], leader: "n1", term: 1 },
+  { old: ["n2"], stuck: ["n1", "n2", "n3"], leader: "n2", term: 2 },
+])("with $old on the release and $stuck stuck, $leader leads term $term", ({ old, stuck, leader, term }) => {
+  const cluster = mixed(old);
+  for (const member of cluster.members) member.holdMachine = stuck.includes(member.id);
+  cluster.write(cluster.at(1), add("a"));
+  cluster.tick(3 * STALL_TICKS);
+  for (const { reducer } of cluster.members) expect(reducer.status()).toMatchObject({ leader, term });
+});

@@ -1,0 +1,179 @@
+/** `raftally backup --every`, as a process of its own, against a server that has the backup of a real node. */
+
+import { spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { afterEach, expect, it } from "vitest";
+import { EXECUTABLE } from "../../chaos/index.ts";
+import { readBackup } from "../../src/store/index.ts";
+import { raftally } from "../cli/terminal.ts";
+import { oldBackup } from "../store/backup-source.ts";
+import { temporaryDirectory } from "../store/real-log.ts";
+import { until } from "../support/until.ts";
+
+const ends: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+interface Served {
+  readonly url: string;
+  readonly announced: unknown[];
+  readonly recorded: unknown[];
+  bytes: Buffer;
+  isReady: boolean;
+}
+
+async function serve(bytes: Buffer): Promise<Served> {
+  const served: Served = { url: "", announced: [], recorded: [], bytes, isReady: true };
+  const server = createServer((request, response) => {
+    if (request.url === "/readyz" && !served.isReady) response.statusCode = 503;
+    if (request.method !== "PUT")
+      return void response.end(request.url === "/v1/backup" ? served.bytes : "ok");
+    let text = "";
+    request.on("data", (chunk: Buffer) => {
+      text += chunk.toString();
+    });
+    request.on("end", () => {
+      const isRecord = request.url === "/v1/backup/last";
+      (isRecord ? served.recorded : served.announced).push(JSON.parse(text));
+      // Like an older node, the server does not know the route that records a backup.
+      if (isRecord) response.statusCode = 404;
+      response.end("{}");
+    });
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  ends.push(() => server.close());
+  return Object.assign(served, { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
+}
+
+it("makes, tries and hands on a backup each time, keeps the latest, and says when the next is due", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 40);
+  const served = await serve(readFileSync(file));
+  const folder = join(directory.path, "backups of 'shop'");
+  const list = join(directory.path, "handed on");
+  const flags = ["--every", "1s", "--keep", "2", "--then", `basename "$1" >> '${list}'`, "--url", served.url];
+  const child = spawn(process.execPath, [EXECUTABLE, "backup", folder, ...flags], {
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+  let said = "";
+  for (const stream of [child.stdout, child.stderr])
+    stream.on("data", (chunk: Buffer) => {
+      said += chunk.toString();
+    });
+  const ended = new Promise((resolve) => child.once("exit", resolve));
+  ends.push(() => child.kill("SIGKILL"));
+
+  const handed = (): readonly string[] =>
+    existsSync(list) ? readFileSync(list, "utf8").trim().split("\n") : [];
+  await until(() => handed().length >= 3 && served.announced.length >= 3, "three backups");
+  expect(served.announced[0]).toEqual({ next: "601s" });
+  expect(served.recorded[0]).toEqual({ index: expect.any(Number), counters: 2 });
+  expect(said).not.toContain("dashboard");
+
+  // One that is damaged on its way is none, and the next one comes all the same.
+  const whole = served.bytes;
+  served.bytes = Buffer.concat([whole.subarray(0, -60), Buffer.alloc(60)]);
+  const [, what] = await until(() => /^(.*)\n {2}why: /m.exec(said) ?? undefined, "a damaged backup");
+  expect(what).toBeMessage("backup: unreadable");
+  served.bytes = whole;
+  const before = handed().length;
+  await until(() => handed().length > before, "the next one");
+
+  child.kill("SIGTERM");
+  expect(await ended).toBe(0);
+  const kept = readdirSync(folder);
+  expect(kept).toEqual(handed().slice(-2));
+  expect(await readBackup(join(folder, kept[0] ?? ""))).toMatchObject({ counters: 2 });
+});
+
+it("keeps no more of them where none can be handed on", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 40);
+  const { url } = await serve(readFileSync(file));
+  const folder = join(directory.path, "backups");
+  const flags = ["--every", "1s", "--keep", "2", "--then", "false", "--url", url];
+  const child = spawn(process.execPath, [EXECUTABLE, "backup", folder, ...flags]);
+  ends.push(() => child.kill("SIGKILL"));
+  let said = "";
+  child.stderr.on("data", (chunk: Buffer) => {
+    said += chunk.toString();
+  });
+  await until(() => said.split("The --then command failed for").length > 4, "four backups");
+  const ended = new Promise((resolve) => child.once("exit", resolve));
+  child.kill("SIGTERM");
+  await ended;
+  const kept = readdirSync(folder).filter((name) => name.endsWith(".backup"));
+  expect(kept).toHaveLength(2);
+});
+
+it("passes over what a wrong clock has dated, clears away what a killed one left, and ends while a command hangs", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 40);
+  const { url } = await serve(readFileSync(file));
+  const folder = join(directory.path, "backups");
+  const future = "raftally-2999-01-01T00-00-00Z.backup";
+  const left = ["raftally-2020-01-01T00-00-00Z.backup.part", ".raftally-trial-x"];
+  mkdirSync(join(folder, ".raftally-trial-x"), { recursive: true });
+  for (const name of [future, left[0] ?? ""]) writeFileSync(join(folder, name), "x");
+  for (const name of left) utimesSync(join(folder, name), 1, 1);
+  const flags = ["--every", "6h", "--keep", "1", "--then", "echo handed; sleep 600", "--url", url];
+  const child = spawn(process.execPath, [EXECUTABLE, "backup", folder, ...flags], { detached: true });
+  ends.push(() => process.kill(-(child.pid ?? 0), "SIGKILL"));
+  let said = "";
+  child.stdout.on("data", (chunk: Buffer) => {
+    said += chunk.toString();
+  });
+  await until(() => said.includes("handed"), "the command");
+  const names = readdirSync(folder);
+  expect(names).toHaveLength(2);
+  expect(names).toContain(future);
+  const ended = new Promise((resolve) => child.once("exit", resolve));
+  child.kill("SIGTERM");
+  expect(await ended).toBe(0);
+});
+
+it("says of a copy of a node that is not ready that it may lack counts, and leaves nothing beside it", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 40);
+  const served = await serve(readFileSync(file));
+  const folder = join(directory.path, "mine");
+  mkdirSync(folder);
+  const backup = (name: string): Promise<{ readonly exitCode: number; readonly error: string }> =>
+    raftally(["backup", join(folder, name), "--url", served.url]);
+  expect((await backup("a.backup")).error).toBeMessage("backup: progress", served.url);
+  served.isReady = false;
+  expect(await backup("b.backup")).toMatchObject({
+    exitCode: 0,
+    error: expect.toBeMessage("backup: no ready node", served.url, served.url),
+  });
+  expect(readdirSync(folder).toSorted()).toEqual(["a.backup", "b.backup"]);
+});
+
+it("says that a file cannot hold backups", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 1);
+  const { status, stderr } = spawnSync(process.execPath, [EXECUTABLE, "backup", file, "--every", "6h"], {
+    encoding: "utf8",
+    // The program would warn about the variables of the test run.
+    env: {},
+  });
+  expect([status, stderr]).toEqual([1, expect.toBeMessage("backup: folder is a file", file)]);
+  expect(stderr).not.toContain("    at ");
+});
+
+it.each([
+  ["--keep", "2"],
+  ["--then", "true"],
+])("wants --every with %s", async (...option) => {
+  const { exitCode, error } = await raftally(["backup", "shop.backup", ...option]);
+  expect([exitCode, error]).toEqual([2, expect.stringContaining("--keep and --then need --every")]);
+});

@@ -1,0 +1,174 @@
+/**
+ * Compares the operations of payload format 4 with release 0.4.0: policies, limit checks, events, strings and hashes.
+ * The model tests in test/counter check that these histories reach each rule.
+ */
+
+import { join } from "node:path";
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { defined, Prng } from "../../src/base/index.ts";
+import {
+  applyPayload,
+  decodePayload,
+  encodePayload,
+  LIMITS,
+  type Payload,
+  readStatement,
+  runLimiterQuery,
+  type WorkingSet,
+} from "../../src/counter/index.ts";
+import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
+import { readFewHolds } from "../../src/store/state/holds.ts";
+import { RowReader } from "../../src/store/state/sqlite-rows.ts";
+import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
+import { item } from "../counter/commands.ts";
+import { eventHistory } from "../counter/event-commands.ts";
+import { limiterHistory, usageHistory } from "../counter/limiter-commands.ts";
+import { MemoryTable } from "../counter/memory-table.ts";
+import { smallOperation } from "../counter/small-commands.ts";
+import { requires } from "../support/capability.ts";
+import { cases } from "../support/cases.ts";
+import { expectEqual } from "../support/equal.ts";
+import { checkOutRelease, FOURTH_RELEASE } from "../support/released.ts";
+import { Current } from "./differential/current.ts";
+import { loadFourthRelease, type Program } from "./differential/fourth-release.ts";
+import { dump } from "./differential/queries.ts";
+import { memorySource } from "./memory-source.ts";
+import { CLUSTER, makeDirectory, removeDirectory } from "./state-log.ts";
+
+const OURS: Program = { Current, readFewHolds, readStatement, runLimiterQuery };
+
+let directory = "";
+beforeEach(() => {
+  directory = makeDirectory();
+});
+afterEach(() => removeDirectory(directory));
+
+/** Includes a dry run of each limit check in the entry. */
+function readEverything(program: Program, table: WorkingSet, { items }: Payload): unknown[] {
+  const pages = table
+    .list("", undefined, 1_000)
+    .map(({ key }) => [
+      program.readStatement(table, { kind: "statement", key, isNewestFirst: true, limit: 3 }),
+      program.readFewHolds(table, { key, after: undefined, limit: 2 }),
+    ]);
+  const dryRuns = items.map((one) => {
+    const operation = one.kind === "command" ? one.command.operation : undefined;
+    return (
+      operation?.kind === "limit" && program.runLimiterQuery(table, { kind: "limit", command: { operation } })
+    );
+  });
+  const policies = program.runLimiterQuery(table, { kind: "policies" });
+  const overrides = program.runLimiterQuery(table, { kind: "overrides", policy: "a", limit: 10 });
+  return [table.totals(), pages, dryRuns, policies, overrides];
+}
+
+function advanceFlush(ours: Current): void {
+  if (ours.phase === "idle") ours.beginFlush();
+  else if (ours.phase === "begun") ours.write();
+  else ours.endFlush();
+}
+
+function flushAndDump(machine: Current, path: string): unknown {
+  while (machine.phase !== "idle") advanceFlush(machine);
+  machine.beginFlush();
+  machine.write();
+  const database = openToRead(path);
+  try {
+    return dump(database).rows;
+  } finally {
+    database.close();
+  }
+}
+
+function expectStoredRows(path: string, expected: MemoryTable): void {
+  const database = openToRead(path);
+  try {
+    const { totals } = readMeta(database, CLUSTER);
+    expect(totals).toEqual(expected.totals());
+    verifyRows(database, totals);
+    if (!totals.heldCounters) return;
+    const source = memorySource(expected.shown().map(({ held: _, ...row }) => row));
+    const scanned = withHeldAmounts(source, database, new RowReader(path));
+    const shown = expected.shown();
+    expect([...scanned.rows("", undefined)]).toEqual(shown);
+    expect(shown.toReversed().map(({ key }) => scanned.row(key))).toEqual(shown.toReversed());
+  } finally {
+    database.close();
+  }
+}
+
+function expectAgreement(release: Program, seed: number, history: readonly Payload[]): void {
+  const prng = new Prng(seed);
+  const limits = { ...LIMITS, idsRemoved: prng.pick([1, 250]), expiredRemoved: 1 };
+  const options = {
+    path: join(directory, `${seed}.db`),
+    limits,
+    cachedRows: prng.pick([1, 1_000]),
+    historyRows: 20,
+  };
+  const reference = new MemoryTable();
+  const theirPath = join(directory, `${seed}-released.db`);
+  const theirs = new release.Current({ ...options, path: theirPath, cachedRows: 1_000 });
+  let ours = new Current(options);
+  try {
+    const log = history.map((payload) => {
+      const bytes = encodePayload(payload);
+      applyPayload(reference, decodePayload(bytes), limits);
+      const outcomes = theirs.apply(bytes);
+      return {
+        payload,
+        bytes,
+        outcomes,
+        state: theirs.query((table) => readEverything(release, table, payload)),
+      };
+    });
+    while (ours.applied < log.length) {
+      const where = `seed ${seed}, entry ${ours.applied}`;
+      const { payload, bytes, outcomes, state } = defined(
+        log[ours.applied],
+        "test: the log has the next entry",
+      );
+      expectEqual(ours.apply(bytes), outcomes, where);
+      if (prng.chance(0.3))
+        expectEqual(
+          ours.query((table) => readEverything(OURS, table, payload)),
+          state,
+          where,
+        );
+      while (prng.chance(0.35)) advanceFlush(ours);
+      if (!prng.chance(0.03)) continue;
+      ours.crash();
+      ours = new Current(options);
+    }
+    expectEqual(flushAndDump(ours, options.path), flushAndDump(theirs, theirPath), `seed ${seed}, rows`);
+    expectStoredRows(options.path, reference);
+  } finally {
+    ours.crash();
+    theirs.crash();
+  }
+}
+
+function smallHistory(seed: number): readonly Payload[] {
+  const prng = new Prng(seed);
+  return Array.from({ length: 40 }, (_, at) => ({
+    format: 4,
+    elapsed: 30,
+    time: 30 * at,
+    items: [item(smallOperation(prng)), item(smallOperation(prng))],
+  }));
+}
+
+it.for([
+  ["policies and limit checks", limiterHistory, 20],
+  ["the events of limits", usageHistory, 10],
+  ["the events of increments", eventHistory, 6],
+  ["strings and hashes", smallHistory, 6],
+] as const)(
+  "agrees with the release on %s, through evictions, flushes and crashes",
+  async ([, makeHistory, seeds], context) => {
+    requires(context, "history");
+    const checkout = checkOutRelease(FOURTH_RELEASE.commit);
+    const release = await loadFourthRelease(checkout);
+    for (let seed = 1; seed <= 2 + cases(seeds); seed++) expectAgreement(release, seed, makeHistory(seed));
+  },
+);
