@@ -50,7 +50,7 @@ export function hasPage(root: string = ROOT): boolean {
 }
 
 /** Returns true if the dashboard of a clone was built after the last change to its sources. */
-export function isPageCurrent(root: string = ROOT): boolean {
+function isPageCurrent(root: string): boolean {
   const built = statSync(join(dashboardDirectory(root), "index.html"), { throwIfNoEntry: false });
   if (built === undefined) return false;
   const sources = SOURCE_FOLDERS.map((name) => join(root, "src", name))

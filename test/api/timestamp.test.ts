@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseTimestamp } from "../../src/api/request/expiry.ts";
 import { formatTimestamp } from "../../src/api/steps/response-bodies.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 
 describe("a moment", () => {
   it("is what Date writes, in any zone", () => {
@@ -62,7 +62,7 @@ describe("formatTimestamp", () => {
         const times = offsets.map((ms) => midnight + ms);
         expect(times.map(formatTimestamp)).toEqual(times.map((ms) => new Date(ms).toISOString()));
       }),
-      { numRuns: cases(1_000), seed: 1 },
+      { numRuns: cases(1_000), seed: ownSeed(1) },
     );
   });
 });

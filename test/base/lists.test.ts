@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { insertSorted, joined, takeAll } from "../../src/base/index.ts";
+import { ownSeed } from "../support/cases.ts";
 
 const numbers = fc.array(fc.integer({ min: -5, max: 5 }), { maxLength: 7 });
 
@@ -16,6 +17,6 @@ it("sorts, joins and empties lists like the built-in methods", () => {
       list.push(9);
       expect([taken, list]).toEqual([first, [9]]);
     }),
-    { seed: 1 },
+    { seed: ownSeed(1) },
   );
 });

@@ -1,6 +1,8 @@
 /** The table by which `.ci/run --since` finds the long jobs for changed files. */
 
+import { existsSync, readFileSync } from "node:fs";
 import { matchesGlob } from "node:path";
+import { MUTANTS, parseCatalogue, plant, sourcesOf, testOf } from "../mutants/catalogue.ts";
 import { listTestFiles } from "../support/tiers.ts";
 import { CONTAINERS, chaos, EXAMPLE, FUZZ, type Job, MORE_CHAOS, MORE_SEEDS, mutants } from "./jobs.ts";
 
@@ -27,20 +29,30 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
       "examples/load-balancer",
       "e2e/limits",
       "prometheus/*",
+      "dashboard/page",
+      ...PACKAGES,
     ],
     commands: [FUZZ],
   },
   "src/base": {
-    tests: ["store/differential*", "docs/code-blocks", ...UPGRADES],
+    tests: ["dashboard/limits", "cli/request", "store/differential*", "docs/code-blocks", ...UPGRADES],
     commands: [FUZZ],
   },
   "src/cli": { tests: ["docs/*", "e2e/disaster", "e2e/skip-entry"] },
   "src/cli-shared": { tests: ["cli/*", "server/*", "local/*", "import/*"] },
   "src/client": {
-    tests: ["docs/code-blocks", "examples/llm-gateway", "examples/sharding", "e2e/limits", ...UPGRADES],
+    tests: [
+      "cli/*",
+      "dashboard/{limits,page,counter-page}",
+      "docs/code-blocks",
+      "examples/llm-gateway",
+      "examples/sharding",
+      "e2e/limits",
+      ...UPGRADES,
+    ],
     commands: [EXAMPLE],
   },
-  "src/client-threads": { tests: ["api/*", "resp/*", "server/*", "e2e/breakdown"] },
+  "src/client-threads": { tests: [...PACKAGES, "api/*", "resp/*", "server/*", "e2e/breakdown"] },
   "src/counter": {
     tests: ["sim/*", "fuzz/*", "store/differential*", "e2e/limits", "e2e/clock-reset", ...UPGRADES],
     commands: [FUZZ],
@@ -58,7 +70,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     commands: [FUZZ],
   },
   "src/schemas": { tests: ["api/*", "client/*", "docs/code-blocks"] },
-  "src/server": { tests: ["cli/https", "examples/*-life", "docs/runbook", "e2e/breakdown"] },
+  "src/server": { tests: [...PACKAGES, "cli/https", "examples/*-life", "docs/runbook", "e2e/breakdown"] },
   "src/service": { tests: ["sim/*", "api/*", "examples/llm-gateway", "e2e/limits", ...UPGRADES] },
   "src/store": {
     tests: ["node/*", "e2e/*", "cli/saving"],
@@ -70,11 +82,13 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   "src/transport": { tests: ["node/*", ...UPGRADES], commands: [FUZZ, ...MORE_CHAOS] },
   bench: { tests: ["bench/*"] },
   bin: { tests: PACKAGES },
-  chaos: { tests: ["chaos/**/*"], commands: MORE_CHAOS },
+  chaos: { tests: ["chaos/**/*", "e2e/cluster", "local/cluster"], commands: MORE_CHAOS },
   docs: { tests: ["docs/*", "dashboard/manual"] },
   examples: { tests: ["examples/*", "prometheus/*", "docs/code-blocks"], commands: [EXAMPLE] },
   "test/containers": { commands: [CONTAINERS] },
   "test/fuzz": { commands: [FUZZ] },
+  "test/mutants": { tests: ["chaos/broken-products"] },
+  "test/support": { tests: ["e2e/cluster", "e2e/mixed-versions", "dashboard/page"] },
   "test/sim": { commands: MORE_SEEDS },
   Dockerfile: { commands: [CONTAINERS] },
   "docker-compose.yml": { commands: [CONTAINERS] },
@@ -109,8 +123,33 @@ function findRows(path: string): readonly Row[] {
   ];
 }
 
+/** Selects the mutants whose part of the catalogue or whose killing test has changed, unless their folder selects them. */
+function findChangedMutants(changedPaths: readonly string[]): readonly Job[] {
+  const edited = changedPaths
+    .filter((path) => path.startsWith("test/mutants/catalogue/") && existsSync(path))
+    .flatMap((path) => parseCatalogue(readFileSync(path, "utf8")).map(({ name }) => name));
+  const changed = MUTANTS.filter(
+    ({ name, tests }) =>
+      edited.includes(name) || tests.some((test) => changedPaths.includes(testOf(test).file)),
+  );
+  if (changed.length === 0) return [];
+  const folder = (path: string): string => path.split("/", 2).join("/");
+  const [sources, folders] = [
+    sourcesOf("."),
+    changedPaths.map(folder).filter((one) => one.startsWith("src/")),
+  ];
+  const left = changed.filter(
+    (mutant) => ![...plant(mutant, sources).keys()].some((path) => folders.includes(folder(path))),
+  );
+  return left.length === 0 ? [] : [mutants(left.map(({ name }) => `--only ${name}`).join(" "))];
+}
+
 export function findAffectedJobs(changedPaths: readonly string[]): readonly Job[] {
   const rows = changedPaths.flatMap(findRows);
   const patterns = new Set(rows.flatMap(({ tests = [] }) => tests));
-  return [...matchLongTests([...patterns]), ...new Set(rows.flatMap(({ commands = [] }) => commands))];
+  return [
+    ...matchLongTests([...patterns]),
+    ...new Set(rows.flatMap(({ commands = [] }) => commands)),
+    ...findChangedMutants(changedPaths),
+  ];
 }

@@ -14,7 +14,7 @@ function startJournal() {
   const folder = mkdtempSync(join(tmpdir(), "raftally-journal-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const journal = new Journal(join(folder, "run.jsonl"), "first");
-  journal.start({ part: 3, seed: "7" });
+  journal.start({ part: 3, seed: "7", jobs: JOBS });
   return journal;
 }
 
@@ -28,10 +28,10 @@ function interruptedRun() {
 
 it("resumes with the same selection, or repeats only the failures", () => {
   const journal = interruptedRun();
-  expect(journal.readSelection()).toEqual({ part: 3, seed: "7" });
+  expect(journal.readSelection()).toEqual({ part: 3, seed: "7", jobs: JOBS });
   expect(journal.selectPending(JOBS, "resume")).toEqual(["fails", "interrupted"]);
   expect(journal.selectPending(JOBS, "failed")).toEqual(["fails"]);
-  journal.start({ part: 4, seed: "1" });
+  journal.start({ part: 4, seed: "1", jobs: JOBS });
   expect(journal.selectPending(JOBS, "resume")).toEqual(JOBS);
 });
 

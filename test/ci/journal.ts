@@ -9,6 +9,7 @@ import type { Job } from "./jobs.ts";
 export interface Selection {
   readonly part: number;
   readonly seed: string;
+  readonly jobs: readonly Job[];
 }
 
 export interface Result extends Duration {

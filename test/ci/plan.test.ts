@@ -66,7 +66,16 @@ describe("the jobs for changed files", () => {
         mutants("--folder client-threads"),
       ]),
     );
-    expect(jobs.filter((job) => /^test\/(?:cli|client|docs)\//.test(job))).toEqual([]);
+    expect(jobs.filter((job) => /^test\/(?:docs|examples)\//.test(job))).toEqual([]);
+  });
+
+  it("include the mutants of a changed killing test, or of a changed part of the catalogue", () => {
+    for (const path of ["test/counter/limiter-model.test.ts", "test/mutants/catalogue/limits.md"]) {
+      expect(findAffectedJobs([path]).join()).toContain("--only limit-refuses-the-last-unit");
+      expect(findAffectedJobs([path, "src/counter/index.ts"]).join()).not.toContain(
+        "limit-refuses-the-last-unit",
+      );
+    }
   });
 
   it("include a changed long test, and all long tests beside a changed helper", () => {

@@ -2,6 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../support/build-once.ts";
 import { bundleProgram } from "../support/bundle.ts";
@@ -35,14 +36,24 @@ function prepare(options: Options): Run {
   const kind = all ? "all" : since === undefined ? "part" : "since";
   const name = shard[1] === 1 ? kind : `${kind}-${shard.join("-of-")}`;
   const journal = new Journal(join(ROOT, ".build/ci", `${name}.jsonl`), describeCommit());
+  const plan = (number: number): readonly Job[] =>
+    selectShare(
+      all ? planAll() : planPart(number, since === undefined ? [] : listChangedPaths(since)),
+      ...shard,
+    );
+  const number = ((part - 1) % PARTS) + 1;
   const selection =
-    mode === "start" ? { part: ((part - 1) % PARTS) + 1, seed: String(SEED) } : journal.readSelection();
-  if (selection === undefined) throw new Error("no run with these options has been started");
-  const jobs = all ? planAll() : planPart(selection.part, since === undefined ? [] : listChangedPaths(since));
-  return { options, journal, selection, jobs: selectShare(jobs, ...shard) };
+    mode === "start" ? { part: number, seed: String(SEED), jobs: plan(number) } : journal.readSelection();
+  if (selection === undefined || (options.part !== undefined && selection.part !== number))
+    throw new Error("no run with these options has been started");
+  const kept = selection.jobs.filter((job) => !isTestFile(job) || existsSync(job));
+  // A test file that is gone may have been renamed.
+  const jobs =
+    kept.length === selection.jobs.length ? kept : [...new Set([...kept, ...plan(selection.part)])];
+  return { options, journal, selection, jobs };
 }
 
-async function runCommand(journal: Journal, job: Job, command: string = job): Promise<void> {
+async function runCommand(journal: Journal, job: Job, command: string = job): Promise<boolean> {
   console.log(`\n=== ${job}`);
   const [beganMs, cpuBefore] = [performance.now(), cpuSeconds()];
   // Mutants run vitest too, and their failing tests do not belong in the journal.
@@ -67,6 +78,7 @@ async function runCommand(journal: Journal, job: Job, command: string = job): Pr
     cpuSeconds: cpuSeconds() - cpuBefore,
   });
   console.log(`=== ${job}: ${code === 0 ? "passed" : "FAILED"} in ${seconds.toFixed(0)} s`);
+  return code === 0;
 }
 
 /** Returns the number of failures. */
@@ -79,10 +91,15 @@ async function execute({ options, journal, selection, jobs }: Run): Promise<numb
   );
   process.env["TEST_SEED"] = selection.seed;
   const installs = listInstalls(pending, options.all || options.since !== undefined);
-  for (const install of installs) await runCommand(journal, install);
+  // Without its packages, a test would be skipped, and be recorded as passed.
+  for (const install of installs)
+    if (!(await runCommand(journal, install)))
+      throw new Error("an installation failed; continue with --resume");
   if (pending.includes(NPM_TEST)) await runCommand(journal, NPM_TEST);
   process.env["TEST_PROGRAM"] = await bundleProgram();
-  const files = pending.filter(isTestFile);
+  const hasFailedAlone =
+    !pending.some(isTestFile) && journal.selectPending([TEST_FILES], "failed").length > 0;
+  const files = (hasFailedAlone ? jobs : pending).filter(isTestFile);
   if (files.length > 0) await runCommand(journal, TEST_FILES, `npm exec -- vitest run ${files.join(" ")}`);
   for (const job of pending) if (job !== NPM_TEST && !isTestFile(job)) await runCommand(journal, job);
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { type Command, encodePayload, type Item, mayRestrictAccess } from "../../src/counter/index.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 import { anyItem, keyed, periodsAt, setting } from "./commands.ts";
 
 const anyOther = fc.array(
@@ -28,6 +28,6 @@ it.each([
       const entry = encodePayload({ format: 4, elapsed: 0, time: 1, periods: periodsAt(1), items });
       expect(mayRestrictAccess(entry)).toBe(expected);
     }),
-    { seed: 20_261_226, numRuns: cases(60) },
+    { seed: ownSeed(20_261_226), numRuns: cases(60) },
   );
 });

@@ -15,7 +15,7 @@ import {
   LIST_MAX,
   type Operation,
 } from "../../src/counter/index.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 import { add, apply, batch, command, expire, item, keyed, OPEN, place, set, WIDE } from "./commands.ts";
 import {
   extremeBillingCommand,
@@ -64,7 +64,7 @@ describe("a command that the decoder would reject", () => {
         const [decoded] = decodePayload(entry).items;
         expect(encodingProblem(one)).toBe(decoded?.kind === "invalid" ? decoded.reason : undefined);
       }),
-      { seed: 20_261_225, numRuns: cases(10_000) },
+      { seed: ownSeed(20_261_225), numRuns: cases(10_000) },
     );
   });
 

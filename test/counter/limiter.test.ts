@@ -16,7 +16,7 @@ import {
 } from "../../src/counter/index.ts";
 import { RULES } from "../../src/counter/working-set/rule-rows.ts";
 import { Limiter } from "../../src/service/index.ts";
-import { cases, least } from "../support/cases.ts";
+import { cases, least, ownSeed } from "../support/cases.ts";
 import { add, keyed, OPEN, place } from "./commands.ts";
 import { extremeLimiterCommand } from "./extreme-commands.ts";
 import {
@@ -193,7 +193,7 @@ describe("a limit check", () => {
         expect(table.digestOfRows()).toBe(table.totals().digest);
       },
     );
-    fc.assert(property, { seed: 20_261_226, numRuns: cases(400) });
+    fc.assert(property, { seed: ownSeed(20_261_226), numRuns: cases(400) });
     expect(checks).toBeGreaterThan(least(200));
   });
 });

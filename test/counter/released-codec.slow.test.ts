@@ -10,7 +10,7 @@ import { fingerprintOf } from "../../src/counter/operations/all.ts";
 import { mutateBytes } from "../fuzz/bytes.ts";
 import { mutateMsgpack } from "../fuzz/msgpack.ts";
 import { requires } from "../support/capability.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 import { checkOutRelease, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
 import { anyBillingCommand, leaderPeriods } from "./billing-commands.ts";
 import { anyCommand, WIDE } from "./commands.ts";
@@ -24,7 +24,7 @@ import {
 } from "./extreme-commands.ts";
 import type { MemoryTable } from "./memory-table.ts";
 
-const SEED = 20_261_225;
+const SEED = ownSeed(20_261_225);
 
 function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
   requires(context, "history");

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { describe, expect, it, type TestContext } from "vitest";
 import * as current from "../../src/counter/index.ts";
 import { requires } from "../support/capability.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 import { checkOutRelease, RELEASES, THIRD_RELEASE } from "../support/released.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "./billing-commands.ts";
 import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "./commands.ts";
@@ -13,7 +13,7 @@ import { MemoryTable } from "./memory-table.ts";
 
 /** With the name that the releases use for `idsRemoved`. */
 const LIMITS = { ...SMALL, membersRemoved: SMALL.idsRemoved };
-const SEED = 20_261_225;
+const SEED = ownSeed(20_261_225);
 
 /** The remembered form of each command's outcome. The digest covers the effects of runs. */
 function outcomeBytes(program: typeof current, table: current.WorkingSet, entry: Uint8Array): unknown[] {

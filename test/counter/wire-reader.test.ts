@@ -6,10 +6,10 @@ import { readWire } from "../../src/counter/encoding/wire-reader.ts";
 import { encodePayload } from "../../src/counter/index.ts";
 import { mutateBytes } from "../fuzz/bytes.ts";
 import { mutateMsgpack } from "../fuzz/msgpack.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 import { extremePayload } from "./extreme-commands.ts";
 
-const SEED = 20_261_225;
+const SEED = ownSeed(20_261_225);
 const packr = new Packr({ useRecords: false });
 
 describe("the MessagePack reader", () => {

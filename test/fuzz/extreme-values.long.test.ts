@@ -4,10 +4,11 @@ import { Prng } from "../../src/base/index.ts";
 import { COMMANDS } from "../../src/resp/commands.ts";
 import { SCRIPT_HASHES } from "../../src/resp/scripts.ts";
 import { OPERATIONS } from "../api/operations-list.ts";
+import { ownSeed } from "../support/cases.ts";
 import { drawLimiterStep, drawStep, type Step } from "./targets/extreme-requests.ts";
 import { runSteps } from "./targets/extreme-values.ts";
 
-const SEED = 20_261_225;
+const SEED = ownSeed(20_261_225);
 const CLUSTERS = 100;
 const STEPS = 100;
 /** The scripts that only read. */

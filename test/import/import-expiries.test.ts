@@ -2,9 +2,9 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseExpiry as parseInApi } from "../../src/api/index.ts";
 import { type ExpiryOptions, parseExpiry } from "../../src/import/expiries.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 
-const RUNS = { seed: 39_118, numRuns: cases(1_000) };
+const RUNS = { seed: ownSeed(39_118), numRuns: cases(1_000) };
 const LAST = Date.parse("9999-12-31T23:59:59.999Z");
 const instant = fc.integer({ min: Date.UTC(2002, 0), max: Date.UTC(2200, 0) });
 const NO_DATE: unknown = expect.toBeMessage("expiry: no such date");

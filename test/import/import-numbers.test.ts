@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FRACTION, NO_NUMBER, ROUNDED, readNumber, valueIn } from "../../src/import/numbers.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 
-const RUNS = { seed: 39_117, numRuns: cases(2_000) };
+const RUNS = { seed: ownSeed(39_117), numRuns: cases(2_000) };
 
 const read = (text: string, mark?: "." | ","): unknown => valueIn(readNumber(text), { mark });
 

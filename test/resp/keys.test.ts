@@ -6,8 +6,9 @@ import { expect, it } from "vitest";
 import { keyProblem } from "../../src/counter/index.ts";
 import { databasePrefix, parseKey, SINGLE_DATABASE } from "../../src/resp/keys.ts";
 import { bytesOf } from "../../src/resp/replies.ts";
+import { ownSeed } from "../support/cases.ts";
 
-const SEEDED = { seed: 1, numRuns: 2_000 };
+const SEEDED = { seed: ownSeed(1), numRuns: 2_000 };
 const piece = fc.oneof(
   fc.constantFrom(".", "__db:", "1:", "%", "\t", "\xc2\x85", "\xed\xa0\x80", "\xef\xbb\xbf"),
   fc.string({ unit: "binary", maxLength: 4 }).map(bytesOf),

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "../../src/counter/index.ts";
 import { periodAt, periodsAround } from "../../src/service/index.ts";
-import { cases } from "../support/cases.ts";
+import { cases, ownSeed } from "../support/cases.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
@@ -210,7 +210,7 @@ describe("every period", () => {
         // In these two zones the clocks go back across the start of an hour, so "01b" follows "02".
         if (!/Troll|Chatham/.test(zone)) expect(periodAt(per, until).name > name).toBe(true);
       }),
-      { numRuns: cases(1_000), seed: 37 },
+      { numRuns: cases(1_000), seed: ownSeed(37) },
     );
   });
 });

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { keyProblem, SUBJECT_BYTES_MAX } from "../../src/counter/index.ts";
 import { escapeSubject, isShortened, unescapeSubject } from "../../src/service/index.ts";
+import { ownSeed } from "../support/cases.ts";
 
 const PARTS = [
   ":",
@@ -18,7 +19,7 @@ const PARTS = [
   `~${"0".repeat(64)}`,
 ];
 const subjects = fc.array(fc.constantFrom(...PARTS), { maxLength: 8 }).map((parts) => parts.join(""));
-const RUNS = { seed: 1, numRuns: 2_000 };
+const RUNS = { seed: ownSeed(1), numRuns: 2_000 };
 
 it("turns any subject into one segment of a key, which is reversible unless it is shortened", () => {
   fc.assert(

@@ -1,7 +1,7 @@
 /** The global setup of vitest. Tests start the bundled program, which needs half the CPU time of the sources to start. */
 
 import { createHash } from "node:crypto";
-import { globSync, readFileSync, rmSync, statSync, symlinkSync } from "node:fs";
+import { globSync, readFileSync, rmSync, statSync, symlinkSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import type { TestProject } from "vitest/node";
 import { installProgram } from "../../bench/contenders/installed.ts";
@@ -33,13 +33,14 @@ export async function bundleProgram(): Promise<string> {
     installProgram(ROOT, folder);
     for (const path of SERVED) symlinkSync(join(ROOT, path), join(folder, path));
   });
+  utimesSync(bundle, new Date(), new Date());
   return join(bundle, "bin/raftally.js");
 }
 
 function removeOldBundles(): void {
   for (const name of globSync(".build/programs/*", { cwd: ROOT })) {
-    const builtMs = statSync(join(ROOT, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-    if (Date.now() - builtMs > KEEP_MS) rmSync(join(ROOT, name), { recursive: true, force: true });
+    const usedMs = statSync(join(ROOT, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    if (Date.now() - usedMs > KEEP_MS) rmSync(join(ROOT, name), { recursive: true, force: true });
   }
 }
 

@@ -5,6 +5,11 @@ export const IS_QUICK: boolean = process.env["RAFTALLY_TEST_QUICK"] === "1";
 /** The seed of the property tests. Only the nightly run sets another, so that a commit always gives the same result. */
 export const SEED: number = Number(process.env["TEST_SEED"] || 1);
 
+/** Returns a test's own seed, shifted at night. */
+export function ownSeed(seed: number): number {
+  return seed + SEED - 1;
+}
+
 /** @param all the number of cases in `npm test`. */
 export function cases(all: number): number {
   return IS_QUICK ? Math.ceil(all / 20) : all;

@@ -3,6 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import { buildOnce, ROOT } from "./build-once.ts";
 
 export interface Release {
@@ -22,16 +23,16 @@ export const RELEASES: readonly Release[] = [FIRST_RELEASE, SECOND_RELEASE, THIR
  * @throws {Error} if this clone does not contain the release.
  */
 export function checkOutRelease(commit: string = FIRST_RELEASE.commit): string {
-  return buildOnce(`releases/${commit}`, (folder) => {
-    const wanted = [
-      "bin",
-      "src",
-      "package.json",
-      "tsconfig.base.json",
-      "test/counter",
-      "test/store",
-      "test/support",
-    ];
+  const wanted = [
+    "bin",
+    "src",
+    "package.json",
+    "tsconfig.base.json",
+    "test/counter",
+    "test/store",
+    "test/support",
+  ];
+  return buildOnce(`releases/${commit}-${crc32(wanted.join())}`, (folder) => {
     const archive = execFileSync("git", ["archive", commit, ...wanted], { cwd: ROOT, maxBuffer: 1e9 });
     execFileSync("tar", ["-x", "-C", folder], { input: archive });
     symlinkSync("../../../node_modules", join(folder, "node_modules"));
