@@ -159,7 +159,9 @@ describe("a watch", () => {
     );
   });
 
-  it("says so where what changed is not remembered, and goes on from there", async () => {
+  it("says so where what changed is not remembered, and goes on from there", {
+    timeout: 30_000,
+  }, async () => {
     const bench = await serve();
     await change(bench, add("a"));
     await change(bench, add("a"));

@@ -269,7 +269,10 @@ describe("Combiner", () => {
         const { revision, counters, rememberedKeys, sessions } = apart.totals();
         expect(table.totals()).toMatchObject({ revision, counters, rememberedKeys, sessions });
       }),
-      { numRuns: cases(500) },
+      {
+        numRuns: cases(500),
+        examples: [[[], [add("a"), batch(add("a")), add("a")].map((one) => command(one))]],
+      },
     );
   });
 
