@@ -37,7 +37,7 @@ const FIELDS = {
     kind: "choice",
     alsoIn: ["rule"],
     choices: ["fixed", "sliding", "bucket"],
-    help: "`fixed` (the default) counts in a window that starts with its first call. `sliding` adds a falling share of the previous window. `bucket` allows `burst` at once, and then `max` per window at an even rate",
+    help: "`fixed` (the default) counts in a window that starts with its first call. `sliding` estimates the cost of the calls that are less than a window ago. `bucket` allows `burst` at once, and then `max` per window at an even rate",
   },
   burst: {
     kind: "amount",

@@ -8,6 +8,7 @@
  * | 3 | 0.2.0 | `min` applies only to decrements and `max` only to increments; entries have a time; TTLs and holds; settings; encrypted links |
  * | 4 | 0.3.0 | a limit on the bytes of the responses that a session remembers; request connections between nodes; forwarded writes; Lua scripts; Redis databases; tenants; more periods, anchors and event timestamps; resized and partly confirmed holds; rate limits of tokens; the `increment` permission |
  * | 5 | 0.4.0 | forwarded writes carry the version of the access rules; nodes report their disk level; clock resets; forwarded scripts carry their random seed and their caller; policies and limit checks; periods for set, expire and delete; a hold that sets its counter's expiry; events, usage and closed periods; sums of holds; anchors for weeks and years; Redis strings and hashes |
+ * | 6 | 0.5.0 | stored periods and the history of limits; patches and results of policy changes; `newPeriod` and `ifClosed`; the times of calls in sliding windows; raised rates of buckets; holds and missing TTLs in fixed windows; refunds ignore holds |
  */
 
 import { defined } from "./assert.ts";
@@ -46,7 +47,9 @@ export const COUNTER_EXPIRY_VERSION = 5;
 export const EVENTS_VERSION = 5;
 /** The first cluster version in which a key can hold a Redis string or hash. */
 export const SMALL_VALUES_VERSION = 5;
-export const NEWEST_VERSION = 5;
+/** The first cluster version in which the periods of policies are stored, and rules can be patched. */
+export const STORED_PERIODS_VERSION = 6;
+export const NEWEST_VERSION = 6;
 
 /** The formats that the nodes of a cluster version write. */
 const FORMATS = {
@@ -54,6 +57,7 @@ const FORMATS = {
   3: { payload: 2, identity: 2 },
   4: { payload: 3, identity: 3 },
   5: { payload: 4, identity: 4 },
+  6: { payload: 5, identity: 5 },
 } as const;
 
 type Formats = (typeof FORMATS)[keyof typeof FORMATS];

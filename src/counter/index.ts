@@ -26,7 +26,11 @@
 
 export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
 export { applyPayload } from "./apply/apply.ts";
+export { isExpiredPeriod } from "./apply/results.ts";
 export { ScratchView } from "./apply/scratch.ts";
+export { changeTime, readPast } from "./billing/past.ts";
+export type { ListedPeriod } from "./billing/queries.ts";
+export type { InferredPeriod, PeriodProposal } from "./billing/types.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
 export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./encoding/bundle.ts";
@@ -53,23 +57,23 @@ export type { EventResult } from "./events/event-result.ts";
 export { idSetName } from "./events/id-sets.ts";
 export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./events/statement.ts";
 export { compareKeys } from "./key-order.ts";
+export { periodKeys } from "./legacy-limits/period-target.ts";
 export { closingTime } from "./limiter/closing.ts";
-export { periodKeys } from "./limiter/period-target.ts";
 export {
   isLimiterQuery,
+  isTimedQuery,
   type LimitCommand,
   type LimiterAnswer,
   type LimiterQuery,
   runLimiterQuery,
   type SubjectRules,
 } from "./limiter/queries.ts";
+export type { PutOverride, PutPolicy, RuleResult } from "./limiter/rule-changes.ts";
 export {
   calendarSerial,
   NO_POLICY,
-  overrideConflict,
   POLICIES_MAX,
   POLICY_NAME,
-  policyConflict,
   policyProblem,
   ruleProblem,
   SUBJECT_BYTES_MAX,
@@ -87,6 +91,7 @@ export {
   type PolicySettings,
   type ResolvedPeriods,
   type Rule,
+  type RulePatch,
 } from "./limiter/types.ts";
 export { isRefusal, type Verdict } from "./limiter/verdict.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
@@ -108,7 +113,7 @@ export {
   SMALL_READS_MAX,
   type Watched,
 } from "./operations/list.ts";
-export type { PutOverride, PutPolicy } from "./operations/policy.ts";
+export { decodeRuleResult } from "./operations/policy.ts";
 export type { Read } from "./operations/read.ts";
 export type { ResizeHold } from "./operations/resize-hold.ts";
 export type { ResolveHold } from "./operations/resolve-hold.ts";

@@ -218,6 +218,8 @@ export type Outcome =
       readonly time?: number;
       /** For a clock reset: how far the time went back, and the number of rows in the table of expiries. */
       readonly reset?: { readonly byMs: number; readonly expiries: number };
+      /** A result that only its operation can decode, such as that of a change to a policy. `results` is then empty. */
+      readonly encoded?: Uint8Array;
       /** Whether this is the remembered outcome of an earlier attempt. */
       readonly replayed: boolean;
     }

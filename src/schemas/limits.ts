@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { type FieldName, type FieldScope, type FieldValue, mapFields } from "../base/index.ts";
 import { int64, whole } from "./fields.ts";
-import { eventFields } from "./usage.ts";
+import { eventFields, warnings } from "./usage.ts";
 
 const usage = z.object({
   limit: int64.describe("The most that can be used at once: `max`, or the `burst` of a bucket"),
@@ -11,7 +11,7 @@ const usage = z.object({
     "How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced",
   ),
   held: int64.describe("How much is reserved. Absent if nothing is held").optional(),
-  remaining: int64.describe("How much is left; never negative"),
+  remaining: int64.describe("How much is left; never negative. After a credit, it can exceed `limit`"),
   resetAt: z.iso
     .datetime()
     .nullable()
@@ -59,10 +59,11 @@ const policy = z.object({
   enforce: enforce.unwrap(),
   overrides: whole.describe("The number of subjects that have an override"),
   changed,
+  warnings,
 });
 
 const overrideFields = z.object(fields("override"));
-const override = z.object({ subject: z.string(), ...overrideFields.shape, changed });
+const override = z.object({ subject: z.string(), ...overrideFields.shape, changed, warnings });
 
 const checked = { policy: z.string().describe("Absent for rules in requests").optional() };
 const overLimit = {

@@ -460,6 +460,12 @@ const problem = z
       .describe("Only with `LIMIT_REACHED`: how much can still be added within the limit")
       .optional(),
     expiresAt,
+    expired: z
+      .boolean()
+      .describe(
+        "True with `EVENT_TOO_LATE` if the period has expired, so that the event may have been counted",
+      )
+      .optional(),
   })
   .meta({ description: "An error response, in the problem details format of RFC 9457" });
 

@@ -21,6 +21,20 @@ export const eventFields = {
     .optional(),
 };
 
+const warning = z.object({
+  code: z
+    .string()
+    .describe(
+      "`FIELD_DROPPED` or `EXPIRES_TOO_SOON` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage",
+    ),
+  detail: z.string(),
+});
+
+export const warnings = z
+  .array(warning)
+  .describe("Reasons why an invoice may be wrong or missing. Absent if there are none")
+  .optional();
+
 const next = z.string().describe("The `cursor` for the next page. Absent on the last page").optional();
 
 /** A statement without its counter and its position in the log. */
@@ -50,13 +64,19 @@ export const statementFields = {
 
 const result = z.object({
   status: z
-    .enum(["counted", "duplicate", "conflict", "tooLate"])
+    .enum(["counted", "duplicate", "conflict", "tooLate", "ignored"])
     .describe(
       "`duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the " +
-        "counter would overflow. `tooLate`: its period is closed or has expired",
+        "counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace",
     ),
   code: z.string().describe("For `conflict` and `tooLate`: the error code").optional(),
-  detail: z.string().describe("For `conflict` and `tooLate`: the reason").optional(),
+  detail: z.string().describe("For `conflict`, `tooLate` and `ignored`: the reason").optional(),
+  expired: z
+    .boolean()
+    .describe(
+      "True for `tooLate` if the period has expired, so that the event may have been billed; otherwise absent",
+    )
+    .optional(),
   key: z.string().describe("For `counted` and `duplicate`: the counter that has the event").optional(),
   at: z.iso.datetime().describe("The event's timestamp").optional(),
   used: int64.describe("How much of the limit was used right after the event, without holds").optional(),
@@ -76,12 +96,13 @@ const row = z.object({
   end: z.iso.datetime().describe("The start of the next period"),
   used: bigInteger.describe("The amount that was counted, without holds"),
   held: bigInteger.describe("The amount that is reserved; 0 for a closed period"),
-  limit: int64.describe("The subject's current `max`"),
+  limit: int64.describe("The subject's `max` just before the period's end, or now if the period is running"),
   closed: z.boolean().describe("If true, `used` no longer changes through the policy"),
   closesAt: z.iso.datetime().nullable().describe("When the period closes or closed; null for never"),
 });
 
 export const USAGE_SCHEMAS = {
+  Warning: warning,
   UsageResult: result,
   UsageRecorded: result.partial().extend({
     results: z
@@ -101,6 +122,7 @@ export const USAGE_SCHEMAS = {
       .datetime()
       .describe("Only for a selection by closing time: its end, which is the `closedFrom` of the next run")
       .optional(),
+    warnings,
     next,
   }),
 };

@@ -11,6 +11,7 @@ export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
 export { type LimitCheck, Limiter } from "./limiter/limiter.ts";
+export { anchorTime } from "./limiter/schedule.ts";
 export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./limiter/subjects.ts";
 export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-report.ts";
 export { afterCallback } from "./microtask.ts";

@@ -1,4 +1,5 @@
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
+import { isExpiredPeriod } from "../../counter/index.ts";
 import { formatTimestamp, heldField } from "../steps/response-bodies.ts";
 
 /** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
@@ -92,6 +93,7 @@ export function problemText(
     position: details.position,
     leader: details.leader,
     prefixes: details.prefixes,
+    expired: isExpiredPeriod({ code, detail: details.detail }) || undefined,
     expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
   });
   if (details.limit === undefined) return text;

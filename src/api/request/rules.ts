@@ -11,7 +11,7 @@ import {
   mapFields,
   POLICY_FIELDS,
 } from "../../base/index.ts";
-import { POLICY_NAME, type PolicySettings } from "../../counter/index.ts";
+import { POLICY_NAME, type PolicySettings, type RulePatch } from "../../counter/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { decodeStrictly, pathOf } from "../http/target.ts";
 import type { Parameter, PathInput } from "../route.ts";
@@ -51,9 +51,24 @@ export function toSettings(body: Partial<Record<FieldName, unknown>>): Partial<P
   const settings: Record<string, unknown> = {};
   for (const name of fieldNames("policy")) {
     const [value, { kind, stored = name }] = [body[name], POLICY_FIELDS[name]];
-    if (value !== undefined) settings[stored] = kind === "anchor" ? anchorText(value as Anchor) : value;
+    if (value !== undefined && value !== null)
+      settings[stored] = kind === "anchor" ? anchorText(value as Anchor) : value;
   }
   return settings;
+}
+
+/** Like `fieldSchemas`, where null removes a field. */
+export function patchSchemas<Scope extends FieldScope>(scope: Scope) {
+  const schemas = fieldSchemas(scope);
+  return mapFields(scope, (name, { help }) => schemas[name].unwrap().nullable().describe(help).optional());
+}
+
+export function toPatch(body: Partial<Record<FieldName, unknown>>): RulePatch {
+  const settings = toSettings(body);
+  const given = fieldNames("policy").filter((name) => body[name] !== undefined);
+  return Object.fromEntries(
+    given.map((name) => [name, Reflect.get(settings, POLICY_FIELDS[name].stored ?? name) ?? null]),
+  );
 }
 
 /** Converts the state machine's settings to the fields of a response. */

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { PAGE_MAX } from "../../base/index.ts";
-import type { Policy } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import {
   isShortened,
@@ -33,6 +32,17 @@ const AHEAD_MS_MAX = 2_000;
 /** The request polls this often until an entry has passed its closing time. The leader appends one every second. */
 const POLL_MS = 100;
 const POLLS_MAX = 40;
+
+const PERIODS_EXPIRED = {
+  code: "PERIODS_EXPIRED",
+  detail:
+    "Periods in this range may have expired, and are then missing. Raise the policy's expires, or read usage sooner.",
+};
+const PERIODS_NEVER_CLOSE = {
+  code: "PERIODS_NEVER_CLOSE",
+  detail:
+    "The policy has no lateEvents, so its open periods never close, and are never listed by closing time.",
+};
 
 const timestamp = (description: string): typeof periodOptions.at =>
   periodOptions.at.meta({ type: "string", description });
@@ -97,7 +107,7 @@ async function readPolicy(call: Call, service: NodeService, name: string, closed
   }
 }
 
-function describeRow({ settings }: Policy, row: UsageRow): ResponseBody<"UsageRow"> {
+function describeRow(row: UsageRow): ResponseBody<"UsageRow"> {
   const { key, used, held, closesAt, isClosed: closed } = row;
   const own = row.override?.settings;
   const shortened = own?.fullSubject === undefined && isShortened(row.subject);
@@ -109,7 +119,7 @@ function describeRow({ settings }: Policy, row: UsageRow): ResponseBody<"UsageRo
     end: formatTimestamp(row.until),
     used,
     held,
-    limit: own?.max ?? settings.max,
+    limit: row.max,
     closed,
     closesAt: Number.isFinite(closesAt) ? formatTimestamp(closesAt) : null,
   };
@@ -128,7 +138,7 @@ export const listUsage = route({
     "the prefix `POLICY:`.\n\n" +
     "An invoice job selects by closing time, which needs a policy with `lateEvents`. If each run sends the " +
     "`closedTo` of the previous response as `closedFrom`, the job gets every period exactly once, with its final " +
-    "amount. `period=previous` cannot promise that: after a change of anchor, it can miss a short period.",
+    "amount, unless a page has `warnings`. `period=previous` cannot promise that: after a change of anchor, it can miss a short period.",
   help: "?policy=tokens&period=current|previous, or &closedFrom=&closedTo=",
   query: query(PARAMETERS),
   responses: {
@@ -182,12 +192,18 @@ export const listUsage = route({
     while (step.done !== true)
       step = steps.next(await service.read(withCaller(step.value.query, call), step.value.consistency));
     if ("kind" in step.value) throw toProblemError(step.value);
-    const { rows, leftOut, next } = step.value;
+    const { rows, leftOut, mayHaveExpired, next } = step.value;
+    const neverCloses = isByClosing && policy.settings.lateMs === undefined;
+    const warnings = [
+      ...(mayHaveExpired ? [PERIODS_EXPIRED] : []),
+      ...(neverCloses ? [PERIODS_NEVER_CLOSE] : []),
+    ];
     const body = {
       policy: policy.name,
-      usage: rows.map((row) => describeRow(policy, row)),
+      usage: rows.map(describeRow),
       leftOut,
       closedTo: isByClosing ? formatTimestamp(time) : undefined,
+      warnings: warnings.length > 0 ? warnings : undefined,
       next: next === undefined ? undefined : pageCursor.encode([`${time}`, next]),
     } satisfies ResponseBody<"UsagePage">;
     return uncached(call, exactJson(body));

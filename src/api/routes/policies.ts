@@ -1,29 +1,41 @@
 import { z } from "zod";
-import { type Policy, type PolicySettings, policyConflict, policyProblem } from "../../counter/index.ts";
+import { STORED_PERIODS_VERSION } from "../../base/index.ts";
+import { type Policy, type PolicySettings, policyProblem, type RuleResult } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
-import { describeSettings, fieldSchemas, POLICY, toSettings } from "../request/rules.ts";
+import {
+  describeSettings,
+  fieldSchemas,
+  POLICY,
+  patchSchemas,
+  toPatch,
+  toSettings,
+} from "../request/rules.ts";
 import { route } from "../route.ts";
+import { changeRule, RULE_CHANGE } from "../steps/change-rule.ts";
+import { requireClusterVersion } from "../steps/cluster-version.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller, readState } from "../steps/read.ts";
 import { exactJson } from "../steps/response-bodies.ts";
-import {
-  changeRule,
-  listingNeeds,
-  mayInspect,
-  RULE_CHANGE,
-  RULE_ERRORS,
-  readRules,
-  requirePolicy,
-} from "../steps/rules.ts";
+import { listingNeeds, mayInspect, RULE_ERRORS, readRules, requirePolicy } from "../steps/rules.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
 const EXAMPLE = { name: "api", max: 100, algorithm: "sliding", window: "1m", enforce: true, overrides: 0 };
+const DEFAULTS = { algorithm: "fixed", enforce: true };
 const FIELDS = fieldSchemas("policy");
 
 function describePolicy({ name, settings, overrides }: Pick<Policy, "name" | "settings" | "overrides">) {
   return { name, max: settings.max, algorithm: settings.algorithm, ...describeSettings(settings), overrides };
+}
+
+/** The parts of a `RuleChange` that a replacement and a patch share. */
+function describeChange(name: string, policy: Policy | undefined) {
+  return {
+    read: { before: policy?.settings, overrides: policy?.overrides ?? 0 },
+    describe: ({ after, overrides }: RuleResult) =>
+      describePolicy({ name, settings: after as PolicySettings, overrides }),
+  };
 }
 
 async function hasCounters(service: NodeService, name: string): Promise<boolean> {
@@ -41,13 +53,13 @@ const putPolicy = route({
   description:
     "A policy is a named rule that limits each subject separately. It needs `max`, and `window` or `per`. A change " +
     "applies to every call that starts after this response, and keeps what each subject has used. `per`, `window` " +
-    "and `algorithm` cannot be changed.\n\n" +
+    "and `algorithm` cannot be changed. A field that the body lacks is removed, with a warning if it affects invoices.\n\n" +
     "A new `anchor` or `zone` applies at once to a subject that has no usage in its running period. For any other " +
     "subject it applies when that period ends, beginning with one short period.\n\n" +
     "A closed period has no holds, and takes no more usage through the policy. It stays closed if `lateEvents` is " +
     "raised or removed. If `lateEvents` is set or lowered, the periods that are overdue close at once; their " +
     "counters keep their holds until these expire. Requests to the counters themselves ignore closing.",
-  help: '{"max":100,"window":"1m","algorithm":"sliding"}; also GET and DELETE',
+  help: '{"max":100,"window":"1m","algorithm":"sliding"}; also PATCH, GET and DELETE',
   param: POLICY,
   body: jsonBody({
     name: "PolicyBody",
@@ -79,15 +91,50 @@ const putPolicy = route({
   },
   async handle(request, node) {
     const { call, param: name, body: fields } = request;
-    const settings = { algorithm: "fixed", enforce: true, ...toSettings(fields) } as PolicySettings;
+    const settings = { ...DEFAULTS, ...toSettings(fields) } as PolicySettings;
     const problem = policyProblem(settings);
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
-    const { policy, policies, time } = await readRules(call, node, { policy: name }, "change");
+    const { policy, isLegacy } = await readRules(call, node, { policy: name }, "change");
     const mayCreate = fields.adopt || (policy === undefined && !(await hasCounters(node.service, name)));
-    const operation = { kind: "policy", name, settings, mayCreate } as const;
-    const body = describePolicy({ name, settings, overrides: policy?.overrides ?? 0 });
-    const conflict = policyConflict({ before: policy, policies, time }, operation);
-    return await changeRule(request, { operation, before: policy?.settings, conflict, body }, node);
+    const adoption = fields.adopt === true && !isLegacy && ({ adopts: true } as const);
+    const operation = { kind: "policy", name, settings, mayCreate, ...adoption } as const;
+    return await changeRule(request, { operation, ...describeChange(name, policy) }, node);
+  },
+});
+
+const patchPolicy = route({
+  method: "PATCH",
+  path: "/v1/policies/:policy",
+  ...RULE_CHANGE,
+  id: "patchPolicy",
+  tag: "Limiting",
+  summary: "Change some fields of a policy",
+  description:
+    "Keeps the fields that the body lacks, and removes those that are null. The change has the same effects as with `PUT`.",
+  help: false,
+  param: POLICY,
+  body: jsonBody({
+    name: "PolicyPatch",
+    schema: z.strictObject({ ...patchSchemas("policy"), max: FIELDS.max }),
+    missing: 'a change needs a body such as {"max":500}',
+    examples: { raised: { max: 500 }, keptForever: { expires: null } },
+  }),
+  responses: {
+    200: {
+      description: "The policy is stored.",
+      content: jsonContent("Policy", { stored: { ...EXAMPLE, max: 500, changed: true } }),
+    },
+  },
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
+  curl: { options: `-X PATCH --json '{"max":500}'`, target: "/v1/policies/api" },
+  async handle(request, node) {
+    const { call, param: name, body } = request;
+    const { policy } = await readRules(call, node, { policy: name }, "change");
+    await requireClusterVersion(node.service, STORED_PERIODS_VERSION, "changing some fields of a policy");
+    const defaults = Object.entries(DEFAULTS).filter(([field]) => Reflect.get(body, field) === null);
+    const patch = toPatch({ ...body, ...Object.fromEntries(defaults) });
+    const operation = { kind: "policy", name, settings: undefined, patch, mayCreate: false } as const;
+    return await changeRule(request, { operation, ...describeChange(name, policy) }, node);
   },
 });
 
@@ -100,7 +147,7 @@ const deletePolicy = route({
   summary: "Delete a policy and its overrides",
   description:
     "The policy's counters stay. Later checks against the policy fail with `POLICY_NOT_FOUND`. A new policy that " +
-    "adopts the counters does not know when their periods closed, so an invoice job gets those periods again.",
+    "adopts the counters with the same `per` continues their periods, so an invoice job gets no period again.",
   help: false,
   param: POLICY,
   body: noBody("deleting a policy"),
@@ -115,7 +162,7 @@ const deletePolicy = route({
   async handle(request, node) {
     const { policy } = await readRules(request.call, node, { policy: request.param }, "change");
     const operation = { kind: "policy", name: request.param, settings: undefined, mayCreate: false } as const;
-    return await changeRule(request, { operation, before: policy?.settings }, node);
+    return await changeRule(request, { operation, read: describeChange(request.param, policy).read }, node);
   },
 });
 
@@ -159,4 +206,4 @@ const listPolicies = route({
   },
 });
 
-export const POLICY_ROUTES = [putPolicy, readPolicy, listPolicies, deletePolicy];
+export const POLICY_ROUTES = [putPolicy, patchPolicy, readPolicy, listPolicies, deletePolicy];

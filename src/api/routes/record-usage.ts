@@ -1,11 +1,11 @@
 import { z } from "zod";
 import { defined, USAGE_MAX } from "../../base/index.ts";
-import type { Limit, Outcome } from "../../counter/index.ts";
+import { isExpiredPeriod, type Limit, type Outcome } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
-import { eventId, int64 } from "../request/fields.ts";
+import { eventId, int64, oneOf } from "../request/fields.ts";
 import { ownProperty, parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { periodOptions } from "../request/period.ts";
@@ -26,6 +26,11 @@ const usageEvent = z.strictObject({
     description:
       "When the event happened; now by default. To settle a reservation, send the `at` of its response",
   }),
+  ifClosed: oneOf(["current"] as const)
+    .describe(
+      "With `current`, an event whose period is closed, but has not expired, counts in the running period",
+    )
+    .optional(),
 });
 const usageList = z.strictObject({ events: z.array(usageEvent).meta({ minItems: 1, maxItems: USAGE_MAX }) });
 
@@ -41,17 +46,27 @@ function parseUsage(text: string): UsageBody {
   return check(usageList, input);
 }
 
-function toLimit({ policy, subject, by = 1n, event, at }: z.output<typeof usageEvent>): Limit {
-  return { policy, subject: escapeSubject(subject), cost: by, event, at };
+function toLimit({ policy, subject, by = 1n, event, at, ifClosed }: z.output<typeof usageEvent>): Limit {
+  return { policy, subject: escapeSubject(subject), cost: by, event, at, ...(ifClosed && { ifClosed }) };
 }
 
 function describeResult(outcome: Outcome): ResponseBody<"UsageResult"> {
   if (outcome.kind === "refused") {
     const { code, detail } = outcome;
-    return { status: code === "EVENT_TOO_LATE" ? "tooLate" : "conflict", code, detail };
+    return {
+      status: code === "EVENT_TOO_LATE" ? "tooLate" : "conflict",
+      code,
+      detail,
+      expired: isExpiredPeriod(outcome) || undefined,
+    };
   }
   const verdict = defined(outcome.verdicts?.[0], "usage: an event has a verdict");
-  const { isDuplicate, at } = defined(verdict.event, "usage: a verdict has its event");
+  if (verdict.event === undefined)
+    return {
+      status: "ignored",
+      detail: "The policy has a fixed window, in which this ID has no hold to replace.",
+    };
+  const { isDuplicate, at } = verdict.event;
   const { counter: key, capacity: limit, used, held = 0n } = verdict;
   return {
     status: isDuplicate ? "duplicate" : "counted",
@@ -85,11 +100,11 @@ export const recordUsage = route({
   description:
     "Records one event, or up to 1,000 in `events`, each in its subject's own period of a policy with `per`. " +
     "Usage counts even if it exceeds the limit. An event settles the reservation that has its ID, whether its " +
-    "amount is lower or higher.\n\n" +
+    "amount is lower or higher. In a policy with a fixed window, an event only replaces its hold.\n\n" +
     "Each event gets its own `status`, and the response has the HTTP status 200 even for `conflict` and " +
     "`tooLate`. An error response means that no event was recorded, unless its code is `OUTCOME_UNKNOWN`. A " +
-    "request can be repeated without an idempotency key. The ID of an event is searched in the event's period " +
-    "and in the period before it.",
+    "request can be repeated without an idempotency key. An event with the same ID and `at` never counts twice. " +
+    "The ID is also searched in the period before the event's own.",
   help: '{"policy":"tokens","subject":"acme","by":1234,"event":"req-17"}, or {"events":[...]}',
   // The events make a retry safe, so a valid idempotency key or session is ignored.
   headers: { parse: IDEMPOTENT.parse },

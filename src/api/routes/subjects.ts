@@ -1,8 +1,8 @@
 /** The routes for the subjects of a policy: their usage, overrides and resets. */
 
 import { z } from "zod";
-import { assert, defined, PAGE_MAX } from "../../base/index.ts";
-import { type CheckLimits, type OverrideSettings, overrideConflict } from "../../counter/index.ts";
+import { assert, defined, type FieldName, PAGE_MAX, STORED_PERIODS_VERSION } from "../../base/index.ts";
+import type { CheckLimits, OverrideSettings, RuleResult } from "../../counter/index.ts";
 import { escapeSubject, isShortened, unescapeSubject } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -14,24 +14,22 @@ import {
   describeSettings,
   fieldSchemas,
   POLICY,
+  patchSchemas,
   SUBJECT,
   type SubjectPath,
+  toPatch,
   toSettings,
 } from "../request/rules.ts";
 import { type RouteServices, route } from "../route.ts";
 import { toProblemError } from "../steps/access.ts";
+import { changeRule, RULE_CHANGE, type RuleRequest } from "../steps/change-rule.ts";
 import { type Checked, requireLimiter, runCheck, toChecked } from "../steps/check-limits.ts";
+import { requireClusterVersion } from "../steps/cluster-version.ts";
 import { performLimit, usageFields } from "../steps/limit.ts";
+import { awaitAnchor, storeRunningPeriod } from "../steps/new-period.ts";
 import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
 import { exactJson } from "../steps/response-bodies.ts";
-import {
-  changeRule,
-  inspectionNeed,
-  RULE_CHANGE,
-  RULE_ERRORS,
-  readRules,
-  requirePolicy,
-} from "../steps/rules.ts";
+import { inspectionNeed, RULE_ERRORS, readRules, requirePolicy } from "../steps/rules.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
@@ -52,9 +50,60 @@ const USAGE = {
 
 async function readOverride(call: Call, node: RouteServices, path: SubjectPath, to: "change" | "inspect") {
   const subject = escapeSubject(path.subject);
-  const { policy, override } = await readRules(call, node, { policy: path.policy, subject }, to);
-  return { policy: requirePolicy(policy), subject, before: override?.settings };
+  const { policy, override, time } = await readRules(call, node, { policy: path.policy, subject }, to);
+  return { policy: requirePolicy(policy), subject, before: override?.settings, time };
 }
+
+const NEW_PERIOD = z
+  .boolean()
+  .describe(
+    "End the running period, and start the next with the whole quota. Needs an `anchor` that is not in the future. " +
+      "The request changes nothing unless that anchor is later than the anchor of the subject's previous `newPeriod`",
+  )
+  .optional();
+
+type OverrideBody = Partial<Record<FieldName<"override"> | "newPeriod", unknown>>;
+
+async function changeOverride(
+  request: RuleRequest<SubjectPath, OverrideBody>,
+  node: RouteServices,
+): Promise<Response> {
+  const { call, param, body } = request;
+  const { policy, subject, before, time } = await readOverride(call, node, param, "change");
+  const [isPatch, startsPeriod] = [call.method === "PATCH", body.newPeriod === true];
+  if (isPatch || startsPeriod)
+    await requireClusterVersion(
+      node.service,
+      STORED_PERIODS_VERSION,
+      startsPeriod ? "newPeriod" : "changing some fields of an override",
+    );
+  const fullSubject = isShortened(subject) ? param.subject : undefined;
+  const given = toSettings(body);
+  const change = isPatch
+    ? { settings: { fullSubject }, patch: toPatch(body) }
+    : { settings: { ...given, fullSubject } };
+  const zone = (isPatch && body.zone === undefined ? before : given)?.zone ?? policy.settings.zone;
+  const start = startsPeriod && { newPeriod: await awaitAnchor({ anchor: given.anchor, zone }, time) };
+  if (startsPeriod && request.query.dryRun !== "true") await storeRunningPeriod(node, policy.name, subject);
+  const operation = { kind: "override", policy: policy.name, subject, ...change, ...start } as const;
+  const describe = ({ after = {} }: RuleResult): object => ({
+    subject: param.subject,
+    ...describeSettings(after),
+  });
+  return await changeRule(
+    request,
+    { operation, read: { before, overrides: policy.overrides }, describe },
+    node,
+  );
+}
+
+const CHANGE_ERRORS = [
+  ...RULE_ERRORS,
+  "POLICY_NOT_FOUND",
+  "POLICY_CONFLICT",
+  "POLICY_CHANGED",
+  "CLOCK_SKEW",
+] as const;
 
 const putOverride = route({
   method: "PUT",
@@ -64,14 +113,14 @@ const putOverride = route({
   tag: "Limiting",
   summary: "Give one subject its own limit, anchor or time zone",
   description:
-    "Replaces the subject's override. A field that the override lacks comes from the policy. The subject keeps " +
+    "Replaces the subject's override, and warns if that drops its anchor or zone. A field that the override lacks comes from the policy. The subject keeps " +
     "what it has used. A new `anchor` or `zone` applies at once if the subject has no usage in its running " +
     "period. Otherwise it applies when that period ends, beginning with one short period.",
-  help: '{"max":500}; GET shows the usage, DELETE removes the override',
+  help: '{"max":500}; PATCH keeps the other fields, GET shows the usage, DELETE removes the override',
   param: SUBJECT,
   body: jsonBody({
     name: "OverrideBody",
-    schema: z.strictObject(fieldSchemas("override")),
+    schema: z.strictObject({ ...fieldSchemas("override"), newPeriod: NEW_PERIOD }),
     missing: 'an override needs a body such as {"max":500}',
     examples: {
       raised: { max: 500 },
@@ -84,18 +133,41 @@ const putOverride = route({
       content: jsonContent("Override", { raised: { subject: "acme", max: 500, changed: true } }),
     },
   },
-  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
+  errors: CHANGE_ERRORS,
   curl: { options: `-X PUT --json '{"max":500}'`, target: "/v1/policies/api/subjects/acme" },
-  async handle(request, node) {
-    const { call, param } = request;
-    const { policy, subject, before } = await readOverride(call, node, param, "change");
-    const fullSubject = isShortened(subject) ? param.subject : undefined;
-    const settings = { ...toSettings(request.body), fullSubject };
-    const operation = { kind: "override", policy: policy.name, subject, settings } as const;
-    const body = { subject: param.subject, ...describeSettings(settings) };
-    const conflict = overrideConflict(policy, settings);
-    return await changeRule(request, { operation, before, conflict, body }, node);
+  handle: changeOverride,
+});
+
+const patchOverride = route({
+  method: "PATCH",
+  path: PATH,
+  ...RULE_CHANGE,
+  id: "patchOverride",
+  tag: "Limiting",
+  summary: "Change some fields of a subject's override",
+  description:
+    "Keeps the fields that the body lacks, and removes those that are null. Creates the override if the subject " +
+    "has none, and deletes it if no field is left. The change has the same effects as with `PUT`.",
+  help: false,
+  param: SUBJECT,
+  body: jsonBody({
+    name: "OverridePatch",
+    schema: z.strictObject({ ...patchSchemas("override"), newPeriod: NEW_PERIOD }),
+    missing: 'a change needs a body such as {"max":500}',
+    examples: {
+      raised: { max: 500 },
+      subscribed: { max: 5_000_000, anchor: "2026-01-20T10:00:00Z", newPeriod: true },
+    },
+  }),
+  responses: {
+    200: {
+      description: "The override is stored.",
+      content: jsonContent("Override", { raised: { subject: "acme", max: 500, changed: true } }),
+    },
   },
+  errors: CHANGE_ERRORS,
+  curl: { options: `-X PATCH --json '{"max":500}'`, target: "/v1/policies/api/subjects/acme" },
+  handle: changeOverride,
 });
 
 const deleteOverride = route({
@@ -122,7 +194,7 @@ const deleteOverride = route({
   async handle(request, node) {
     const { policy, subject, before } = await readOverride(request.call, node, request.param, "change");
     const operation = { kind: "override", policy: policy.name, subject, settings: undefined } as const;
-    return await changeRule(request, { operation, before }, node);
+    return await changeRule(request, { operation, read: { before, overrides: policy.overrides } }, node);
   },
 });
 
@@ -242,4 +314,11 @@ const listOverrides = route({
   },
 });
 
-export const SUBJECT_ROUTES = [putOverride, readSubject, listOverrides, resetSubject, deleteOverride];
+export const SUBJECT_ROUTES = [
+  putOverride,
+  patchOverride,
+  readSubject,
+  listOverrides,
+  resetSubject,
+  deleteOverride,
+];

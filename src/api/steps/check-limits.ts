@@ -1,7 +1,7 @@
 /** Runs limit checks, whatever request has brought them. Checks are independent, so one request can run many at once. */
 
 import type { Caller } from "../../access/index.ts";
-import { defined, INT64_MIN, LIMITER_VERSION } from "../../base/index.ts";
+import { defined, INT64_MIN, LIMITER_VERSION, STORED_PERIODS_VERSION } from "../../base/index.ts";
 import {
   type CheckLimits,
   type IdempotencyToken,
@@ -55,6 +55,8 @@ export async function checkLimits(
 ): Promise<Checked | RefusedOutcome | NodeRefusal | Redirect> {
   const { service } = node;
   if (service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(service);
+  if (operation.limits.some(({ ifClosed }) => ifClosed !== undefined))
+    await requireClusterVersion(service, STORED_PERIODS_VERSION, "ifClosed");
   const command = toCommand(operation, isDryRun ? undefined : idempotency);
   authorizeWrite(caller, command, isList);
   const steps = node.limiter.check(withTenant(command, caller.tenant) as LimitCommand, isDryRun);

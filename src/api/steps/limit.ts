@@ -1,6 +1,6 @@
 /** Responds to the HTTP requests that have one limit check, and formats verdicts. */
 
-import { defined, LIMITER_VERSION } from "../../base/index.ts";
+import { defined, INT64_MAX, LIMITER_VERSION } from "../../base/index.ts";
 import { isRefusal, type Verdict } from "../../counter/index.ts";
 import type { NodeRefusal } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
@@ -42,7 +42,8 @@ export async function performLimit(
 }
 
 export function remainingAmount({ capacity, used }: Verdict): bigint {
-  return used > capacity ? 0n : capacity - (used > 0n ? used : 0n);
+  if (used > capacity) return 0n;
+  return capacity - used > INT64_MAX ? INT64_MAX : capacity - used;
 }
 
 /** The verdict that describes a whole call: the refusal with the longest wait, or else the enforced limit with the least left. */

@@ -3,7 +3,7 @@
 import { assert, INT64_MAX, INT64_MIN } from "../../base/index.ts";
 import type { Command, DecodedPayload, InvalidItem, Item } from "../commands.ts";
 import { sumEarlierHolds } from "../events/held-sums.ts";
-import { removeExpiredStates } from "../limiter/states.ts";
+import { removeExpiredStates } from "../limiter/cleanup.ts";
 import { perform } from "../operations/all.ts";
 import { loadPlainBatch } from "../operations/batch.ts";
 import { resetClock } from "../operations/reset-clock.ts";

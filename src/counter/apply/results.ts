@@ -71,6 +71,17 @@ export function eventTooLate({ name }: Period): CommandRefusal {
   return { code: "EVENT_TOO_LATE", detail: `The counter of the period ${name} has expired.` };
 }
 
+/** Whether a refusal comes from {@link eventTooLate}, whose text never changes. */
+export function isExpiredPeriod({
+  code,
+  detail,
+}: {
+  readonly code: string;
+  readonly detail: string;
+}): boolean {
+  return code === "EVENT_TOO_LATE" && detail.endsWith(" has expired.");
+}
+
 export function overflow(value: bigint, by: bigint): CommandRefusal {
   const detail = `The counter is at ${value}; adding ${by} would leave the signed 64-bit range.`;
   return { code: "COUNTER_OVERFLOW", detail };

@@ -6,6 +6,7 @@
  *               [format, 1, code, detail, position, value?, expiry?, clockResets?]   refused
  *               [format, 2, [outcome ...], time]                       list
  *               [format, 3, [verdict ...], [[key, value, revision, expiry?] ...], time]   limit check
+ *               [format, 4, operation kind, bytes]                     a result that its operation has encoded
  *     hold      the index of a result, the held amount, and the hold's expiry
  *     extra     [index, held?, applied?, event?, small?]               no `applied` for a saturating add, no `small` for a read
  *
@@ -33,6 +34,7 @@ const DONE = 0;
 const REFUSED = 1;
 const DONE_LIST = 2;
 const DONE_LIMITS = 3;
+const DONE_ENCODED = 4;
 
 /** The stored number of each refusal code. Never reuse a number. */
 const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
@@ -102,7 +104,9 @@ function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation, c
     out.value(outcome.verdicts.map(encodeVerdict));
     out.value(outcome.results.map(encodeCounted));
     out.number(outcome.time ?? 0);
-  } else writeDone(out, outcome.results, outcome.session, changesOf(operation));
+  } else if (outcome.encoded !== undefined)
+    out.value([OUTCOME_FORMAT, DONE_ENCODED, operation.kind, outcome.encoded]);
+  else writeDone(out, outcome.results, outcome.session, changesOf(operation));
 }
 
 /** Encodes a counter that a limit check has changed. */
@@ -232,6 +236,10 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
     if (verdicts.length !== operation.limits.length) throw new OutcomeMismatch();
     const results = wire.decodeArray(second).map(decodeCounted);
     return { kind: "done", results, verdicts, time: wire.decodeCount(third), replayed: true };
+  }
+  if (kind === DONE_ENCODED) {
+    if (first !== operation.kind) throw new OutcomeMismatch();
+    return { kind: "done", results: [], encoded: new Uint8Array(wire.decodeBytes(second)), replayed: true };
   }
   const hasOwnKind = operation.kind === "list" || operation.kind === "limit";
   if (kind === DONE_LIST || kind === DONE_LIMITS || (kind === DONE && hasOwnKind))

@@ -10,7 +10,7 @@
  *               SERIES, length, (value, revision) ...                           only from a leader of release 0.3.0
  *               outcome
  *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, verdict ...)?,
- *               (length, outcome ...)?
+ *               encoded?, (length, outcome ...)?                                `encoded` is a text with a character for each byte
  *               REFUSED + flags, code, detail, position, value?, (at, inMs)?, (time, length, range ...)?
  *     range     key, value, held, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?, small?, held?, event?
@@ -94,6 +94,7 @@ const HAS_HELD = 32_768;
 const HAS_EVENT = 65_536;
 const IS_HELD = 131_072;
 const HAS_SMALL = 262_144;
+const HAS_ENCODED = 524_288;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -147,8 +148,12 @@ class Packer {
   #outcome(outcome: Outcome): void {
     const replayed = outcome.replayed ? REPLAYED : 0;
     if (outcome.kind === "refused") return this.#refused(outcome, replayed);
-    const { results, session, time, reset, verdicts, parts } = outcome;
-    const fields = flagIfSet(session, HAS_SESSION) | flagIfSet(time, HAS_TIME) | flagIfSet(parts, HAS_PARTS);
+    const { results, session, time, reset, verdicts, encoded, parts } = outcome;
+    const fields =
+      flagIfSet(session, HAS_SESSION) |
+      flagIfSet(time, HAS_TIME) |
+      flagIfSet(parts, HAS_PARTS) |
+      flagIfSet(encoded, HAS_ENCODED);
     this.#number(DONE | replayed | fields | flagIfSet(reset, HAS_RESET) | flagIfSet(verdicts, HAS_VERDICTS));
     this.#number(results.length);
     let highest = 0;
@@ -166,6 +171,7 @@ class Packer {
     if (time !== undefined) this.#number(time);
     if (reset !== undefined) for (const field of [reset.byMs, reset.expiries]) this.#number(field);
     if (verdicts !== undefined) this.#verdicts(verdicts);
+    if (encoded !== undefined) this.#string(String.fromCharCode(...encoded));
     if (parts === undefined) return;
     this.#number(parts.length);
     for (const part of parts) this.#outcome(part);
@@ -336,6 +342,8 @@ class Unpacker {
       for (let left = this.#number(); left > 0; left--) verdicts.push(this.#verdict());
       outcome.verdicts = verdicts;
     }
+    if ((flags & HAS_ENCODED) !== 0)
+      outcome.encoded = Uint8Array.from(this.#string(), (byte) => byte.charCodeAt(0));
     if ((flags & HAS_PARTS) === 0) return outcome;
     const parts: Outcome[] = [];
     for (let left = this.#number(); left > 0; left--) parts.push(this.#outcome(this.#number()));

@@ -1,24 +1,21 @@
 /** Finds the rule of a limit, and the meter that it counts in. */
 
 import { defined } from "../../base/index.ts";
-import { eventTooLate } from "../apply/results.ts";
 import type { CommandRefusal } from "../apply/transaction.ts";
+import { LimitHistory } from "../billing/limit-history.ts";
+import { PeriodCharge, type PeriodWrites } from "../billing/period-charge.ts";
+import { SubjectPeriods } from "../billing/subject-periods.ts";
+import { chooseCandidate, periodKeys } from "../legacy-limits/period-target.ts";
+import { WeightedWindow } from "../legacy-limits/weighted-window.ts";
+import { keyInPeriod } from "../periods/periods.ts";
 import { refuseType } from "../small-value.ts";
-import type { Period } from "../types.ts";
+import type { PolicySubject } from "../working-set/period-rows.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
-import { closingTime } from "./closing.ts";
 import { findEvent, type OpenEvent } from "./limit-events.ts";
-import {
-  Bucket,
-  CounterMeter,
-  type CounterTarget,
-  type LimitView,
-  type Meter,
-  SlidingWindow,
-} from "./meters.ts";
-import { findUsage, periodKeys, periodTarget, withLaterOwner } from "./period-target.ts";
+import { Bucket, CounterMeter, type CounterTarget, type LimitView, type Meter } from "./meters.ts";
 import { calendarSerial, NO_POLICY } from "./rules.ts";
-import { type Closing, type Limit, limitKey, type Rule } from "./types.ts";
+import { SlidingWindow } from "./sliding-window.ts";
+import { type Limit, limitKey, type Rule } from "./types.ts";
 
 /** The last segment of the counter of a policy's fixed window. */
 const WINDOW_SUFFIX = ":window";
@@ -36,7 +33,7 @@ const NO_USAGE: CommandRefusal = {
   detail: "Usage is recorded in periods, and this policy has a window.",
 };
 
-export interface Charge {
+export interface Charge extends PeriodWrites {
   readonly limit: Limit;
   readonly meter: Meter;
   readonly isEnforced: boolean;
@@ -46,17 +43,26 @@ export interface Charge {
   readonly lateness?: CommandRefusal | undefined;
 }
 
-type PlainTarget = Omit<CounterTarget, "mayHaveOffset">;
+interface ChosenCounter extends Pick<Charge, "event" | "lateness">, PeriodWrites {
+  readonly target: Omit<CounterTarget, "mayHaveOffset">;
+}
 
 interface FoundRule {
   readonly rule: Rule;
   readonly isEnforced: boolean;
-  readonly closings: readonly Closing[];
+  /** Absent for a rule in the request. */
+  readonly owner?: PolicySubject;
+  readonly overriddenMax?: bigint | undefined;
 }
 
-/** The keys of all counters that a limit may use. */
+export function hasPeriods({ periods, proposal }: Limit): boolean {
+  return periods !== undefined || proposal !== undefined;
+}
+
+/** The keys of the counters that a limit may use. With a proposal, a stored period can have yet another key. */
 export function counterKeys(limit: Limit): string[] {
   const key = limitKey(limit);
+  if (limit.proposal !== undefined) return [keyInPeriod(key, limit.proposal)];
   if (limit.periods === undefined) return ["policy" in limit ? key + WINDOW_SUFFIX : key];
   const { candidates, others = [] } = limit.periods;
   const keys: string[] = [];
@@ -67,91 +73,117 @@ export function counterKeys(limit: Limit): string[] {
 
 /** Why a request with usage is refused as a whole, before any of its events is recorded. */
 export function usageRefusal(
-  time: number,
+  view: LimitView,
   rules: RuleRows,
   limits: readonly Limit[],
 ): { readonly refusal: CommandRefusal; readonly position: number } | undefined {
   for (const [position, limit] of limits.entries()) {
-    const found = findRule(time, rules, limit);
+    const found = findRule(view, rules, limit);
     if ("code" in found) return { refusal: found, position };
-    if (limit.periods === undefined) return { refusal: NO_USAGE, position };
+    const { owner, rule } = found;
+    const mayHaveHolds = !view.isLegacy && rule.algorithm === "fixed";
+    if (!hasPeriods(limit) && !mayHaveHolds) return { refusal: NO_USAGE, position };
+    for (const proposal of [limit.proposal, limit.running])
+      if (owner && proposal && !new SubjectPeriods(view, owner).adopt(proposal))
+        return { refusal: POLICY_CHANGED, position };
   }
   return undefined;
 }
 
 export function openCharge(view: LimitView, rules: RuleRows, limit: Limit): Charge | CommandRefusal {
-  const found = findRule(view.time, rules, limit);
+  const found = findRule(view, rules, limit);
   if ("code" in found) return found;
   const { rule, isEnforced } = found;
   const key = limitKey(limit);
-  if (limit.periods === undefined && limit.at !== undefined && limit.event === undefined)
-    return NEEDS_PERIODS;
+  if (!hasPeriods(limit) && limit.at !== undefined && limit.event === undefined) return NEEDS_PERIODS;
   if (rule.algorithm === "fixed") return openCounter(view, limit, found);
   const windowMs = defined(rule.windowMs, "limit: only a fixed limit lacks a window");
-  if (rule.algorithm === "bucket") return { limit, isEnforced, meter: new Bucket(view, key, rule, windowMs) };
-  return { limit, isEnforced, meter: new SlidingWindow(view, key, rule.max, windowMs) };
+  const meter =
+    rule.algorithm === "bucket"
+      ? new Bucket(view, key, rule, windowMs, (since) => listRates(view, found, since))
+      : new (view.isLegacy ? WeightedWindow : SlidingWindow)(view, key, rule.max, windowMs);
+  return { limit, isEnforced, meter };
 }
 
-function findRule(now: number, rules: RuleRows, limit: Limit): FoundRule | CommandRefusal {
-  const time = limit.at ?? now;
-  const { from = time, until = Number.POSITIVE_INFINITY } = limit.periods ?? {};
-  const isOutside = time < from || time >= until;
+function isOutside(
+  time: number,
+  range: { readonly from: number; readonly until: number } | undefined,
+): boolean {
+  return range !== undefined && (time < range.from || time >= range.until);
+}
+
+function findRule(
+  { time: now, isLegacy }: LimitView,
+  rules: RuleRows,
+  limit: Limit,
+): FoundRule | CommandRefusal {
+  const { at: time = now, periods, proposal, running } = limit;
   if (!("policy" in limit))
-    return isOutside ? POLICY_CHANGED : { rule: limit.rule, isEnforced: true, closings: [] };
+    return isOutside(time, periods) ? POLICY_CHANGED : { rule: limit.rule, isEnforced: true };
   const policy = rules.policy(limit.policy);
   if (policy === undefined) return NO_POLICY;
-  const { settings, closings } = policy;
-  const override = rules.override(policy, limit.subject);
-  const hasPeriods = settings.unit !== undefined;
-  if (isOutside || limit.periods?.serial !== (hasPeriods ? calendarSerial(policy, override) : undefined))
+  const { settings } = policy;
+  const { subject } = limit;
+  const override = rules.override(policy, subject);
+  // The cluster version may have changed since the front end resolved the periods.
+  const [resolved, ofOtherVersion] = isLegacy ? [periods, proposal] : [proposal, periods];
+  if (ofOtherVersion !== undefined || isOutside(time, resolved) || isOutside(now, running))
     return POLICY_CHANGED;
+  if (resolved?.serial !== (settings.unit && calendarSerial(policy, override))) return POLICY_CHANGED;
   const own = override?.settings;
   const rule =
     own === undefined
       ? settings
       : { ...settings, max: own.max ?? settings.max, burst: own.burst ?? settings.burst };
-  return { rule, isEnforced: own?.enforce ?? settings.enforce, closings };
+  return {
+    rule,
+    isEnforced: own?.enforce ?? settings.enforce,
+    owner: { policy, subject },
+    overriddenMax: own?.max,
+  };
 }
 
-function openCounter(
-  view: LimitView,
-  limit: Limit,
-  { rule, isEnforced, closings }: FoundRule,
-): Charge | CommandRefusal {
-  const { periods, event: id, at } = limit;
-  const key = limitKey(limit);
-  const mayHaveOffset = "policy" in limit;
-  const closesAt = (until: number): number => closingTime(closings, until);
-  const inPeriod =
-    periods && periodTarget(view, { key, time: at ?? view.time }, periods.candidates, rule.keepMs);
-  const owned = inPeriod && at !== undefined && mayHaveOffset ? withLaterOwner(view, inPeriod) : inPeriod;
-  const chosen = owned ?? { key: mayHaveOffset ? key + WINDOW_SUFFIX : key };
-  const searched = id === undefined ? [] : [...(periods?.candidates ?? []), ...(periods?.others ?? [])];
-  const existing = searched.flatMap((period) => {
-    const usage = findUsage(view, key, period);
-    return usage === undefined || usage.key === chosen.key ? [] : [{ key: usage.key, period }];
-  });
-  const found =
-    id === undefined
-      ? undefined
-      : findEvent<PlainTarget>(view, { id, given: at }, [chosen, ...existing], closesAt);
-  const target: PlainTarget = found?.target ?? chosen;
+function findMaxBefore(view: LimitView, { rule, owner, overriddenMax }: FoundRule, time: number): bigint {
+  if (owner === undefined || time > view.time) return rule.max;
+  return new LimitHistory(view.periods, owner.policy).maxBefore(time, owner.subject, overriddenMax);
+}
+
+function listRates(view: LimitView, found: FoundRule, since: number): { since: number; max: bigint }[] {
+  const { owner } = found;
+  const changes =
+    owner === undefined
+      ? []
+      : new LimitHistory(view.periods, owner.policy).changesAfter(since, owner.subject);
+  return [since, ...changes].map((since) => ({ since, max: findMaxBefore(view, found, since + 1) }));
+}
+
+function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | CommandRefusal {
+  const chosen = chooseCounter(view, limit, found);
+  if (chosen === undefined) return POLICY_CHANGED;
+  const { target, event, lateness, adopt, store } = chosen;
   const wrongType = refuseType(view.small(target.key));
   if (wrongType !== undefined) return wrongType;
-  const { period } = target;
-  const meter = new CounterMeter(view, { ...target, mayHaveOffset }, rule);
-  const lateness = period && findLateness(view.time, period, rule, closesAt(period.until));
-  return { limit, meter, isEnforced, event: found?.event, lateness };
+  const { rule, isEnforced } = found;
+  const max = findMaxBefore(view, found, target.period?.until ?? Number.POSITIVE_INFINITY);
+  const meter = new CounterMeter(
+    view,
+    { ...target, mayHaveOffset: "policy" in limit },
+    max === rule.max ? rule : { ...rule, max },
+  );
+  return { limit, meter, isEnforced, event, lateness, adopt, store };
 }
 
-function findLateness(
-  time: number,
-  period: Period,
-  rule: Rule,
-  closesAt: number,
-): CommandRefusal | undefined {
-  // Expiry comes first, because only a period that has not expired can tell a late event from a duplicate.
-  if (rule.keepMs !== undefined && period.until + rule.keepMs <= time) return eventTooLate(period);
-  if (closesAt <= time) return { code: "EVENT_TOO_LATE", detail: `The period ${period.name} is closed.` };
-  return undefined;
+function chooseCounter(view: LimitView, limit: Limit, { rule, owner }: FoundRule): ChosenCounter | undefined {
+  const { proposal, periods, event: id, at } = limit;
+  if (owner !== undefined && proposal !== undefined)
+    return new PeriodCharge(view, owner, limit).open(proposal);
+  if (periods !== undefined)
+    return chooseCandidate(view, limit, periods, {
+      keepMs: rule.keepMs,
+      closings: owner?.policy.closings ?? [],
+    });
+  const target = { key: limitKey(limit) + (owner === undefined ? "" : WINDOW_SUFFIX) };
+  return id === undefined
+    ? { target }
+    : findEvent(view, { id, given: at }, [target], () => Number.POSITIVE_INFINITY);
 }

@@ -7,7 +7,7 @@ import { repeatedEvent } from "../events/events.ts";
 import { CLOCK_SKEW } from "../periods/period-choice.ts";
 import { clampToInt64, isInt64 } from "../proposal/validate.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
-import { type Charge, openCharge } from "./charges.ts";
+import { type Charge, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall, type EventStep, holdExpiry } from "./limit-events.ts";
 import { CounterMeter, type LimitView, type Meter } from "./meters.ts";
 import type { Check } from "./types.ts";
@@ -19,8 +19,8 @@ const SHARED_COUNT: CommandRefusal = {
 };
 
 export type Decision =
-  /** `changed` has the meters that must be stored. */
-  | { readonly verdicts: readonly Verdict[]; readonly changed: readonly Meter[] }
+  /** `changed` has the meters and periods that must be stored, in order. */
+  | { readonly verdicts: readonly Verdict[]; readonly changed: readonly Pick<Meter, "store">[] }
   | { readonly refusal: CommandRefusal; readonly position: number };
 
 /** Counts every cost, or none if one exceeds an enforced limit. With `resets`, resets the limits instead. */
@@ -45,16 +45,29 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
       return { refusal: EXPIRY_PASSED, position };
   }
   if (resets === true) for (const { meter } of charges) meter.reset();
-  return count(view.time, charges, check, call);
+  return count(view, charges, check, call);
 }
 
-function count(time: number, charges: readonly Charge[], check: Check, call: EventStep): Decision {
-  const amounts = charges.map((charge) => amountToAdd(charge, check, call));
+function count(
+  { time, isLegacy }: LimitView,
+  charges: readonly Charge[],
+  check: Check,
+  call: EventStep,
+): Decision {
+  const amounts = charges.map((charge) => amountToAdd(charge, check, call, isLegacy));
   const waits = charges.map((charge, at) => waitMs(time, charge, amounts[at]));
   const isAllowed = charges.every(({ isEnforced }, at) => !isEnforced || waits[at] === 0);
-  const changed: Meter[] = [];
+  const changed: Pick<Meter, "store">[] = [];
+  for (const [position, { meter, adopt }] of charges.entries()) {
+    if (adopt !== undefined) changed.push({ store: adopt });
+    // Even a refusal gives a full window its TTL, because the window would otherwise never end.
+    if (!isAllowed && waits[position] !== 0 && meter instanceof CounterMeter && meter.lacksExpiry)
+      changed.push(meter);
+  }
+  // The caller may settle only the quota, and the call must still count in the window.
+  const holdsForWindow = !isLegacy && check.hold !== undefined && check.limits.some(hasPeriods);
   const events: (EventResult | undefined)[] = [];
-  for (const [position, { limit, meter, event }] of isAllowed ? charges.entries() : []) {
+  for (const [position, { limit, meter, event, store }] of isAllowed ? charges.entries() : []) {
     const amount = amounts[position];
     if (amount === undefined) continue;
     const isCounter = meter instanceof CounterMeter;
@@ -63,35 +76,49 @@ function count(time: number, charges: readonly Charge[], check: Check, call: Eve
       // Replacing a hold lowers the counter even if the cost is not a refund.
       const lowered = limit.cost < 0n ? amount - limit.cost : amount;
       if (!isInt64(meter.value + lowered)) return { refusal: overflow(meter.value, lowered), position };
-      const heldUntil = check.hold && holdExpiry(time, check.hold, event);
-      const by = meter.addEvent({ ...event, requested: limit.cost, heldUntil }, check.isUsage === true);
+      const windowEnd = holdsForWindow ? meter.windowEnd : undefined;
+      const heldUntil = check.hold && (windowEnd ?? holdExpiry(time, check.hold, event));
+      const by = meter.addEvent(
+        { ...event, requested: limit.cost, heldUntil },
+        check.isUsage === true && event.hasPeriod,
+      );
       events[position] = { isHeld: heldUntil !== undefined, isDuplicate: false, by, at: event.at };
     } else meter.add(limit.cost);
     if (isCounter && !isInt64(meter.value)) return { refusal: overflow(before, amount), position };
     if (check.resets === true || limit.cost !== 0n || event !== undefined) changed.push(meter);
+    if (store !== undefined) changed.push({ store });
   }
   return { verdicts: charges.map((charge, at) => toVerdict(charge, waits[at], events[at])), changed };
 }
 
 /** How much a limit's usage rises. Undefined if the limit has counted this event already. */
-function amountToAdd({ limit, event }: Charge, { hold }: Check, call: EventStep): bigint | undefined {
+function amountToAdd(
+  { limit, event }: Charge,
+  { hold, isUsage }: Check,
+  call: EventStep,
+  isLegacy: boolean,
+): bigint | undefined {
   // A sliding window or a bucket has counted the reservation, and cannot correct it.
   if (event === undefined) return call === "settlement" ? undefined : limit.cost;
-  if (event.state === "recorded" || (event.state === "held" && hold !== undefined)) return undefined;
+  if (event.state === "recorded" || (isLegacy && event.state === "held" && hold !== undefined))
+    return undefined;
+  // In a window, usage only replaces a hold.
+  if (isUsage === true && !event.hasPeriod && event.state === "free") return undefined;
   return limit.cost - (event.hold?.hold?.by ?? 0n);
 }
 
 /** 0 if the amount fits now, and undefined if it never will. */
 function waitMs(
   time: number,
-  { limit: { cost, at, periods }, meter, event }: Charge,
+  { limit, meter, event }: Charge,
   amount: bigint | undefined,
 ): number | undefined {
+  const { cost, at } = limit;
   const settles = event?.state === "held";
   if (amount === undefined || (settles && amount <= 0n)) return 0;
   if (cost < 0n || meter.used + amount <= meter.capacity) return 0;
   // An event with its own timestamp or hold stays in its period, so waiting does not help.
-  const staysInPeriod = (at !== undefined && periods !== undefined) || settles;
+  const staysInPeriod = (at !== undefined && hasPeriods(limit)) || settles;
   const fitsAt = cost > meter.capacity || staysInPeriod ? undefined : meter.fitsAt(cost);
   return fitsAt === undefined ? undefined : fitsAt - time;
 }

@@ -1,6 +1,7 @@
 /** When the periods of a policy close. A closing time that has passed never changes, whatever happens to `lateEvents`. */
 
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
+import type { Period, RefusalCode } from "../types.ts";
 import type { Closing, PolicySettings } from "./types.ts";
 
 /** The state machine checks this limit, so it must be the same on all nodes. */
@@ -18,6 +19,10 @@ export function closingTime(closings: readonly Closing[], until: number): number
     if (time <= (closings[at + 1]?.since ?? time)) return time;
   }
   return Number.POSITIVE_INFINITY;
+}
+
+export function periodClosed({ name }: Period): { readonly code: RefusalCode; readonly detail: string } {
+  return { code: "EVENT_TOO_LATE", detail: `The period ${name} is closed.` };
 }
 
 /** Appends a change of `lateEvents` or `expires`. Returns the same list if both stay as they are. */

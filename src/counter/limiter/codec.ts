@@ -4,16 +4,23 @@
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
  *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?]
+ *     patch     [[name, value?] ...]                                         sorted by the names of the API
  *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?]
  */
 
-import { DURATION_MS_MAX } from "../../base/index.ts";
+import { DURATION_MS_MAX, type FieldScope, fieldNames, POLICY_FIELDS } from "../../base/index.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { decodeEventResult, encodeEventResult } from "../events/event-result.ts";
 import { PERIOD_UNITS } from "../periods/periods.ts";
 import { policyProblem } from "./rules.ts";
-import { ALGORITHMS, type OverrideSettings, type PolicySettings, type Rule } from "./types.ts";
+import {
+  ALGORITHMS,
+  type OverrideSettings,
+  type PolicySettings,
+  type Rule,
+  type RulePatch,
+} from "./types.ts";
 import type { Verdict } from "./verdict.ts";
 
 /** A time zone, an anchor, a value of `per`, or the name of a period. */
@@ -124,6 +131,34 @@ export function decodeOverrideSettings(value: unknown): OverrideSettings {
     anchor: decodeOptional(anchor, decodeLabel),
     fullSubject: decodeOptional(fullSubject, wire.decodeString),
   };
+}
+
+export function encodePatch(patch: RulePatch): Wire {
+  return Object.entries(patch)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, value]) => [name, typeof value === "bigint" ? wire.wireInt64(value) : value]);
+}
+
+export function decodePatch(list: unknown, scope: FieldScope): RulePatch {
+  const entries = wire
+    .decodeArray(list)
+    .map(wire.decodeArray)
+    .map(([text, value]) => {
+      const name = fieldNames(scope).find((known) => known === text);
+      if (name === undefined) throw new MalformedBytes("a patch has an unknown field");
+      const isRequired = scope === "policy" && ["max", "algorithm", "enforce"].includes(name);
+      if (!isRequired && !wire.isSet(value)) return [name, null];
+      const { kind, min = 0n, choices = PERIOD_UNITS } = POLICY_FIELDS[name];
+      if (kind === "amount") return [name, decodeAtLeast(value, min)];
+      if (kind === "duration") return [name, decodeDuration(value)];
+      if (kind === "boolean") return [name, decodeBoolean(value)];
+      const label = decodeLabel(value);
+      return [
+        name,
+        kind === "zone" || kind === "anchor" ? label : decodeChoice(choices.indexOf(label), choices),
+      ];
+    });
+  return Object.fromEntries(entries);
 }
 
 export function encodeVerdict(verdict: Verdict): Wire {

@@ -30,7 +30,8 @@ export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
   const open = (target: Target): { readonly target: Target; readonly event: OpenEvent } => {
     const { key, period } = target;
     const known = view.id(key, id);
-    const closing = period === undefined ? Number.POSITIVE_INFINITY : closesAt(period.until);
+    const closing =
+      period === undefined ? Number.POSITIVE_INFINITY : closesAt(period.nominalUntil ?? period.until);
     const isHeld = known.hold !== undefined && Math.min(known.hold.at, closing) > view.time;
     const state = isHeld ? "held" : known.isPresent && known.hold === undefined ? "recorded" : "free";
     const at = eventTime(view.time, { given, reserved: isHeld ? known.event?.at : undefined }, period?.until);

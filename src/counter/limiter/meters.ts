@@ -3,11 +3,13 @@
  * is in integers, so no rate is rounded.
  */
 
-import { INT64_MAX } from "../../base/index.ts";
 import type { IdState } from "../apply/open-counters.ts";
+import type { StoredPeriod } from "../billing/types.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
-import type { CounterRow, EventRecord, SmallValue } from "../types.ts";
-import type { CandidatePeriod, LimitState, Rule } from "./types.ts";
+import type { CounterRow, EventRecord, Period, SmallValue } from "../types.ts";
+import type { PeriodRows, PolicySubject } from "../working-set/period-rows.ts";
+import { divideUp, greater, lesser } from "./arithmetic.ts";
+import type { LimitState, Rule } from "./types.ts";
 
 export type KnownId = Pick<IdState, "isPresent" | "hold" | "event">;
 
@@ -22,6 +24,10 @@ interface NewEvent extends Pick<KnownId, "hold"> {
 /** The state at one cluster time, without the rows that have expired by then. */
 export interface LimitView {
   readonly time: number;
+  /** See `hasLegacyRules`. */
+  readonly isLegacy: boolean;
+  readonly clockResets: number;
+  readonly periods: PeriodRows;
   counter(key: string): Pick<CounterRow, "value" | "expiresAt" | "held"> | undefined;
   /** A key that holds a small value has no counter. */
   small(key: string): SmallValue | undefined;
@@ -35,6 +41,7 @@ export interface LimitWriter {
   putEvent(key: string, event: NewEvent & { readonly by: bigint }): void;
   /** A row that is already due deletes the state. */
   putState(row: LimitState): void;
+  putPeriod(owner: PolicySubject, period: StoredPeriod): void;
 }
 
 export interface Meter {
@@ -58,75 +65,15 @@ export function stateKey(key: string, kind: string): string {
   return `${key}\u0001${kind}`;
 }
 
-const lesser = (a: bigint, b: bigint): bigint => (a < b ? a : b);
-const greater = (a: bigint, b: bigint): bigint => (a > b ? a : b);
-const divideUp = (a: bigint, b: bigint): bigint => (a + b - 1n) / b;
 const toMs = (ms: bigint): number => Math.min(Number(ms), EXPIRY_MS_MAX);
 
-/**
- * The count of the current window plus that of the previous window, weighted by the part of it that is less than a window
- * ago. Windows start at multiples of their length. The row has the window's start, its count, and the previous count.
- */
-export class SlidingWindow implements Meter {
-  readonly key: string;
-  readonly capacity: bigint;
-  readonly windowMs: number;
-  readonly #time: number;
-  readonly #start: number;
-  #current: bigint;
-  #previous: bigint;
-
-  constructor(view: LimitView, key: string, max: bigint, windowMs: number) {
-    this.key = stateKey(key, `sliding ${windowMs}`);
-    this.capacity = max;
-    this.windowMs = windowMs;
-    this.#time = view.time;
-    this.#start = view.time - (view.time % windowMs);
-    const row = view.state(this.key);
-    const isCurrent = row?.since === this.#start;
-    this.#current = isCurrent ? row.used : 0n;
-    this.#previous = isCurrent ? row.rest : row?.since === this.#start - windowMs ? row.used : 0n;
-  }
-
-  get used(): bigint {
-    const overlap = BigInt(this.#start + this.windowMs - this.#time);
-    return this.#current + divideUp(this.#previous * overlap, BigInt(this.windowMs));
-  }
-
-  get resetAt(): number {
-    if (this.#current > 0n) return this.#start + 2 * this.windowMs;
-    return this.#previous > 0n ? this.#start + this.windowMs : this.#time;
-  }
-
-  fitsAt(cost: bigint): number {
-    const window = BigInt(this.windowMs);
-    const room = this.capacity - cost;
-    const end = this.#start + this.windowMs;
-    if (room < this.#current) return end + this.windowMs - Number((room * window) / this.#current);
-    return end - Number(((room - this.#current) * window) / this.#previous);
-  }
-
-  add(cost: bigint): void {
-    const sum = this.#current + cost;
-    if (sum < 0n) this.#previous = greater(0n, this.#previous + sum);
-    this.#current = lesser(INT64_MAX, greater(0n, sum));
-  }
-
-  reset(): void {
-    this.#current = 0n;
-    this.#previous = 0n;
-  }
-
-  store(writer: LimitWriter): void {
-    const { key, resetAt: at } = this;
-    writer.putState({ key, since: this.#start, used: this.#current, rest: this.#previous, at });
-  }
-}
+/** Returns the values that `max` has had from a time on, in order. */
+type Rates = (since: number) => readonly { readonly since: number; readonly max: bigint }[];
 
 /**
  * GCRA. The usual form stores the time at which the bucket is empty. This one stores the level and its rate, so that a change
- * of `max` keeps what was used. A new rate applies from the next counted call on. The row has the time of the level, its
- * whole part, and its fraction in units of 1 / `windowMs`.
+ * of `max` keeps what was used. A higher rate applies at once, and a lower one from the next counted call on. The row has
+ * the time of the level, its whole part, and its fraction in units of 1 / `windowMs`.
  */
 export class Bucket implements Meter {
   readonly key: string;
@@ -139,7 +86,7 @@ export class Bucket implements Meter {
   #rate: bigint;
   #level: bigint;
 
-  constructor(view: LimitView, key: string, { max, burst = max }: Rule, windowMs: number) {
+  constructor(view: LimitView, key: string, { max, burst = max }: Rule, windowMs: number, rates: Rates) {
     this.key = stateKey(key, `bucket ${windowMs}`);
     this.capacity = max === 0n ? 0n : burst;
     this.#time = view.time;
@@ -147,12 +94,16 @@ export class Bucket implements Meter {
     this.#unit = BigInt(windowMs);
     this.windowMs = max === 0n ? windowMs : toMs(divideUp(burst * this.#unit, max));
     const row = view.state(this.key);
-    this.#rate = row?.rate ?? max;
+    const rate = row?.rate ?? max;
+    this.#rate = view.isLegacy ? rate : greater(rate, max);
+    this.#level = 0n;
     // A row from before a clock reset would not drain until the cluster time has caught up with it.
-    this.#level =
-      row === undefined || row.since > view.time
-        ? 0n
-        : greater(0n, row.used * this.#unit + row.rest - BigInt(view.time - row.since) * this.#rate);
+    if (row === undefined || row.since > view.time) return;
+    const spans = view.isLegacy ? [{ since: row.since, max: rate }] : rates(row.since);
+    let drained = 0n;
+    for (const [at, span] of spans.entries())
+      drained += BigInt((spans[at + 1]?.since ?? view.time) - span.since) * greater(rate, span.max);
+    this.#level = greater(0n, row.used * this.#unit + row.rest - drained);
   }
 
   get used(): bigint {
@@ -192,7 +143,7 @@ export class Bucket implements Meter {
 /** The counter of a fixed window, a period, or a quota that never resets. */
 export interface CounterTarget {
   readonly key: string;
-  readonly period?: CandidatePeriod;
+  readonly period?: Period & { readonly from: number; readonly nominalUntil?: number };
   /** A row to store with the counter. */
   readonly claim?: LimitState;
   /** Whether the counter can have been reset, which only a policy's can. */
@@ -204,6 +155,9 @@ export class CounterMeter implements Meter {
   readonly key: string;
   readonly capacity: bigint;
   readonly windowMs: number | undefined;
+  /** Whether a fixed window has lost its TTL, as after a set. The window then starts now, once the meter is stored. */
+  readonly lacksExpiry: boolean;
+  readonly #isLegacy: boolean;
   readonly #target: CounterTarget;
   readonly #before: { readonly value: bigint; readonly offset: bigint };
   /** The expiry that a change gives to a counter that has none. */
@@ -225,17 +179,32 @@ export class CounterMeter implements Meter {
     this.windowMs = period === undefined ? windowMs : period.until - period.from;
     this.#target = target;
     this.#time = view.time;
-    this.#newExpiry = ttlMs === undefined ? undefined : (period?.until ?? view.time) + ttlMs;
-    this.#expiry = row?.expiresAt;
+    this.#newExpiry =
+      ttlMs === undefined ? undefined : (period?.nominalUntil ?? period?.until ?? view.time) + ttlMs;
+    this.#isLegacy = view.isLegacy;
+    this.lacksExpiry =
+      !view.isLegacy && windowMs !== undefined && row !== undefined && row.expiresAt === undefined;
+    this.#expiry = this.lacksExpiry ? this.#newExpiry : row?.expiresAt;
     this.#value = row?.value ?? 0n;
     this.#held = row?.held ?? 0n;
     this.#before = { value: this.#value, offset };
     // The counter may have been lowered or deleted since the reset.
-    this.#offset = lesser(offset, greater(0n, this.#value));
+    this.#offset = lesser(offset, greater(0n, this.#refundable));
   }
 
   get value(): bigint {
     return this.#value;
+  }
+
+  /** When a fixed window ends if the call is counted. */
+  get windowEnd(): number | undefined {
+    if (this.#target.period !== undefined || this.windowMs === undefined) return undefined;
+    return this.#expiry ?? this.#newExpiry;
+  }
+
+  /** Holds are subtracted again when they end, so a refund must not take their amount too. */
+  get #refundable(): bigint {
+    return this.#isLegacy ? this.#value : this.#value - this.#held;
   }
 
   get held(): bigint {
@@ -257,8 +226,8 @@ export class CounterMeter implements Meter {
   }
 
   add(cost: bigint): void {
-    this.#value = greater(this.#value + cost, lesser(0n, this.#value));
-    this.#offset = lesser(this.#offset, greater(0n, this.#value));
+    this.#value += greater(cost, lesser(0n, -this.#refundable));
+    this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
     if (this.#value !== this.#before.value) this.#expiry ??= this.#newExpiry;
   }
 
@@ -268,12 +237,13 @@ export class CounterMeter implements Meter {
    */
   addEvent(event: NewEvent, isExact: boolean): bigint {
     const reserved = event.hold?.hold?.by ?? 0n;
-    const before = this.#value - reserved;
-    this.#value = isExact ? before + event.requested : greater(before + event.requested, lesser(0n, before));
-    this.#offset = lesser(this.#offset, greater(0n, this.#value));
+    this.#value -= reserved;
+    this.#held -= reserved;
+    const by = isExact ? event.requested : greater(event.requested, lesser(0n, -this.#refundable));
+    this.#value += by;
+    if (event.heldUntil !== undefined) this.#held += by;
+    this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
     this.#expiry ??= this.#newExpiry;
-    const by = this.#value - before;
-    this.#held += (event.heldUntil === undefined ? 0n : by) - reserved;
     this.#event = { ...event, by };
     return by;
   }
@@ -282,7 +252,7 @@ export class CounterMeter implements Meter {
   rewind({ value, held }: EventRecord): void {
     this.#value = value;
     this.#held = held;
-    this.#offset = lesser(this.#offset, greater(0n, value));
+    this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
   }
 
   /** Holds stay in force, because they are subtracted again when they end. */
@@ -293,7 +263,7 @@ export class CounterMeter implements Meter {
   store(writer: LimitWriter): void {
     const { key } = this;
     const { claim } = this.#target;
-    if (this.#value !== this.#before.value || this.#event !== undefined) {
+    if (this.#value !== this.#before.value || this.#event !== undefined || this.lacksExpiry) {
       writer.putCounter(key, this.#value, this.#expiry);
       if (this.#event !== undefined) writer.putEvent(key, this.#event);
       if (claim !== undefined) writer.putState(claim);

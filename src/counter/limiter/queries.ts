@@ -1,37 +1,54 @@
 /** Reads of policies, and checks that change nothing. */
 
-import { assert } from "../../base/index.ts";
+import { assert, NEWEST_FORMATS, type PayloadFormat } from "../../base/index.ts";
 import { refused } from "../apply/transaction.ts";
+import { type PeriodAnswer, type PeriodQuery, runPeriodQuery } from "../billing/queries.ts";
 import type { Command } from "../commands.ts";
 import { type Bundle, joinBundles } from "../encoding/bundle.ts";
 import { decodePayload } from "../encoding/codec.ts";
 import { type PackedOutcomes, packOutcomes } from "../encoding/outcome-columns.ts";
 import { idSetName } from "../events/id-sets.ts";
 import type { CheckLimits } from "../operations/limit.ts";
+import { toRuleOutcome } from "../operations/policy.ts";
 import { mayBeRetry } from "../retries/idempotency.ts";
 import type { Outcome } from "../types.ts";
+import { PERIODS } from "../working-set/period-rows.ts";
 import { type OverridePage, RULES } from "../working-set/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { usageRefusal } from "./charges.ts";
 import { decide } from "./check.ts";
 import { type KnownId, type LimitView, stateKey } from "./meters.ts";
+import { decideRuleChange, type PutOverride, type PutPolicy } from "./rule-changes.ts";
+import { hasLegacyRules } from "./rules.ts";
 import { liveState } from "./states.ts";
 import type { LimitState, Override, Policy } from "./types.ts";
+import { isRefusal } from "./verdict.ts";
 
 export interface LimitCommand extends Command {
   readonly operation: CheckLimits;
 }
 
-/** The node sets `time` to the running cluster time, because the time of an idle log stands still. */
+/** The node adds the time and the format that a log entry would have now. The time of an idle log stands still. */
+interface AsEntry {
+  readonly time?: number | undefined;
+  readonly format?: PayloadFormat;
+}
+
+type TimedQuery = AsEntry &
+  (
+    | { readonly kind: "limit"; readonly command: LimitCommand }
+    /** Several queries of the kind `limit`, encoded as in the log, which is cheaper to pass between threads. */
+    | { readonly kind: "limits"; readonly bundle: Bundle }
+    | {
+        readonly kind: "rules";
+        readonly subjects: readonly { readonly policy: string; readonly subject?: string }[];
+      }
+    | { readonly kind: "ruleChange"; readonly operation: PutPolicy | PutOverride }
+  );
+
 export type LimiterQuery =
-  | { readonly kind: "limit"; readonly command: LimitCommand; readonly time?: number | undefined }
-  /** Several queries of the kind `limit`, encoded as in the log, which is cheaper to pass between threads. */
-  | { readonly kind: "limits"; readonly bundle: Bundle; readonly time?: number | undefined }
-  | {
-      readonly kind: "rules";
-      readonly subjects: readonly { readonly policy: string; readonly subject?: string }[];
-      readonly time?: number | undefined;
-    }
+  | TimedQuery
+  | PeriodQuery
   | { readonly kind: "policies" }
   /** Reads the claims of counters (see period-target.ts). */
   | { readonly kind: "claims"; readonly keys: readonly string[] }
@@ -48,14 +65,16 @@ export interface SubjectRules {
 }
 
 export type LimiterAnswer =
-  /** `isCertain` is false if the command could have another outcome in the log, even at the same time. */
+  | PeriodAnswer
+  | { readonly kind: "ruleChange"; readonly outcome: Outcome }
+  /** `isCertain` is false if the command could have another outcome in the log, even at the same time, or is a refusal with an effect. */
   | { readonly kind: "limit"; readonly outcome: Outcome; readonly isCertain: boolean }
   | { readonly kind: "limits"; readonly outcomes: PackedOutcomes; readonly areCertain: readonly boolean[] }
-  /** `policies` is the number of all policies. No later entry has a time before `appliedTime`, unless the clock is reset. */
+  /** No later entry has a time before `appliedTime`, unless the clock is reset. */
   | {
       readonly kind: "rules";
       readonly rules: readonly SubjectRules[];
-      readonly policies: number;
+      readonly isLegacy: boolean;
       readonly time: number;
       readonly appliedTime: number;
     }
@@ -68,19 +87,20 @@ export type LimiterAnswer =
 /** A counter with more holds than this is assumed to have an expired one, if any row of the state has expired. */
 const HOLDS_READ_MAX = 100;
 
+const TIMED_KINDS: readonly string[] = ["limit", "limits", "rules", "ruleChange"];
+const OTHER_KINDS: readonly string[] = ["policies", "claims", "overrides", "storedPeriods", "periodLimits"];
+
+export function isTimedQuery(query: { readonly kind: string }): query is TimedQuery {
+  return TIMED_KINDS.includes(query.kind);
+}
+
 export function isLimiterQuery(query: { readonly kind: string }): query is LimiterQuery {
-  const { kind } = query;
-  return (
-    kind === "limit" ||
-    kind === "limits" ||
-    kind === "rules" ||
-    kind === "policies" ||
-    kind === "claims" ||
-    kind === "overrides"
-  );
+  return isTimedQuery(query) || OTHER_KINDS.includes(query.kind);
 }
 
 export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): LimiterAnswer {
+  if (query.kind === "storedPeriods" || query.kind === "periodLimits")
+    return runPeriodQuery(workingSet, query);
   const rules = workingSet.rows(RULES);
   if (query.kind === "policies") return { kind: "policies", policies: rules.policies() };
   if (query.kind === "overrides") {
@@ -95,12 +115,17 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     return { kind: "claims", claims: new Map(keys.map((key) => [key, claim(key)])) };
   }
   const time = Math.max(appliedTime, query.time ?? 0);
+  const isLegacy = hasLegacyRules(query.format ?? NEWEST_FORMATS.payload);
+  if (query.kind === "ruleChange") {
+    const decision = decideRuleChange(rules, { ...workingSet.totals(), time }, query.operation);
+    return { kind: query.kind, outcome: "code" in decision ? refused(decision) : toRuleOutcome(decision) };
+  }
   if (query.kind === "limit") {
-    const answer = preview(workingSet, query.command, time);
+    const answer = preview(workingSet, query.command, time, isLegacy);
     return query.time === undefined ? { ...answer, isCertain: false } : answer;
   }
   if (query.kind === "limits") {
-    const answers = decodeChecks(query.bundle).map((command) => preview(workingSet, command, time));
+    const answers = decodeChecks(query.bundle).map((command) => preview(workingSet, command, time, isLegacy));
     const outcomes = packOutcomes(answers.map(({ outcome }) => ({ kind: "command", outcome })));
     const areCertain = answers.map(({ isCertain }) => isCertain && query.time !== undefined);
     return { kind: "limits", outcomes, areCertain };
@@ -112,7 +137,7 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
       override: policy && subject !== undefined ? rules.override(policy, subject) : undefined,
     };
   });
-  return { kind: "rules", rules: found, policies: rules.policyCount, time, appliedTime };
+  return { kind: "rules", rules: found, isLegacy, time, appliedTime };
 }
 
 function decodeChecks(bundle: Bundle): LimitCommand[] {
@@ -129,10 +154,14 @@ function preview(
   workingSet: WorkingSet,
   command: LimitCommand,
   time: number,
+  isLegacy: boolean,
 ): LimiterAnswer & { readonly kind: "limit" } {
   let isCertain = !mayBeRetry(workingSet, command);
   const view: LimitView = {
     time,
+    isLegacy,
+    clockResets: workingSet.totals().clockResets ?? 0,
+    periods: workingSet.rows(PERIODS),
     counter(key) {
       const row = workingSet.read(key);
       if (row === undefined || (row.expiresAt !== undefined && row.expiresAt <= time)) return undefined;
@@ -150,8 +179,10 @@ function preview(
   const rules = workingSet.rows(RULES);
   // A read can only refuse usage as a whole.
   const decision = operation.isUsage
-    ? (usageRefusal(time, rules, operation.limits) ?? { verdicts: [] })
+    ? (usageRefusal(view, rules, operation.limits) ?? { verdicts: [], changed: [] })
     : decide(view, rules, operation);
+  if ("changed" in decision && decision.changed.length > 0 && decision.verdicts.some(isRefusal))
+    isCertain = false;
   const outcome: Outcome =
     "refusal" in decision
       ? refused(decision.refusal, decision.position)

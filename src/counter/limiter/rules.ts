@@ -1,5 +1,6 @@
 /** Which rules, policies and changes to them are valid. */
 
+import type { PayloadFormat } from "../../base/index.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { RefusalCode } from "../types.ts";
 import { closingProblem } from "./closing.ts";
@@ -30,6 +31,11 @@ interface RuleRefusal {
 }
 
 export const NO_POLICY: RuleRefusal = { code: "POLICY_NOT_FOUND", detail: "There is no such policy." };
+
+/** Whether entries of this format follow the rules of cluster version 5 (see the folder `legacy-limits`). */
+export function hasLegacyRules(format: PayloadFormat): boolean {
+  return format < 5;
+}
 
 /** Why the fields of a rule do not fit together. The names are those of the HTTP API. */
 export function ruleProblem(
@@ -110,7 +116,11 @@ export function withCalendar(
   return conflict(`The anchor or zone has changed ${CALENDARS_MAX} times in 800 days, the most possible.`);
 }
 
-/** Identifies the calendars of a subject. Every change to them raises this number. */
+/** Identifies the calendars of a subject. Every change to them, and every clock reset, raises this number. */
 export function calendarSerial(policy: Policy, override: Override | undefined): number {
-  return Math.max(policy.calendars.at(-1)?.serial ?? 0, override?.calendars.at(-1)?.serial ?? 0);
+  return Math.max(
+    policy.calendars.at(-1)?.serial ?? 0,
+    override?.calendars.at(-1)?.serial ?? 0,
+    policy.past?.resets.at(-1)?.serial ?? 0,
+  );
 }

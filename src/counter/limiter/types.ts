@@ -1,5 +1,7 @@
 /** The rules of rate limits and quotas, and the limits that a call is checked against. */
 
+import type { FieldName } from "../../base/index.ts";
+import type { PeriodProposal, PolicyPast } from "../billing/types.ts";
 import type { PeriodUnit } from "../periods/periods.ts";
 import type { Expiry, Period } from "../types.ts";
 
@@ -56,7 +58,12 @@ export interface Policy {
   readonly hasSubjectCalendars: boolean;
   /** Oldest first. */
   readonly closings: readonly Closing[];
+  /** See `readPast`. */
+  readonly past?: PolicyPast;
 }
+
+/** The fields to change, by their names in the API and with their stored values. Null removes a field. */
+export type RulePatch = Readonly<Partial<Record<FieldName, bigint | number | string | boolean | null>>>;
 
 /** The settings that replace those of the policy for one subject. */
 export interface OverrideSettings extends Calendar {
@@ -71,6 +78,8 @@ export interface Override {
   /** Absent if the override was deleted. The row stays, because its calendars still name the subject's earlier periods. */
   readonly settings?: OverrideSettings | undefined;
   readonly calendars: readonly CalendarChange[];
+  /** The anchor of the latest change that has started a period, ms since 1970. */
+  readonly newPeriod?: number | undefined;
 }
 
 /** A period in which a subject may be counting. A subject stays in the period of an earlier calendar while it has usage there. */
@@ -100,7 +109,13 @@ interface LimitBase {
   readonly cost: bigint;
   /** The timestamp that selects the period instead of the cluster time, ms since 1970. */
   readonly at?: number | undefined;
+  /** For a rule in the request, and for a policy before cluster version 6. */
   readonly periods?: ResolvedPeriods | undefined;
+  /** For a policy with periods. */
+  readonly proposal?: PeriodProposal | undefined;
+  /** Counts an event in the running period if its own is closed. With `proposal`, it needs `running`. */
+  readonly ifClosed?: "current" | undefined;
+  readonly running?: PeriodProposal | undefined;
   /** The ID of the event. Either all limits of a check have one, or none. */
   readonly event?: string | undefined;
 }
@@ -141,7 +156,6 @@ export interface LimitState {
   readonly since: number;
   readonly used: bigint;
   readonly rest: bigint;
-  /** Only for a bucket. */
   readonly rate?: bigint;
   /** When the row expires, ms since 1970. */
   readonly at: number;

@@ -2,6 +2,7 @@
 
 import { type Hash52, hash52 } from "../../base/index.ts";
 import type { Transaction } from "../apply/transaction.ts";
+import type { PutOverride, PutPolicy } from "../limiter/rule-changes.ts";
 import { requiredRanges } from "../proposal/required-ranges.ts";
 import type { Outcome } from "../types.ts";
 import type { Change } from "./changes.ts";
@@ -10,7 +11,7 @@ import type { Definition } from "./definition.ts";
 import { type CheckLimits, LIMIT } from "./limit.ts";
 import { LIST, LISTED, type List, type ListedOperation } from "./list.ts";
 import { OPEN_SESSION, type OpenSession } from "./open-session.ts";
-import { OVERRIDE, POLICY, type PutOverride, type PutPolicy } from "./policy.ts";
+import { OVERRIDE, POLICY } from "./policy.ts";
 import { RESET_CLOCK, type ResetClock } from "./reset-clock.ts";
 import { SETTING, type SetSetting } from "./setting.ts";
 

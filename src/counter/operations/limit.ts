@@ -2,14 +2,24 @@
  * Checks limits, and counts their costs if all allow the call.
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
+ *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?] ...]]   see billing/proposal-codec.ts
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
  */
 
-import { BODY_BYTES_MAX, KEY_BYTES_MAX, LIMITER_VERSION, LIMITS_MAX, USAGE_MAX } from "../../base/index.ts";
+import {
+  BODY_BYTES_MAX,
+  KEY_BYTES_MAX,
+  LIMITER_VERSION,
+  LIMITS_MAX,
+  STORED_PERIODS_VERSION,
+  USAGE_MAX,
+} from "../../base/index.ts";
 import { NEVER } from "../apply/expiry.ts";
 import { changedTo, expiryField, nextRevision } from "../apply/results.ts";
 import { refused, type Transaction } from "../apply/transaction.ts";
+import { putPeriod } from "../billing/period-writes.ts";
+import { decodeProposal, encodeProposal, proposalBytes } from "../billing/proposal-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { recordEvent } from "../events/events.ts";
@@ -17,7 +27,13 @@ import { counterKeys, usageRefusal } from "../limiter/charges.ts";
 import { decide } from "../limiter/check.ts";
 import { decodeBoolean, decodeLabel, decodeRule, encodeRule, wireParts } from "../limiter/codec.ts";
 import type { LimitView, LimitWriter } from "../limiter/meters.ts";
-import { CALENDARS_MAX, POLICY_NAME, ruleProblem, SUBJECT_BYTES_MAX } from "../limiter/rules.ts";
+import {
+  CALENDARS_MAX,
+  hasLegacyRules,
+  POLICY_NAME,
+  ruleProblem,
+  SUBJECT_BYTES_MAX,
+} from "../limiter/rules.ts";
 import { liveState, putState } from "../limiter/states.ts";
 import {
   type CandidatePeriod,
@@ -28,24 +44,26 @@ import {
 } from "../limiter/types.ts";
 import { utf8Bytes } from "../proposal/validate.ts";
 import type { Changed, Outcome } from "../types.ts";
+import { PERIODS } from "../working-set/period-rows.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Access, type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, ITEM_BYTES } from "./fields.ts";
 import { firstProblem, sumBytes } from "./group.ts";
 
-/** A call that a limit refuses is done, and changes nothing. Its outcome is not remembered, so a retry is checked again. */
+/** A call that a limit refuses is done, and counts nothing. Its outcome is not remembered, so a retry is checked again. */
 export interface CheckLimits extends Check {
   readonly kind: "limit";
 }
 
 const TAG = 18;
+const PROPOSING_TAG = 32;
 /** An upper bound for the encoded size of a rule, and of a period apart from its name. */
 const RULE_BYTES = 160;
 const PERIOD_BYTES = 32;
 
 export const LIMIT: Definition<CheckLimits> = {
-  tags: [TAG],
-  version: () => LIMITER_VERSION,
+  tags: [TAG, PROPOSING_TAG],
+  version: (check) => (hasProposals(check) ? STORED_PERIODS_VERSION : LIMITER_VERSION),
   bytes: ({ limits }) => sumBytes(limits, limitBytes),
   sizeProblem: ({ limits, isUsage }) =>
     isUsage === true && sumBytes(limits, limitBytes) > 2 * BODY_BYTES_MAX
@@ -59,14 +77,12 @@ export const LIMIT: Definition<CheckLimits> = {
         firstProblem(counterKeys(limit), (key) => badKey({ key })) ??
         badId(limit.event),
     ),
-  ...tupleCodec(
-    (check) => [TAG, check.limits.map(encodeLimit), check.resets, ...encodeEvents(check)],
-    decodeCheck,
-  ),
+  ...tupleCodec(encodeCheck, decodeCheck),
   fingerprint: (check) => [
     check.resets === true ? "reset limits" : "limits",
     ...check.limits.flatMap((limit) => wireParts(encodeLimit({ ...limit, periods: undefined }))),
     ...encodeEvents(check).flatMap(wireParts),
+    ...check.limits.flatMap(({ ifClosed }, at) => (ifClosed === undefined ? [] : `ifClosed ${at}`)),
   ],
   ...NO_KEYS,
   keysRead: ({ limits }) => limits.flatMap(counterKeys),
@@ -78,7 +94,11 @@ export const LIMIT: Definition<CheckLimits> = {
 
 /** The outcome of a limit names its counter twice. */
 function limitBytes(limit: Limit): number {
-  const periods = periodBytes(limit.periods?.candidates) + periodBytes(limit.periods?.others);
+  const periods =
+    periodBytes(limit.periods?.candidates) +
+    periodBytes(limit.periods?.others) +
+    proposalBytes(limit.proposal) +
+    proposalBytes(limit.running);
   return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + utf8Bytes(limit.event ?? "") + periods;
 }
 
@@ -92,6 +112,34 @@ function neededAccess(limit: Limit, { resets, isUsage }: Check): Access<never> {
   if (resets === true) return { permission: "policies", start };
   if (isUsage === true) return { permission: "count", start };
   return { permission: limit.cost < 0n || limit.at !== undefined ? "count" : "limit", start };
+}
+
+export function hasProposals({ limits }: Check): boolean {
+  return limits.some(({ proposal, ifClosed }) => proposal !== undefined || ifClosed !== undefined);
+}
+
+function encodeCheck(check: Check): readonly Wire[] {
+  const [events, hold, isUsage] = encodeEvents(check);
+  const fields = [check.limits.map(encodeLimit), check.resets, events, hold, isUsage];
+  if (!hasProposals(check)) return [TAG, ...fields];
+  const proposals = check.limits.map(({ proposal, ifClosed, running }) =>
+    wire.wireTuple([
+      proposal && encodeProposal(proposal),
+      ifClosed && true,
+      running && encodeProposal(running),
+    ]),
+  );
+  return [PROPOSING_TAG, ...fields, proposals];
+}
+
+function withProposals(limit: wire.Draft<Limit>, value: unknown): Limit {
+  const [proposal, ifClosed, running] = wire.decodeArray(value);
+  if (ifClosed === true) limit.ifClosed = "current";
+  if (!wire.isSet(proposal)) return limit;
+  if (!("policy" in limit)) throw new MalformedBytes("only a policy has stored periods");
+  limit.proposal = decodeProposal(proposal);
+  if (ifClosed === true) limit.running = decodeProposal(running);
+  return limit;
 }
 
 function encodeLimit(limit: Limit): Wire {
@@ -129,12 +177,14 @@ function encodeEvents({ limits, hold, isUsage }: Check): readonly Wire[] {
   return wire.wireTuple([events, encodeExpiry(hold), isUsage]);
 }
 
-function decodeCheck([, list, resets, ids, expiry, isUsage]: readonly unknown[]): CheckLimits {
+function decodeCheck([tag, list, resets, ids, expiry, isUsage, proposals]: readonly unknown[]): CheckLimits {
   const fields = wire.decodeArray(list);
   const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
   if (fields.length === 0 || fields.length > most)
     throw new MalformedBytes(`a check has 1 to ${most} limits`);
-  const limits = fields.map(decodeLimit);
+  const limits = fields.map((value, at) =>
+    tag === TAG ? decodeLimit(value) : withProposals(decodeLimit(value), wire.decodeArray(proposals)[at]),
+  );
   if (resets === true) {
     if (wire.isSet(ids) || limits.some((limit) => !("policy" in limit) || limit.cost !== 0n))
       throw new MalformedBytes("a reset needs a policy, and has no cost");
@@ -212,17 +262,19 @@ function decodeCandidate(value: unknown): CandidatePeriod {
 function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
   if (check.isUsage !== true) return applyCheck(transaction, check);
   const { time } = transaction.totals;
-  const found = usageRefusal(time, transaction.workingSet.rows(RULES), check.limits);
+  const found = usageRefusal(openView(transaction), transaction.workingSet.rows(RULES), check.limits);
   if (found !== undefined) return refused(found.refusal, found.position);
   const parts = check.limits.map((limit) => applyCheck(transaction, { limits: [limit], isUsage: true }));
   return { kind: "done", results: [], parts, time, replayed: false };
 }
 
-function applyCheck(transaction: Transaction, operation: Check): Outcome {
-  const { workingSet, writeSet, totals } = transaction;
-  const { time } = totals;
-  const view: LimitView = {
+function openView({ workingSet, writeSet, totals, format }: Transaction): LimitView {
+  const { time, clockResets = 0 } = totals;
+  return {
     time,
+    clockResets,
+    isLegacy: hasLegacyRules(format),
+    periods: workingSet.rows(PERIODS),
     counter(key) {
       const counter = writeSet.at(key);
       if (!counter.exists || counter.small !== undefined) return undefined;
@@ -232,7 +284,12 @@ function applyCheck(transaction: Transaction, operation: Check): Outcome {
     id: (key, id) => writeSet.id(writeSet.at(key), id),
     state: (key) => liveState(workingSet, key, time),
   };
-  const decision = decide(view, workingSet.rows(RULES), operation);
+}
+
+function applyCheck(transaction: Transaction, operation: Check): Outcome {
+  const { workingSet, writeSet, totals } = transaction;
+  const { time } = totals;
+  const decision = decide(openView(transaction), workingSet.rows(RULES), operation);
   if ("refusal" in decision) return refused(decision.refusal, decision.position);
   const base = totals.revision;
   const results: Changed[] = [];
@@ -254,6 +311,7 @@ function applyCheck(transaction: Transaction, operation: Check): Outcome {
       writeSet.putId(counter, id, { isPresent: true, hold, event: { at } });
     },
     putState: (row) => putState(transaction, row),
+    putPeriod: (owner, period) => putPeriod(transaction, owner, period),
   };
   for (const meter of decision.changed) meter.store(writer);
   return { kind: "done", results, verdicts: decision.verdicts, time, replayed: false };

@@ -3,171 +3,174 @@
  *
  *     [19, name, mayCreate, policy?]
  *     [20, policy, subject, override?]
+ *     [33, name, mayCreate, policy?, patch?, adopts?]
+ *     [34, policy, subject, override?, patch?, newPeriod?]
+ *     result  [overrides, startsPeriod, before?, after?]
  */
 
-import { LIMITER_VERSION } from "../../base/index.ts";
+import { LIMITER_VERSION, STORED_PERIODS_VERSION } from "../../base/index.ts";
 import { done, refused, type Transaction } from "../apply/transaction.ts";
-import { decodeOptional, wireString } from "../encoding/wire.ts";
-import { withClosing } from "../limiter/closing.ts";
+import {
+  decodeCount,
+  decodeOptional,
+  isSet,
+  MalformedBytes,
+  unpackArray,
+  type Wire,
+  wireString,
+} from "../encoding/wire.ts";
+import { WireWriter } from "../encoding/wire-writer.ts";
 import {
   decodeBoolean,
   decodeOverrideSettings,
+  decodePatch,
   decodePolicySettings,
   encodeOverrideSettings,
+  encodePatch,
   encodePolicySettings,
   wireParts,
 } from "../limiter/codec.ts";
-import { NO_POLICY, overrideConflict, policyConflict, withCalendar } from "../limiter/rules.ts";
-import { scheduleCleanup } from "../limiter/states.ts";
-import type { Calendar, CalendarChange, OverrideSettings, PolicySettings } from "../limiter/types.ts";
+import {
+  decideRuleChange,
+  type PutOverride,
+  type PutPolicy,
+  type RuleResult,
+} from "../limiter/rule-changes.ts";
+import { hasLegacyRules } from "../limiter/rules.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../proposal/validate.ts";
-import type { OpenTotals, Outcome } from "../types.ts";
+import type { Outcome } from "../types.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
-import { badKey } from "./fields.ts";
+import { badKey, decodeMs } from "./fields.ts";
 import { decodePolicyName, decodeSubject } from "./limit.ts";
-
-export interface PutPolicy {
-  readonly kind: "policy";
-  readonly name: string;
-  /** Undefined deletes the policy and its overrides. */
-  readonly settings: PolicySettings | undefined;
-  /** See `policyConflict`. This is not part of the fingerprint, because it may differ when a request is retried. */
-  readonly mayCreate: boolean;
-}
-
-export interface PutOverride {
-  readonly kind: "override";
-  readonly policy: string;
-  readonly subject: string;
-  /** Undefined deletes the override. */
-  readonly settings: OverrideSettings | undefined;
-}
 
 const POLICY_TAG = 19;
 const OVERRIDE_TAG = 20;
+const EXTENDED_POLICY_TAG = 33;
+const EXTENDED_OVERRIDE_TAG = 34;
 /** An upper bound for the encoded size of a policy's name and settings, or of an override without its subject. */
 const SETTINGS_BYTES = 360;
 const FULL_SUBJECT_BYTES_MAX = 16_384;
 
+function isExtended(operation: PutPolicy | PutOverride): boolean {
+  return (
+    (operation.patch ?? (operation.kind === "policy" ? operation.adopts : operation.newPeriod)) !== undefined
+  );
+}
+
+function requiredVersion(operation: PutPolicy | PutOverride): number {
+  return isExtended(operation) ? STORED_PERIODS_VERSION : LIMITER_VERSION;
+}
+
+function settingsBytes(operation: PutPolicy | PutOverride): number {
+  return isExtended(operation) ? 2 * SETTINGS_BYTES : SETTINGS_BYTES;
+}
+
 export const POLICY: Definition<PutPolicy> = {
-  tags: [POLICY_TAG],
-  version: () => LIMITER_VERSION,
-  bytes: () => SETTINGS_BYTES,
+  tags: [POLICY_TAG, EXTENDED_POLICY_TAG],
+  version: requiredVersion,
+  bytes: settingsBytes,
   textProblem: () => undefined,
   ...tupleCodec<PutPolicy>(
-    ({ name, mayCreate, settings }) => [
-      POLICY_TAG,
-      name,
-      mayCreate,
-      settings && encodePolicySettings(settings),
-    ],
-    ([, name, mayCreate, settings]) => ({
+    (operation) => {
+      const { name, mayCreate, settings, patch, adopts } = operation;
+      const tag = isExtended(operation) ? EXTENDED_POLICY_TAG : POLICY_TAG;
+      return [
+        tag,
+        name,
+        mayCreate,
+        settings && encodePolicySettings(settings),
+        patch && encodePatch(patch),
+        adopts,
+      ];
+    },
+    ([tag, name, mayCreate, settings, patch, adopts]) => ({
       kind: "policy",
       name: decodePolicyName(name),
       mayCreate: decodeBoolean(mayCreate),
       settings: decodeOptional(settings, decodePolicySettings),
+      ...(tag !== POLICY_TAG && isSet(patch) && { patch: decodePatch(patch, "policy") }),
+      ...(tag !== POLICY_TAG && adopts === true && { adopts }),
     }),
   ),
-  fingerprint: ({ name, settings }) => [
-    "policy",
+  fingerprint: ({ name, settings, patch }) => [
+    patch === undefined ? "policy" : "patch policy",
     name,
-    ...wireParts(settings && encodePolicySettings(settings)),
+    ...wireParts(patch === undefined ? settings && encodePolicySettings(settings) : encodePatch(patch)),
   ],
   ...NO_KEYS,
   needs: ({ name }) => [{ permission: "policies", start: `${name}:` }],
-  apply: applyPolicy,
+  apply: applyRuleChange,
 };
 
 export const OVERRIDE: Definition<PutOverride> = {
-  tags: [OVERRIDE_TAG],
-  version: () => LIMITER_VERSION,
-  bytes: ({ subject, settings }) => SETTINGS_BYTES + utf8Bytes(subject + (settings?.fullSubject ?? "")),
+  tags: [OVERRIDE_TAG, EXTENDED_OVERRIDE_TAG],
+  version: requiredVersion,
+  bytes: (operation) =>
+    settingsBytes(operation) + utf8Bytes(operation.subject + (operation.settings?.fullSubject ?? "")),
   textProblem({ policy, subject, settings: { fullSubject = "" } = {} }) {
     const isValid = !hasLoneSurrogate(fullSubject) && utf8Bytes(fullSubject) <= FULL_SUBJECT_BYTES_MAX;
     if (isValid) return badKey({ key: `${policy}:${subject}` });
     return `the subject of an override must be valid Unicode of at most ${FULL_SUBJECT_BYTES_MAX} bytes`;
   },
-  ...tupleCodec<PutOverride>(
-    ({ policy, subject, settings }) => [
-      OVERRIDE_TAG,
-      policy,
-      wireString(subject),
-      settings && encodeOverrideSettings(settings),
-    ],
-    ([, policy, subject, settings]) => ({
-      kind: "override",
-      policy: decodePolicyName(policy),
-      subject: decodeSubject(subject),
-      settings: decodeOptional(settings, decodeOverrideSettings),
-    }),
-  ),
-  fingerprint: ({ policy, subject, settings }) => [
-    "override",
-    policy,
-    subject,
-    ...wireParts(settings && encodeOverrideSettings(settings)),
-  ],
+  ...tupleCodec(encodeOverride, decodeOverride),
+  fingerprint: (operation) => {
+    const [, , , settings, ...extension] = encodeOverride(operation);
+    const rest = isExtended(operation) ? wireParts(extension) : [];
+    return ["override", operation.policy, operation.subject, ...wireParts(settings), ...rest];
+  },
   ...NO_KEYS,
   addsRows: ({ settings }) => settings !== undefined,
   needs: ({ policy, subject }) => [{ permission: "policies", start: `${policy}:${subject}:` }],
-  apply: applyOverride,
+  apply: applyRuleChange,
 };
 
-function nextChange({ totals }: Transaction, { zone, anchor }: Calendar): CalendarChange {
-  return { since: totals.time, serial: (totals.ruleChanges ?? 0) + 1, zone, anchor };
+function encodeOverride(operation: PutOverride): readonly Wire[] {
+  const { policy, subject, settings, patch, newPeriod } = operation;
+  const head = [isExtended(operation) ? EXTENDED_OVERRIDE_TAG : OVERRIDE_TAG, policy, wireString(subject)];
+  return [...head, settings && encodeOverrideSettings(settings), patch && encodePatch(patch), newPeriod];
 }
 
-function applyPolicy(transaction: Transaction, { name, settings, mayCreate }: PutPolicy): Outcome {
-  const { workingSet, totals } = transaction;
-  const rules = workingSet.rows(RULES);
-  const before = rules.policy(name);
-  if (settings === undefined) {
-    if (before === undefined) return done([]);
-    rules.putPolicy(totals, name, undefined);
-    countClosing(totals, before.settings, undefined);
-    if (before.overrides > 0 || before.hasSubjectCalendars) scheduleCleanup(transaction, before);
-    return done([]);
-  }
-  const conflict = policyConflict(
-    { before, policies: rules.policyCount, time: totals.time },
-    { settings, mayCreate },
+function decodeOverride([tag, policy, subject, settings, ...rest]: readonly unknown[]): PutOverride {
+  const [patch, newPeriod] = tag === OVERRIDE_TAG ? [] : rest;
+  const operation: PutOverride = {
+    kind: "override",
+    policy: decodePolicyName(policy),
+    subject: decodeSubject(subject),
+    settings: decodeOptional(settings, decodeOverrideSettings),
+    ...(isSet(patch) && { patch: decodePatch(patch, "override") }),
+    ...(isSet(newPeriod) && { newPeriod: decodeMs(newPeriod) }),
+  };
+  if (isSet(newPeriod) && !isSet((operation.patch ?? operation.settings)?.anchor))
+    throw new MalformedBytes("a new period needs an anchor");
+  return operation;
+}
+
+function applyRuleChange(transaction: Transaction, operation: PutPolicy | PutOverride): Outcome {
+  const decision = decideRuleChange(transaction.workingSet.rows(RULES), transaction.totals, operation);
+  if ("code" in decision) return refused(decision);
+  decision.store(transaction);
+  return hasLegacyRules(transaction.format) ? done([]) : toRuleOutcome(decision);
+}
+
+const scratch = new WireWriter();
+
+export function toRuleOutcome({ overrides, startsPeriod, before, after }: RuleResult): Outcome {
+  const settings = [before, after].map(
+    (one) =>
+      one &&
+      ("algorithm" in one
+        ? encodePolicySettings(one)
+        : encodeOverrideSettings({ ...one, fullSubject: undefined })),
   );
-  if (conflict !== undefined) return refused(conflict);
-  const change = nextChange(transaction, settings);
-  const calendars = before === undefined ? [change] : withCalendar(before.calendars, change);
-  if ("code" in calendars) return refused(calendars);
-  const { id = change.serial, overrides = 0, hasSubjectCalendars = false } = before ?? {};
-  const closings = withClosing(before?.closings ?? [], settings, totals.time);
-  rules.putPolicy(totals, name, { name, id, settings, calendars, overrides, hasSubjectCalendars, closings });
-  countClosing(totals, before?.settings, settings);
-  totals.ruleChanges = change.serial;
-  return done([]);
+  scratch.clear();
+  scratch.value([overrides, startsPeriod, ...settings]);
+  return { kind: "done", results: [], encoded: scratch.take(), replayed: false };
 }
 
-function countClosing(totals: OpenTotals, before?: PolicySettings, after?: PolicySettings): void {
-  const change = Number(after?.lateMs !== undefined) - Number(before?.lateMs !== undefined);
-  if (change !== 0) totals.closingPolicies = (totals.closingPolicies ?? 0) + change;
-}
-
-function applyOverride(transaction: Transaction, { policy: name, subject, settings }: PutOverride): Outcome {
-  const { workingSet, totals } = transaction;
-  const rules = workingSet.rows(RULES);
-  const policy = rules.policy(name);
-  if (policy === undefined) return refused(NO_POLICY);
-  const conflict = settings && overrideConflict(policy, settings);
-  if (conflict !== undefined) return refused(conflict);
-  const before = rules.override(policy, subject);
-  const change = nextChange(transaction, settings ?? {});
-  const calendars = withCalendar(before?.calendars ?? [], change);
-  if ("code" in calendars) return refused(calendars);
-  const isEmpty = settings === undefined && calendars.length === 0;
-  rules.putOverride(totals, { policy, subject }, isEmpty ? undefined : { settings, calendars });
-  rules.putPolicy(totals, name, {
-    ...policy,
-    overrides: policy.overrides + Number(settings !== undefined) - Number(before?.settings !== undefined),
-    hasSubjectCalendars: policy.hasSubjectCalendars || calendars.length > 0,
-  });
-  totals.ruleChanges = change.serial;
-  return done([]);
+export function decodeRuleResult({ kind }: PutPolicy | PutOverride, encoded: Uint8Array): RuleResult {
+  const [overrides, startsPeriod, ...settings] = unpackArray(encoded);
+  const decode = kind === "policy" ? decodePolicySettings : decodeOverrideSettings;
+  const [before, after] = settings.map((one) => decodeOptional<RuleResult["after"]>(one, decode));
+  return { before, after, overrides: decodeCount(overrides), startsPeriod: decodeBoolean(startsPeriod) };
 }

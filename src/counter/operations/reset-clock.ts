@@ -5,7 +5,9 @@
 
 import { CLOCK_RESET_VERSION } from "../../base/index.ts";
 import { refused, type Transaction } from "../apply/transaction.ts";
+import { afterClockReset, backdateClosings } from "../billing/past.ts";
 import { NOTHING_LEFT, ownerOf } from "../events/id-sets.ts";
+import { keepsPast } from "../limiter/rule-changes.ts";
 import { hasExpiredStates } from "../limiter/states.ts";
 import type { Changed, ItemOutcome, Outcome } from "../types.ts";
 import { RULES } from "../working-set/rule-rows.ts";
@@ -58,7 +60,7 @@ export function resetClock(transaction: Transaction, to: number, outcomes: ItemO
     if (hasExpiredStates(transaction)) return outcomes;
     totals.time = to;
     totals.clockResets = (totals.clockResets ?? 0) + 1;
-    backdateClosings(transaction);
+    backdatePolicies(transaction);
   }
   const results = byMs === 0 ? [] : nextExpiries(transaction);
   const reset = { byMs, expiries: byMs === 0 ? 0 : totals.ends };
@@ -68,13 +70,15 @@ export function resetClock(transaction: Transaction, to: number, outcomes: ItemO
   );
 }
 
-/** No period closes before its `lateEvents` was set, which may have been under the wrong time. */
-function backdateClosings({ workingSet, totals }: Transaction): void {
+function backdatePolicies(transaction: Transaction): void {
+  const { workingSet, totals } = transaction;
   const rules = workingSet.rows(RULES);
+  const reset = { time: totals.time, serial: (totals.ruleChanges ?? 0) + 1 };
   for (const policy of rules.policies()) {
-    if (policy.closings.every(({ since }) => since <= totals.time)) continue;
-    const closings = policy.closings.map((one) => ({ ...one, since: Math.min(one.since, totals.time) }));
-    rules.putPolicy(totals, policy.name, { ...policy, closings });
+    if (keepsPast(transaction, policy)) {
+      rules.putPolicy(totals, policy.name, afterClockReset(policy, reset));
+      totals.ruleChanges = reset.serial;
+    } else rules.putPolicy(totals, policy.name, backdateClosings(policy, totals.time));
   }
 }
 

@@ -13,6 +13,7 @@ import { isPlain } from "../operations/add.ts";
 import { definitionOf, distinctChanges } from "../operations/all.ts";
 import { periodsNeeded } from "../operations/changes.ts";
 import { ITEM_BYTES } from "../operations/fields.ts";
+import { hasProposals } from "../operations/limit.ts";
 import { hasPer } from "../periods/period-choice.ts";
 import type { ItemOutcome, Outcome } from "../types.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
@@ -74,6 +75,8 @@ export class Combiner {
       return this.#addToRun(operation.key, operation.by);
     if (operation.kind === "resetClock") this.#resetsClock = true;
     if (operation.kind === "limit") this.#checksLimits = true;
+    // The key of a stored period is known only to the state machine.
+    if (this.#open.size > 0 && operation.kind === "limit" && hasProposals(operation)) this.#open.clear();
     if (this.#open.size > 0)
       for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {

@@ -19,11 +19,12 @@ export function packedTable<Rows extends PackedRows>(
   name: string,
   column: string,
   open: (table: KeyedTable<Values>, stored: StoredRows) => Rows,
+  format: number = 4,
 ): PackedTable<Rows> {
   const table = {
     ...keyedTable<Values>({
       name,
-      format: 4,
+      format,
       schema: `CREATE TABLE ${name} (
     key TEXT NOT NULL, member TEXT NOT NULL, ${column} BLOB NOT NULL, hash INTEGER NOT NULL, PRIMARY KEY (key, member)
   ) STRICT, WITHOUT ROWID;`,
@@ -66,6 +67,13 @@ export class PackedRows extends KeyedRows<Values> {
       if (fields === undefined) this.delete(set, id);
     }
     if (fields !== undefined) this.insert(totals, set, id, fields);
+  }
+
+  /** Removes at most `limit` rows of a set. Returns the number removed. */
+  removeLowest(totals: Digest, set: string, limit: number): number {
+    return this.deleteLowest(set, limit, (id, values) => {
+      totals.digest = digestRemove(totals.digest, this.table.hash({ set, id, values }));
+    });
   }
 
   /** Like {@link replace}, for a row that does not exist. */

@@ -2,13 +2,14 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each policy form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...]]   see limiter/codec.ts for the settings
- *     override  [[calendar ...], settings?]
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?]   see limiter/codec.ts for the settings
+ *     override  [[calendar ...], settings?, newPeriod?]
  *     calendar  [since, serial, zone?, anchor?]
  *     closing   [since, lateMs?, keepMs?]
+ *     past      [[[serial, time] ...], number ...]   the clock resets, and then `PAST_NUMBERS`
  */
 
-import { digestRemove } from "../../base/index.ts";
+import type { PolicyPast } from "../billing/types.ts";
 import * as wire from "../encoding/wire.ts";
 import { compareKeys } from "../key-order.ts";
 import {
@@ -29,6 +30,7 @@ export const RULES: PackedTable<RuleRows> = packedTable(
 );
 
 const POLICY_SET = "policies";
+const DELETED_SET = "deleted";
 /** Begins the ID of an override, because a subject can be empty and an ID cannot. */
 const SUBJECT_MARK = ":";
 
@@ -92,11 +94,14 @@ export class RuleRows extends PackedRows {
     this.replace(totals, overrideSet(policy), SUBJECT_MARK + subject, override && encodeOverride(override));
   }
 
-  /** Removes at most `limit` rows of a set. Returns the number removed. */
-  removeOverrides(totals: Digest, set: string, limit: number): number {
-    return this.deleteLowest(set, limit, (id, values) => {
-      totals.digest = digestRemove(totals.digest, this.table.hash({ set, id, values }));
-    });
+  /** Returns a deleted policy with periods, which a new policy of its name can adopt. */
+  deletedPolicy(name: string): Policy | undefined {
+    const values = this.get(DELETED_SET, name);
+    return values && decodePolicy(name, values);
+  }
+
+  putDeletedPolicy(totals: Digest, name: string, policy: Policy | undefined): void {
+    this.replace(totals, DELETED_SET, name, policy && encodePolicy(policy));
   }
 
   #loaded(): Map<string, Policy> {
@@ -113,11 +118,36 @@ function encodePolicy(policy: Policy): wire.Wire {
   const closings = policy.closings.map(({ since, lateMs, keepMs }) =>
     wire.wireTuple([since, lateMs, keepMs]),
   );
-  return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings];
+  const past = policy.past === undefined ? [] : [encodePast(policy.past)];
+  return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...past];
+}
+
+const PAST_NUMBERS = [
+  "lineage",
+  "legacyUntil",
+  "removedUntil",
+  "lostUntil",
+  "firstExpired",
+  "lastExpired",
+  "maxChangedAt",
+] as const;
+
+function encodePast(past: PolicyPast): wire.Wire {
+  return [past.resets.map(({ serial, time }) => [serial, time]), ...PAST_NUMBERS.map((name) => past[name])];
+}
+
+function decodePast(value: unknown): PolicyPast {
+  const [list, ...numbers] = wire.decodeArray(value);
+  const resets = wire
+    .decodeArray(list)
+    .map(wire.decodeArray)
+    .map(([serial, time]) => ({ serial: wire.decodeCount(serial), time: wire.decodeCount(time) }));
+  const fields = Object.fromEntries(PAST_NUMBERS.map((name, at) => [name, wire.decodeCount(numbers[at])]));
+  return { ...(fields as Record<(typeof PAST_NUMBERS)[number], number>), resets };
 }
 
 function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
-  const [id, settings, calendars, overrides, hasSubjectCalendars, closings] = wire.unpackArray(bytes);
+  const [id, settings, calendars, overrides, hasSubjectCalendars, closings, past] = wire.unpackArray(bytes);
   return {
     name,
     id: wire.decodeCount(id),
@@ -126,6 +156,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     overrides: wire.decodeCount(overrides),
     hasSubjectCalendars: decodeBoolean(hasSubjectCalendars),
     closings: wire.decodeArray(closings).map(decodeClosing),
+    ...(wire.isSet(past) && { past: decodePast(past) }),
   };
 }
 
@@ -138,15 +169,20 @@ function decodeClosing(value: unknown): Closing {
   };
 }
 
-function encodeOverride({ settings, calendars }: Override): wire.Wire {
-  return wire.wireTuple([calendars.map(encodeCalendar), settings && encodeOverrideSettings(settings)]);
+function encodeOverride({ settings, calendars, newPeriod }: Override): wire.Wire {
+  return wire.wireTuple([
+    calendars.map(encodeCalendar),
+    settings && encodeOverrideSettings(settings),
+    newPeriod,
+  ]);
 }
 
 function decodeOverride([bytes]: [Uint8Array]): Override {
-  const [calendars, settings] = wire.unpackArray(bytes);
+  const [calendars, settings, newPeriod] = wire.unpackArray(bytes);
   return {
     settings: wire.decodeOptional(settings, decodeOverrideSettings),
     calendars: wire.decodeArray(calendars).map(decodeCalendar),
+    ...(wire.isSet(newPeriod) && { newPeriod: wire.decodeCount(newPeriod) }),
   };
 }
 

@@ -4,6 +4,7 @@ import { EXPIRIES } from "./expiry-rows.ts";
 import { IDS } from "./id-rows.ts";
 import { LIMIT_STATES } from "./limit-state-rows.ts";
 import { OUTCOMES } from "./outcome-rows.ts";
+import { PERIODS } from "./period-rows.ts";
 import { RULES } from "./rule-rows.ts";
 import { SESSIONS } from "./session-rows.ts";
 import { SETTINGS } from "./setting-rows.ts";
@@ -24,4 +25,5 @@ export const TABLES: readonly Table[] = [
   EVENTS,
   SUMS,
   SMALL_VALUES,
+  PERIODS,
 ];

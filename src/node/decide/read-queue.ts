@@ -5,8 +5,8 @@
  * began.
  */
 
-import { assert } from "../../base/index.ts";
-import { findResolved, keyInPeriod } from "../../counter/index.ts";
+import { assert, type PayloadFormat } from "../../base/index.ts";
+import { findResolved, isTimedQuery, keyInPeriod } from "../../counter/index.ts";
 import type { Raft, ReadId, Ready } from "../../raft/index.ts";
 import type { AccessVersion, NodeRefusal, PeriodAt, ReadResult } from "../../service/index.ts";
 import type { Query, QueryAnswers } from "../../store/index.ts";
@@ -52,6 +52,7 @@ interface QueryTicket {
 interface NodeState {
   readonly ageMs: () => number | undefined;
   readonly time: () => number | undefined;
+  readonly format: () => PayloadFormat;
   /** Returns whether the state that serves the reads may have stricter access rules than this version. */
   readonly isOutdated: (version: AccessVersion) => boolean;
   /** Whether the state machine is applying a clock reset, so that `time` is about to go back. */
@@ -221,8 +222,7 @@ export class ReadQueue {
    */
   #applyTime(read: WaitingRead, node: NodeState): void {
     const { query } = read;
-    if (query.kind === "limit" || query.kind === "limits" || query.kind === "rules")
-      read.query = { ...query, time: read.time ?? node.time() };
+    if (isTimedQuery(query)) read.query = { ...query, time: read.time ?? node.time(), format: node.format() };
     if (query.kind !== "get" || query.per === undefined) return;
     const time = read.time ?? node.time();
     if (time === undefined) return this.#respond(read, TIME_UNKNOWN);
@@ -308,12 +308,7 @@ function mayBeLong(query: Query): boolean {
 
 function needsNodeTime({ query, time }: WaitingRead): boolean {
   if (time !== undefined) return false;
-  return (
-    query.kind === "limit" ||
-    query.kind === "limits" ||
-    query.kind === "rules" ||
-    (query.kind === "get" && query.per !== undefined)
-  );
+  return isTimedQuery(query) || (query.kind === "get" && query.per !== undefined);
 }
 
 function totalRequestCount(reads: readonly WaitingRead[]): number {
@@ -340,6 +335,9 @@ const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   policies: false,
   overrides: false,
   claims: false,
+  ruleChange: false,
+  storedPeriods: false,
+  periodLimits: false,
   statement: false,
   periodCounters: true,
   scanHolds: true,

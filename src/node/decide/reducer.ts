@@ -12,6 +12,7 @@ import {
   joined,
   TIMED_VERSION,
   takeAll,
+  versionFormats,
 } from "../../base/index.ts";
 import {
   type Configuration,
@@ -281,6 +282,7 @@ export class NodeReducer {
     return this.#reads.takeQueries(this.#applies.handedOut, {
       ageMs: () => this.ageMs(nowMs),
       time: () => this.#timeAt(this.#applies.handedOut, nowMs),
+      format: () => versionFormats(this.clusterVersion).payload,
       isResetting: () => this.#awaitsClockReset(this.#applies.handedOut),
       isOutdated: (version) => this.#access.isOutdatedInState(version),
     });

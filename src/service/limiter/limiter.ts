@@ -3,28 +3,27 @@
  * generator of requests to the node, so that the simulator can run it without promises.
  *
  * Nothing here decides a result. The state machine refuses periods that are out of date with POLICY_CHANGED, and the check
- * then reads the rules and the cluster time, and tries again.
+ * then reads the rules, the cluster time and the counters without a stored period, and tries again.
  */
 
 import { assert } from "../../base/index.ts";
 import {
+  calendarSerial,
   isRefusal,
   type Limit,
   type LimitCommand,
   limitKey,
   type Outcome,
+  type PeriodProposal,
   type Policy,
   type ResolvedPeriods,
 } from "../../counter/index.ts";
+import { resolveEventPeriods, resolvePeriods } from "../legacy-limits/candidate-periods.ts";
+import { inferPeriods, type SubjectCounter } from "../legacy-limits/inferred-periods.ts";
 import { type ReadStep, readStep } from "../read-steps.ts";
 import type { Consistency, NodeRefusal, ReadResult, WriteResult } from "../types.ts";
-import {
-  fixedSchedule,
-  resolveEventPeriods,
-  resolvePeriods,
-  type Schedule,
-  subjectSchedule,
-} from "./limit-periods.ts";
+import { proposePeriod } from "./proposals.ts";
+import { fixedSchedule, type Schedule, subjectSchedule } from "./schedule.ts";
 
 type LimiterStep = ReadStep | { readonly kind: "write"; readonly command: LimitCommand };
 
@@ -40,6 +39,9 @@ interface CachedSchedule {
   periods?: ResolvedPeriods;
   /** The periods of the latest event. */
   eventPeriods?: ResolvedPeriods;
+  /** The latest proposals for the cluster time, and for a timestamp. */
+  running?: PeriodProposal;
+  dated?: PeriodProposal;
 }
 
 /** An attempt fails only if a calendar changes or a period ends while it is on its way. */
@@ -79,6 +81,8 @@ export class Limiter {
   readonly #wallClock: () => number;
   /** The cluster time minus the wall clock, as of the last check that was out of date, ms. */
   #skewMs = 0;
+  /** Whether the cluster has not yet reached version 6, as of the last read of rules. */
+  #isLegacy = true;
   readonly #policies = new Map<string, Policy>();
   /** By policy, by policy and subject if the policy has subject calendars, or by a space and `per`. */
   readonly #schedules = new RecentMap<CachedSchedule>();
@@ -97,7 +101,10 @@ export class Limiter {
     // A failure is no problem here, because the state machine checks the periods.
     if (unknown.length > 0) yield* this.#load(unknown, "stale");
     for (let attempt = 1; ; attempt++) {
-      const result = yield* this.#attempt(request, isDryRun);
+      const proposed = limits.map((limit) => this.#withPeriods(limit));
+      const resolved = attempt === 1 ? proposed : yield* this.#withInferred(proposed);
+      if ("kind" in resolved) return resolved;
+      const result = yield* this.#attempt(request, resolved, isDryRun);
       if (result.kind !== "applied") return result;
       const { outcome } = result;
       const code = outcome.kind === "refused" ? outcome.code : undefined;
@@ -108,9 +115,8 @@ export class Limiter {
     }
   }
 
-  *#attempt(request: LimitCommand, isDryRun: boolean): LimitCheck {
+  *#attempt(request: LimitCommand, limits: readonly Limit[], isDryRun: boolean): LimitCheck {
     const { operation } = request;
-    const limits = operation.limits.map((limit) => this.#withPeriods(limit));
     const isSame = limits.every((limit, at) => limit === operation.limits[at]);
     const command = isSame ? request : { ...request, operation: { ...operation, limits } };
     if (isDryRun || limits.some((limit) => this.#expectsRefusal(limit, operation))) {
@@ -155,13 +161,44 @@ export class Limiter {
   #withPeriods(limit: Limit): Limit {
     const cached = this.#cached(limit);
     if (cached?.schedule === undefined) return limit;
-    const time = limit.at ?? this.#wallClock() + this.#skewMs;
+    const now = this.#wallClock() + this.#skewMs;
+    const time = limit.at ?? now;
+    if (!this.#isLegacy && "policy" in limit) {
+      const proposal = propose(cached, cached.schedule, limit.at === undefined ? "running" : "dated", time);
+      if (limit.ifClosed === undefined) return { ...limit, proposal };
+      return { ...limit, proposal, running: propose(cached, cached.schedule, "running", now) };
+    }
     if (limit.event !== undefined)
       return { ...limit, periods: eventPeriods(cached, cached.schedule, limit, time) };
     if (limit.at !== undefined) return { ...limit, periods: resolvePeriods(cached.schedule, limit.at, true) };
     if (cached.periods === undefined || time < cached.periods.from || time >= cached.periods.until)
       cached.periods = resolvePeriods(cached.schedule, time, false);
     return { ...limit, periods: cached.periods };
+  }
+
+  /** Adds the bounds that the state machine needs if a counter near a proposal has no stored period. */
+  *#withInferred(limits: readonly Limit[]): Steps<readonly Limit[] | NodeRefusal> {
+    const names = (proposal?: PeriodProposal): string[] =>
+      proposal === undefined ? [] : [proposal.name, ...proposal.nearby];
+    const counters = new Map<string, SubjectCounter>();
+    for (const limit of limits) {
+      const [base, schedule] = [limitKey(limit), this.#cached(limit)?.schedule];
+      for (const name of [...names(limit.proposal), ...names(limit.running)])
+        if (schedule !== undefined) counters.set(`${base}:${name}`, { base, name, schedule });
+    }
+    const periods = yield* inferPeriods([...counters.values()]);
+    if ("kind" in periods) return periods;
+    const byKey = new Map([...counters.keys()].map((key, at) => [key, periods[at]]));
+    return limits.map((limit) => {
+      const [proposal, running] = [limit.proposal, limit.running].map(
+        (one) =>
+          one && {
+            ...one,
+            inferred: names(one).flatMap((name) => byKey.get(`${limitKey(limit)}:${name}`) ?? []),
+          },
+      );
+      return proposal === undefined ? limit : { ...limit, proposal, ...(running && { running }) };
+    });
   }
 
   #cached(limit: Limit): CachedSchedule | undefined {
@@ -181,7 +218,8 @@ export class Limiter {
     const subjects = named.map(({ policy, subject }) => ({ policy, subject }));
     const read = yield* readStep({ kind: "rules", subjects }, consistency);
     if (!("answer" in read)) return read;
-    const { rules, time } = read.answer;
+    const { rules, time, isLegacy } = read.answer;
+    this.#isLegacy &&= isLegacy;
     if (consistency === "linearizable" && time > 0) this.#skewMs = time - this.#wallClock();
     for (const [at, limit] of named.entries()) {
       const { policy, override } = rules[at] ?? {};
@@ -194,6 +232,19 @@ export class Limiter {
     }
     return undefined;
   }
+}
+
+function propose(
+  cached: CachedSchedule,
+  schedule: Schedule,
+  slot: "running" | "dated",
+  time: number,
+): PeriodProposal {
+  const known = cached[slot];
+  const proposal =
+    known !== undefined && known.from <= time && time < known.until ? known : proposePeriod(schedule, time);
+  cached[slot] = proposal;
+  return proposal;
 }
 
 /** After a change of calendar, the periods of a timestamp depend on more than `from` and `until`, so they are not cached. */
@@ -213,8 +264,8 @@ function eventPeriods(
 const NO_SCHEDULE: CachedSchedule = { schedule: undefined };
 
 /** The key has the serial of the policy's calendar, so that one reload outdates the schedules of all subjects. */
-function scheduleKey({ name, calendars, hasSubjectCalendars }: Policy, limit: Limit): string {
-  return `${calendars.at(-1)?.serial} ${hasSubjectCalendars ? limitKey(limit) : name}`;
+function scheduleKey(policy: Policy, limit: Limit): string {
+  return `${calendarSerial(policy, undefined)} ${policy.hasSubjectCalendars ? limitKey(limit) : policy.name}`;
 }
 
 /** One key can have several rules, such as one for each minute and one for each day. */

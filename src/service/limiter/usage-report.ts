@@ -5,21 +5,25 @@
  * earlier time may still be on its way.
  */
 
+import { defined } from "../../base/index.ts";
 import {
   type CounterRow,
   closingTime,
+  type ListedPeriod,
   LONGEST_PERIOD_MS,
   type Override,
   type PeriodUnit,
   type Policy,
   perOf,
+  readPast,
 } from "../../counter/index.ts";
 import { periodAt } from "../calendar.ts";
+import { inferPeriods } from "../legacy-limits/inferred-periods.ts";
 import { type Reads, readStep } from "../read-steps.ts";
 import { HOUR_MS } from "../time-zones.ts";
 import type { NodeRefusal } from "../types.ts";
-import { subjectSchedule } from "./limit-periods.ts";
-import { type Claims, claimKeys, type UsagePeriod, UsagePeriods } from "./usage-periods.ts";
+import { proposePeriod } from "./proposals.ts";
+import { type Schedule, subjectSchedule } from "./schedule.ts";
 
 /** All times are in ms since 1970. */
 export type UsageSelection =
@@ -39,6 +43,15 @@ export interface UsageRequest {
   readonly limit: number;
 }
 
+interface UsagePeriod {
+  readonly from: number;
+  readonly until: number;
+  /** The end from which the period closes, if that is not `until`. */
+  readonly nominalUntil?: number;
+  /** The end of the period that follows. Only the selection `previous` needs it. */
+  readonly nextUntil?: number;
+}
+
 export interface UsageRow extends Pick<UsagePeriod, "from" | "until"> {
   /** Escaped. */
   readonly subject: string;
@@ -46,6 +59,8 @@ export interface UsageRow extends Pick<UsagePeriod, "from" | "until"> {
   readonly key: string;
   readonly used: bigint;
   readonly held: bigint;
+  /** The limit just before the end of the period, or now if it has not ended. */
+  readonly max: bigint;
   /** Infinite if the period never closes. */
   readonly closesAt: number;
   readonly isClosed: boolean;
@@ -55,6 +70,8 @@ export interface UsagePage {
   readonly rows: readonly UsageRow[];
   /** The counters whose names lie near the selection, but fit none of their subject's calendars. */
   readonly leftOut: number;
+  /** Whether selected periods may be missing, because their counters have expired. */
+  readonly mayHaveExpired: boolean;
   readonly next: string | undefined;
 }
 
@@ -65,20 +82,41 @@ const SCANS_MAX = 10;
 const ZONE_MARGIN_MS = 16 * HOUR_MS;
 
 export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal> {
+  const page = yield* scanPage(request);
+  if ("kind" in page) return page;
+  const periods = page.rows.map(({ subject, until }) => ({ subject, until }));
+  // This read follows the scans, so it knows of each counter that expired before they reached it.
+  const read = yield* readStep(
+    { kind: "periodLimits", policy: request.policy, periods, ends: selectedEnds(request) },
+    "stale",
+  );
+  if (!("answer" in read)) return read;
+  const { limits, mayHaveExpired } = read.answer;
+  const rows = page.rows.map((row, at) => ({
+    ...row,
+    max: defined(limits[at], "usage: each period has a limit"),
+  }));
+  return { ...page, rows, mayHaveExpired };
+}
+
+type ScannedRow = Omit<UsageRow, "max">;
+
+function* scanPage(
+  request: UsageRequest,
+): Reads<(Pick<UsagePage, "leftOut" | "next"> & { readonly rows: readonly ScannedRow[] }) | NodeRefusal> {
   const { policy, limit } = request;
   const names = nameRange(request);
-  const periods = new UsagePeriods();
-  const rows: UsageRow[] = [];
+  const rows: ScannedRow[] = [];
   let [after, leftOut] = [request.after, 0];
   for (let scans = 0; scans < SCANS_MAX; scans++) {
     const query = { kind: "periodCounters", prefix: `${policy.name}:`, after, ...names } as const;
     const scan = yield* readStep({ ...query, limit: EXAMINED_MAX }, "linearizable");
     if (!("answer" in scan)) return scan;
-    const found = yield* resolveCounters(policy, scan.answer.rows, periods);
+    const found = yield* resolveCounters(request, scan.answer.rows);
     if ("kind" in found) return found;
     for (const { row, subject, override, period } of found) {
       if (period === undefined) leftOut++;
-      const closesAt = closingTime(policy.closings, period?.until ?? 0);
+      const closesAt = closingTime(policy.closings, period?.nominalUntil ?? period?.until ?? 0);
       if (period === undefined || !isSelected(request.selection, period, closesAt)) continue;
       const { key, value, held = 0n } = row;
       const isClosed = closesAt <= request.appliedTime;
@@ -107,7 +145,7 @@ export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal
 function isSelected(selection: UsageSelection, period: UsagePeriod, closesAt: number): boolean {
   if (selection.kind === "closed") return selection.from <= closesAt && closesAt < selection.to;
   const { kind, time } = selection;
-  const { from, until, nextUntil } = period;
+  const { from, until, nextUntil = until } = period;
   return kind === "containing" ? from <= time && time < until : until <= time && time < nextUntil;
 }
 
@@ -117,9 +155,8 @@ interface ResolvedCounter extends Pick<UsageRow, "subject" | "override"> {
 }
 
 function* resolveCounters(
-  policy: Policy,
+  { policy, selection }: UsageRequest,
   rows: readonly CounterRow[],
-  periods: UsagePeriods,
 ): Reads<readonly ResolvedCounter[] | NodeRefusal> {
   const subjectOf = ({ key }: CounterRow): string => key.split(":", 2)[1] ?? "";
   const subjects = [...new Set(rows.map(subjectOf))];
@@ -139,17 +176,38 @@ function* resolveCounters(
       ? []
       : [{ row, subject, base, name: row.key.slice(base.length + 1), schedule }];
   });
-  const keys = [...new Set(counters.flatMap(claimKeys))];
-  let claims: Claims = new Map();
-  if (keys.length > 0) {
-    const read = yield* readStep({ kind: "claims", keys }, "stale");
-    if (!("answer" in read)) return read;
-    claims = read.answer.claims;
-  }
-  return counters.map((counter) => {
-    const { row, subject } = counter;
-    return { row, subject, override: overrides.get(subject), period: periods.find(counter, claims) };
+  const needsNext = selection.kind === "previous";
+  const names = counters.map(({ subject, name }) => ({ subject, name }));
+  const read = yield* readStep({ kind: "storedPeriods", policy, counters: names, needsNext }, "stale");
+  if (!("answer" in read)) return read;
+  const stored = read.answer.periods;
+  const inferred = yield* inferPeriods(counters.filter((_, at) => stored[at] === undefined));
+  if ("kind" in inferred) return inferred;
+  const unstored = inferred.values();
+  return counters.map(({ row, subject, schedule }, at) => {
+    const own = stored[at];
+    const period =
+      own === undefined
+        ? unstored.next().value
+        : needsNext
+          ? { ...own, nextUntil: findNextEnd(own, schedule) }
+          : own;
+    return { row, subject, override: overrides.get(subject), period };
   });
+}
+
+function findNextEnd({ until, next }: ListedPeriod, schedule: Schedule): number {
+  if (next?.from === until) return next.until;
+  return Math.min(proposePeriod(schedule, until).until, next?.from ?? Number.POSITIVE_INFINITY);
+}
+
+/** The first and the last end that a selected period can have, before any cut. */
+function selectedEnds({ policy, unit, selection }: UsageRequest): readonly [number, number] {
+  if (selection.kind === "closed")
+    return [firstEndClosingAt(policy, selection.from), firstEndClosingAt(policy, selection.to) - 1];
+  const { kind, time } = selection;
+  const longest = LONGEST_PERIOD_MS[unit];
+  return [kind === "previous" ? time - longest : time + 1, time + longest];
 }
 
 /** Bounds for the names of the selected periods. Every name begins with the local time at which its period starts. */
@@ -162,9 +220,10 @@ function nameRange({ policy, unit, selection }: UsageRequest): {
     selection.kind === "closed"
       ? [firstEndClosingAt(policy, selection.from) - longest, firstEndClosingAt(policy, selection.to)]
       : [selection.time - (selection.kind === "previous" ? 2 : 1) * longest, selection.time];
-  const [only, other] = policy.hasSubjectCalendars
-    ? []
-    : (subjectSchedule(policy, undefined)?.calendars ?? []);
+  const [only, other] =
+    policy.hasSubjectCalendars || readPast(policy).lineage !== policy.id
+      ? []
+      : (subjectSchedule(policy, undefined)?.calendars ?? []);
   const [per, marginMs] =
     only === undefined || other !== undefined ? [perOf(unit, "UTC"), ZONE_MARGIN_MS] : [only.per, 1];
   const date = (time: number): string | undefined => periodAt(per, time).name.split("@")[0];

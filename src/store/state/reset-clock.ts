@@ -2,7 +2,8 @@
 
 import { randomInt } from "node:crypto";
 import type { Database } from "better-sqlite3";
-import { applyPayload, LIMITS, type Outcome, WorkingSet } from "../../counter/index.ts";
+import { CLOCK_RESET_VERSION } from "../../base/index.ts";
+import { applyPayload, LIMITS, type Outcome, payloadFormat, WorkingSet } from "../../counter/index.ts";
 import { Flusher } from "./flusher.ts";
 import { readMeta } from "./sqlite-schema.ts";
 import { WAL_BYTES_MAX } from "./state-store.ts";
@@ -20,8 +21,9 @@ export function resetStoredClock(database: Database, resetTo: number): Extract<O
   const workingSet = new WorkingSet(stored, meta.totals, { bytesMax: CACHE_BYTES, seed: randomInt(2 ** 32) });
   const flusher = new Flusher(database, WAL_BYTES_MAX);
   const items = [{ kind: "command", command: { operation: { kind: "resetClock" } } }] as const;
+  const format = payloadFormat(Math.max(CLOCK_RESET_VERSION, meta.configuration.version ?? 0));
   for (;;) {
-    const [item] = applyPayload(workingSet, { format: 4, elapsed: 0, resetTo, items }, LIMITS);
+    const [item] = applyPayload(workingSet, { format, elapsed: 0, resetTo, items }, LIMITS);
     const done = item?.kind === "command" && item.outcome.kind === "done" ? item.outcome : undefined;
     if (done === undefined && !workingSet.needsFlush) continue;
     stored.endReading();

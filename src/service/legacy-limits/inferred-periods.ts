@@ -1,8 +1,10 @@
-/** Finds the period of a policy's counter from its name: the reverse of limit-periods.ts and `periodTarget`. */
+/** Infers the period of a counter that has no stored period, from its name: the reverse of candidate-periods.ts. */
 
-import { keyInPeriod, type LimitState, periodKeys } from "../../counter/index.ts";
+import { type InferredPeriod, keyInPeriod, type LimitState, periodKeys } from "../../counter/index.ts";
 import { type CalendarPeriod, periodAt, periodNamed } from "../calendar.ts";
-import type { Schedule } from "./limit-periods.ts";
+import type { Schedule } from "../limiter/schedule.ts";
+import { type Reads, readStep } from "../read-steps.ts";
+import type { NodeRefusal } from "../types.ts";
 
 /** A counter `BASE:NAME`, where BASE is the policy and the subject. */
 export interface SubjectCounter {
@@ -12,19 +14,29 @@ export interface SubjectCounter {
 }
 
 /** The claim of each counter that exists, if it has one. */
-export type Claims = ReadonlyMap<string, LimitState | undefined>;
+type Claims = ReadonlyMap<string, LimitState | undefined>;
 
-export interface UsagePeriod {
-  /** After a change of anchor or zone, the period starts where the subject's earlier usage ends. */
-  readonly from: number;
-  readonly until: number;
+/** After a change of anchor or zone, the period starts where the subject's earlier usage ends. */
+interface UsagePeriod extends InferredPeriod {
   /** The end of the period that follows. */
   readonly nextUntil: number;
 }
 
-/** The keys whose claims {@link UsagePeriods.find} needs. A subject whose calendar has never changed needs none. */
-export function claimKeys({ base, name, schedule: { calendars } }: SubjectCounter): string[] {
-  if (calendars.length === 1) return [];
+/** Returns the period of each counter that exists and fits one of its subject's calendars. Follows a linearizable read. */
+export function* inferPeriods(
+  counters: readonly SubjectCounter[],
+): Reads<readonly (UsagePeriod | undefined)[] | NodeRefusal> {
+  if (counters.length === 0) return [];
+  const read = yield* readStep({ kind: "claims", keys: [...new Set(counters.flatMap(claimKeys))] }, "stale");
+  if (!("answer" in read)) return read;
+  const { claims } = read.answer;
+  const periods = new UsagePeriods();
+  return counters.map((counter) =>
+    claims.has(keyInPeriod(counter.base, counter)) ? periods.find(counter, claims) : undefined,
+  );
+}
+
+function claimKeys({ base, name, schedule: { calendars } }: SubjectCounter): string[] {
   const earlier = lastPeriods({ calendars }).flatMap((period) => periodKeys(base, period));
   return [keyInPeriod(base, { name }), ...earlier];
 }
@@ -44,7 +56,7 @@ function lastPeriods({ calendars }: Pick<Schedule, "calendars">) {
   });
 }
 
-export class UsagePeriods {
+class UsagePeriods {
   /** Most subjects share a few calendars, and so a few periods. */
   readonly #named = new Map<string, CalendarPeriod | undefined>();
 
@@ -76,7 +88,14 @@ export class UsagePeriods {
       if (leftAt < until) from = Math.max(from, leftAt);
     }
     const following = calendars.findLast(({ since }, at) => at === 0 || since <= until) ?? found;
-    return { from, until, nextUntil: periodAt(following.per, until).until };
+    const searchFrom = Math.max(0, found.period.from);
+    return {
+      name: fullName,
+      from: Math.max(0, from),
+      until,
+      searchFrom,
+      nextUntil: periodAt(following.per, until).until,
+    };
   }
 
   #periodNamed(per: string, name: string): CalendarPeriod | undefined {

@@ -1,4 +1,6 @@
 /**
+ * The choice of a period in cluster version 5. It also serves the rules in requests, which have only one calendar.
+ *
  * Chooses the counter of a subject whose anchor or time zone has changed. The subject counts in the period of the earliest
  * calendar in which it has usage, and otherwise in that of the latest calendar. A running period therefore ends on time.
  *
@@ -11,14 +13,25 @@
  */
 
 import { defined } from "../../base/index.ts";
+import { eventTooLate } from "../apply/results.ts";
+import type { CommandRefusal } from "../apply/transaction.ts";
+import { closingTime, periodClosed } from "../limiter/closing.ts";
+import { findEvent, type OpenEvent } from "../limiter/limit-events.ts";
+import { type CounterTarget, type LimitView, stateKey } from "../limiter/meters.ts";
+import {
+  type CandidatePeriod,
+  type Closing,
+  type Limit,
+  type LimitState,
+  limitKey,
+  type ResolvedPeriods,
+} from "../limiter/types.ts";
 import { keyInPeriod } from "../periods/periods.ts";
-import { type CounterTarget, type LimitView, stateKey } from "./meters.ts";
-import type { CandidatePeriod, LimitState } from "./types.ts";
 
 /** How long a claim outlasts its period if the counter is kept forever: 400 days, ms. */
 const CLAIM_MS = 34_560_000_000;
 
-type PeriodTarget = Omit<CounterTarget, "mayHaveOffset"> & { readonly period: CandidatePeriod };
+type PeriodTarget = Omit<CounterTarget, "mayHaveOffset" | "period"> & { readonly period: CandidatePeriod };
 
 interface Usage {
   readonly key: string;
@@ -26,8 +39,36 @@ interface Usage {
   readonly claim: LimitState | undefined;
 }
 
+export function chooseCandidate(
+  view: LimitView,
+  limit: Limit,
+  { candidates, others = [] }: ResolvedPeriods,
+  { keepMs, closings }: { readonly keepMs: number | undefined; readonly closings: readonly Closing[] },
+): {
+  readonly target: PeriodTarget;
+  readonly event: OpenEvent | undefined;
+  readonly lateness: CommandRefusal | undefined;
+} {
+  const { event: id, at } = limit;
+  const key = limitKey(limit);
+  const closesAt = (until: number): number => closingTime(closings, until);
+  const inPeriod = periodTarget(view, { key, time: at ?? view.time }, candidates, keepMs);
+  const chosen = at !== undefined && "policy" in limit ? withLaterOwner(view, inPeriod) : inPeriod;
+  const existing = (id === undefined ? [] : [...candidates, ...others]).flatMap((period) => {
+    const usage = findUsage(view, key, period);
+    return usage === undefined || usage.key === chosen.key ? [] : [{ key: usage.key, period }];
+  });
+  const found =
+    id === undefined ? undefined : findEvent(view, { id, given: at }, [chosen, ...existing], closesAt);
+  const target = found?.target ?? chosen;
+  const { period } = target;
+  const hasExpired = keepMs !== undefined && period.until + keepMs <= view.time;
+  const closed = closesAt(period.until) <= view.time ? periodClosed(period) : undefined;
+  return { target, event: found?.event, lateness: hasExpired ? eventTooLate(period) : closed };
+}
+
 /** @param time - the timestamp of the event, or the cluster time. */
-export function periodTarget(
+function periodTarget(
   view: LimitView,
   { key: base, time }: { readonly key: string; readonly time: number },
   candidates: readonly CandidatePeriod[],
@@ -52,7 +93,7 @@ export function periodTarget(
  * An event from before a change of time zone can select a counter that the later calendar has created. The counter keeps its
  * claim and its end, so that it closes only once.
  */
-export function withLaterOwner(view: LimitView, target: PeriodTarget): PeriodTarget {
+function withLaterOwner(view: LimitView, target: PeriodTarget): PeriodTarget {
   const { key, period } = target;
   const claim = view.counter(key) && view.state(stateKey(key, "claim"));
   if (claim === undefined || claim.used <= period.calendar) return target;
@@ -71,7 +112,7 @@ function numberedKey(key: string, period: CandidatePeriod): string {
 }
 
 /** Finds the counter that belongs to a period, if it exists. */
-export function findUsage(view: LimitView, base: string, period: CandidatePeriod): Usage | undefined {
+function findUsage(view: LimitView, base: string, period: CandidatePeriod): Usage | undefined {
   for (const key of periodKeys(base, period)) {
     if (view.counter(key) === undefined) continue;
     const claim = view.state(stateKey(key, "claim"));

@@ -1,0 +1,122 @@
+/** Changes a policy or an override, and responds with the result that the state machine has decided. */
+
+import { formatExactDuration } from "../../base/index.ts";
+import {
+  decodeRuleResult,
+  type IdempotencyToken,
+  type PeriodUnit,
+  type PolicySettings,
+  type PutOverride,
+  type PutPolicy,
+  type RuleResult,
+} from "../../counter/index.ts";
+import type { ResponseBody } from "../../schemas/index.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { IDEMPOTENT } from "../request/parameters.ts";
+import { choice, query } from "../request/query.ts";
+import { describeSettings } from "../request/rules.ts";
+import type { ParsedRequest, RouteServices } from "../route.ts";
+import { LINEARIZABLE, readState } from "./read.ts";
+import { type DoneOutcome, exactJson } from "./response-bodies.ts";
+import { performWrite, toCommand, writeHeaders } from "./write.ts";
+
+const DRY_RUN = query({
+  dryRun: choice(["true", "false"])
+    .optional()
+    .meta({ description: "With `true`, respond as usual, but change nothing." }),
+});
+
+/** The part of a route's declaration that `changeRule` relies on. */
+export const RULE_CHANGE = { permission: "policies", query: DRY_RUN, headers: IDEMPOTENT } as const;
+
+export type RuleRequest<Param = unknown, Body = unknown> = ParsedRequest<
+  Param,
+  { dryRun?: unknown },
+  IdempotencyToken | undefined,
+  Body
+>;
+
+interface RuleChange {
+  readonly operation: PutPolicy | PutOverride;
+  /** The rules as the route has read them. They stand in for the result before cluster version 6, which has none. */
+  readonly read: Pick<RuleResult, "before" | "overrides">;
+  /** Returns the response, without `changed` and `warnings`. */
+  readonly describe?: (result: RuleResult) => object;
+}
+
+const DAY_MS = 86_400_000;
+const PERIOD_MS: Readonly<Record<PeriodUnit, number>> = {
+  minute: 60_000,
+  hour: 3_600_000,
+  day: DAY_MS,
+  week: 7 * DAY_MS,
+  month: 31 * DAY_MS,
+  year: 366 * DAY_MS,
+};
+
+/** Losing one of these fields changes invoices. */
+const BILLING_FIELDS = ["zone", "anchor", "lateEvents", "expires"];
+
+/** The route must have authorized the caller, as `readRules` does. */
+export async function changeRule(
+  { call, query, headers }: RuleRequest,
+  { operation, read, describe }: RuleChange,
+  node: RouteServices,
+): Promise<Response> {
+  const done = (_: Call, outcome: DoneOutcome): Response => {
+    const { encoded } = outcome;
+    const result =
+      encoded === undefined
+        ? { ...read, after: operation.settings, startsPeriod: false }
+        : decodeRuleResult(operation, encoded);
+    const warnings = [
+      ...(operation.patch === undefined ? warnOfDrops(result) : []),
+      ...warnOfExpiry(result.after),
+    ];
+    const body = {
+      ...describe?.(result),
+      changed: hasChanged(result),
+      ...(warnings.length > 0 && { warnings }),
+    };
+    return new Response(exactJson(body), { headers: writeHeaders(call, outcome) });
+  };
+  if (query.dryRun !== "true")
+    return await performWrite(
+      { call, command: toCommand(operation, headers), responder: { positions: false, done } },
+      node,
+    );
+  const { outcome } = (await readState(node.service, { kind: "ruleChange", operation }, LINEARIZABLE)).answer;
+  if (outcome.kind === "refused") throw new ProblemError(outcome.code, outcome.detail);
+  return done(call, outcome);
+}
+
+function hasChanged({ before, after, startsPeriod }: RuleResult): boolean {
+  const [old, current] = [before, after].map((settings) => settings && exactJson(describeSettings(settings)));
+  return startsPeriod || old !== current;
+}
+
+function warnOfDrops({ before, after }: RuleResult): ResponseBody<"Warning">[] {
+  if (before === undefined || after === undefined) return [];
+  const current = describeSettings(after);
+  return Object.entries(describeSettings(before))
+    .filter(
+      ([name, value]) =>
+        BILLING_FIELDS.includes(name) && value !== undefined && Reflect.get(current, name) === undefined,
+    )
+    .map(([name, value]) => ({
+      code: "FIELD_DROPPED",
+      detail: `Replacing the rule drops ${name}, which was ${value}. To change only some fields, update the rule instead (PATCH).`,
+    }));
+}
+
+function warnOfExpiry({
+  unit,
+  keepMs,
+  lateMs = 0,
+}: Pick<PolicySettings, "unit" | "keepMs" | "lateMs" | "zone"> = {}): ResponseBody<"Warning">[] {
+  if (unit === undefined || keepMs === undefined || keepMs - lateMs >= PERIOD_MS[unit]) return [];
+  const [left, needed] = [keepMs - lateMs, lateMs + PERIOD_MS[unit]].map(formatExactDuration);
+  const detail = `An invoice job has only ${left} to read a period before it expires. If you invoice each ${unit}, set expires to at least ${needed}.`;
+  return [{ code: "EXPIRES_TOO_SOON", detail }];
+}

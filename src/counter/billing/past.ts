@@ -1,0 +1,72 @@
+/** Reads and corrects the past of a policy. */
+
+import type { Policy } from "../limiter/types.ts";
+import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
+import type { ClockReset, PolicyPast } from "./types.ts";
+
+/** The state machine applies this limit, so it must be the same on all nodes. */
+const RESETS_MAX = 32;
+
+/** @param legacyUntil - applies to a policy that no entry of cluster version 6 has changed or counted in. */
+export function readPast({ id, past }: Policy, legacyUntil: number = Number.POSITIVE_INFINITY): PolicyPast {
+  if (past !== undefined) return past;
+  const expiries = { removedUntil: 0, lostUntil: 0, firstExpired: 0, lastExpired: 0 };
+  return { lineage: id, legacyUntil, ...expiries, maxChangedAt: 0, resets: [] };
+}
+
+export function withPast(policy: Policy, time: number, changes: Partial<PolicyPast> = {}): Policy {
+  return { ...policy, past: { ...readPast(policy, time), ...changes } };
+}
+
+export function longestPeriodMs({ settings: { unit = "minute" } }: Policy): number {
+  return LONGEST_PERIOD_MS[unit];
+}
+
+/** Returns the time of a change to a policy or an override, which a wrong clock may have dated too late. */
+export function changeTime(
+  { past }: Policy,
+  change: { readonly since: number; readonly serial: number },
+): number {
+  const later = past?.resets.filter(({ serial }) => serial > change.serial) ?? [];
+  return Math.min(change.since, ...later.map(({ time }) => time));
+}
+
+/** No period closes before its `lateEvents` was set, which may have been under the wrong time. */
+export function backdateClosings(policy: Policy, time: number): Policy {
+  return {
+    ...policy,
+    closings: policy.closings.map((one) => ({ ...one, since: Math.min(one.since, time) })),
+  };
+}
+
+/** The periods that are running after a clock reset take usage, even if the wrong clock has removed them. */
+export function afterClockReset(policy: Policy, reset: ClockReset): Policy {
+  const { time } = reset;
+  const { removedUntil, lostUntil, legacyUntil, lastExpired, resets } = readPast(policy, time);
+  return withPast(backdateClosings(policy, time), time, {
+    removedUntil: Math.min(removedUntil, Math.max(0, time - longestPeriodMs(policy))),
+    lostUntil: Math.min(Math.max(lostUntil, removedUntil), time),
+    legacyUntil: Math.min(legacyUntil, time),
+    lastExpired: Math.min(lastExpired, time + longestPeriodMs(policy)),
+    resets: [...resets, reset].slice(-RESETS_MAX),
+  });
+}
+
+/**
+ * Whether the policy can have created a counter that has expired by `time`, for a period that ends from `first` to `last`.
+ * @param createdBy - ignores the counters from after this time. Timestamps are assumed to be at most a period ahead.
+ */
+export function mayHaveExpired(
+  policy: Policy,
+  [first, last]: readonly [number, number],
+  time: number,
+  createdBy: number,
+): boolean {
+  const { closings } = policy;
+  return closings.some(({ since, keepMs }, at) => {
+    if (keepMs === undefined || since > createdBy) return false;
+    const replacedAt = Math.min(closings[at + 1]?.since ?? createdBy, createdBy);
+    const latest = Math.min(last, time - keepMs, replacedAt + 2 * longestPeriodMs(policy));
+    return Math.max(first, since - keepMs + 1) <= latest;
+  });
+}

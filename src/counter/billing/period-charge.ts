@@ -1,0 +1,163 @@
+/**
+ * Chooses the period in which a limit counts. An event is always found again from its timestamp: it is either in a period that
+ * covers the timestamp, or that period has a *referral* to it, a row of limiter state whose `since` lies in the other period.
+ */
+
+import { eventTooLate } from "../apply/results.ts";
+import type { CommandRefusal } from "../apply/transaction.ts";
+import { closingTime, periodClosed } from "../limiter/closing.ts";
+import { findEvent, type OpenEvent } from "../limiter/limit-events.ts";
+import { type LimitView, type LimitWriter, stateKey } from "../limiter/meters.ts";
+import type { Limit } from "../limiter/types.ts";
+import { EXPIRY_MS_MAX } from "../operations/fields.ts";
+import type { PolicySubject } from "../working-set/period-rows.ts";
+import { readPast } from "./past.ts";
+import { type Located, periodKey, SubjectPeriods } from "./subject-periods.ts";
+import type { PeriodProposal, StoredPeriod } from "./types.ts";
+
+interface Choice {
+  readonly target: { readonly key: string; readonly period: StoredPeriod };
+  readonly event?: OpenEvent | undefined;
+  readonly lateness?: CommandRefusal | undefined;
+}
+
+export interface PeriodWrites {
+  /** Stores the periods of counters that had none. Even a refusal does so, which spares later checks their inference. */
+  readonly adopt?: ((writer: LimitWriter) => void) | undefined;
+  /** Stores the period in which the call has counted. It must follow the limit's meter. */
+  readonly store?: ((writer: LimitWriter) => void) | undefined;
+}
+
+export class PeriodCharge {
+  readonly #view: LimitView;
+  readonly #owner: PolicySubject;
+  readonly #limit: Limit;
+  readonly #periods: SubjectPeriods;
+
+  constructor(view: LimitView, owner: PolicySubject, limit: Limit) {
+    this.#view = view;
+    this.#owner = owner;
+    this.#limit = limit;
+    this.#periods = new SubjectPeriods(view, owner);
+  }
+
+  /** Returns undefined if the front end must infer periods first. */
+  open(proposal: PeriodProposal): (Choice & PeriodWrites) | undefined {
+    const { at = this.#view.time, event: id } = this.#limit;
+    const own = this.#periods.locate(at, proposal, id !== undefined);
+    const choice =
+      own &&
+      (id === undefined
+        ? { target: this.#target(own.period), lateness: this.#findLateness(own) }
+        : this.#chooseForEvent(own, id));
+    if (own === undefined || choice === undefined) return undefined;
+    const { target, event, lateness }: Choice = choice;
+    const inferred = this.#periods.unstored.filter(({ isInferred }) => isInferred);
+    const adopt = (writer: LimitWriter): void => {
+      for (const period of inferred) this.#update(writer, period, () => ({}));
+    };
+    return {
+      target,
+      event,
+      lateness,
+      adopt: inferred.length > 0 ? adopt : undefined,
+      store: (writer) => this.#store(writer, own, target),
+    };
+  }
+
+  #chooseForEvent(own: Located, id: string): Choice | undefined {
+    const referrals = own.covering.flatMap(
+      (period) => (period.hasReferrals && this.#view.state(this.#referralKey(period, id))) || [],
+    );
+    const found = this.#search(
+      own,
+      id,
+      referrals.flatMap(({ since }) => this.#periods.near(since)),
+    );
+    if (found.event.state !== "free") return found;
+    if (referrals.length > 0) return { ...found, lateness: eventTooLate(own.period) };
+    const { running } = this.#limit;
+    const lateness = this.#findLateness(own);
+    if (running === undefined || lateness === undefined || this.#isExpired(own))
+      return { ...found, lateness };
+    const current = this.#periods.locate(this.#view.time, running, true);
+    return current && this.#search(current, id, []);
+  }
+
+  #search({ period, covering, previous }: Located, id: string, referred: readonly StoredPeriod[]) {
+    const others = [...covering.slice(1), ...referred, ...previous].map((other) => this.#target(other));
+    const closesAt = (until: number): number => closingTime(this.#owner.policy.closings, until);
+    return findEvent(this.#view, { id, given: this.#limit.at }, [this.#target(period), ...others], closesAt);
+  }
+
+  #target(period: StoredPeriod): Choice["target"] {
+    return { key: periodKey(this.#owner, period.name), period };
+  }
+
+  #referralKey({ name }: StoredPeriod, id: string): string {
+    return stateKey(periodKey(this.#owner, name), `referral ${readPast(this.#owner.policy).lineage} ${id}`);
+  }
+
+  /** Expiry comes first, because only a period that has not expired can tell a late event from a duplicate. */
+  #findLateness(own: Located): CommandRefusal | undefined {
+    if (this.#isExpired(own)) return eventTooLate(own.period);
+    return this.#periods.isClosed(own.period) ? periodClosed(own.period) : undefined;
+  }
+
+  #isExpired({ period, isExpired }: Located): boolean {
+    if (period.until > this.#view.time) return isExpired;
+    return isExpired || (this.#expiryAfterWrite(period) ?? Number.POSITIVE_INFINITY) <= this.#view.time;
+  }
+
+  #expiryAfterWrite({ name, nominalUntil }: StoredPeriod): number | undefined {
+    const { keepMs } = this.#owner.policy.settings;
+    const counter = this.#view.counter(periodKey(this.#owner, name));
+    return counter?.expiresAt ?? (keepMs === undefined ? undefined : nominalUntil + keepMs);
+  }
+
+  #store(writer: LimitWriter, own: Located, { key, period }: Choice["target"]): void {
+    const counter = this.#view.counter(key);
+    if (counter === undefined) return;
+    this.#update(writer, period, ({ hasReferrals, expiresAt }) => ({
+      hadCounter: true,
+      hasExpired: false,
+      expiresAt:
+        hasReferrals && expiresAt !== undefined
+          ? Math.min(expiresAt, counter.expiresAt ?? expiresAt)
+          : counter.expiresAt,
+    }));
+    const { at, event: id } = this.#limit;
+    if (id === undefined || at === undefined || own.covering.includes(period) || this.#isExpired(own)) return;
+    const { expiresAt = EXPIRY_MS_MAX } = this.#update(writer, own.period, (before) => ({
+      hasReferrals: true,
+      expiresAt: before.hasReferrals ? before.expiresAt : this.#expiryAfterWrite(before),
+    }));
+    writer.putState({
+      key: this.#referralKey(own.period, id),
+      since: period.from,
+      used: 0n,
+      rest: 0n,
+      at: expiresAt,
+    });
+  }
+
+  /** Starts from the stored row, which another limit of the same check may have changed. */
+  #update(
+    writer: LimitWriter,
+    period: StoredPeriod,
+    change: (before: StoredPeriod) => Partial<StoredPeriod>,
+  ): StoredPeriod {
+    const stored = this.#view.periods.period(this.#owner, period.name);
+    const before = stored ?? period;
+    const changes = change(before);
+    const { at = 0 } = this.#limit;
+    const isLatest =
+      at > Math.max(this.#view.time, before.latestAt) && at >= before.from && at < before.until;
+    const names = Object.keys(changes) as (keyof StoredPeriod)[];
+    if (stored !== undefined && !isLatest && names.every((name) => changes[name] === stored[name]))
+      return stored;
+    const after = { ...before, ...changes, latestAt: isLatest ? at : before.latestAt };
+    writer.putPeriod(this.#owner, after);
+    return after;
+  }
+}

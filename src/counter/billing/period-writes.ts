@@ -1,0 +1,89 @@
+/**
+ * Stores, ends and removes periods. A period that expires has a *timer*: a row of limiter state that is due when its counter
+ * expires, and again one period later, when the period is removed.
+ */
+
+import { defined } from "../../base/index.ts";
+import type { Transaction } from "../apply/transaction.ts";
+import { putState } from "../limiter/states.ts";
+import type { LimitState } from "../limiter/types.ts";
+import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
+import { PERIODS, type PolicySubject, periodSet } from "../working-set/period-rows.ts";
+import { RULES } from "../working-set/rule-rows.ts";
+import { longestPeriodMs, readPast, withPast } from "./past.ts";
+import { periodKey } from "./subject-periods.ts";
+import type { PolicyPast, StoredPeriod } from "./types.ts";
+
+/** Begins the key of a timer, which continues with `POLICY:LINEAGE:SUBJECT:NAME`. */
+export const PERIOD_TIMER = "\u0002";
+
+function setTimer(
+  transaction: Transaction,
+  { policy, subject }: PolicySubject,
+  name: string,
+  at: number,
+): void {
+  const key = `${PERIOD_TIMER}${periodSet(policy)}:${subject}:${name}`;
+  putState(transaction, { key, since: 0, used: 0n, rest: 0n, at });
+}
+
+export function putPeriod(transaction: Transaction, owner: PolicySubject, period: StoredPeriod): void {
+  const { workingSet, totals } = transaction;
+  const rows = workingSet.rows(PERIODS);
+  const before = rows.period(owner, period.name);
+  rows.put(totals, owner, period);
+  if (owner.policy.past === undefined) changePast(transaction, owner.policy.name, {});
+  const { name, expiresAt } = period;
+  if (expiresAt !== before?.expiresAt || before?.hasExpired === true)
+    setTimer(transaction, owner, name, expiresAt === undefined ? 0 : Math.max(expiresAt, totals.time + 1));
+}
+
+function changePast({ workingSet, totals }: Transaction, name: string, changes: Partial<PolicyPast>): void {
+  const rules = workingSet.rows(RULES);
+  const policy = defined(rules.policy(name) ?? rules.deletedPolicy(name), "periods: a period has a policy");
+  const changed = withPast(policy, totals.time, changes);
+  if (rules.policy(name) === undefined) rules.putDeletedPolicy(totals, name, changed);
+  else rules.putPolicy(totals, name, changed);
+}
+
+/** Ends a subject's running period as soon as possible, without leaving a counted timestamp outside it. */
+export function endRunningPeriod({ workingSet, totals }: Transaction, owner: PolicySubject): void {
+  const { time, clockResets = 0 } = totals;
+  const rows = workingSet.rows(PERIODS);
+  for (const period of rows.near(owner, time)) {
+    const until = Math.max(time, period.latestAt) + 1;
+    if (period.from > time || until >= period.until) continue;
+    const knowsTimestamps = !period.isInferred && period.clockResets === clockResets;
+    const searchUntil = knowsTimestamps ? until : period.searchUntil;
+    rows.put(totals, owner, { ...period, until, nominalUntil: until, searchUntil });
+  }
+}
+
+/** @param timer - a timer that is due, and has been removed. */
+export function expirePeriod(transaction: Transaction, timer: LimitState): void {
+  const { workingSet, totals, writeSet } = transaction;
+  const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
+  const [policyName = "", lineage, subject = "", name = ""] = timer.key.slice(PERIOD_TIMER.length).split(":");
+  const policy = rules.policy(policyName) ?? rules.deletedPolicy(policyName);
+  if (policy === undefined || readPast(policy).lineage !== Number(lineage)) return;
+  const owner = { policy, subject };
+  const period = defined(rows.period(owner, name), "periods: a timer has a period");
+  const counter = writeSet.at(periodKey(owner, name));
+  // A direct request has extended the counter's TTL, or created the counter again.
+  if (counter.exists)
+    return setTimer(transaction, owner, name, counter.expiry ?? totals.time + LONGEST_PERIOD_MS.month);
+  const { firstExpired, lastExpired, removedUntil } = readPast(policy);
+  const { nominalUntil: end, searchUntil } = period;
+  if (period.hadCounter && (end < firstExpired || end > lastExpired))
+    changePast(transaction, policyName, {
+      firstExpired: Math.min(firstExpired || end, end),
+      lastExpired: Math.max(lastExpired, end),
+    });
+  const removalAt = Math.max(period.expiresAt ?? 0, searchUntil) + longestPeriodMs(policy);
+  if (removalAt > totals.time) {
+    rows.put(totals, owner, { ...period, hasExpired: true });
+    return setTimer(transaction, owner, name, removalAt);
+  }
+  rows.remove(totals, owner, period);
+  if (searchUntil > removedUntil) changePast(transaction, policyName, { removedUntil: searchUntil });
+}

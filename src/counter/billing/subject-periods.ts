@@ -1,0 +1,160 @@
+/**
+ * Finds a subject's period for an instant: the stored period that has it, or else the proposal, cut to fit between the stored
+ * ones. New periods therefore never overlap another, whatever the front end proposes.
+ */
+
+import { closingTime } from "../limiter/closing.ts";
+import type { LimitView } from "../limiter/meters.ts";
+import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
+import type { PolicySubject } from "../working-set/period-rows.ts";
+import { longestPeriodMs, mayHaveExpired, readPast } from "./past.ts";
+import type { PeriodBounds, PeriodProposal, StoredPeriod } from "./types.ts";
+
+export interface Located {
+  readonly period: StoredPeriod;
+  /** The periods that can have an event with this timestamp, beginning with `period`. */
+  readonly covering: readonly StoredPeriod[];
+  /** The periods just before, in which an event may have been reserved, or first sent without a timestamp. */
+  readonly previous: readonly StoredPeriod[];
+  /** Whether the IDs of events with this timestamp may be lost. */
+  readonly isExpired: boolean;
+}
+
+export function periodKey({ policy, subject }: PolicySubject, name: string): string {
+  return `${policy.name}:${subject}:${name}`;
+}
+
+/** Lives for one limit of one check, and stores nothing. */
+export class SubjectPeriods {
+  /** The periods that were inferred or cut for this limit. */
+  readonly unstored: StoredPeriod[] = [];
+  readonly #view: LimitView;
+  readonly #owner: PolicySubject;
+
+  constructor(view: LimitView, owner: PolicySubject) {
+    this.#view = view;
+    this.#owner = owner;
+  }
+
+  /** Returns undefined if the proposal lacks the bounds of a counter without a stored period. */
+  locate(time: number, proposal: PeriodProposal, isEvent: boolean): Located | undefined {
+    const named = isEvent ? undefined : this.#view.periods.period(this.#owner, proposal.name);
+    if (named?.isInferred === false && named.from <= time && time < named.until)
+      return { period: named, covering: [named], previous: [], isExpired: this.#hasLostIds(named) };
+    if (!this.adopt(proposal)) return undefined;
+    const near = this.near(time);
+    const [stored] = near
+      .filter(({ from, until }) => from <= time && time < until)
+      .sort((a, b) => Number(a.isInferred) - Number(b.isInferred) || b.from - a.from);
+    const period = stored ?? this.#cut(time, proposal, near);
+    const others = near.filter((other) => other !== period);
+    const covering = [period, ...others.filter((one) => one.searchFrom <= time && time < one.searchUntil)];
+    // After a very short period, the one before that is searched too.
+    const earliestEnd = Math.min(period.from, time - longestPeriodMs(this.#owner.policy) / 3);
+    const previous = others.filter(({ searchUntil, until }) => searchUntil <= time && until >= earliestEnd);
+    const isExpired =
+      covering.some((one) => this.#hasLostIds(one)) || this.#isForgotten(time, proposal, stored);
+    return { period, covering, previous, isExpired };
+  }
+
+  /** Gives periods to the proposal's counters that have none. Returns false if the proposal lacks their bounds. */
+  adopt({ name: own, nearby, inferred }: PeriodProposal): boolean {
+    for (const name of [own, ...nearby]) {
+      const counter = this.#hasPeriod(name) ? undefined : this.#view.counter(periodKey(this.#owner, name));
+      if (counter === undefined) continue;
+      const bounds = inferred.find((one) => one.name === name);
+      if (bounds === undefined) return false;
+      const period = this.#create({ ...bounds, nominalUntil: bounds.until });
+      const { expiresAt } = counter;
+      this.unstored.push({
+        ...period,
+        searchFrom: bounds.searchFrom,
+        expiresAt,
+        isInferred: true,
+        hadCounter: true,
+      });
+    }
+    return true;
+  }
+
+  near(time: number): readonly StoredPeriod[] {
+    return [...this.#view.periods.near(this.#owner, time), ...this.unstored];
+  }
+
+  isClosed({ nominalUntil }: PeriodBounds): boolean {
+    return closingTime(this.#owner.policy.closings, nominalUntil) <= this.#view.time;
+  }
+
+  #hasPeriod(name: string): boolean {
+    return (
+      this.#view.periods.period(this.#owner, name) !== undefined ||
+      this.unstored.some((one) => one.name === name)
+    );
+  }
+
+  #cut(time: number, proposal: PeriodProposal, near: readonly StoredPeriod[]): StoredPeriod {
+    const { removedUntil } = readPast(this.#owner.policy);
+    let { name, from, until } = proposal;
+    for (const other of near) {
+      if (other.until <= time) from = Math.max(from, other.until);
+      else until = Math.min(until, other.from);
+    }
+    if (removedUntil <= time) {
+      from = Math.max(from, removedUntil);
+      // A removed period may have had this name, and its invoice this key. Time zones differ by less than two days.
+      const namedSince =
+        proposal.from -
+        (proposal.mayCollide ? longestPeriodMs(this.#owner.policy) + LONGEST_PERIOD_MS.day : 0);
+      if (removedUntil > Math.max(0, namedSince)) name = `${name}~${from}`;
+    }
+    const isTaken = (): boolean =>
+      this.#hasPeriod(name) || this.#view.counter(periodKey(this.#owner, name)) !== undefined;
+    for (let number = proposal.serial; isTaken(); number++) name = `${proposal.name}~${number}`;
+    const period = this.#create({ name, from, until, nominalUntil: proposal.nominalUntil });
+    this.unstored.push(period);
+    return period;
+  }
+
+  #create({ name, from, until, nominalUntil }: PeriodBounds): StoredPeriod {
+    return {
+      name,
+      from,
+      until,
+      nominalUntil,
+      searchFrom: from,
+      searchUntil: until,
+      latestAt: 0,
+      storedAt: this.#view.time,
+      clockResets: this.#view.clockResets,
+      expiresAt: undefined,
+      isInferred: false,
+      hadCounter: false,
+      hasReferrals: false,
+      hasExpired: false,
+    };
+  }
+
+  #hasLostIds(period: StoredPeriod): boolean {
+    const { time } = this.#view;
+    if (period.searchUntil > time) return false;
+    const hasCounter = this.#view.counter(periodKey(this.#owner, period.name)) !== undefined;
+    if (hasCounter && !period.hasReferrals) return false;
+    if (period.hasExpired || (period.expiresAt !== undefined && period.expiresAt <= time)) return true;
+    // A counter that is deleted before it closes is on no invoice, so its events may be counted again.
+    return period.hadCounter && !hasCounter && this.isClosed(period);
+  }
+
+  /** Whether the instant may belong to a period of which no row is left. */
+  #isForgotten(time: number, proposal: PeriodProposal, stored: StoredPeriod | undefined): boolean {
+    const { policy } = this.#owner;
+    const { removedUntil, lostUntil, legacyUntil } = readPast(policy);
+    if (stored === undefined && (time < removedUntil || proposal.nominalUntil <= lostUntil)) return true;
+    if (legacyUntil === 0) return false;
+    // The counters that existed when the period was stored have got their own periods then.
+    const { storedAt = this.#view.time, until = Number.POSITIVE_INFINITY } = stored ?? {};
+    const knownSince = Math.min(storedAt, this.#view.time);
+    return [proposal.nominalUntil, ...proposal.legacyEnds].some(
+      (end) => time < end && end < until && mayHaveExpired(policy, [end, end], knownSince, legacyUntil),
+    );
+  }
+}

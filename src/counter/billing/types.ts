@@ -1,0 +1,73 @@
+/** The stored periods of a policy's subjects. All times are in ms since 1970. */
+
+import type { Period } from "../types.ts";
+
+export interface PeriodBounds extends Period {
+  readonly from: number;
+  /** The end before any cut. The period closes and expires as if it ended then. */
+  readonly nominalUntil: number;
+}
+
+/** A period with usage. Its name and bounds never change, except that `newPeriod` can end it early. */
+export interface StoredPeriod extends PeriodBounds {
+  /** The timestamps that the period's events can have. This range exceeds the bounds only if `latestAt` is unreliable. */
+  readonly searchFrom: number;
+  readonly searchUntil: number;
+  /** The latest timestamp that was in the future when it was counted. */
+  readonly latestAt: number;
+  readonly storedAt: number;
+  /** `Totals.clockResets` at `storedAt`. */
+  readonly clockResets: number;
+  /** When the period loses the IDs of its events. */
+  readonly expiresAt: number | undefined;
+  /** Whether the counter existed before the row. Only such periods can overlap. */
+  readonly isInferred: boolean;
+  readonly hadCounter: boolean;
+  /** Whether an event of this period was counted in another, and has left a *referral* here. */
+  readonly hasReferrals: boolean;
+  readonly hasExpired: boolean;
+}
+
+/** The bounds that the rules of cluster version 5 give to a counter without a stored period. */
+export type InferredPeriod = Pick<StoredPeriod, "name" | "from" | "until" | "searchFrom">;
+
+/**
+ * The period that a subject's calendars give to an instant. The front end finds it, because the state machine has no time
+ * zone data. It applies only if no stored period has the instant, and is not part of the fingerprint.
+ */
+export interface PeriodProposal extends PeriodBounds {
+  /** The limit is refused with POLICY_CHANGED unless this equals `calendarSerial` of its rules. */
+  readonly serial: number;
+  /** Whether an earlier calendar may have had a period of this name, as after a change of the time zone. */
+  readonly mayCollide: boolean;
+  /** The other names that the subject's counters can have in this period, or just before it. */
+  readonly nearby: readonly string[];
+  /** The ends of the overlapping periods in which cluster version 5 may have counted. */
+  readonly legacyEnds: readonly number[];
+  /** The limit is refused with POLICY_CHANGED if a named counter has neither a stored period nor an item here. */
+  readonly inferred: readonly InferredPeriod[];
+}
+
+export interface ClockReset {
+  /** The changes of rules with a lower serial happened at `time` at the latest. */
+  readonly serial: number;
+  readonly time: number;
+}
+
+/** The summary of a policy's stored periods and earlier limits. */
+export interface PolicyPast {
+  /** The ID of the policy, or the lineage of the deleted policy that it has adopted. */
+  readonly lineage: number;
+  /** Counters without stored periods were written until this time; 0 if none were. */
+  readonly legacyUntil: number;
+  /** The latest end of a removed period. Every earlier instant without a stored period has expired. */
+  readonly removedUntil: number;
+  /** A wrong clock has removed periods that end by this time, so all such periods that are not stored have expired. */
+  readonly lostUntil: number;
+  /** The lowest and highest `nominalUntil` of the expired counters; 0 if there are none. */
+  readonly firstExpired: number;
+  readonly lastExpired: number;
+  /** The `max` of the policy and of its overrides has not changed after this time. */
+  readonly maxChangedAt: number;
+  readonly resets: readonly ClockReset[];
+}

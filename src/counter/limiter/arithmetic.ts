@@ -1,0 +1,3 @@
+export const lesser = (a: bigint, b: bigint): bigint => (a < b ? a : b);
+export const greater = (a: bigint, b: bigint): bigint => (a > b ? a : b);
+export const divideUp = (a: bigint, b: bigint): bigint => (a + b - 1n) / b;

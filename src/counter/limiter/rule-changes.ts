@@ -1,0 +1,238 @@
+/** Decides a change of a policy or an override. A log entry and a dry run share this code. */
+
+import { fieldNames, POLICY_FIELDS } from "../../base/index.ts";
+import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
+import {
+  DELETION_SERIES,
+  LimitHistory,
+  type MaxChange,
+  POLICY_SERIES,
+  subjectSeries,
+} from "../billing/limit-history.ts";
+import { afterClockReset, readPast, withPast } from "../billing/past.ts";
+import { endRunningPeriod } from "../billing/period-writes.ts";
+import type { OpenTotals } from "../types.ts";
+import { PERIODS } from "../working-set/period-rows.ts";
+import { RULES, type RuleRows } from "../working-set/rule-rows.ts";
+import { scheduleCleanup } from "./cleanup.ts";
+import { withClosing } from "./closing.ts";
+import {
+  hasLegacyRules,
+  NO_POLICY,
+  overrideConflict,
+  policyConflict,
+  policyProblem,
+  withCalendar,
+} from "./rules.ts";
+import type {
+  Calendar,
+  CalendarChange,
+  OverrideSettings,
+  Policy,
+  PolicySettings,
+  RulePatch,
+} from "./types.ts";
+
+export interface PutPolicy {
+  readonly kind: "policy";
+  readonly name: string;
+  /** Without `settings` and `patch`, the policy and its overrides are deleted. */
+  readonly settings: PolicySettings | undefined;
+  readonly patch?: RulePatch;
+  /** See `policyConflict`. Like `adopts`, this is not part of the fingerprint, because it may differ in a retry. */
+  readonly mayCreate: boolean;
+  /** A new policy continues the periods, closings and limits of a deleted one with its name and `per`. */
+  readonly adopts?: true;
+}
+
+export interface PutOverride {
+  readonly kind: "override";
+  readonly policy: string;
+  readonly subject: string;
+  /** Undefined deletes the override. With `patch`, only `fullSubject` is used. */
+  readonly settings: OverrideSettings | undefined;
+  readonly patch?: RulePatch;
+  /** The anchor, ms since 1970. Ends the running period, or voids the whole change unless it is the latest such anchor. */
+  readonly newPeriod?: number;
+}
+
+export interface RuleResult {
+  readonly before: PolicySettings | OverrideSettings | undefined;
+  readonly after: PolicySettings | OverrideSettings | undefined;
+  /** The number of the policy's overrides before the change. */
+  readonly overrides: number;
+  readonly startsPeriod: boolean;
+}
+
+type Decision = (RuleResult & { store(transaction: Transaction): void }) | CommandRefusal;
+
+/** The time and the serial of the change. */
+type Stamp = Pick<CalendarChange, "since" | "serial">;
+
+export function decideRuleChange(
+  rules: RuleRows,
+  { time, ruleChanges = 0 }: Pick<OpenTotals, "time" | "ruleChanges">,
+  operation: PutPolicy | PutOverride,
+): Decision {
+  const stamp = { since: time, serial: ruleChanges + 1 };
+  return operation.kind === "policy"
+    ? decidePolicy(rules, stamp, operation)
+    : decideOverride(rules, stamp, operation);
+}
+
+function applyPatch<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
+  const changes = fieldNames("policy").flatMap((name) =>
+    patch[name] === undefined ? [] : [[POLICY_FIELDS[name].stored ?? name, patch[name] ?? undefined]],
+  );
+  return { ...settings, ...Object.fromEntries(changes) };
+}
+
+function toCalendarChange(stamp: Stamp, { zone, anchor }: Calendar = {}): CalendarChange {
+  return { ...stamp, zone, anchor };
+}
+
+function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Decision {
+  const { name, patch, mayCreate } = operation;
+  const before = rules.policy(name);
+  if (patch !== undefined && before === undefined) return NO_POLICY;
+  const settings = patch && before ? applyPatch(before.settings, patch) : operation.settings;
+  const result = {
+    before: before?.settings,
+    after: settings,
+    overrides: before?.overrides ?? 0,
+    startsPeriod: false,
+  };
+  if (settings === undefined)
+    return { ...result, store: (transaction) => before && deletePolicy(transaction, stamp, before) };
+  const problem = policyProblem(settings);
+  if (problem !== undefined)
+    return { code: "POLICY_CONFLICT", detail: `The change does not fit its policy: ${problem}.` };
+  const deleted = before === undefined ? rules.deletedPolicy(name) : undefined;
+  const adopted = operation.adopts && deleted?.settings.unit === settings.unit ? deleted : undefined;
+  const conflict = policyConflict(
+    { before, policies: rules.policyCount, time: stamp.since },
+    { settings, mayCreate },
+  );
+  if (conflict !== undefined) return conflict;
+  const change = toCalendarChange(stamp, settings);
+  const calendars = before === undefined ? [change] : withCalendar(before.calendars, change);
+  if ("code" in calendars) return calendars;
+  const store = (transaction: Transaction): void => {
+    const { totals } = transaction;
+    const earlier = before ?? (adopted && withMissedReset(adopted, stamp));
+    const { id = stamp.serial, overrides = 0, hasSubjectCalendars = false } = before ?? {};
+    const closings = withClosing(earlier?.closings ?? [], settings, totals.time);
+    let policy: Policy = {
+      ...earlier,
+      name,
+      id,
+      settings,
+      calendars,
+      overrides,
+      hasSubjectCalendars,
+      closings,
+    };
+    if (earlier !== undefined)
+      policy = recordMax(transaction, policy, POLICY_SERIES, {
+        ...stamp,
+        before: earlier.settings.max,
+        after: settings.max,
+      });
+    else if (keepsPast(transaction, policy)) policy = withPast(policy, operation.adopts ? totals.time : 0);
+    if (deleted !== undefined) rules.putDeletedPolicy(totals, name, undefined);
+    if (deleted !== undefined && adopted === undefined) scheduleCleanup(transaction, deleted, "past");
+    rules.putPolicy(totals, name, policy);
+    countClosing(totals, before?.settings, settings);
+    totals.ruleChanges = stamp.serial;
+  };
+  return { ...result, store };
+}
+
+/** A clock reset corrects only the policies that exist. */
+function withMissedReset(deleted: Policy, { since: time, serial }: Stamp): Policy {
+  const { maxChangedAt, removedUntil } = readPast(deleted);
+  return Math.max(maxChangedAt, removedUntil) > time ? afterClockReset(deleted, { time, serial }) : deleted;
+}
+
+function deletePolicy(transaction: Transaction, stamp: Stamp, policy: Policy): void {
+  const { workingSet, totals } = transaction;
+  const rules = workingSet.rows(RULES);
+  const { name, settings } = policy;
+  rules.putPolicy(totals, name, undefined);
+  countClosing(totals, settings, undefined);
+  if (policy.overrides > 0 || policy.hasSubjectCalendars) scheduleCleanup(transaction, policy, "overrides");
+  if (!keepsPast(transaction, policy)) return;
+  if (settings.unit === undefined) return scheduleCleanup(transaction, policy, "past");
+  const deletion = { ...stamp, before: settings.max, after: undefined };
+  rules.putDeletedPolicy(totals, name, recordMax(transaction, policy, DELETION_SERIES, deletion));
+}
+
+function countClosing(totals: OpenTotals, before?: PolicySettings, after?: PolicySettings): void {
+  const change = Number(after?.lateMs !== undefined) - Number(before?.lateMs !== undefined);
+  if (change !== 0) totals.closingPolicies = (totals.closingPolicies ?? 0) + change;
+}
+
+/** Ended periods and the refill of buckets depend on earlier limits. */
+export function keepsPast({ format }: Transaction, { settings }: Policy): boolean {
+  return !hasLegacyRules(format) && (settings.unit !== undefined || settings.algorithm === "bucket");
+}
+
+/** Returns the policy that the caller must store. */
+function recordMax(transaction: Transaction, policy: Policy, series: string, change: MaxChange): Policy {
+  if (!keepsPast(transaction, policy)) return policy;
+  const { workingSet, totals } = transaction;
+  if (change.before === change.after) return withPast(policy, totals.time);
+  new LimitHistory(workingSet.rows(PERIODS), policy).append(totals, series, change);
+  return withPast(policy, totals.time, {
+    maxChangedAt: Math.max(readPast(policy).maxChangedAt, change.since),
+  });
+}
+
+/** A patch that leaves no field deletes the override. */
+function patchOverride(
+  before: OverrideSettings | undefined,
+  { settings, patch }: PutOverride,
+): OverrideSettings | undefined {
+  if (patch === undefined) return settings;
+  const patched = applyPatch({ ...before, fullSubject: undefined }, patch);
+  if (Object.values(patched).every((value) => value === undefined)) return undefined;
+  return { ...patched, fullSubject: settings?.fullSubject };
+}
+
+function decideOverride(rules: RuleRows, stamp: Stamp, operation: PutOverride): Decision {
+  const { subject, newPeriod } = operation;
+  const policy = rules.policy(operation.policy);
+  if (policy === undefined) return NO_POLICY;
+  const override = rules.override(policy, subject);
+  const before = override?.settings;
+  const { overrides } = policy;
+  if (newPeriod !== undefined && newPeriod <= (override?.newPeriod ?? -1))
+    return { before, after: before, overrides, startsPeriod: false, store: () => undefined };
+  const settings = patchOverride(before, operation);
+  const conflict = settings && overrideConflict(policy, settings);
+  if (conflict !== undefined) return conflict;
+  const calendars = withCalendar(override?.calendars ?? [], toCalendarChange(stamp, settings));
+  if ("code" in calendars) return calendars;
+  const startsPeriod = newPeriod !== undefined;
+  const store = (transaction: Transaction): void => {
+    const { totals } = transaction;
+    const isEmpty = settings === undefined && calendars.length === 0;
+    const after = { settings, calendars, newPeriod: newPeriod ?? override?.newPeriod };
+    rules.putOverride(totals, { policy, subject }, isEmpty ? undefined : after);
+    if (startsPeriod) endRunningPeriod(transaction, { policy, subject });
+    // The period that ends in the next ms keeps its limit.
+    const change = {
+      ...stamp,
+      since: stamp.since + Number(startsPeriod),
+      before: before?.max,
+      after: settings?.max,
+    };
+    rules.putPolicy(totals, policy.name, {
+      ...recordMax(transaction, policy, subjectSeries(subject), change),
+      overrides: overrides + Number(settings !== undefined) - Number(before !== undefined),
+      hasSubjectCalendars: policy.hasSubjectCalendars || calendars.length > 0,
+    });
+    totals.ruleChanges = stamp.serial;
+  };
+  return { before, after: settings, overrides, startsPeriod, store };
+}
