@@ -1,6 +1,6 @@
 /** A state machine with the real front end of the limiter, and a clock that the test sets. */
 
-import { defined } from "../../src/base/index.ts";
+import { defined, NEWEST_VERSION, type PayloadFormat } from "../../src/base/index.ts";
 import {
   applyPayload,
   type CheckLimits,
@@ -13,6 +13,7 @@ import {
   type Operation,
   type Outcome,
   outcomeOf,
+  payloadFormat,
   runLimiterQuery,
   type Verdict,
 } from "../../src/counter/index.ts";
@@ -24,6 +25,7 @@ import { MemoryTable } from "./memory-table.ts";
 export class LimiterNode {
   readonly table: MemoryTable = new MemoryTable();
   time: number = START_MS;
+  format: PayloadFormat = payloadFormat(NEWEST_VERSION);
   entries = 0;
   limits: Limits = LIMITS;
   readonly #limiter = new Limiter(() => this.time);
@@ -31,7 +33,7 @@ export class LimiterNode {
   apply(operation: Operation, token?: IdempotencyToken, resetTo?: number): Outcome {
     this.entries++;
     const entry = encodePayload({
-      format: 4,
+      format: this.format,
       elapsed: 0,
       time: this.time,
       resetTo,
@@ -51,7 +53,7 @@ export class LimiterNode {
         const outcome = this.apply(step.command.operation, step.command.idempotency);
         next = steps.next({ kind: "applied", outcome, ...position });
       } else {
-        const query = Object.assign({}, step.query, { time: this.time });
+        const query = Object.assign({}, step.query, { time: this.time, format: this.format });
         if (!isLimiterQuery(query)) throw new Error("a check reads only the limiter");
         next = steps.next({
           kind: "answer",
