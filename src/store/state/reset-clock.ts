@@ -21,7 +21,7 @@ export function resetStoredClock(database: Database, resetTo: number): Extract<O
   const workingSet = new WorkingSet(stored, meta.totals, { bytesMax: CACHE_BYTES, seed: randomInt(2 ** 32) });
   const flusher = new Flusher(database, WAL_BYTES_MAX);
   const items = [{ kind: "command", command: { operation: { kind: "resetClock" } } }] as const;
-  const format = payloadFormat(Math.max(CLOCK_RESET_VERSION, meta.configuration.version ?? 0));
+  const format = payloadFormat(Math.max(CLOCK_RESET_VERSION, meta.position.configuration.version ?? 0));
   for (;;) {
     const [item] = applyPayload(workingSet, { format, elapsed: 0, resetTo, items }, LIMITS);
     const done = item?.kind === "command" && item.outcome.kind === "done" ? item.outcome : undefined;
