@@ -9,24 +9,26 @@ import {
   type Command,
   type Item,
   type Limit,
+  type LimiterQuery,
+  limitKey,
   type Operation,
   type OverrideSettings,
   type Payload,
+  type PeriodProposal,
   type PolicySettings,
   type PutOverride,
   type PutPolicy,
   perOf,
+  type RulePatch,
   runLimiterQuery,
   takesAnchor,
   type Verdict,
   type WorkingSet,
 } from "../../src/counter/index.ts";
-import {
-  fixedSchedule,
-  resolveEventPeriods,
-  resolvePeriods,
-  subjectSchedule,
-} from "../../src/service/limiter/limit-periods.ts";
+import { resolveEventPeriods, resolvePeriods } from "../../src/service/legacy-limits/candidate-periods.ts";
+import { inferPeriods } from "../../src/service/legacy-limits/inferred-periods.ts";
+import { proposePeriod } from "../../src/service/limiter/proposals.ts";
+import { fixedSchedule, type Schedule, subjectSchedule } from "../../src/service/limiter/schedule.ts";
 import { add, command, expire, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -58,17 +60,52 @@ export function resetSubject(policy: string, subject: string): CheckLimits {
   return { ...check({ policy, subject, cost: 0n }), resets: true };
 }
 
-/** Adds the periods that a front end resolves if it knows the current rules, and its clock shows `time`. */
+function findSchedule(table: WorkingSet, limit: Limit): Schedule | undefined {
+  const subjects = "policy" in limit ? [limit] : [];
+  const answer = runLimiterQuery(table, { kind: "rules", subjects });
+  const { policy, override } = (answer.kind === "rules" ? answer.rules[0] : undefined) ?? {};
+  const per = "per" in limit ? limit.per : undefined;
+  return per === undefined ? policy && subjectSchedule(policy, override) : fixedSchedule(per);
+}
+
+/** Adds the periods of payload format 4 that a front end resolves if it knows the current rules, and its clock shows `time`. */
 export function withPeriods(table: WorkingSet, operation: CheckLimits, time: number): CheckLimits {
   const limits = operation.limits.map((limit) => {
-    const subjects = "policy" in limit ? [limit] : [];
-    const answer = runLimiterQuery(table, { kind: "rules", subjects });
-    const { policy, override } = (answer.kind === "rules" ? answer.rules[0] : undefined) ?? {};
-    const per = "per" in limit ? limit.per : undefined;
-    const schedule = per === undefined ? policy && subjectSchedule(policy, override) : fixedSchedule(per);
+    const schedule = findSchedule(table, limit);
     if (schedule === undefined) return { ...limit, periods: undefined };
     const resolve = limit.event === undefined ? resolvePeriods : resolveEventPeriods;
     return { ...limit, periods: resolve(schedule, limit.at ?? time, limit.at !== undefined) };
+  });
+  return { ...operation, limits };
+}
+
+/**
+ * Like {@link withPeriods}, for payload format 5.
+ * @param infers - whether to add the bounds of existing counters, as a front end does in its second attempt.
+ */
+function withProposals(
+  table: WorkingSet,
+  operation: CheckLimits,
+  time: number,
+  infers: boolean,
+): CheckLimits {
+  const limits = operation.limits.flatMap(({ proposal: _proposal, running: _running, ...limit }) => {
+    const schedule = findSchedule(table, limit);
+    if (schedule === undefined || !("policy" in limit)) return withPeriods(table, check(limit), time).limits;
+    const propose = (at: number): PeriodProposal => {
+      const proposal = proposePeriod(schedule, at);
+      const names = infers ? [proposal.name, ...proposal.nearby] : [];
+      const steps = inferPeriods(names.map((name) => ({ base: limitKey(limit), name, schedule })));
+      let next = steps.next();
+      while (next.done !== true) {
+        const answer = runLimiterQuery(table, next.value.query as LimiterQuery);
+        next = steps.next({ kind: "answer", answer, index: 1, term: 1, ageMs: 0 });
+      }
+      const found = "kind" in next.value ? [] : next.value.filter((one) => one !== undefined);
+      return { ...proposal, inferred: found.map(({ nextUntil: _, ...bounds }) => bounds) };
+    };
+    const running = limit.ifClosed && { running: propose(time) };
+    return [{ ...limit, periods: undefined, proposal: propose(limit.at ?? time), ...running }];
   });
   return { ...operation, limits };
 }
@@ -120,6 +157,33 @@ export class RuleDrawer {
     return { ...(prng.chance(0.7) && this.#sizes(shape)), ...this.#calendar(shape), enforce };
   }
 
+  /** Turns some changes into patches, adoptions or the start of a period, which need payload format 5. */
+  extend(change: PutPolicy | PutOverride): PutPolicy | PutOverride {
+    const prng = this.#prng;
+    if (change.settings === undefined) return change;
+    const settings: { [Name in keyof PolicySettings]?: PolicySettings[Name] | undefined } = change.settings;
+    const {
+      max,
+      burst,
+      enforce,
+      zone,
+      anchor,
+      keepMs: expires,
+      lateMs: lateEvents,
+      windowMs: window,
+    } = settings;
+    const ofPolicy = change.kind === "policy" && { expires, lateEvents, window };
+    const fields = Object.entries({ max, burst, enforce, zone, anchor, ...ofPolicy }).filter(() =>
+      prng.chance(0.5),
+    );
+    const patch: RulePatch = Object.fromEntries(fields.map(([name, value]) => [name, value ?? null]));
+    const drawn = prng.chance(0.4) ? { ...change, settings: undefined, patch } : change;
+    if (drawn.kind === "policy")
+      return drawn === change && prng.chance(0.6) ? { ...drawn, adopts: true } : drawn;
+    const hasAnchor = anchor !== undefined && (drawn === change || "anchor" in patch);
+    return hasAnchor && prng.chance(0.5) ? { ...drawn, newPeriod: Date.parse(anchor) } : drawn;
+  }
+
   #sizes({ algorithm }: Shape): Pick<PolicySettings, "max" | "burst"> {
     const prng = this.#prng;
     const max = prng.chance(0.1) ? prng.pick([0n, INT64_MAX]) : prng.pick([1n, 3n, 3n, 7n]);
@@ -146,6 +210,7 @@ class HistoryMaker {
   #time = START_MS;
   /** Whether the history has events and `lateEvents` instead of clock resets. */
   readonly #hasEvents: boolean;
+  #format: 4 | 5 = 4;
 
   constructor(seed: number, hasEvents: boolean) {
     this.#prng = new Prng(seed);
@@ -154,11 +219,13 @@ class HistoryMaker {
     this.#shapes = { a: this.#prng.pick(hasEvents ? EVENT_SHAPES : SHAPES), b: this.#prng.pick(SHAPES) };
   }
 
-  make(entries: number): (Payload & { items: Item[] })[] {
+  make(entries: number, upgradeAt: number): (Payload & { items: Item[] })[] {
     const prng = this.#prng;
+    if (upgradeAt === 0) this.#format = 5;
     const policies = Object.entries(this.#shapes).map(([name, one]) => putPolicy(name, this.#settings(one)));
     const history = [this.#apply([OPEN, ...policies].map((operation) => command(operation)))];
     while (history.length < entries) {
+      if (history.length === upgradeAt) this.#format = 5;
       this.#time += Math.max(0, this.#pause());
       if (!this.#hasEvents && prng.chance(0.02))
         history.push(this.#apply([], this.#time - prng.pick([20, 200, DAY_MS])));
@@ -169,7 +236,13 @@ class HistoryMaker {
 
   #apply(commands: readonly Command[], resetTo?: number): Payload & { items: Item[] } {
     const items = commands.map((one): Item => ({ kind: "command", command: one }));
-    const payload = { format: 4, elapsed: 1, time: this.#time, items, ...(resetTo && { resetTo }) } as const;
+    const payload = {
+      format: this.#format,
+      elapsed: 1,
+      time: this.#time,
+      items,
+      ...(resetTo && { resetTo }),
+    } as const;
     for (const one of applyPayload(this.#table, payload, WIDE))
       if (one.kind === "command" && one.outcome.kind === "done")
         this.#verdict = one.outcome.verdicts?.[0] ?? this.#verdict;
@@ -200,7 +273,10 @@ class HistoryMaker {
       keyed(`k${seq - prng.pick([0, 0, 0, 1])}`),
       place(1, seq, seq && seq - 1),
     ]);
-    const fresh = command(this.#resolve(this.#operation()), token);
+    const fresh = command(
+      this.#resolve(this.#format === 4 ? this.#operation() : this.#extendedOperation()),
+      token,
+    );
     this.#commands.push(fresh);
     return fresh;
   }
@@ -208,7 +284,35 @@ class HistoryMaker {
   /** The clock of the front end is sometimes wrong. */
   #resolve(operation: Operation): Operation {
     const time = this.#time + (this.#prng.chance(0.1) ? this.#prng.between(-12, 12) * HOUR_MS : 0);
-    return operation.kind === "limit" ? withPeriods(this.#table, operation, time) : operation;
+    if (operation.kind !== "limit") return operation;
+    if (this.#format === 4) return withPeriods(this.#table, operation, time);
+    return withProposals(this.#table, operation, time, this.#prng.chance(0.8));
+  }
+
+  /** Has the options of payload format 5, anchors near the cluster time, and redeliveries after a long time. */
+  #extendedOperation(): Operation {
+    const prng = this.#prng;
+    const [dice, shape] = [prng.real(), this.#shapes.a];
+    const earlier = this.#commands.flatMap(({ operation }) =>
+      operation.kind === "limit" ? [operation] : [],
+    );
+    if (dice < 0.2 && this.#hasEvents && earlier.length > 0) {
+      const { limits } = prng.pick(dice < 0.08 ? earlier.slice(-3) : earlier);
+      const events = limits.map((limit) => ({ event: "q", ...limit, ifClosed: "current" as const }));
+      return { ...check(...events), isUsage: true };
+    }
+    if (dice > 0.94 && takesAnchor(shape.unit)) {
+      const anchor = new Date(this.#time - prng.pick([0, 3_000, 3 * DAY_MS])).toISOString();
+      return this.#rules.extend(
+        putOverride("a", this.#subject(), { ...this.#rules.override(shape), anchor }),
+      );
+    }
+    const answer = runLimiterQuery(this.#table, { kind: "rules", subjects: [{ policy: "a" }] });
+    const isDeleted = answer.kind === "rules" && answer.rules[0]?.policy === undefined;
+    const operation = isDeleted && dice < 0.6 ? putPolicy("a", this.#settings(shape)) : this.#operation();
+    return operation.kind === "policy" || operation.kind === "override"
+      ? this.#rules.extend(operation)
+      : operation;
   }
 
   #settings(shape: Shape): PolicySettings {
@@ -300,13 +404,22 @@ class HistoryMaker {
   }
 }
 
-export function limiterHistory(seed: number, entries: number = 50): readonly (Payload & { items: Item[] })[] {
-  return new HistoryMaker(seed, false).make(entries);
+/** @param upgradeAt - the position of the first entry of payload format 5. By default, all entries have format 4. */
+export function limiterHistory(
+  seed: number,
+  entries: number = 50,
+  upgradeAt: number = Number.POSITIVE_INFINITY,
+): readonly (Payload & { items: Item[] })[] {
+  return new HistoryMaker(seed, false).make(entries, upgradeAt);
 }
 
 /** Like {@link limiterHistory}, with events, holds, usage and closed periods. */
-export function usageHistory(seed: number, entries: number = 50): readonly (Payload & { items: Item[] })[] {
-  return new HistoryMaker(seed, true).make(entries);
+export function usageHistory(
+  seed: number,
+  entries: number = 50,
+  upgradeAt: number = Number.POSITIVE_INFINITY,
+): readonly (Payload & { items: Item[] })[] {
+  return new HistoryMaker(seed, true).make(entries, upgradeAt);
 }
 
 /** A failure shrinks to the shortest beginning of its history. */
