@@ -71,7 +71,7 @@ export class SlidingWindow implements Meter {
     const sum = lesser(INT64_MAX, calls.total + cost);
     if (cost > 0n) {
       const firstCost = time === calls.first ? calls.firstCost + sum - calls.total : calls.firstCost;
-      this.#current = { first: calls.first, last: Math.max(calls.last, time), total: sum, firstCost };
+      this.#current = { first: calls.first, last: Math.max(calls.first, time), total: sum, firstCost };
       return;
     }
     this.#current = lowerTo(calls, sum);
@@ -96,7 +96,7 @@ export class SlidingWindow implements Meter {
     const { windowMs } = this;
     if (rate === ONE_WINDOW)
       return this.#place({ first: since, last: at - windowMs, total: used, firstCost: rest });
-    this.#place({ first: since, last: Math.min(since + windowMs, this.#time), total: used, firstCost: 0n });
+    this.#place({ first: since, last: since + windowMs, total: used, firstCost: 0n });
     if (since >= windowMs && since <= this.#time)
       this.#place({ first: since - windowMs, last: since, total: rest, firstCost: 0n });
     this.#storesPrevious = true;
