@@ -10,7 +10,7 @@ const RESETS_MAX = 32;
 /** @param legacyUntil - applies to a policy that no entry of cluster version 6 has changed or counted in. */
 export function readPast({ id, past }: Policy, legacyUntil: number = Number.POSITIVE_INFINITY): PolicyPast {
   if (past !== undefined) return past;
-  const expiries = { removedUntil: 0, lostUntil: 0, firstExpired: 0, lastExpired: 0 };
+  const expiries = { removedUntil: 0, firstExpired: 0, lastExpired: 0 };
   return { lineage: id, legacyUntil, ...expiries, maxChangedAt: 0, resets: [] };
 }
 
@@ -39,15 +39,14 @@ export function backdateClosings(policy: Policy, time: number): Policy {
   };
 }
 
-/** The periods that are running after a clock reset take usage, even if the wrong clock has removed them. */
+/** Usage from the reset on counts, even if the wrong clock has removed the running periods. */
 export function afterClockReset(policy: Policy, reset: ClockReset): Policy {
   const { time } = reset;
-  const { removedUntil, lostUntil, legacyUntil, lastExpired, resets } = readPast(policy, time);
+  const { removedUntil, legacyUntil, lastExpired, resets } = readPast(policy, time);
   return withPast(backdateClosings(policy, time), time, {
-    removedUntil: Math.min(removedUntil, Math.max(0, time - longestPeriodMs(policy))),
-    lostUntil: Math.min(Math.max(lostUntil, removedUntil), time),
+    removedUntil: Math.min(removedUntil, time),
     legacyUntil: Math.min(legacyUntil, time),
-    lastExpired: Math.min(lastExpired, time + longestPeriodMs(policy)),
+    lastExpired: Math.min(lastExpired, time + 2 * longestPeriodMs(policy)),
     resets: [...resets, reset].slice(-RESETS_MAX),
   });
 }

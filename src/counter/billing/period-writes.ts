@@ -79,7 +79,9 @@ export function expirePeriod(transaction: Transaction, timer: LimitState): void 
       firstExpired: Math.min(firstExpired || end, end),
       lastExpired: Math.max(lastExpired, end),
     });
-  const removalAt = Math.max(period.expiresAt ?? 0, searchUntil) + longestPeriodMs(policy);
+  // The wait starts when the expiry is noticed, so that the row survives a jump of the clock.
+  const expiredAt = period.hasExpired ? (period.expiresAt ?? 0) : totals.time;
+  const removalAt = Math.max(expiredAt, searchUntil) + longestPeriodMs(policy);
   if (removalAt > totals.time) {
     rows.put(totals, owner, { ...period, hasExpired: true });
     return setTimer(transaction, owner, name, removalAt);

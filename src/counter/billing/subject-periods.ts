@@ -147,8 +147,8 @@ export class SubjectPeriods {
   /** Whether the instant may belong to a period of which no row is left. */
   #isForgotten(time: number, proposal: PeriodProposal, stored: StoredPeriod | undefined): boolean {
     const { policy } = this.#owner;
-    const { removedUntil, lostUntil, legacyUntil } = readPast(policy);
-    if (stored === undefined && (time < removedUntil || proposal.nominalUntil <= lostUntil)) return true;
+    const { removedUntil, legacyUntil } = readPast(policy);
+    if (stored === undefined && time < removedUntil) return true;
     if (legacyUntil === 0) return false;
     // The counters that existed when the period was stored have got their own periods then.
     const { storedAt = this.#view.time, until = Number.POSITIVE_INFINITY } = stored ?? {};

@@ -62,8 +62,6 @@ export interface PolicyPast {
   readonly legacyUntil: number;
   /** The latest end of a removed period. Every earlier instant without a stored period has expired. */
   readonly removedUntil: number;
-  /** A wrong clock has removed periods that end by this time, so all such periods that are not stored have expired. */
-  readonly lostUntil: number;
   /** The lowest and highest `nominalUntil` of the expired counters; 0 if there are none. */
   readonly firstExpired: number;
   readonly lastExpired: number;

@@ -126,7 +126,6 @@ const PAST_NUMBERS = [
   "lineage",
   "legacyUntil",
   "removedUntil",
-  "lostUntil",
   "firstExpired",
   "lastExpired",
   "maxChangedAt",

@@ -9,7 +9,8 @@ import { mayCollide, type Schedule } from "./schedule.ts";
 /** The counters of a calendar of cluster version 5 are found if their events were at most this far in the future. */
 const LEGACY_AHEAD_MS = 400 * DAY_MS;
 
-export function proposePeriod({ serial, calendars }: Schedule, time: number): PeriodProposal {
+export function proposePeriod(schedule: Schedule, time: number): PeriodProposal {
+  const { serial, calendars } = schedule;
   const position = calendars.findLastIndex(({ start }) => start <= Math.max(0, time));
   const { per, start } = defined(calendars[position], "limit: the first calendar covers all earlier time");
   const period = periodAt(per, time);
@@ -32,11 +33,24 @@ export function proposePeriod({ serial, calendars }: Schedule, time: number): Pe
     from: Math.max(0, period.from, start),
     until: Math.min(period.until, ...calendars.slice(position + 1).map((later) => later.start)),
     nominalUntil: period.until,
-    mayCollide: mayCollide(calendars, position, period.name),
+    mayCollide: mayRepeatName(schedule, position, period),
     nearby: [...nearby],
     legacyEnds: [...legacyEnds],
     inferred: [],
   };
+}
+
+/** Names lack the time zone. Zones differ by less than two days, and an event may have been a period ahead. */
+function mayRepeatName(
+  { calendars, hasAdopted }: Schedule,
+  position: number,
+  { name, from, until }: CalendarPeriod,
+): boolean {
+  return calendars.slice(0, position + 1).some(({ since }, at) => {
+    const replaced = calendars[at - 1];
+    const sharesNames = replaced === undefined ? hasAdopted : replaced.per.split(" ")[2] === name.split("@")[1];
+    return sharesNames === true && from <= since + (until - from) + 2 * DAY_MS;
+  });
 }
 
 /** The periods that overlap `period`, or the instant before it. */

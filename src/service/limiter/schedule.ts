@@ -29,6 +29,8 @@ export interface Schedule {
   readonly serial: number;
   /** Oldest first. */
   readonly calendars: readonly SubjectCalendar[];
+  /** Whether the policy has adopted the periods of a deleted one, whose calendars are unknown. */
+  readonly hasAdopted?: boolean;
 }
 
 /** The length of a date such as "2026-01-31". Any other anchor is a timestamp. */
@@ -43,7 +45,7 @@ export function fixedSchedule(per: string): Schedule {
 export function subjectSchedule(policy: Policy, override: Override | undefined): Schedule | undefined {
   const { unit } = policy.settings;
   if (unit === undefined) return undefined;
-  const { legacyUntil } = readPast(policy);
+  const { legacyUntil, lineage } = readPast(policy);
   const changes = [...policy.calendars, ...(override?.calendars ?? [])].sort((a, b) => a.serial - b.serial);
   const calendars: SubjectCalendar[] = [];
   let shared: Calendar = policy.calendars[0] ?? {};
@@ -69,7 +71,7 @@ export function subjectSchedule(policy: Policy, override: Override | undefined):
         isLegacy: since <= legacyUntil,
       });
   }
-  return { serial: calendarSerial(policy, override), calendars };
+  return { serial: calendarSerial(policy, override), calendars, hasAdopted: lineage !== policy.id };
 }
 
 /** Returns ms since 1970. A date is midnight in the time zone. */
