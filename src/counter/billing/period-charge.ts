@@ -72,7 +72,7 @@ export class PeriodCharge {
     const found = this.#search(
       own,
       id,
-      referrals.flatMap(({ since }) => this.#periods.near(since)),
+      referrals.flatMap(({ since }) => this.#periods.near(since).filter(({ from }) => from === since)),
     );
     if (found.event.state !== "free") return found;
     if (referrals.length > 0) return { ...found, lateness: eventTooLate(own.period) };

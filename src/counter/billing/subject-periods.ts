@@ -47,7 +47,7 @@ export class SubjectPeriods {
       .filter(({ from, until }) => from <= time && time < until)
       .sort((a, b) => Number(a.isInferred) - Number(b.isInferred) || b.from - a.from);
     const period = stored ?? this.#cut(time, proposal, near);
-    const others = near.filter((other) => other !== period);
+    const others = near.filter((other) => other !== period).sort((a, b) => b.from - a.from);
     const covering = [period, ...others.filter((one) => one.searchFrom <= time && time < one.searchUntil)];
     // After a very short period, the one before that is searched too.
     const earliestEnd = Math.min(period.from, time - longestPeriodMs(this.#owner.policy) / 3);
