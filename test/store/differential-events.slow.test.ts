@@ -1,5 +1,6 @@
 /**
  * Compares the operations of payload format 4 with release 0.4.0: policies, limit checks, events, strings and hashes.
+ * Histories that continue in format 5 are compared with a state of this program that is never evicted or reopened.
  * The model tests in test/counter check that these histories reach each rule.
  */
 
@@ -44,7 +45,7 @@ beforeEach(() => {
 afterEach(() => removeDirectory(directory));
 
 /** Includes a dry run of each limit check in the entry. */
-function readEverything(program: Program, table: WorkingSet, { items }: Payload): unknown[] {
+function readEverything(program: Program, table: WorkingSet, { items, format = 4 }: Payload): unknown[] {
   const pages = table
     .list("", undefined, 1_000)
     .map(({ key }) => [
@@ -54,7 +55,8 @@ function readEverything(program: Program, table: WorkingSet, { items }: Payload)
   const dryRuns = items.map((one) => {
     const operation = one.kind === "command" ? one.command.operation : undefined;
     return (
-      operation?.kind === "limit" && program.runLimiterQuery(table, { kind: "limit", command: { operation } })
+      operation?.kind === "limit" &&
+      program.runLimiterQuery(table, { kind: "limit", command: { operation }, format })
     );
   });
   const policies = program.runLimiterQuery(table, { kind: "policies" });
@@ -172,3 +174,17 @@ it.for([
     for (let seed = 1; seed <= 2 + cases(seeds); seed++) expectAgreement(release, seed, makeHistory(seed));
   },
 );
+
+it.for([
+  ["policies and limit checks", limiterHistory],
+  ["the events of limits", usageHistory],
+] as const)("keeps the stored periods of %s, through evictions, flushes and crashes", ([, makeHistory]) => {
+  let periodRows = 0;
+  for (let seed = 1; seed <= 4 + cases(8); seed++) {
+    expectAgreement(OURS, seed, makeHistory(seed, 60, 10 * (seed % 3)));
+    const database = openToRead(join(directory, `${seed}.db`));
+    periodRows += dump(database).rows["periods"]?.length ?? 0;
+    database.close();
+  }
+  expect(periodRows).toBeGreaterThan(10);
+});

@@ -10,6 +10,8 @@ import { openDirectory, restoreBackup, writeBackup } from "../../src/store/index
 import type { StateStore } from "../../src/store/state/state-store.ts";
 import { add, item } from "../counter/commands.ts";
 import { check, DAY_MS, putOverride, putPolicy, resetSubject } from "../counter/limiter-commands.ts";
+import { requires } from "../support/capability.ts";
+import { checkOutRelease, FOURTH_RELEASE } from "../support/released.ts";
 import { SELF } from "./backup-source.ts";
 import { directory, openSnapshots, openState, prepareSnapshotHome } from "./snapshot-home.ts";
 import { LogMaker, replay } from "./state-log.ts";
@@ -45,55 +47,93 @@ function readFormat(): unknown {
   }
 }
 
-it("keeps the rows of the limiter through a restart, a snapshot and a backup, in format 4", async () => {
-  const log = new LogMaker(1);
-  const plain = log.commands([item(add("a"))]);
-  const limiting = log.commands(OPERATIONS.map((operation) => item(operation)));
-  const { table } = replay([plain, limiting]);
-  const expected = QUERIES.map((query) => runLimiterQuery(table, query));
-  expect(expected.at(-1)).toMatchObject({
-    outcome: { verdicts: [{ used: 3n }, { used: 2n ** 62n }, { used: 1n }] },
-  });
-  const expectRows = async (state: Pick<StateStore, "query" | "totals">): Promise<void> => {
-    expect((await state.query(QUERIES)).answers).toEqual(expected);
-    expect(await state.totals()).toMatchObject({
-      digest: table.totals().digest,
-      ruleChanges: 9,
-      limitStates: 7,
+it.for([
+  { version: 5, format: 4 },
+  { version: 6, format: 5 },
+])(
+  "keeps the rows of the limiter through a restart, a snapshot and a backup, in format $format",
+  async ({ version, format }) => {
+    const log = new LogMaker(1);
+    const plain = log.commands([item(add("a"))]);
+    const upgrade = log.upgrade(version);
+    const limiting = log.commands(OPERATIONS.map((operation) => item(operation)));
+    const { table } = replay([plain, limiting]);
+    const expected = QUERIES.map((query) => runLimiterQuery(table, query));
+    expect(expected.at(-1)).toMatchObject({
+      outcome: { verdicts: [{ used: 3n }, { used: 2n ** 62n }, { used: 1n }] },
     });
-  };
+    const expectRows = async (state: Pick<StateStore, "query" | "totals">): Promise<void> => {
+      expect((await state.query(QUERIES)).answers).toEqual(expected);
+      expect(await state.totals()).toMatchObject({
+        digest: table.totals().digest,
+        ruleChanges: 9,
+        limitStates: 7,
+      });
+    };
 
-  const first = await openState();
-  await first.apply([plain], false);
-  await first.close();
-  expect(readFormat()).toBe(1);
-  const second = await openState();
-  await second.apply([limiting], false);
-  await second.close();
-  expect(readFormat()).toBe(4);
-  const restarted = await openState();
-  await expectRows(restarted);
+    const first = await openState();
+    await first.apply([plain], false);
+    await first.close();
+    expect(readFormat()).toBe(1);
+    const second = await openState();
+    await second.apply([upgrade, limiting], false);
+    await second.close();
+    expect(readFormat()).toBe(format);
+    const restarted = await openState();
+    await expectRows(restarted);
 
-  const taken = await openSnapshots("taken");
-  const manifest = await taken.take(restarted);
-  const snapshot = taken.hold(manifest.meta) ?? "";
-  const received = await openSnapshots("received");
-  const incoming = await received.receive(manifest);
-  await incoming.write(readFileSync(snapshot));
-  expect(await incoming.finish()).toBe(true);
-  const follower = await openState("follower.db");
-  await follower.apply(
-    [new LogMaker(2).commands([item(putPolicy("other", { max: 1n, unit: "day" }))])],
-    false,
-  );
-  await follower.restore(received.hold(manifest.meta) ?? "", manifest);
-  await expectRows(follower);
+    const taken = await openSnapshots("taken");
+    const manifest = await taken.take(restarted);
+    const snapshot = taken.hold(manifest.meta) ?? "";
+    const received = await openSnapshots("received");
+    const incoming = await received.receive(manifest);
+    await incoming.write(readFileSync(snapshot));
+    expect(await incoming.finish()).toBe(true);
+    const follower = await openState("follower.db");
+    await follower.apply(
+      [new LogMaker(2).commands([item(putPolicy("other", { max: 1n, unit: "day" }))])],
+      false,
+    );
+    await follower.restore(received.hold(manifest.meta) ?? "", manifest);
+    await expectRows(follower);
 
-  const file = join(directory, "backup");
-  await writeFile(file, writeBackup(manifest, snapshot, "1.2.3"));
-  const place = { directory: join(directory, "restored"), clusterId: "c2" };
-  await restoreBackup({ ...SELF, ...place, file });
-  const found = await openDirectory({ ...place, id: SELF.id, members: [] });
-  const restored = await found.openStore({ onFailure: () => undefined });
-  await expectRows(restored).finally(() => restored.close());
-});
+    const file = join(directory, "backup");
+    await writeFile(file, writeBackup(manifest, snapshot, "1.2.3"));
+    const place = { directory: join(directory, "restored"), clusterId: "c2" };
+    await restoreBackup({ ...SELF, ...place, file });
+    const found = await openDirectory({ ...place, id: SELF.id, members: [] });
+    const restored = await found.openStore({ onFailure: () => undefined });
+    await expectRows(restored).finally(() => restored.close());
+  },
+);
+
+it.for([
+  { version: 5, result: "restored" },
+  { version: 6, result: "newerFormat" },
+])(
+  "lets release 0.4.0 restore only the sliding windows that it can read (version $version)",
+  async ({ version, result }, context) => {
+    requires(context, "history");
+    const released: { restoreBackup: typeof restoreBackup } = await import(
+      join(checkOutRelease(FOURTH_RELEASE.commit), "src/store/index.ts")
+    );
+    const [log, state, snapshots] = [new LogMaker(1), await openState(), await openSnapshots()];
+    const sliding = check({ key: "k", rule: { max: 5n, algorithm: "sliding", windowMs: DAY_MS }, cost: 1n });
+    await state.apply([log.upgrade(version), log.commands([item(sliding)])], false);
+    const manifest = await snapshots.take(state);
+    const file = join(directory, "backup");
+    await writeFile(file, writeBackup(manifest, snapshots.hold(manifest.meta) ?? "", "1.2.3"));
+    const restoring = released.restoreBackup({
+      ...SELF,
+      directory: join(directory, "restored"),
+      clusterId: "c2",
+      file,
+    });
+    expect(
+      await restoring.then(
+        () => "restored",
+        ({ code }) => code,
+      ),
+    ).toBe(result);
+  },
+);

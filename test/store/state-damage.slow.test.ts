@@ -32,8 +32,12 @@ function fill(): void {
     putPolicy("p", { max: 5n, algorithm: "sliding", windowMs: 1_000 }),
     putOverride("p", "s", { max: 6n }),
     check({ policy: "p", subject: "s", cost: 1n }),
+    ...[5n, 6n].map((max) => putPolicy("monthly", { max, unit: "month" })),
   ];
-  state.apply([...log.many(80), log.commands(limiter.map((operation) => item(operation)))], false);
+  state.apply(
+    [...log.many(80), log.upgrade(6), log.commands(limiter.map((operation) => item(operation)))],
+    false,
+  );
   state.close();
 }
 
@@ -76,6 +80,8 @@ describe("a damaged state", () => {
     ["the count of a sliding window", "UPDATE limit_states SET used = used + 1"],
     ["the expiry of a sliding window", "UPDATE limit_states SET at = at + 1"],
     ["a lost sliding window", "DELETE FROM limit_states"],
+    ["an earlier limit", "UPDATE periods SET period = x'c0'"],
+    ["a lost history of limits", "DELETE FROM periods"],
     ["a session's outcomes", "UPDATE sessions SET outcomes = x'c1'"],
     // Numbers are kept as doubles, and the hashes of 24 and 24.000001 are the same.
     ["a fraction in the number of a session's outcome", `UPDATE sessions SET outcomes = ${withByte(8)}`],
@@ -184,7 +190,7 @@ describe("a state that is not this node's", () => {
 
   it("is refused if a newer version wrote it, and left as it is", async () => {
     fill();
-    tamper("PRAGMA user_version = 5");
+    tamper("PRAGMA user_version = 6");
     const before = readFileSync(path);
     const options = { path, clusterId: CLUSTER, initial: INITIAL };
     await expect(StateStore.open(options)).rejects.toThrow(expect.toBeMessage("state format newer"));

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { crc32c, Prng } from "../../src/base/index.ts";
+import { crc32c, type PayloadFormat, Prng, versionFormats } from "../../src/base/index.ts";
 import {
   applyPayload,
   type Change,
@@ -48,6 +48,7 @@ export class LogMaker {
   readonly #random: Prng;
   /** The cluster's time: a moment in 2026. */
   #time = 1_800_000_000_000;
+  #format: PayloadFormat = 2;
   position: SnapshotMeta = {
     index: index(0),
     term: term(1),
@@ -77,8 +78,14 @@ export class LogMaker {
 
   commands(items: readonly Item[], elapsed: number = 1): Entry {
     this.#time += elapsed;
-    const data = encodePayload({ format: 2, elapsed, time: this.#time, items });
+    const data = encodePayload({ format: this.#format, elapsed, time: this.#time, items });
     return this.#entry({ kind: "command", data, crc: crc32c(data) });
+  }
+
+  /** Raises the cluster version, and with it the format of later entries. */
+  upgrade(version: number): Entry {
+    this.#format = versionFormats(version).payload;
+    return this.#entry({ kind: "configuration", configuration: { ...this.position.configuration, version } });
   }
 
   /** Adds 1 to each of `count` keys, beginning with `prefix` + `from`. */

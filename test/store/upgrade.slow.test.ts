@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { crc32c, NEWEST_FORMATS } from "../../src/base/index.ts";
+import { crc32c, versionFormats } from "../../src/base/index.ts";
 import { ALGORITHMS, decodePayload, encodePayload } from "../../src/counter/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
@@ -14,6 +14,7 @@ import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/ind
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
 import { check, DAY_MS } from "../counter/limiter-commands.ts";
+import { RELEASES } from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
 
@@ -66,11 +67,12 @@ async function refusal(promise: Promise<unknown>): Promise<Error> {
 }
 
 describe("a data directory of every released format", { timeout: 180_000 }, () => {
-  it("includes the payload format of the newest cluster version", async () => {
+  it("includes the payload format of the latest release", async () => {
     const newest = VERSIONS.toSorted((a, b) => a.localeCompare(b, "en", { numeric: true })).at(-1) ?? "";
     cpSync(join(FIXTURES, newest, "n1"), data, { recursive: true });
     const entry = (await open("fixture")).recovered.entries.at(-1);
-    expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(NEWEST_FORMATS.payload);
+    const { payload } = versionFormats(Math.max(...RELEASES.map(({ clusterVersion }) => clusterVersion)));
+    expect(entry?.kind === "command" && decodePayload(entry.data).format).toBe(payload);
   });
 
   it.each(VERSIONS)("%s opens with every count, goes on counting, and starts again", async (name) => {
@@ -173,7 +175,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
   it("is refused with a sentence that says so: the identity, a joining one too", async () => {
     await stopped();
     const path = join(data, "identity.json");
-    for (const text of ['{ "format": 5, "anything": [] }', '{ "format": 5, "joining": true }']) {
+    for (const text of ['{ "format": 6, "anything": [] }', '{ "format": 6, "joining": true }']) {
       writeFileSync(path, text);
       expect((await refusal(open("c1"))).message).toBeMessage("identity format newer");
     }
@@ -182,7 +184,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
   it("is refused with a sentence that says so: state.db", async () => {
     const identity = await stopped();
     const database = new Sqlite(join(data, "state.db"));
-    database.pragma("user_version = 5");
+    database.pragma("user_version = 6");
     database.close();
     const error = await refusal(openStore({ directory: data, identity }));
     expect(error).toBeInstanceOf(NewerFormatError);
@@ -217,7 +219,7 @@ describe("what a newer version has written", { timeout: 180_000 }, () => {
     const known = encodePayload({ elapsed: 1, items: [] });
     // MessagePack: an array whose first element is the format.
     const body: EntryBody = { kind: "command", data: Uint8Array.of(...known), crc: 0 };
-    body.data[1] = 5;
+    body.data[1] = 6;
     const made = { ...body, crc: crc32c(body.data) };
     const id = { index: index(1), term: term(1) };
     const entry: Entry = { ...id, ...made, chain: chainHash(0, id, made) };

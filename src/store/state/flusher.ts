@@ -5,7 +5,7 @@ import type { Database } from "better-sqlite3";
 import type { Flush } from "../../counter/index.ts";
 import type { StateDigest } from "../types.ts";
 import { RowWriter } from "./row-writer.ts";
-import { BUSY_MS, MetaWriter, type StateMeta } from "./sqlite-schema.ts";
+import { BUSY_MS, lowestFormat, MetaWriter, raiseFormat, type StateMeta } from "./sqlite-schema.ts";
 
 /** The changes since the last flush. */
 export interface StateFlush {
@@ -50,6 +50,7 @@ export class Flusher {
   /** Flushes the changes atomically. */
   flush({ rows, meta, digests }: StateFlush): void {
     this.#database.exec("BEGIN IMMEDIATE");
+    raiseFormat(this.#database, lowestFormat(meta.position.configuration));
     this.#rows.write(rows);
     for (const digest of digests) this.#meta.writeDigest(digest);
     this.#meta.write(meta);

@@ -1,7 +1,7 @@
 /** The schema of state.db, and its metadata: cluster id, applied position, totals and digests. */
 
 import Sqlite, { type Database, type Statement } from "better-sqlite3";
-import { digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.ts";
+import { digestAdd, digestRemove, type Hash52, hash52, STORED_PERIODS_VERSION } from "../../base/index.ts";
 import {
   type Columns,
   EMPTY_TOTALS,
@@ -11,7 +11,7 @@ import {
   type Table,
   type Totals,
 } from "../../counter/index.ts";
-import { type Configuration, index, type SnapshotMeta, term } from "../../raft/index.ts";
+import { type Configuration, index, type SnapshotMeta, term, versionOf } from "../../raft/index.ts";
 import { IdentityError, NewerFormatError, stateDamage } from "../errors.ts";
 import { configurationText, countField, parseConfiguration, parseJsonText, parseObject } from "../json.ts";
 import type { StateDigest } from "../types.ts";
@@ -22,6 +22,7 @@ import { RowReader, readTable } from "./sqlite-rows.ts";
  * formats. It starts at the first format, and the first write to a later table raises the format.
  */
 const FIRST_FORMAT = 1;
+const STORED_PERIODS_FORMAT = 5;
 const NEWEST_FORMAT = Math.max(...TABLES.map(({ format }) => format));
 /** "RAFT" in ASCII. This id is stored in SQLite's file header, so that no other database is mistaken for state.db. */
 const APPLICATION_ID = 0x52414654;
@@ -65,6 +66,14 @@ export function raiseFormat(database: Database, format: number): void {
   for (const table of TABLES)
     if (table.format > before && table.format <= format) database.exec(table.schema);
   database.pragma(`user_version = ${format}`);
+}
+
+/**
+ * Cluster version 6 gives the rows of earlier tables a new meaning. A backup has no identity.json, so only the format keeps an
+ * earlier release from restoring it.
+ */
+export function lowestFormat(configuration: Configuration): number {
+  return versionOf(configuration) >= STORED_PERIODS_VERSION ? STORED_PERIODS_FORMAT : FIRST_FORMAT;
 }
 
 /** Counts the counters that have expired by `time` (ms since 1970) but have not been removed yet. */
