@@ -1,7 +1,7 @@
 /** A follower forwards writes to the leader. The tests deliver or drop each request and response by hand. */
 
 import { describe, expect, it } from "vitest";
-import { defined } from "../../src/base/index.ts";
+import { defined, NEWEST_FORMATS, NEWEST_VERSION } from "../../src/base/index.ts";
 import { type BundleTag, encodeBundle, joinBundles } from "../../src/counter/index.ts";
 import { ForwardedWrites } from "../../src/node/decide/forwarded-writes.ts";
 import { unknown } from "../../src/node/decide/refusals.ts";
@@ -286,17 +286,29 @@ describe("a forwarded write", () => {
     expect(n2.reducer.drain(cluster.nowMs).forward).toMatchObject([{ to: n3.id }]);
   });
 
-  it("waits at a leader that does not know yet that the cluster version allows forwarding", () => {
-    const { cluster, n1, n2 } = started();
-    cluster.write(n2, add("a"), FORWARD);
-    cluster.act(n2);
-    const { origin, bundle } = defined(n2.forwards[0], "test: the write was forwarded");
-    const older = started({ version: 3 });
-    expect(older.n1.reducer.status().term).toBe(n1.reducer.status().term);
-    older.cluster.step(older.n1, { kind: "write", id: 1, origin, bundle });
-    older.cluster.tick(3);
-    expect([older.n1.appended, older.n1.reducer.isIdle]).toEqual([[], false]);
-  });
+  it.each([3, 5])(
+    "waits at a leader that does not know yet that the upgrade from version %i is committed",
+    (version) => {
+      const { cluster, n1, n2 } = started();
+      cluster.write(n2, add("a"), FORWARD);
+      cluster.act(n2);
+      const { origin, bundle } = defined(n2.forwards[0], "test: the write was forwarded");
+      const older = started({ version });
+      expect(older.n1.reducer.status().term).toBe(n1.reducer.status().term);
+      const followers = older.cluster.members.slice(1);
+      for (const follower of followers) {
+        follower.holdDisk = true;
+        older.cluster.step(older.n1, { kind: "linked", peer: follower.id, version: NEWEST_VERSION });
+      }
+      older.cluster.tick(1);
+      older.cluster.step(older.n1, { kind: "write", id: 1, origin, bundle });
+      older.cluster.tick(3);
+      expect([older.n1.appended, older.n1.reducer.isIdle]).toEqual([[], false]);
+      for (const follower of followers) follower.holdDisk = false;
+      older.cluster.tick(3);
+      expect(older.n1.appended).toMatchObject([{ format: NEWEST_FORMATS.payload }]);
+    },
+  );
 
   it("waits while too many bytes are in flight", () => {
     const { cluster, n2 } = started({ node: { forwardedBytesMax: 100 } });

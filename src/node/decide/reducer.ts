@@ -641,8 +641,9 @@ export class NodeReducer {
     // is accepted only after that upgrade, but a new leader may not know that the upgrade is committed until its own
     // first commit. The write waits until then.
     if (time === undefined && this.#writes.needsTime) return false;
-    // Likewise, a follower may know before its leader that the upgrade which allows forwarding is committed.
-    if (this.clusterVersion < FORWARDING_VERSION && this.#writes.hasWaitingFromFollower) return false;
+    // Likewise, a follower may know before its leader that an upgrade is committed, and forward a write that needs it.
+    if (this.clusterVersion < versionOf(this.configuration) && this.#writes.hasWaitingFromFollower)
+      return false;
     this.#writes.refuseWaiting(this.#disk.checkWrites(this.#settings.entryBytesMax));
     if (!this.#writes.hasUnblocked && (this.#disk.leaderLevel === "full" || !this.#isTimeDue(nowMs)))
       return false;
