@@ -19,7 +19,7 @@ import {
 } from "../../src/counter/index.ts";
 import { Limiter } from "../../src/service/index.ts";
 import { item, ticketAt } from "./commands.ts";
-import { check, START_MS } from "./limiter-commands.ts";
+import { check, putPolicy, type Settings, START_MS } from "./limiter-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 export class LimiterNode {
@@ -76,6 +76,14 @@ export class LimiterNode {
   preview(cost: bigint = 0n, subject: string = "x"): Verdict {
     return firstVerdict(this.run(check({ policy: "p", subject, cost }), { isDryRun: true }));
   }
+}
+
+/** Returns a node with the policy `p`. */
+export function nodeWith(settings: Settings, format?: PayloadFormat): LimiterNode {
+  const node = new LimiterNode();
+  node.format = format ?? node.format;
+  node.apply(putPolicy("p", settings));
+  return node;
 }
 
 export function firstVerdict(outcome: Outcome): Verdict {

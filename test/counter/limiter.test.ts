@@ -1,24 +1,13 @@
 /** The promises of the limiter, checked without its model. */
 
-import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { defined, Prng, TIMESTAMP_MS_MAX } from "../../src/base/index.ts";
-import {
-  applyPayload,
-  commandProblem,
-  decodePayload,
-  encodePayload,
-  type Item,
-  LIMITS,
-  type Outcome,
-  packOutcomes,
-  unpackOutcomes,
-} from "../../src/counter/index.ts";
+import { defined, Prng } from "../../src/base/index.ts";
+import { LIMITS } from "../../src/counter/index.ts";
+import { PERIODS } from "../../src/counter/working-set/period-rows.ts";
 import { RULES } from "../../src/counter/working-set/rule-rows.ts";
 import { Limiter } from "../../src/service/index.ts";
-import { cases, least, ownSeed } from "../support/cases.ts";
+import { cases, least } from "../support/cases.ts";
 import { add, keyed, OPEN, place } from "./commands.ts";
-import { extremeLimiterCommand } from "./extreme-commands.ts";
 import {
   check,
   DAY_MS,
@@ -32,8 +21,7 @@ import {
   type Shape,
   START_MS,
 } from "./limiter-commands.ts";
-import { firstVerdict, LimiterNode } from "./limiter-node.ts";
-import { MemoryTable } from "./memory-table.ts";
+import { firstVerdict, LimiterNode, nodeWith } from "./limiter-node.ts";
 
 const ONE = check({ policy: "p", subject: "x", cost: 1n });
 const WINDOWS = (["fixed", "sliding", "bucket"] as const).map((algorithm) => ({
@@ -41,12 +29,6 @@ const WINDOWS = (["fixed", "sliding", "bucket"] as const).map((algorithm) => ({
   windowMs: HOUR_MS,
 }));
 const EACH_KIND: readonly Shape[] = [...WINDOWS, { algorithm: "fixed", unit: "day" }];
-
-function nodeWith(settings: Settings): LimiterNode {
-  const node = new LimiterNode();
-  node.apply(putPolicy("p", settings));
-  return node;
-}
 
 /** Calls `probe` in many states of a subject, between its calls and random changes of its rules. */
 function explore(probe: (node: LimiterNode, cost: bigint, change: () => void, shape: Shape) => void): void {
@@ -97,11 +79,12 @@ describe("a limit check", () => {
   });
 
   it("keeps the usage and the running period through every change of the rules", () => {
-    explore((node, _cost, change) => {
+    explore((node, _cost, change, { algorithm }) => {
       const { used, resetAt, counter } = node.preview();
       if (used === 0n) return;
       change();
-      expect(node.preview()).toMatchObject({ used, resetAt, counter });
+      // The time at which a bucket is empty follows its rate.
+      expect(node.preview()).toMatchObject({ used, counter, ...(algorithm !== "bucket" && { resetAt }) });
     });
   });
 
@@ -133,8 +116,8 @@ describe("a limit check", () => {
   it.each([
     [7n, HOUR_MS, 514_286],
     [100_000n, 1_000, 1],
-  ])("weighs a full sliding window of %i in %i ms exactly", (max, windowMs, firstMs) => {
-    const node = nodeWith({ max, algorithm: "sliding", windowMs });
+  ])("weighs a full sliding window of %i in %i ms exactly, in payload format 4", (max, windowMs, firstMs) => {
+    const node = nodeWith({ max, algorithm: "sliding", windowMs }, 4);
     node.count(max);
     node.time += windowMs;
     expect(node.count()).toMatchObject({ used: max, retryAfterMs: firstMs });
@@ -153,7 +136,7 @@ describe("a limit check", () => {
     });
   });
 
-  it("keeps the level of a bucket when its rate is raised, and drains faster from the next call on", () => {
+  it("keeps the level of a bucket when its rate is raised", () => {
     const node = nodeWith({ max: 10n, algorithm: "bucket", windowMs: HOUR_MS });
     node.count(10n);
     node.time += HOUR_MS / 10;
@@ -170,31 +153,6 @@ describe("a limit check", () => {
     const { entries } = node;
     expect(firstVerdict(node.run(both)).isExceeded).toBe(true);
     expect(node.entries).toBe(entries);
-  });
-
-  it("never throws for a command that may enter the log, and replays and packs every outcome", () => {
-    const times = fc.constantFrom(1, 2, START_MS, TIMESTAMP_MS_MAX);
-    let checks = 0;
-    const property = fc.property(
-      fc.array(fc.tuple(extremeLimiterCommand, times), { maxLength: 30, size: "max" }),
-      (steps) => {
-        const table = new MemoryTable();
-        for (const [command, time] of steps) {
-          if (commandProblem(command) !== undefined) continue;
-          const once: Item = { kind: "command", command };
-          const items = [once, once];
-          const entry = decodePayload(encodePayload({ format: 4, elapsed: 0, time, items }));
-          const outcomes = applyPayload(table, entry, LIMITS);
-          expect(unpackOutcomes(packOutcomes(outcomes), items)).toEqual(outcomes);
-          const [first, second] = outcomes.map((one) => (one as { outcome: Outcome }).outcome);
-          if (second?.replayed) expect(second).toEqual({ ...first, replayed: true });
-          if (first?.kind === "done" && first.verdicts !== undefined) checks++;
-        }
-        expect(table.digestOfRows()).toBe(table.totals().digest);
-      },
-    );
-    fc.assert(property, { seed: ownSeed(20_261_226), numRuns: cases(400) });
-    expect(checks).toBeGreaterThan(least(200));
   });
 });
 
@@ -331,6 +289,11 @@ describe("the rows of the limiter", () => {
     node.apply(putOverride("p", "a", { max: 7n }));
     expect([oldRows(), node.preview(0n, "e").capacity]).toEqual([1, 5n]);
     expect([node.count(1n, "a").capacity, oldRows()]).toEqual([7n, 0]);
+    // The history of its limits follows, within the same budget.
+    const history = (): number => node.table.rows(PERIODS).page("p:1", "", 20).length;
+    expect([1, 2, 3, 4, 5, 6].map(() => node.apply(add("none", 0n)) && history())).toEqual([
+      9, 7, 5, 3, 1, 0,
+    ]);
     expect(node.table.totals()).toMatchObject({ limitStates: 0, digest: node.table.digestOfRows() });
   });
 

@@ -55,7 +55,7 @@ function count(
   call: EventStep,
 ): Decision {
   const amounts = charges.map((charge) => amountToAdd(charge, check, call, isLegacy));
-  const waits = charges.map((charge, at) => waitMs(time, charge, amounts[at]));
+  const waits = charges.map((charge, at) => waitMs(time, charge, amounts[at], check));
   const isAllowed = charges.every(({ isEnforced }, at) => !isEnforced || waits[at] === 0);
   const changed: Pick<Meter, "store">[] = [];
   for (const [position, { meter, adopt }] of charges.entries()) {
@@ -112,13 +112,14 @@ function waitMs(
   time: number,
   { limit, meter, event }: Charge,
   amount: bigint | undefined,
+  { hold }: Check,
 ): number | undefined {
   const { cost, at } = limit;
   const settles = event?.state === "held";
   if (amount === undefined || (settles && amount <= 0n)) return 0;
   if (cost < 0n || meter.used + amount <= meter.capacity) return 0;
-  // An event with its own timestamp or hold stays in its period, so waiting does not help.
-  const staysInPeriod = (at !== undefined && hasPeriods(limit)) || settles;
+  // A settlement, or an event with its own timestamp, stays in its period, so waiting does not help.
+  const staysInPeriod = (at !== undefined && hasPeriods(limit)) || (settles && hold === undefined);
   const fitsAt = cost > meter.capacity || staysInPeriod ? undefined : meter.fitsAt(cost);
   return fitsAt === undefined ? undefined : fitsAt - time;
 }
