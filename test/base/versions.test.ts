@@ -6,6 +6,7 @@ describe("the formats of a cluster version", () => {
     [2, { payload: 1, identity: 1 }],
     [3, { payload: 2, identity: 2 }],
     [4, { payload: 3, identity: 3 }],
+    [5, { payload: 4, identity: 4 }],
   ])("stay as they were released for version %i", (version, formats) => {
     expect(versionFormats(version)).toEqual(formats);
   });

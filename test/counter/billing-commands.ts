@@ -18,7 +18,7 @@ import { SECOND_RELEASE } from "../support/released.ts";
 import { anyHistory, anyItem, keyed, OPEN, place, remove, saidOnce, set } from "./commands.ts";
 import { eventHistory } from "./event-commands.ts";
 import { record } from "./extreme-commands.ts";
-import { anyLimiterHistory } from "./limiter-commands.ts";
+import { anyLimiterHistory, limiterHistory, usageHistory } from "./limiter-commands.ts";
 
 const PERIOD_MS = 40;
 /** Histories start at this time, so that the first entry has a past. */
@@ -179,11 +179,17 @@ function historyIn(period: fc.Arbitrary<PeriodChoice>): fc.Arbitrary<(Payload & 
 /** Payloads in order, which cross several period boundaries. The first few are from before the upgrade to format 3. */
 export const anyBillingHistory: typeof anyHistory = fc.oneof(...PERIOD_CHOICES.map(historyIn));
 
+/** Limits and events that continue in payload format 5. */
+const anyUpgradedHistory = fc
+  .tuple(fc.noShrink(fc.noBias(fc.nat())), fc.noBias(fc.nat(16)), fc.nat(4))
+  .map(([seed, ...rest]) => (seed % 2 === 0 ? limiterHistory : usageHistory)(seed, ...rest));
+
 export const anyHistoryOfAnyFormat: typeof anyHistory = fc.oneof(
   anyHistory,
   anyBillingHistory,
   fc.oneof(
     anyLimiterHistory,
+    anyUpgradedHistory,
     fc.tuple(fc.noShrink(fc.noBias(fc.nat())), fc.noBias(fc.nat(16))).map((drawn) => eventHistory(...drawn)),
   ),
 );

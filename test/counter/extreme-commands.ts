@@ -1,7 +1,7 @@
 /** Generators of commands whose fields lie at the limits of their ranges and encodings, on both sides. */
 
 import fc from "fast-check";
-import { DURATION_MS_MAX, INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { DURATION_MS_MAX, INT64_MAX, INT64_MIN, TIMESTAMP_MS_MAX } from "../../src/base/index.ts";
 import {
   type Change,
   type Command,
@@ -231,6 +231,96 @@ export const extremeLimiterCommand: fc.Arbitrary<Command> = record(
       record({ kind: kind("policy"), name: policy, mayCreate: yes, settings: policySettings }),
       record({ kind: kind("policy"), name: policy, mayCreate: fc.boolean() }, { settings: policySettings }),
       record({ kind: kind("override"), policy, subject }, { settings: overrideSettings }),
+    ),
+  },
+  { idempotency: record({ kind: kind("key"), key }) },
+);
+
+const periodName = mostly(fc.constantFrom("a", "b", "n".repeat(24)), extremeText);
+const counterName = fc.oneof(periodName, fc.constantFrom("a~1", `${"n".repeat(24)}~${"9".repeat(16)}`));
+const instant = mostly(fc.constantFrom(0, 1, 2, 3, 2 ** 32, TIMESTAMP_MS_MAX, EXPIRY_MS_MAX), extremeCount);
+const bounds = fc
+  .tuple(fc.oneof(start, start, instant), instant, fc.oneof(end, instant))
+  .map((times) => times.sort((a, b) => a - b));
+const inferred = fc
+  .tuple(counterName, bounds)
+  .map(([name, [searchFrom, from, until]]) => ({ name, from, until, searchFrom }));
+const proposal = fc
+  .tuple(
+    bounds,
+    record({
+      serial,
+      name: periodName,
+      mayCollide: fc.boolean(),
+      nearby: fc.array(counterName, { maxLength: 2 }),
+      legacyEnds: fc.array(instant, { maxLength: 1 }),
+      inferred: fc.array(inferred, { maxLength: 1 }),
+    }),
+  )
+  .map(([[from, until, nominalUntil], rest]) => ({ ...rest, from, until, nominalUntil }));
+const proposing = { policy, subject, cost: extremeInt64, proposal };
+const proposedEvent = fc.oneof(
+  record({ ...proposing, event: subject }, { at: instant }),
+  record({ ...proposing, event: subject, ifClosed: kind("current"), running: proposal }, { at: instant }),
+);
+
+const label = mostly(fc.constantFrom("a", "z".repeat(96)), extremeText);
+const overrideFields = { max: size, burst: size, enforce: fc.boolean(), zone: label, anchor: label };
+const policyFields = {
+  ...overrideFields,
+  window: duration,
+  expires: duration,
+  lateEvents: duration,
+  per: fc.constantFrom("month", "day", "never"),
+  algorithm: fc.constantFrom("fixed", "bucket", "none"),
+};
+
+/** Most patches have one field, because larger ones rarely fit their policy. */
+function patchWith(fields: Record<string, fc.Arbitrary<unknown>>): fc.Arbitrary<unknown> {
+  const single = Object.entries(fields).map(([name, value]) => fc.record({ [name]: fc.option(value) }));
+  return fc.oneof(...single, record(fields));
+}
+
+/** Like {@link extremeLimiterCommand}, with the operations of payload format 5, and direct changes to a period's counter. */
+export const extremeProposingCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      {
+        weight: 3,
+        arbitrary: record({ kind: kind("limit"), limits: fc.tuple(record(proposing, { at: instant })) }),
+      },
+      {
+        weight: 3,
+        arbitrary: record({ kind: kind("limit"), limits: fc.tuple(proposedEvent) }, { hold: expiry() }),
+      },
+      {
+        weight: 3,
+        arbitrary: record({
+          kind: kind("limit"),
+          limits: fc.array(proposedEvent, { minLength: 1, maxLength: 2 }),
+          isUsage: yes,
+        }),
+      },
+      record(
+        { kind: kind("policy"), name: policy, mayCreate: yes, adopts: yes },
+        { settings: policySettings },
+      ),
+      record({ kind: kind("policy"), name: policy, mayCreate: yes, patch: patchWith(policyFields) }),
+      record(
+        { kind: kind("override"), policy, subject, patch: patchWith(overrideFields) },
+        { settings: overrideSettings, newPeriod: instant },
+      ),
+      record({
+        kind: kind("override"),
+        policy,
+        subject,
+        settings: record({ anchor: label }, { max: size }),
+        newPeriod: instant,
+      }),
+      record(
+        { kind: kind("set"), key: counterName.map((name) => `p:s:${name}`), value: extremeInt64 },
+        { expiry: expiry() },
+      ),
     ),
   },
   { idempotency: record({ kind: kind("key"), key }) },

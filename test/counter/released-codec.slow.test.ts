@@ -1,4 +1,4 @@
-/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 and 0.3.0, on extreme values. */
+/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 to 0.4.0, on extreme values. */
 
 import { join } from "node:path";
 import fc from "fast-check";
@@ -11,16 +11,18 @@ import { mutateBytes } from "../fuzz/bytes.ts";
 import { mutateMsgpack } from "../fuzz/msgpack.ts";
 import { requires } from "../support/capability.ts";
 import { cases, ownSeed } from "../support/cases.ts";
-import { checkOutRelease, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
+import { checkOutRelease, FOURTH_RELEASE, SECOND_RELEASE, THIRD_RELEASE } from "../support/released.ts";
 import { anyBillingCommand, leaderPeriods } from "./billing-commands.ts";
 import { anyCommand, WIDE } from "./commands.ts";
 import {
   extremeBillingCommand,
   extremeBillingOutcome,
   extremeCommand,
+  extremeLimiterCommand,
   extremeOperation,
   extremeOutcome,
   extremePayload,
+  extremeProposingCommand,
 } from "./extreme-commands.ts";
 import type { MemoryTable } from "./memory-table.ts";
 
@@ -221,8 +223,8 @@ describe("release 0.3.0", () => {
     for (const entry of entries) {
       const other = prng.pick(entries);
       for (const bytes of [entry, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
-        // The release knows neither format 4 nor its operations, which have the tags 17 to 24.
-        const isNewer = bytes[1] === 4 || /9[1-9a-f]1[1-8]/.test(hex(bytes));
+        // The release knows neither the formats 4 and 5 nor their operations, which have the tags 17 to 34.
+        const isNewer = bytes[1] === 4 || bytes[1] === 5 || /9[1-9a-f](1[1-9a-f]|2[0-2])/.test(hex(bytes));
         if (bytes.includes(Buffer.alloc(1_000, 0x91)) || (bytes !== entry && isNewer)) continue;
         expect(decode(ours, bytes), hex(bytes)).toStrictEqual(decode(released, bytes));
       }
@@ -256,4 +258,45 @@ describe("release 0.3.0", () => {
       ]);
       return [hex(program.encodeOutcome(outcome, operation)), hex(new Uint8Array(records)), text];
     }));
+});
+
+describe("release 0.4.0", () => {
+  async function loadFourth(
+    context: TestContext,
+  ): Promise<typeof current & { fingerprintOf: typeof fingerprintOf }> {
+    requires(context, "history");
+    const folder = join(checkOutRelease(FOURTH_RELEASE.commit), "src/counter");
+    return {
+      ...(await import(join(folder, "index.ts"))),
+      ...(await import(join(folder, "operations/all.ts"))),
+    };
+  }
+
+  const operations = (): current.Operation[] =>
+    fc
+      .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand), { seed: SEED, numRuns: cases(2_000) })
+      .filter((command) => current.commandProblem(command) === undefined)
+      .map(({ operation }) => operation);
+
+  it("reads the limits and rules of its version as this program does, and stops at all others", async (context) => {
+    const released = await loadFourth(context);
+    for (const operation of operations()) {
+      const bytes = current.packOperation(operation);
+      if (current.requiredVersion(operation) > FOURTH_RELEASE.clusterVersion)
+        expect(() => released.unpackOperation(bytes)).toThrow(released.MalformedBytes);
+      else {
+        expect(hex(bytes)).toBe(hex(released.packOperation(operation)));
+        expect(released.unpackOperation(bytes)).toStrictEqual(current.unpackOperation(bytes));
+      }
+    }
+  });
+
+  it("gives a request the same fingerprint, unless the request has a new option", async (context) => {
+    const released = await loadFourth(context);
+    for (const operation of operations()) {
+      const hasIfClosed = operation.kind === "limit" && operation.limits.some(({ ifClosed }) => ifClosed);
+      const isNew = hasIfClosed || "patch" in operation || "newPeriod" in operation;
+      expect(fingerprintOf(operation) !== released.fingerprintOf(operation)).toBe(isNew);
+    }
+  });
 });

@@ -118,7 +118,7 @@ function toReply(outcome: Bare | Outcome | undefined): Reply | undefined {
 function expectModel({ policy, allowed, refused }: Load): void {
   const model = new NaiveModel(LIMITS);
   const apply = (operation: Operation, time: number): Bare | undefined =>
-    model.applyPayload({ format: 4, elapsed: 0, time, items: [item(operation)] })[0];
+    model.applyPayload({ format: 5, elapsed: 0, time, items: [item(operation)] })[0];
   const operation = ({ cost }: Call): CheckLimits => check({ policy, subject: "acme", cost: BigInt(cost) });
   const fields = ({ allowed, used, resetAt, resetAfterMs, retryAfterMs }: Reply): Reply => ({
     allowed,

@@ -105,13 +105,7 @@ it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE])(
 
     await cluster.terminate("n1");
     programs.set("n1", program);
-    const downgrade = cluster.startNode("n1");
-    if (release.clusterVersion < NEWEST_VERSION)
-      await expect(downgrade).rejects.toThrow(/start the newer version/);
-    else {
-      await downgrade;
-      await useEverything(cluster, "downgraded");
-    }
+    await expect(cluster.startNode("n1")).rejects.toThrow(/start the newer version/);
   },
 );
 

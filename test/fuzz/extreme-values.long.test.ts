@@ -46,9 +46,17 @@ it("lets no extreme limit check, policy or override into the log that a node can
     const steps = await runSteps(Array.from({ length: STEPS }, () => drawLimiterStep(prng)));
     for (const part of steps.flatMap(partsOf)) logged.add(part);
   }
-  const ways = ["POST /v1/limit", "PUT /v1/policies/:policy", "PUT /v1/policies/:policy/subjects/:subject"];
+  const ways = [
+    "POST /v1/limit",
+    "POST /v1/usage",
+    ...["PUT", "PATCH"].flatMap((method) =>
+      ["", "/subjects/:subject"].map((rest) => `${method} /v1/policies/:policy${rest}`),
+    ),
+  ];
   const fields = ["policy", "key", "cost", "window", "algorithm", "per", "event", "hold", "lateEvents"];
-  expect([...ways, ...fields].filter((way) => !logged.has(way))).toEqual([]);
+  expect([...ways, ...fields, "adopt", "newPeriod", "ifClosed"].filter((way) => !logged.has(way))).toEqual(
+    [],
+  );
 });
 
 it.each([

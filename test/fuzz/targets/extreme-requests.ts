@@ -101,12 +101,14 @@ const LIMITER_FIELDS = [
   ["max", "enforce"],
   ["policy", "subject", "event", "by", "max", "per", "lateEvents"],
   ["key", "max", "per", "event", "hold"],
+  ["policy", "subject", "event", "at", "ifClosed", "max", "per", "adopt"],
+  ["max", "per", "anchor", "newPeriod"],
 ];
 
 /** A limit check, or a request for a policy or a subject. */
 export function drawLimiterStep(prng: Prng): Step {
   const fields = prng.pick(LIMITER_FIELDS);
-  const routes = prng.chance(0.5) ? LIMITING.filter(({ method }) => /PUT|POST/.test(method)) : LIMITING;
+  const routes = prng.chance(0.5) ? LIMITING.filter(({ method }) => /PUT|PATCH|POST/.test(method)) : LIMITING;
   return drawHttp(prng, routes, (name) => prng.chance(fields.includes(name) ? 0.9 : 0.05));
 }
 
@@ -160,6 +162,8 @@ function json(prng: Prng, schema: Schema, field: string, has: FieldChoice): stri
     case "integer":
     case "number":
       return String(integer(prng));
+    case "null":
+      return "null";
     case "boolean":
       return String(prng.chance(0.7));
     default:

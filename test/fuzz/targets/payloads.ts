@@ -15,6 +15,7 @@ import {
 } from "../../../src/counter/index.ts";
 import { anyHistoryOfAnyFormat } from "../../counter/billing-commands.ts";
 import { add, batch, decodeValid, OPEN, remove, set, setting } from "../../counter/commands.ts";
+import { putOverride, putPolicy } from "../../counter/limiter-commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
@@ -27,6 +28,8 @@ const OPERATIONS: readonly Operation[] = [
   batch(add("a"), set("b", 1n), remove("c")),
   OPEN,
   setting("s", "1"),
+  putPolicy("p", undefined),
+  putOverride("p", "s"),
 ];
 
 export const payloads: Target = {
