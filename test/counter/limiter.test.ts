@@ -257,6 +257,16 @@ describe("the rows of the limiter", () => {
     expect(node.count()).toMatchObject({ used: 5n, capacity: 5n });
   });
 
+  it("reset a subject whose holds exceed its limit", () => {
+    const node = new LimiterNode();
+    node.apply(putPolicy("p", { max: 4n, unit: "day" }));
+    node.count(2n);
+    node.run({ ...check({ policy: "p", subject: "x", cost: 2n, event: "e" }), hold: { afterMs: 10 } });
+    node.apply(putPolicy("p", { max: 1n, unit: "day" }));
+    node.run(resetSubject("p", "x"));
+    expect(node.preview().used).toBe(2n);
+  });
+
   it("keep the counter when a subject is reset", () => {
     const node = nodeWith({ max: 5n, unit: "day" });
     node.count(5n);

@@ -61,8 +61,9 @@ function count(
   for (const [position, { meter, adopt }] of charges.entries()) {
     if (adopt !== undefined) changed.push({ store: adopt });
     // Even a refusal gives a full window its TTL, because the window would otherwise never end.
-    if (!isAllowed && waits[position] !== 0 && meter instanceof CounterMeter && meter.lacksExpiry)
-      changed.push(meter);
+    const isStuck = waits[position] !== 0 && meter instanceof CounterMeter && meter.lacksExpiry;
+    // A reset applies even if the holds that it leaves exceed the limit.
+    if (!isAllowed && (isStuck || (check.resets === true && !isLegacy))) changed.push(meter);
   }
   // The caller may settle only the quota, and the call must still count in the window.
   const holdsForWindow = !isLegacy && check.hold !== undefined && check.limits.some(hasPeriods);
