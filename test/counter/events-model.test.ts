@@ -24,6 +24,7 @@ import { usageHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { ADD_EVENT_CASES, type Counter, findId, LIMIT_EVENT_CASES, sumHolds } from "./naive-events.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
+import { EXPIRY_CASES, PERIOD_CASES } from "./naive-periods.ts";
 
 function readAll(table: WorkingSet, key: string, isNewestFirst: boolean): ListedEvent[] {
   const events: ListedEvent[] = [];
@@ -79,7 +80,7 @@ function expectAgreement(seed: number, history: readonly Payload[], reached: Set
   const disk = new MemoryDisk();
   const limits = { ...WIDE, idsRemoved: prng.pick([1, 250]) };
   const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: prng.pick([100, 1e6]), seed });
-  const model = new NaiveModel(limits);
+  const model = new NaiveModel(limits, undefined, (name) => reached.add(name));
   model.reachedInEvents = (name) => reached.add(name);
   model.expiryOrder = storedOrder(table, limits.idsRemoved);
   let steps: (() => void)[] = [];
@@ -89,7 +90,7 @@ function expectAgreement(seed: number, history: readonly Payload[], reached: Set
     const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
     const received = unpackOutcomes(packOutcomes(outcomes), payload.items);
     expectEqual(bareOutcomes(payload.items, received), expected, where);
-    if (payload.format === 4 && (history[at - 1]?.format !== 4 || prng.chance(0.25)))
+    if ((payload.format ?? 1) >= 4 && (history[at - 1]?.format !== payload.format || prng.chance(0.25)))
       expectSameState(table, model, where);
     if (prng.chance(0.5)) continue;
     if (steps.length > 0) steps.shift()?.();
@@ -123,10 +124,21 @@ describe("events", () => {
     ).toEqual([]);
   });
 
+  it("in stored periods agree with the naive model on each rule, also across the upgrade", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 60; seed++)
+      expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15), reached);
+    expect(
+      [...LIMIT_EVENT_CASES, ...PERIOD_CASES, ...EXPIRY_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
   it("agree with the naive model on further histories", () => {
     for (let seed = 1_000; seed < 1_000 + cases(40); seed++) {
       expectAgreement(seed, eventHistory(seed));
       expectAgreement(seed, usageHistory(seed));
+      expectAgreement(seed, usageHistory(seed, 50, seed % 30));
     }
   });
 });

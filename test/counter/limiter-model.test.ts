@@ -55,7 +55,12 @@ function expectSameRules(table: WorkingSet, { limiter }: NaiveModel, seed: strin
 }
 
 /** Applies a history with flushes at random times, and with restarts from the flushed rows. */
-function expectAgreement(seed: number, limits: Limits, reached?: (name: string) => void): void {
+function expectAgreement(
+  seed: number,
+  limits: Limits,
+  reached?: (name: string) => void,
+  upgradeAt?: number,
+): void {
   const prng = new Prng(seed);
   const disk = new MemoryDisk();
   const options = { bytesMax: prng.pick([100, 1e6]), seed };
@@ -63,7 +68,7 @@ function expectAgreement(seed: number, limits: Limits, reached?: (name: string) 
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   let flushes = flushForever(table, disk);
   // The empty entry removes the overrides of a policy that the last entry has deleted.
-  for (const [at, payload] of [...limiterHistory(seed), { elapsed: 0, items: [] }].entries()) {
+  for (const [at, payload] of [...limiterHistory(seed, 50, upgradeAt), { elapsed: 0, items: [] }].entries()) {
     const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
     const where = `seed ${seed}, entry ${at}`;
     expect(bareOutcomes(payload.items, outcomes), where).toEqual(model.applyPayload(payload));
@@ -74,7 +79,12 @@ function expectAgreement(seed: number, limits: Limits, reached?: (name: string) 
     table = new WorkingSet(disk, table.totals(), options);
     flushes = flushForever(table, disk);
   }
-  expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(model.limiter.notes.size);
+  const { notes, policies, deleted } = model.limiter;
+  const periods = [...policies.values(), ...deleted.values()].flatMap((policy) => [...policy.periods.stored]);
+  const timers = [...periods.map(({ sweepAt }) => sweepAt), ...model.limiter.orphanedTimers];
+  expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(
+    notes.size + timers.filter(Number.isFinite).length,
+  );
   const counters = table
     .list("", undefined, 1_000)
     .map(({ key, value, expiresAt }) => [key, [value, expiresAt]] as const);
@@ -91,6 +101,11 @@ describe("the limiter", () => {
       LIMITER_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
+  });
+
+  it("agrees with the naive model in payload format 5, and across the upgrade", () => {
+    for (let seed = 1; seed <= 40 + cases(40); seed++)
+      expectAgreement(seed, WIDE, undefined, seed % 2 === 0 ? 0 : 15);
   });
 
   it("agrees with the naive model on further histories, also while idempotency keys are scarce", () => {

@@ -1,7 +1,8 @@
 /**
  * The limiter in its simplest form. Usage is an exact fraction that depends on the time, and every wait is found by
  * searching for the first ms that fits. The model derives periods from the history of the rules, and ignores the
- * candidates that a front end has put into a command. It shares only the calendar with the product.
+ * candidates that a front end has put into a command. It shares only the calendar and the encoding of results with the
+ * product. This file has the periods of payload format 4, and naive-periods.ts those of format 5.
  */
 
 import { INT64_MAX } from "../../src/base/index.ts";
@@ -19,13 +20,14 @@ import {
   type PolicySettings,
   type PutOverride,
   type PutPolicy,
-  perOf,
   type RefusalCode,
   type Rule,
+  type RuleResult,
   type Verdict,
 } from "../../src/counter/index.ts";
-import { type CalendarPeriod, formatAnchor, periodAt } from "../../src/service/calendar.ts";
-import { findZone } from "../../src/service/time-zones.ts";
+import { toRuleOutcome } from "../../src/counter/operations/policy.ts";
+import type { CalendarPeriod } from "../../src/service/calendar.ts";
+import { type CalendarChange, type Era, findPeriod, listEras, mayHaveHad } from "./naive-calendars.ts";
 import {
   type Counter,
   clamped,
@@ -39,6 +41,9 @@ import {
   withLine,
   withoutId,
 } from "./naive-events.ts";
+import { type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
+import { isConsistent, MaxHistory, patched } from "./naive-rules.ts";
+import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
 
 /** The rules of the limiter, which the model reports when they decide an outcome. */
 export const LIMITER_CASES = [
@@ -64,7 +69,7 @@ export const LIMITER_CASES = [
   "policy changes refused",
 ] as const;
 
-export type LimiterCase = (typeof LIMITER_CASES)[number];
+export type LimiterCase = (typeof LIMITER_CASES)[number] | PeriodCase;
 type LimiterOperation = CheckLimits | PutPolicy | PutOverride;
 
 export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
@@ -79,13 +84,6 @@ export interface LimiterCounters {
   put(key: string, value: bigint, expiry: number | undefined, edit?: Edit): Changed;
 }
 
-interface CalendarChange extends Calendar {
-  /** Undefined for a change of the policy. */
-  readonly subject: string | undefined;
-  readonly serial: number;
-  readonly since: number;
-}
-
 interface Policy {
   settings: PolicySettings;
   readonly overrides: Map<string, OverrideSettings>;
@@ -94,17 +92,15 @@ interface Policy {
   closedUpTo: number;
   /** Each earlier `keepMs`, and when the last counter that may have it expires. */
   readonly kept: { readonly keepMs: number; readonly until: number }[];
+  readonly periods: NaivePeriods;
+  readonly history: MaxHistory;
+  /** The latest `newPeriod` of each subject. */
+  readonly restarts: Map<string, number>;
+  /** A clock reset outdates the proposals of front ends, like a change with this serial. */
+  resetSerial: number;
 }
 
 type PolicyRule = Rule & Pick<PolicySettings, "lateMs"> & { readonly closedUpTo?: number };
-
-/** A calendar that a subject had from `since` until `replacedAt`. */
-interface Era {
-  readonly per: string;
-  readonly serial: number;
-  readonly since: number;
-  replacedAt: number;
-}
 
 /** Limiter state that is not a count. It is forgotten at `until`. */
 interface Note {
@@ -118,6 +114,7 @@ interface Note {
   readonly rate?: bigint;
   /** The counts of a sliding window, by the number of the window. */
   readonly counts?: ReadonlyMap<number, bigint>;
+  readonly calls?: Calls;
 }
 
 /** The usage of one limit. Changes return a new account, and only `save` changes the model. */
@@ -130,6 +127,10 @@ interface Account {
   /** The value of the counter, if the account is one. */
   readonly value?: bigint;
   readonly held?: bigint;
+  /** When a fixed window ends if the call is counted. */
+  readonly windowEnd?: number | undefined;
+  /** Whether the counter of a fixed window has no TTL. */
+  readonly isEndless?: boolean;
   readonly denominator: bigint;
   /** The numerator of the usage at a time from now on, if nothing more is counted. */
   usedAt(time: number): bigint;
@@ -142,7 +143,7 @@ interface Account {
 
 interface Target {
   readonly key: string;
-  readonly period?: CalendarPeriod;
+  readonly period?: Pick<CalendarPeriod, "from" | "until"> & { readonly nominalUntil?: number };
   /** Set for a subject's first count in a period while it has several calendars: the calendar's serial, and the time. */
   readonly claim?: Pick<Note, "amount" | "since">;
 }
@@ -171,6 +172,7 @@ interface Opened {
   readonly isReopened?: boolean;
   /** Set if the limit has an event and a counter. */
   readonly id?: OpenId;
+  savePeriods?(isCounted: boolean): void;
 }
 
 interface Charge extends Opened {
@@ -185,6 +187,12 @@ const NEVER = Number.POSITIVE_INFINITY;
 export class NaiveLimiter {
   readonly notes: Map<string, Note> = new Map();
   readonly policies: Map<string, Policy> = new Map();
+  /** The policies that a new one can adopt. */
+  readonly deleted: Map<string, Policy & { readonly deletedAt: number }> = new Map();
+  /** When the timers of the periods that no policy has adopted are removed. */
+  orphanedTimers: number[] = [];
+  /** Whether the rules of payload format 4 apply. */
+  isLegacy = true;
   readonly #counters: LimiterCounters;
   readonly #reached: (name: LimiterCase) => void;
   readonly #reachedInEvents: (name: EventCase) => void;
@@ -203,36 +211,75 @@ export class NaiveLimiter {
 
   removeExpired(time: number): void {
     for (const [name, { until }] of this.notes) if (until <= time) this.notes.delete(name);
+    this.#now = time;
+    for (const { periods } of [...this.policies.values(), ...this.deleted.values()]) periods.sweep(time);
+    this.orphanedTimers = this.orphanedTimers.filter((at) => at > time);
+  }
+
+  resetClock(time: number): void {
+    const serial = this.#changes + 1;
+    for (const { periods } of [...this.policies.values(), ...this.deleted.values()])
+      for (const period of periods.stored) period.knowsTimestamps = false;
+    for (const policy of this.policies.values()) {
+      this.#backdate(policy, time);
+      if (this.isLegacy || (policy.settings.unit === undefined && policy.settings.algorithm !== "bucket"))
+        continue;
+      policy.resetSerial = serial;
+      this.#changes = serial;
+    }
+  }
+
+  #backdate({ periods, history, changes }: Policy, time: number): void {
+    for (const change of [...periods.retentions, ...(this.isLegacy ? [] : changes)])
+      change.since = Math.min(change.since, time);
+    if (this.isLegacy) return;
+    periods.backdate(time);
+    history.backdate(time);
   }
 
   perform(operation: LimiterOperation, time: number): Outcome {
     this.#now = time;
     if (operation.kind === "limit") return this.#check(operation, false);
-    const code = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
-    this.#note("policy changes refused", code === "POLICY_CONFLICT");
-    return code === undefined ? { kind: "done", results: [], replayed: false } : refusal(code, 0);
+    const result = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
+    this.#note("policy changes refused", result === "POLICY_CONFLICT");
+    if (typeof result === "string") return refusal(result, 0);
+    this.#note("rules patched", operation.patch !== undefined);
+    return this.isLegacy ? { kind: "done", results: [], replayed: false } : toRuleOutcome(result);
   }
 
-  /** The outcome that a check would have at `time`. A limit without periods is never out of date. */
+  /** The outcome that a check would have at `time`. In payload format 4, a limit without periods is never out of date. */
   preview(operation: CheckLimits, time: number): Outcome {
     this.#now = time;
     return this.#check(operation, true);
   }
 
-  #putPolicy({ name, settings, mayCreate }: PutPolicy): RefusalCode | undefined {
+  #putPolicy(operation: PutPolicy): RuleResult | RefusalCode {
+    const { name, patch, mayCreate } = operation;
     const before = this.policies.get(name);
+    if (patch !== undefined && before === undefined) return "POLICY_NOT_FOUND";
+    const settings = patch && before ? patched(before.settings, patch) : operation.settings;
+    const overrides = before?.overrides.size ?? 0;
+    const result = { before: before?.settings, after: settings, overrides, startsPeriod: false };
     if (settings === undefined) {
       this.#note("policies deleted", this.policies.delete(name));
-      return undefined;
+      if (this.isLegacy || before?.settings.unit === undefined) return result;
+      before.history.endOverrides(this.#now);
+      before.periods.endLegacy(this.#now);
+      this.deleted.set(name, { ...before, deletedAt: this.#now });
+      return result;
     }
+    if (!isConsistent(settings)) return "POLICY_CONFLICT";
     const shape = ({ unit, windowMs, algorithm }: PolicySettings): string =>
       `${unit} ${windowMs} ${algorithm}`;
     if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
       return "POLICY_CONFLICT";
-    const policy: Policy = before ?? { settings, overrides: new Map(), changes: [], closedUpTo: 0, kept: [] };
+    const policy: Policy = before ?? this.#create(operation, settings);
     const { unit = "day", keepMs = NEVER, lateMs = NEVER } = policy.settings;
     const last = { keepMs, until: this.#now + LONGEST_PERIOD_MS[unit] + keepMs };
-    if ([...policy.kept, last].some((one) => one.keepMs <= (settings.lateMs ?? 0) && this.#now < one.until)) {
+    if (
+      before &&
+      [...policy.kept, last].some((one) => one.keepMs <= (settings.lateMs ?? 0) && this.#now < one.until)
+    ) {
       this.#reachedInEvents("lateEvents refused because counters would expire first");
       return "POLICY_CONFLICT";
     }
@@ -242,21 +289,57 @@ export class NaiveLimiter {
     this.#note("policies changed", before !== undefined);
     policy.settings = settings;
     this.policies.set(name, policy);
-    return undefined;
+    policy.periods.retentions.push({ since: this.#now, keepMs: settings.keepMs ?? NEVER });
+    this.#recordMax(policy, undefined, settings.max, this.#now);
+    return result;
   }
 
-  #putOverride({ policy: name, subject, settings }: PutOverride): RefusalCode | undefined {
-    const policy = this.policies.get(name);
+  #create({ name, adopts }: PutPolicy, settings: PolicySettings): Policy {
+    const deleted = this.deleted.get(name);
+    const rules = { overrides: new Map(), changes: [], restarts: new Map(), resetSerial: 0 };
+    this.deleted.delete(name);
+    if (adopts && deleted !== undefined && deleted.settings.unit === settings.unit) {
+      this.#note("deleted policies adopted");
+      if (deleted.deletedAt > this.#now) this.#backdate(deleted, this.#now);
+      return { ...deleted, ...rules };
+    }
+    for (const { sweepAt } of deleted?.periods.stored ?? []) this.orphanedTimers.push(sweepAt);
+    const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
+    const history = new MaxHistory();
+    history.record({ subject: undefined, max: settings.max, since: 0 });
+    if (!this.isLegacy && !adopts) periods.endLegacy(0);
+    return { settings, ...rules, closedUpTo: 0, kept: [], periods, history };
+  }
+
+  #putOverride(operation: PutOverride): RuleResult | RefusalCode {
+    const { subject, patch, newPeriod } = operation;
+    const policy = this.policies.get(operation.policy);
     if (policy === undefined) return "POLICY_NOT_FOUND";
-    const { unit, algorithm } = policy.settings;
-    if (settings?.burst !== undefined && algorithm !== "bucket") return "POLICY_CONFLICT";
-    if (settings?.zone !== undefined && unit === undefined) return "POLICY_CONFLICT";
-    if (settings?.anchor !== undefined && !["week", "month", "year"].includes(unit ?? ""))
-      return "POLICY_CONFLICT";
-    if (!this.#record(policy, subject, settings ?? {})) return "POLICY_CONFLICT";
-    if (settings === undefined) policy.overrides.delete(subject);
-    else policy.overrides.set(subject, settings);
-    return undefined;
+    const [before, overrides] = [policy.overrides.get(subject), policy.overrides.size];
+    const startsPeriod = newPeriod !== undefined;
+    if (startsPeriod && newPeriod <= (policy.restarts.get(subject) ?? -1)) {
+      this.#note("newPeriod repeated");
+      return { before, after: before, overrides, startsPeriod: false };
+    }
+    const fields = patch && patched<OverrideSettings>(before ?? {}, patch);
+    const after =
+      fields === undefined ? operation.settings : Object.keys(fields).length > 0 ? fields : undefined;
+    const { burst, zone, anchor, max } = after ?? {};
+    if (!isConsistent({ ...policy.settings, burst, zone, anchor })) return "POLICY_CONFLICT";
+    if (!this.#record(policy, subject, { zone, anchor })) return "POLICY_CONFLICT";
+    if (after === undefined) policy.overrides.delete(subject);
+    else policy.overrides.set(subject, after);
+    if (startsPeriod) {
+      policy.restarts.set(subject, newPeriod);
+      policy.periods.endRunning(`${operation.policy}:${subject}`, this.#now);
+    }
+    this.#recordMax(policy, subject, max, startsPeriod ? this.#now + 1 : this.#now);
+    return { before, after, overrides, startsPeriod };
+  }
+
+  #recordMax(policy: Policy, subject: string | undefined, max: bigint | undefined, since: number): void {
+    policy.history.record({ subject, max, since: this.isLegacy ? 0 : since });
+    if (!this.isLegacy) policy.periods.endLegacy(this.#now);
   }
 
   /** Numbers a change, and records its calendar if that is new. Returns false if there are too many calendars. */
@@ -274,7 +357,9 @@ export class NaiveLimiter {
     for (const [position, limit] of check.limits.entries()) {
       const opened = this.#open(limit, isDryRun);
       if (typeof opened === "string") return refusal(opened, position);
-      if (opened.account.kind !== "a period") return refusal("INVALID_BODY", position);
+      const { kind } = opened.account;
+      if (kind !== "a period" && (this.isLegacy || kind !== "a fixed window"))
+        return refusal("INVALID_BODY", position);
     }
     const parts = check.limits.map((limit) => this.#decide({ ...check, limits: [limit] }, isDryRun));
     return { kind: "done", results: [], parts, time: this.#now, replayed: false };
@@ -333,12 +418,15 @@ export class NaiveLimiter {
     { settles, isDryRun }: Readonly<Record<"settles" | "isDryRun", boolean>>,
   ): Outcome {
     const now = this.#now;
+    const hasPeriod = charges.some(({ account }) => account.kind === "a period");
     const steps = charges.map((charge) => {
       const { account, id, limit } = charge;
-      // A sliding window or a bucket has counted the reservation.
-      if (id === undefined ? settles : isRepeat(id, check.hold)) return { charge, after: account, wait: 0 };
+      if (this.#skips(charge, check, settles)) return { charge, after: account, wait: 0, isSkipped: true };
       const wait = waitMs(charge, now);
-      if (id !== undefined) return { charge, wait, ...this.#book(charge, id, check) };
+      const end = check.hold && hasPeriod && !this.isLegacy ? account.windowEnd : undefined;
+      this.#note("holds that last for their window", end !== undefined);
+      const booking = end === undefined ? check : { ...check, hold: { at: end } };
+      if (id !== undefined) return { charge, wait, ...this.#book(charge, id, booking) };
       return { charge, wait, after: limit.cost === 0n ? account : account.charge(limit.cost) };
     });
     const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
@@ -349,7 +437,10 @@ export class NaiveLimiter {
       const { charge, wait } = step;
       const { account: before, isEnforced, limit } = charge;
       const account = isAllowed ? step.after : before;
-      if (!isDryRun && (check.resets || account !== before)) results.push(...account.save());
+      const isStuck = !isAllowed && wait !== 0 && account.isEndless === true;
+      const resets = check.resets && (isAllowed || !this.isLegacy);
+      if (!isDryRun && (resets || account !== before || isStuck)) results.push(...account.save());
+      if (!isDryRun) charge.savePeriods?.(isAllowed && !("isSkipped" in step));
       this.#note(`calls allowed by ${account.kind}`, isAllowed && limit.cost > 0n);
       this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
       this.#note("calls refused by one of several limits", !isAllowed && wait === 0);
@@ -366,6 +457,21 @@ export class NaiveLimiter {
     return { kind: "done", results, verdicts, time: now, replayed: false };
   }
 
+  /** Whether a limit counts nothing for a call that is not a duplicate. */
+  #skips({ account, id }: Charge, { hold, isUsage }: CheckLimits, settles: boolean): boolean {
+    // A sliding window or a bucket has counted the reservation.
+    if (id === undefined) return settles;
+    if (this.isLegacy) return isRepeat(id, hold);
+    if (!isUsage || account.kind === "a period") return id.state === "recorded";
+    this.#note(settles ? "usage that replaced the hold of a window" : "usage that a window ignored");
+    return !settles;
+  }
+
+  /** The part of a counter that a refund or a reset can take. */
+  #refundable(value: bigint, held: bigint): bigint {
+    return most(0n, this.isLegacy ? value : value - held);
+  }
+
   /** Reserves or records an event, in place of the hold that its ID has. Only usage can take a counter below 0. */
   #book(
     { account, limit: { cost }, closesAt }: Charge,
@@ -376,7 +482,7 @@ export class NaiveLimiter {
     const reserved = old?.hold?.by;
     const value = (account.value ?? 0n) - (reserved ?? 0n);
     const held = (account.held ?? 0n) - (reserved ?? 0n);
-    const by = isUsage ? cost : most(cost, -most(0n, value));
+    const by = isUsage && account.kind === "a period" ? cost : most(cost, -this.#refundable(value, held));
     const wanted = hold && holdExpiry(hold, time);
     const edit: Edit = (counter) => {
       if (wanted === undefined) {
@@ -417,7 +523,7 @@ export class NaiveLimiter {
   #open(limit: Limit, isDryRun: boolean): Omit<Charge, "limit"> | RefusalCode {
     if (!("policy" in limit)) {
       const eras =
-        limit.per === undefined ? [] : [{ per: limit.per, serial: 0, since: 0, replacedAt: NEVER }];
+        limit.per === undefined ? [] : [{ per: limit.per, serial: 0, since: 0, start: 0, replacedAt: NEVER }];
       const opened = this.#account(limit, limit.rule, eras);
       return typeof opened === "string" ? opened : { ...opened, isEnforced: true };
     }
@@ -427,8 +533,10 @@ export class NaiveLimiter {
     const changes = policy.changes.filter(
       ({ subject }) => subject === undefined || subject === limit.subject,
     );
-    const serial = settings.unit === undefined ? undefined : changes.at(-1)?.serial;
-    if (limit.periods?.serial !== serial && !(isDryRun && limit.periods === undefined)) {
+    const serial = settings.unit && Math.max(changes.at(-1)?.serial ?? 0, policy.resetSerial);
+    const resolved = limit.periods ?? limit.proposal;
+    const isOtherFormat = (this.isLegacy ? limit.proposal : limit.periods) !== undefined;
+    if (isOtherFormat || (resolved?.serial !== serial && !(isDryRun && this.isLegacy && !resolved))) {
       this.#note("checks with outdated periods");
       return "POLICY_CHANGED";
     }
@@ -438,8 +546,45 @@ export class NaiveLimiter {
       burst = settings.burst,
       enforce = settings.enforce,
     } = overrides.get(limit.subject) ?? {};
-    const opened = this.#account(limit, { ...settings, max, burst, closedUpTo }, listEras(settings, changes));
+    const [rule, eras] = [{ ...settings, max, burst, closedUpTo }, listEras(settings, changes)];
+    const opened =
+      this.isLegacy || eras.length === 0
+        ? this.#account(limit, rule, eras)
+        : this.#openStored(policy, limit, rule, eras);
     return typeof opened === "string" ? opened : { ...opened, isEnforced: enforce };
+  }
+
+  #openStored(
+    { periods, history }: Policy,
+    limit: Extract<Limit, { policy: string }>,
+    rule: PolicyRule,
+    eras: readonly Era[],
+  ): Opened | RefusalCode {
+    const { subject, at, event, proposal, running } = limit;
+    const now = this.#now;
+    const fits = (range: typeof proposal, time: number): boolean =>
+      range === undefined || (range.from <= time && time < range.until);
+    if (proposal === undefined || !fits(proposal, at ?? now) || !fits(running, now)) return "POLICY_CHANGED";
+    const open = (period: NaivePeriod): Opened => {
+      const max = period.until > now ? rule.max : history.maxAt(subject, period.until - 1);
+      return this.#openCounter(limit, { ...rule, max }, { key: period.key, period });
+    };
+    const placed = periods.place({
+      base: `${limit.policy}:${subject}`,
+      eras,
+      now,
+      at,
+      event,
+      keepMs: rule.keepMs ?? NEVER,
+      proposal,
+      running,
+      isClosed: (period) => open(period).closesAt <= now,
+      hasEvent: (period) => event !== undefined && open(period).id?.state !== "free",
+    });
+    if (placed === undefined) return "POLICY_CHANGED";
+    const opened = open(placed.period);
+    this.#note("checks under the limit of an ended period", opened.account.capacity !== rule.max);
+    return { ...opened, isExpired: placed.isExpired, savePeriods: placed.save };
   }
 
   #account(limit: Limit, rule: PolicyRule, eras: readonly Era[]): Opened | RefusalCode {
@@ -451,8 +596,13 @@ export class NaiveLimiter {
       if (algorithm === "fixed")
         return this.#openCounter(limit, rule, { key: hasPolicy ? `${key}:window` : key });
       const name = `${algorithm} ${windowMs} ${key}`;
-      const open = algorithm === "bucket" ? this.#bucket : this.#sliding;
-      return { account: open.call(this, name, { ...rule, windowMs }, this.#read(name)), closesAt: NEVER };
+      const [windowed, note] = [{ ...rule, windowMs }, this.#read(name)];
+      if (algorithm === "bucket")
+        return { account: this.#bucket(name, windowed, this.#refilled(limit, rule, note)), closesAt: NEVER };
+      return {
+        account: (this.isLegacy ? this.#sliding : this.#timed).call(this, name, windowed, note),
+        closesAt: NEVER,
+      };
     }
     const time = limit.at ?? this.#now;
     if (limit.periods !== undefined && (time < limit.periods.from || time >= limit.periods.until))
@@ -477,7 +627,7 @@ export class NaiveLimiter {
   #openCounter(limit: Limit, rule: PolicyRule, target: Target): Opened {
     const now = this.#now;
     const { keepMs = NEVER, lateMs = NEVER, closedUpTo = 0 } = rule;
-    const end = target.period?.until ?? NEVER;
+    const { until = NEVER, nominalUntil: end = until } = target.period ?? {};
     const closesAt = end <= closedUpTo ? 0 : end + lateMs;
     const opened = {
       account: this.#count(target, rule, "policy" in limit),
@@ -489,7 +639,10 @@ export class NaiveLimiter {
     const known = findId(this.#counter(target.key), limit.event);
     const hold = Math.min(known.hold?.at ?? 0, closesAt) > now ? known.hold : undefined;
     const state = hold ? "held" : known.isKnown && known.hold === undefined ? "recorded" : "free";
-    return { ...opened, id: { ...known, name: limit.event, state, at: timestamp(now, limit.at, hold, end) } };
+    return {
+      ...opened,
+      id: { ...known, name: limit.event, state, at: timestamp(now, limit.at, hold, until) },
+    };
   }
 
   /** The counters of the running periods, and of those that have ended since the first running period began. */
@@ -550,15 +703,24 @@ export class NaiveLimiter {
     const now = this.#now;
     const stored: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
     const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
-    const newExpiry = period === undefined ? windowMs && now + windowMs : keepMs && period.until + keepMs;
+    const newExpiry =
+      period === undefined
+        ? windowMs && now + windowMs
+        : keepMs && (period.nominalUntil ?? period.until) + keepMs;
+    const isEndless =
+      !this.isLegacy &&
+      windowMs !== undefined &&
+      this.#counter(key) !== undefined &&
+      stored.expiry === undefined;
     const account = (
       value: bigint,
       wantedOffset: bigint,
       shown?: { held: bigint; edit: Edit | undefined },
     ): Account => {
       const { held = sumHolds(stored), edit } = shown ?? {};
-      const isWritten = shown === undefined ? value !== stored.value : edit !== undefined;
-      const offset = least(wantedOffset, most(0n, value));
+      const isWritten = isEndless || (shown === undefined ? value !== stored.value : edit !== undefined);
+      const refundable = this.#refundable(value, held);
+      const offset = least(wantedOffset, refundable);
       const expiry = stored.expiry ?? (isWritten ? newExpiry : undefined);
       const end = Math.min(expiry ?? NEVER, period?.until ?? NEVER);
       const resetAt = end !== NEVER ? end : value === 0n && windowMs !== undefined ? now : undefined;
@@ -570,11 +732,13 @@ export class NaiveLimiter {
         resetAt,
         value,
         held,
+        windowEnd: windowMs && (stored.expiry ?? newExpiry),
+        isEndless,
         denominator: 1n,
         usedAt: (time) => (time === now || time < end ? value - offset : 0n),
-        charge: (cost) => account(cost > 0n ? value + cost : value - least(-cost, most(0n, value)), offset),
+        charge: (cost) => account(cost > 0n ? value + cost : value - least(-cost, refundable), offset),
         // Holds stay in force.
-        clear: () => account(value, most(0n, value - held)),
+        clear: () => account(value, most(0n, least(value, value - held))),
         showing: (amounts, change) => account(amounts.value, offset, { held: amounts.held, edit: change }),
         save: () => {
           if (offset !== storedOffset)
@@ -582,6 +746,7 @@ export class NaiveLimiter {
               amount: offset,
             });
           if (!isWritten) return [];
+          this.#note("windows that got their TTL back", isEndless);
           if (claim !== undefined && period !== undefined)
             this.#write(`owner ${key}`, period.until + (keepMs ?? 400 * DAY_MS), {
               ...claim,
@@ -628,6 +793,62 @@ export class NaiveLimiter {
       clear: () => withCounts(0n, 0n),
       save: () => this.#write(name, resetAt, { counts: counts ?? new Map() }),
     };
+  }
+
+  /** The sliding window of payload format 5. Even and odd windows each have a note. */
+  #timed(name: string, { max, windowMs }: Rule & { windowMs: number }, even: Note | undefined): Account {
+    const now = this.#now;
+    const window = Math.floor(now / windowMs);
+    const earlier =
+      even?.counts && even.since < (window + 1) * windowMs ? spreadCounts(even.counts, windowMs) : [];
+    const all = [...earlier, even?.calls, this.#read(`odd ${name}`)?.calls];
+    const find = (number: number): Calls | undefined =>
+      all.find((calls) => calls && costAfter(calls, 0) > 0n && Math.floor(calls.first / windowMs) === number);
+    const write = (number: number, calls: Calls | undefined): [] =>
+      this.#write(
+        number % 2 === 0 ? name : `odd ${name}`,
+        calls ? calls.last + windowMs : now,
+        calls ? { calls } : {},
+      );
+    const account = (
+      current: Calls | undefined,
+      previous: Calls | undefined,
+      writesBoth: boolean,
+    ): Account => {
+      const usedAt = (time: number): bigint =>
+        costAfter(current, time - windowMs) + costAfter(previous, time - windowMs);
+      const total = costAfter(current, 0);
+      return {
+        kind: "a sliding window",
+        name,
+        capacity: max,
+        windowMs,
+        resetAt: Math.max(now, ((current ?? previous)?.last ?? 0) + windowMs),
+        denominator: 1n,
+        usedAt,
+        charge: (cost) =>
+          total + cost < 0n
+            ? account(undefined, withCall(previous, total + cost, now), true)
+            : account(withCall(current, least(cost, INT64_MAX - total), now), previous, writesBoth),
+        clear: () => account(undefined, undefined, true),
+        save: () => [...write(window, current), ...(writesBoth ? write(window - 1, previous) : [])],
+      };
+    };
+    return account(find(window), find(window - 1), even?.counts !== undefined);
+  }
+
+  /** In payload format 5, a bucket has drained faster whenever its limit was above the rate of its last counted call. */
+  #refilled(limit: Limit, { max }: Rule, note: Note | undefined): Note | undefined {
+    const now = this.#now;
+    if (this.isLegacy || note === undefined || note.since > now) return note;
+    const { since, rate = max, amount = 0n } = note;
+    const dated =
+      "policy" in limit
+        ? this.policies.get(limit.policy)?.history.drained(limit.subject, rate, since, now)
+        : undefined;
+    const drained = dated ?? BigInt(now - since) * most(rate, max);
+    this.#note("buckets drained at a raised rate", drained > BigInt(now - since) * rate);
+    return { ...note, since: now, amount: amount - drained, rate: most(rate, max) };
   }
 
   /** The level falls at the rate of the last counted call. */
@@ -709,44 +930,6 @@ function firstTime(start: number, holds: (time: number) => boolean): number | un
     else low = middle + 1;
   }
   return low;
-}
-
-/** The calendars of a subject, oldest first. The zone and the anchor of an override each replace those of the policy. */
-function listEras({ unit }: PolicySettings, changes: readonly CalendarChange[]): Era[] {
-  const eras: Era[] = [];
-  if (unit === undefined) return eras;
-  for (const [at, { serial, since }] of changes.entries()) {
-    const shared = changes.findLast(({ subject }, index) => index <= at && subject === undefined);
-    const own = changes.findLast(({ subject }, index) => index <= at && subject !== undefined);
-    const [zone, anchor] = [own?.zone ?? shared?.zone ?? "UTC", own?.anchor ?? shared?.anchor];
-    const local = anchor?.includes("T")
-      ? findZone(zone).localTime(Date.parse(anchor))
-      : Date.parse(anchor ?? "");
-    const per = perOf(unit, zone, anchor && formatAnchor(local, unit));
-    const last = eras.at(-1);
-    if (last?.per === per) continue;
-    if (last !== undefined) last.replacedAt = since;
-    eras.push({ per, serial, since, replacedAt: NEVER });
-  }
-  return eras;
-}
-
-/** Whether a calendar can have had a period of this name before it was replaced. */
-function mayHaveHad({ per, replacedAt }: Era, name: string): boolean {
-  const last = findPeriod(per, replacedAt).name;
-  return last.split("@")[1] === name.split("@")[1] && name <= last;
-}
-
-const knownPeriods = new Map<string, CalendarPeriod[]>();
-
-/** Caches periods, because time zones are slow. */
-function findPeriod(per: string, time: number): CalendarPeriod {
-  const known = knownPeriods.get(per) ?? [];
-  const found = known.findLast(({ from, until }) => from <= time && time < until);
-  if (found !== undefined) return found;
-  const period = periodAt(per, time);
-  knownPeriods.set(per, [...known.slice(-50), period]);
-  return period;
 }
 
 function least(a: bigint, b: bigint): bigint {

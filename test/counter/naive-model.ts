@@ -112,7 +112,9 @@ export type Bare = Omit<Extract<Outcome, { kind: "refused" }>, "detail"> | Extra
 export function bare(outcome: Outcome): Bare {
   if (outcome.kind === "done" && outcome.parts !== undefined)
     return { ...outcome, parts: outcome.parts.map((part) => bare(part) as Outcome) };
-  if (outcome.kind === "done") return outcome;
+  // A stored result can be a `Buffer`.
+  if (outcome.kind === "done")
+    return outcome.encoded ? { ...outcome, encoded: Uint8Array.from(outcome.encoded) } : outcome;
   const { detail: _, ...rest } = outcome;
   if (rest.limit === undefined) return rest;
   // test/api/retry-after.test.ts checks the required ranges by their effect.
@@ -182,6 +184,7 @@ export class NaiveModel {
     this.#resetTo = resetTo;
     this.#format = format;
     this.#periods = periods;
+    this.limiter.isLegacy = (format ?? 1) < 5;
     this.now += elapsed;
     this.time = Math.max(this.time, time);
     this.#removeExpired();
@@ -196,6 +199,7 @@ export class NaiveModel {
     if (resetTo !== undefined && resetTo < this.time) {
       this.time = resetTo;
       this.#resets++;
+      this.limiter.resetClock(resetTo);
     }
     return outcomes;
   }
@@ -267,7 +271,7 @@ export class NaiveModel {
 
   /** Whether a limit refused the operation, and one of its counters with a limit has holds. */
   #awaitsHolds(operation: Operation, outcome: Outcome): boolean {
-    if (this.#format !== 4 || outcome.kind === "done" || outcome.code !== "LIMIT_REACHED") return false;
+    if ((this.#format ?? 1) < 4 || outcome.kind === "done" || outcome.code !== "LIMIT_REACHED") return false;
     const changes = oneByOne(operation as Change | Batch);
     if (changes.some((change) => "strict" in change)) return false;
     return changes
@@ -344,7 +348,7 @@ export class NaiveModel {
   }
 
   #withHeld<Result extends Changed | Refusal>(result: Result): Result {
-    if ("code" in result || this.#format !== 4) return result;
+    if ("code" in result || (this.#format ?? 1) < 4) return result;
     return { ...result, ...heldField(sumHolds(this.counters.get(result.key))) };
   }
 
@@ -656,9 +660,9 @@ export class NaiveModel {
         if (counter !== undefined && expiry?.holds !== true) {
           if (held?.hold === undefined) return same;
           const applied = held.hold.by;
-          const revision = this.#format === 4 ? this.#next(key) : counter.revision;
+          const revision = (this.#format ?? 1) >= 4 ? this.#next(key) : counter.revision;
           const written = this.#write(key, confirmed({ ...counter, revision }, held, applied, this.time));
-          if (this.#format !== 4) return same;
+          if ((this.#format ?? 1) < 4) return same;
           this.reachedInEvents("holds made permanent by once");
           return { ...written, applied };
         }
@@ -732,7 +736,7 @@ export class NaiveModel {
     if (change.kind === "set") {
       const kept = change.keepExpiry === true ? counter?.expiry : undefined;
       const expiry = change.expiry === undefined ? kept : this.#momentOf(change.expiry);
-      if (change.refusesPast && this.#format === 4 && (expiry ?? Infinity) <= this.time)
+      if (change.refusesPast && (this.#format ?? 1) >= 4 && (expiry ?? Infinity) <= this.time)
         return "EXPIRY_PASSED";
       if (counter?.value === change.value && counter.expiry === expiry && !counter.small) return same;
       const { small: _, ...plain } = counter ?? {};
@@ -911,7 +915,7 @@ function asText(operation: Operation): string {
         : operation;
   return JSON.stringify(said, (name, value: unknown) => {
     // Each attempt of a request has its periods resolved again.
-    if (name === "resolved" || name === "periods" || name === "mayCreate" || name === "accepts")
+    if (["resolved", "periods", "proposal", "running", "mayCreate", "adopts", "accepts"].includes(name))
       return undefined;
     return typeof value === "bigint" ? `${value}n` : value;
   });

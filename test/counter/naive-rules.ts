@@ -1,0 +1,74 @@
+/** Patches of rules, and the history of `max`, in the naive model. */
+
+import type { PolicySettings, RulePatch } from "../../src/counter/index.ts";
+
+export function patched<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
+  const { per: unit, window: windowMs, expires: keepMs, lateEvents: lateMs, ...others } = patch;
+  const changes = Object.entries({ unit, windowMs, keepMs, lateMs, ...others });
+  const fields = new Map(
+    [...Object.entries(settings), ...changes].filter(([, value]) => value !== undefined),
+  );
+  return Object.fromEntries([...fields].filter(([, value]) => value !== null)) as Settings;
+}
+
+/** Whether the optional fields fit the policy's algorithm and periods. */
+export function isConsistent({
+  algorithm,
+  unit,
+  burst,
+  zone,
+  anchor,
+  keepMs,
+  lateMs,
+}: PolicySettings): boolean {
+  if (burst !== undefined && algorithm !== "bucket") return false;
+  if (anchor !== undefined && !["week", "month", "year"].includes(unit ?? "")) return false;
+  if (unit === undefined) return (zone ?? keepMs ?? lateMs) === undefined;
+  return keepMs === undefined || keepMs > (lateMs ?? 0);
+}
+
+interface MaxChange {
+  /** Undefined for a change of the policy. */
+  readonly subject: string | undefined;
+  readonly max: bigint | undefined;
+  /** 0 for a limit that covers all earlier time: a policy's first, and any that payload format 4 has set. */
+  since: number;
+}
+
+export class MaxHistory {
+  #changes: MaxChange[] = [];
+
+  record({ subject, max, since }: MaxChange): void {
+    const last = this.#changes.findLast((change) => change.subject === subject);
+    if (last?.max !== max) this.#changes.push({ subject, max, since: Math.max(since, last?.since ?? 0) });
+  }
+
+  /** An override whose `max` has no dated change leaves no history. */
+  endOverrides(since: number): void {
+    const dated = new Set(
+      this.#changes.flatMap((change) => (change.since > 0 ? (change.subject ?? []) : [])),
+    );
+    this.#changes = this.#changes.filter(({ subject }) => subject === undefined || dated.has(subject));
+    for (const subject of dated) this.#changes.push({ subject, max: undefined, since });
+  }
+
+  backdate(time: number): void {
+    for (const change of this.#changes) change.since = Math.min(change.since, time);
+  }
+
+  /** The limit at the end of the ms `time`. */
+  maxAt(subject: string, time: number): bigint {
+    const find = (owner?: string): bigint | undefined =>
+      this.#changes.findLast((change) => change.subject === owner && change.since <= time)?.max;
+    return find(subject) ?? find() ?? 0n;
+  }
+
+  /** How far a bucket drains between two times, if its rate is the limit but at least `rate`. */
+  drained(subject: string, rate: bigint, from: number, until: number): bigint {
+    const change = this.#changes.find(({ since }) => from < since && since < until)?.since;
+    if (change !== undefined)
+      return this.drained(subject, rate, from, change) + this.drained(subject, rate, change, until);
+    const max = this.maxAt(subject, from);
+    return BigInt(until - from) * (max > rate ? max : rate);
+  }
+}
