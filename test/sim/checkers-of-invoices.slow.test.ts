@@ -1,21 +1,28 @@
 import { describe, expect, it } from "vitest";
-import type { Operation } from "../../src/counter/index.ts";
-import { check, putPolicy } from "../counter/limiter-commands.ts";
+import { LIMITS, type Operation } from "../../src/counter/index.ts";
+import { fixedSchedule } from "../../src/service/limiter/schedule.ts";
+import { proposePeriod } from "../../src/service/limiter/proposals.ts";
+import { item } from "../counter/commands.ts";
+import { check, DAY_MS, putPolicy } from "../counter/limiter-commands.ts";
+import { NaiveModel } from "../counter/naive-model.ts";
 import { BILLED, INVOICE_EVENTS, type Invoice, InvoicesHold } from "./checkers/invoices-hold.ts";
 import { calm } from "./tool/features.ts";
 import { World } from "./world.ts";
 
 const KEY = `${BILLED}:x:1`;
-const INVOICE: Invoice = { key: KEY, used: 3n, lines: [3n] };
+const INVOICE: Invoice = { key: KEY, subject: "x", from: 0, until: 100, max: 9n, used: 3n, lines: [3n] };
+const EVENT = { policy: BILLED, subject: "x", cost: 3n, event: "e", at: 1 };
+const NO_PERIODS = new NaiveModel(LIMITS).limiter;
 const DONE = { kind: "done", results: [], replayed: false } as const;
 
 describe("the checker of invoices", () => {
   /** Counts 3 in a period that ends at 100 and closes at 110. */
-  function count(checker: InvoicesHold, time: number): void {
+  function count(checker: InvoicesHold, time: number, counter: string = KEY): InvoicesHold {
     const event = { isHeld: false, isDuplicate: false, by: 3n, at: 1 };
     const amounts = { capacity: 9n, used: 3n, windowMs: 100, resetAt: 100, retryAfterMs: 0 };
-    const verdicts = [{ isExceeded: false, isEnforced: true, ...amounts, counter: KEY, event }];
-    checker.applied({ time }, [{ command: { operation: check() }, outcome: { ...DONE, verdicts } }]);
+    const verdicts = [{ isExceeded: false, isEnforced: true, ...amounts, counter, event }];
+    checker.applied({ time }, [{ command: { operation: check(EVENT) }, outcome: { ...DONE, verdicts } }]);
+    return checker;
   }
 
   function closedAt110(): InvoicesHold {
@@ -31,7 +38,7 @@ describe("the checker of invoices", () => {
     return () => {
       const checker = closedAt110();
       checker.invoiced(closedTo, invoices);
-      checker.ended();
+      checker.ended(NO_PERIODS);
     };
   }
 
@@ -48,15 +55,50 @@ describe("the checker of invoices", () => {
   });
 
   it("sees a closed period that changes", () => {
-    expect(() => count(closedAt110(), 111)).toThrow("after it closed");
+    expect(() => count(closedAt110(), 111).ended(NO_PERIODS)).toThrow("after it closed");
   });
 
-  it("gets invoices, settlements and late events from a cluster whose nodes crash", () => {
+  it("sees an event that is billed again in another period", () => {
+    expect(() => count(closedAt110(), 111, `${BILLED}:x:2`).ended(NO_PERIODS)).toThrow(
+      "each event is billed once",
+    );
+  });
+
+  it.each([
+    [{ until: DAY_MS + 1 }, "overlaps"],
+    [{ until: DAY_MS - 1 }, "has the bounds"],
+    [{ max: 8n }, "has the limit"],
+  ])("sees an invoice of a stored period with %o", (mistake, text) => {
+    const [model, checker] = [new NaiveModel(LIMITS), new InvoicesHold(() => undefined)];
+    const days = [1, DAY_MS].map((at) => proposePeriod({ ...fixedSchedule("day utc"), serial: 1 }, at));
+    const calls = days.map((proposal) =>
+      item(check({ ...EVENT, event: proposal.name, at: proposal.from, proposal })),
+    );
+    model.applyPayload({
+      format: 5,
+      elapsed: 0,
+      time: 1,
+      items: [item(putPolicy(BILLED, { max: 9n, unit: "day" })), ...calls],
+    });
+    checker.invoiced(
+      0,
+      days.map((day, at) => ({
+        ...INVOICE,
+        ...day,
+        key: `${BILLED}:x:${day.name}`,
+        ...(at === 0 && mistake),
+      })),
+    );
+    expect(() => checker.ended(model.limiter)).toThrow(text);
+  });
+
+  it("gets invoices, settlements and late events from a cluster whose nodes crash and are upgraded", () => {
     const sizes = { nodes: 3, clients: 1, thinkMs: 100, faultyMs: 8_000, operators: 0 };
     const profile = {
       ...calm(new World(1, { length: "short" }).profile),
       ...sizes,
       billers: 2,
+      upgradeMs: 2_000,
       crashEveryMs: 1_000,
     };
     const { coverage } = new World(1, { length: "short", profile }).run();
@@ -65,6 +107,10 @@ describe("the checker of invoices", () => {
       "checks that settled a hold",
       "checks that were duplicates in a closed period",
       "checks refused by a closed period",
+      "periods adopted",
+      "periods ended by newPeriod",
+      "events moved to the running period",
+      "events found through a referral",
       "crashes",
     ] as const;
     expect(events.filter((event) => coverage[event] === 0)).toEqual([]);

@@ -34,10 +34,10 @@ export function* runInvoiceJob(closedFrom: number, limit: number): Reads<Invoice
       limit,
     });
     if ("kind" in page) return undefined;
-    for (const { key, used } of page.rows) {
+    for (const { key, subject, from, until, max, used } of page.rows) {
       const lines = yield* readLines(key, 4 * limit);
       if (lines === undefined) return undefined;
-      invoices.push({ key, used, lines });
+      invoices.push({ key, subject, from, until, max, used, lines });
     }
     after = page.next;
   } while (after !== undefined);

@@ -10,8 +10,9 @@ import type {
   IdempotencyToken,
   Limit,
   LimitCommand,
-  Operation,
   Outcome,
+  PutOverride,
+  PutPolicy,
 } from "../../src/counter/index.ts";
 import { Limiter, type ReadResult, type WriteResult } from "../../src/service/index.ts";
 import {
@@ -63,6 +64,8 @@ interface Client {
 
 export class LimitClients {
   readonly checker: LimitsHold;
+  /** Whether a change of a rule has had a result, which shows that the cluster has version 6. */
+  isUpgraded = false;
   readonly #options: LimitClientsOptions;
   readonly #rules: RuleDrawer;
   readonly #limiters: Map<SimNode, { readonly boot: number; readonly limiter: Limiter }> = new Map();
@@ -111,16 +114,22 @@ export class LimitClients {
   #operate(): void {
     const { prng, roster } = this.#options;
     const missing = this.#policies.find(([name]) => !this.#created.has(name));
-    const operation = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
-    this.#write(prng.pick(roster.nodes), { operation }, (outcome) => {
-      if (operation.kind !== "policy" || outcome.kind !== "done") return;
+    const change = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
+    const operation = this.isUpgraded ? this.#rules.extend(change) : change;
+    const command: Command = prng.chance(0.2)
+      ? { operation, idempotency: { kind: "key", key: `rule-${++this.#keys}` } }
+      : { operation };
+    if (command.idempotency !== undefined)
+      this.#later(OPERATOR_PAUSE_MS, () => this.write(prng.pick(roster.nodes), command, () => undefined));
+    this.write(prng.pick(roster.nodes), command, (outcome) => {
+      if (operation.kind !== "policy" || operation.patch !== undefined || outcome.kind !== "done") return;
       if (operation.settings === undefined) this.#created.delete(operation.name);
       else this.#created.add(operation.name);
     });
     this.#later(missing ? 2 * PAUSE_MS : OPERATOR_PAUSE_MS, () => this.#operate());
   }
 
-  #change(): Operation {
+  #change(): PutPolicy | PutOverride {
     const { prng } = this.#options;
     const [name, shape] = prng.pick(this.#policies);
     const dice = prng.real();
@@ -130,13 +139,14 @@ export class LimitClients {
     return putOverride(name, this.#subject(), dice < 0.9 ? this.#rules.override(shape) : undefined);
   }
 
-  #write(node: SimNode, command: Command, done: (outcome: Outcome) => void): void {
+  write(node: SimNode, command: Command, done: (outcome: Outcome) => void): void {
     node.request(
       (id) => ({ kind: "write", id, command, forwarding: "wait" }),
       (answer) => {
         const result = answer as WriteResult;
         if (result.kind !== "applied") return;
         this.checker.acknowledge(result.index);
+        this.isUpgraded ||= "encoded" in result.outcome;
         done(result.outcome);
       },
     );
@@ -165,7 +175,7 @@ export class LimitClients {
       return { kind: "session", session: session.id, seq, firstUnanswered: Math.max(0, seq - 2) };
     }
     if (session === undefined && prng.chance(0.3))
-      this.#write(prng.pick(roster.nodes), { operation: { kind: "openSession" } }, (outcome) => {
+      this.write(prng.pick(roster.nodes), { operation: { kind: "openSession" } }, (outcome) => {
         if (outcome.kind === "done") client.session ??= { id: outcome.session ?? 0, next: 0 };
       });
     return { kind: "key", key: `check-${++this.#keys}` };
@@ -205,7 +215,7 @@ export class LimitClients {
     };
     if (!node.isUp) return end();
     queue.after(TIMEOUT_MS, end);
-    const call = this.checker.begin(request, isDryRun);
+    let call = this.checker.begin(request, isDryRun);
     const steps = this.#limiter(node).check(request, isDryRun);
     const advance = (next: ReturnType<typeof steps.next>, source: "read" | "write"): void => {
       if (next.done === true) {
@@ -215,6 +225,8 @@ export class LimitClients {
       }
       const step = next.value;
       if (node.boot !== boot) return;
+      if (step.kind === "read" && step.query.kind === "limit")
+        call = { ...call, request: step.query.command };
       node.request(
         (id) => (step.kind === "write" ? { ...step, id, forwarding: "wait" } : { ...step, id }),
         (result) =>

@@ -117,6 +117,8 @@ export interface Profile {
   readonly limiters: number;
   /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
   readonly billers: number;
+  /** The cluster starts at version 5, and all nodes report the newest version after this many ms; 0 to start at the newest. */
+  readonly upgradeMs: number;
   /** Chance that a request is about a key that can hold a string or a hash (small-commands.ts). */
   readonly smallValues: number;
   /** The applied entries that a node keeps in memory (P15); 0 for the product's limits. */
@@ -194,6 +196,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     revokeEveryMs: 0,
     limiters: 0,
     billers: 0,
+    upgradeMs: 0,
     smallValues: 0,
     cachedEntries: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
@@ -313,7 +316,8 @@ export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
   const limiters = prng.between(4, 8);
   // A clock reset reopens closed periods. On slow disks, the entries that close periods keep the log from settling.
   const hasInvoices = profile.resetEveryMs === 0 && profile.syncMs === 0 && prng.chance(0.6);
-  return { ...profile, limiters, billers: hasInvoices ? 2 : 0 };
+  const upgradeMs = prng.chance(0.35) ? Math.round(profile.faultyMs / 2) : 0;
+  return { ...profile, limiters, billers: hasInvoices ? 2 : 0, upgradeMs };
 }
 
 /** On some seeds that forward writes, an operator revokes tokens. */

@@ -3,7 +3,7 @@
  * process per id at a time.
  */
 
-import { NEWEST_VERSION, type Prng } from "../../src/base/index.ts";
+import type { Prng } from "../../src/base/index.ts";
 import {
   type Configuration,
   type Member,
@@ -54,10 +54,10 @@ export class Roster {
   }
 
   /** The members of a new cluster. */
-  found(size: number): Configuration {
+  found(size: number, version: number): Configuration {
     const members = Array.from({ length: size }, () => this.#draw(this.#options.prng));
     const voters = members.map(({ id }) => id);
-    return { voters, outgoing: [], learners: [], members, removed: [], version: NEWEST_VERSION };
+    return { voters, outgoing: [], learners: [], members, removed: [], version };
   }
 
   form(configuration: Configuration): void {

@@ -1,11 +1,11 @@
 /**
- * Clients that reserve, settle and redeliver events, an operator who changes `lateEvents` and the anchors, and an invoice
- * job. limits-hold.ts compares each result with the naive model.
+ * Clients that reserve, settle, backfill and redeliver events, an operator who changes the rules and starts new periods, and
+ * an invoice job. limits-hold.ts compares each result with the naive model.
  */
 
 import type { Prng } from "../../src/base/index.ts";
 import type { CheckLimits, Limit, Operation, PeriodUnit } from "../../src/counter/index.ts";
-import type { ReadResult, WriteResult } from "../../src/service/index.ts";
+import type { ReadResult } from "../../src/service/index.ts";
 import { check, putOverride, putPolicy } from "../counter/limiter-commands.ts";
 import { BILLED, InvoicesHold } from "./checkers/invoices-hold.ts";
 import type { Coverage } from "./coverage.ts";
@@ -19,6 +19,8 @@ import { START_MS } from "./wall-clock.ts";
 /** Periods with these anchors end during a run. */
 const ANCHORS = [1, 1, 2, 3].map((seconds) => new Date(START_MS + 1_000 * seconds).toISOString());
 const SUBJECTS = ["x", "x", "y", "z"];
+/** A fixed window that some calls check beside their quota. */
+const PACED = "paced";
 
 /* The maximum pauses of a client, of the operator and of the job, and the time after which the job starts again, ms. */
 const PAUSE_MS = 40;
@@ -41,7 +43,10 @@ export class UsageClients {
   readonly #unit: PeriodUnit;
   /** The events so far, with the timestamps of their results. */
   readonly #events: Limit[] = [];
-  #hasPolicy = false;
+  readonly #created = new Set<string>();
+  /** The cluster time of the latest result. */
+  #time = START_MS;
+  #lastRestart: Operation | undefined;
   #closedTo = 0;
   #isStopped = false;
 
@@ -71,27 +76,48 @@ export class UsageClients {
   }
 
   #operate(): void {
-    const { prng, roster } = this.#options;
-    const [anchor, lateMs] = [prng.pick(ANCHORS), prng.pick([100, 100, 400, 1_500])];
-    const operation: Operation =
-      this.#hasPolicy && prng.chance(0.4)
-        ? putOverride(BILLED, prng.pick(SUBJECTS), prng.chance(0.8) ? { anchor } : undefined)
-        : putPolicy(BILLED, { max: 20n, unit: this.#unit, anchor, lateMs });
-    prng.pick(roster.nodes).request(
-      (id) => ({ kind: "write", id, command: { operation }, forwarding: "wait" }),
-      (result) => {
-        this.#hasPolicy ||= (result as WriteResult).kind === "applied";
-      },
-    );
-    this.#later(this.#hasPolicy ? OPERATOR_PAUSE_MS : 2 * PAUSE_MS, () => this.#operate());
+    const { prng, roster, limiters } = this.#options;
+    const operation = this.#change();
+    limiters.write(prng.pick(roster.nodes), { operation }, () => {
+      if (operation.kind === "policy") this.#created.add(operation.name);
+    });
+    this.#later(this.#created.has(PACED) ? OPERATOR_PAUSE_MS : 2 * PAUSE_MS, () => this.#operate());
+  }
+
+  #change(): Operation {
+    const { prng, limiters } = this.#options;
+    const [anchor, lateMs, max] = [
+      prng.pick(ANCHORS),
+      prng.pick([100, 100, 400, 1_500]),
+      prng.pick([15n, 20n, 40n]),
+    ];
+    const [subject, dice] = [prng.pick(SUBJECTS), prng.real() * (limiters.isUpgraded ? 1 : 0.5)];
+    if (!this.#created.has(BILLED) || dice < 0.25)
+      return putPolicy(BILLED, { max, unit: this.#unit, anchor, lateMs });
+    if (!this.#created.has(PACED)) return putPolicy(PACED, { max: 12n, windowMs: 700 });
+    if (dice < 0.5) return putOverride(BILLED, subject, prng.chance(0.8) ? { anchor } : undefined);
+    if (dice < 0.6)
+      return { ...putPolicy(BILLED, undefined), patch: prng.pick([{ max }, { lateEvents: lateMs }]) };
+    if (dice < 0.67 && this.#lastRestart !== undefined) return this.#lastRestart;
+    const patch = { max, anchor: new Date(this.#time).toISOString() };
+    this.#lastRestart = { ...putOverride(BILLED, subject), patch, newPeriod: this.#time };
+    return this.#lastRestart;
   }
 
   /** A new event, or an earlier one: redelivered, settled, or with another amount. */
   #event(): Limit {
-    const { prng } = this.#options;
-    const cost = BigInt(prng.between(0, 4));
+    const { prng, limiters } = this.#options;
+    const cost = BigInt(prng.between(-1, 4));
     if (this.#events.length === 0 || prng.chance(0.45)) {
-      const event = { policy: BILLED, subject: prng.pick(SUBJECTS), cost, event: `e${this.#events.length}` };
+      // In cluster version 5, a timestamp and a change of the anchor can bend an invoice.
+      const at = limiters.isUpgraded && prng.chance(0.3) ? this.#time + prng.between(-2_000, 500) : undefined;
+      const event = {
+        policy: BILLED,
+        subject: prng.pick(SUBJECTS),
+        cost,
+        at,
+        event: `e${this.#events.length}`,
+      };
       this.#events.push(event);
       return event;
     }
@@ -100,20 +126,26 @@ export class UsageClients {
   }
 
   #operation(): CheckLimits {
-    const { prng } = this.#options;
-    const dice = prng.real();
-    if (dice < 0.35) return { ...check(this.#event()), hold: { afterMs: prng.pick([100, 600, 5_000]) } };
-    if (dice < 0.55) return check(this.#event());
-    return { ...check(...Array.from({ length: prng.between(1, 3) }, () => this.#event())), isUsage: true };
+    const { prng, limiters } = this.#options;
+    const [dice, event] = [prng.real(), this.#event()];
+    const limits =
+      this.#created.has(PACED) && prng.chance(0.4) ? [event, { ...event, policy: PACED }] : [event];
+    if (dice < 0.35 && event.cost >= 0n)
+      return { ...check(...limits), hold: { afterMs: prng.pick([100, 600, 5_000]) } };
+    if (dice < 0.55) return check(...limits);
+    const events = [...limits, ...Array.from({ length: prng.between(0, 2) }, () => this.#event())];
+    const late = limiters.isUpgraded && prng.chance(0.5) && ({ ifClosed: "current" } as const);
+    return { ...check(...events.map((one) => ({ ...one, ...late }))), isUsage: true };
   }
 
   #next(): void {
     const operation = this.#operation();
     this.#options.limiters.send(operation, (outcome) => {
       const at = outcome?.kind === "done" ? outcome.verdicts?.[0]?.event?.at : undefined;
+      if (outcome?.kind === "done") this.#time = outcome.time ?? this.#time;
       const position = this.#events.findIndex(({ event }) => event === operation.limits[0]?.event);
       const event = this.#events[position];
-      if (at !== undefined && event !== undefined) this.#events[position] = { ...event, at };
+      if (at !== undefined && event !== undefined) this.#events[position] = { ...event, at: event.at ?? at };
       this.#later(PAUSE_MS, () => this.#next());
     });
   }

@@ -1,6 +1,6 @@
 /** Runs one seed: a whole cluster with its network, clients, faults and checkers. */
 
-import { hash52, Prng } from "../../src/base/index.ts";
+import { LIMITER_VERSION, NEWEST_VERSION, hash52, Prng } from "../../src/base/index.ts";
 import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
 import { Announcer } from "./announcer.ts";
 import { Billing } from "./billing.ts";
@@ -150,7 +150,10 @@ export class World {
       log: () => this.#log,
       retireMs: profile.retireMs,
     });
-    const initial = this.#roster.found(profile.nodes);
+    const initial = this.#roster.found(
+      profile.nodes,
+      profile.upgradeMs > 0 ? LIMITER_VERSION : NEWEST_VERSION,
+    );
     this.#log = new CommittedLog(initial);
     const known = { ...shared, faults: this.#faults, roster: this.#roster, note };
     this.#connections = new RequestConnections({
@@ -254,8 +257,7 @@ export class World {
         coverage: this.#coverage,
         standing: this.#standing,
       }),
-      { ended: () => this.#limiters.checker.ended() },
-      { ended: () => this.#billers.checker.ended() },
+      { ended: () => this.#billers.checker.ended(this.#limiters.checker.ended()) },
       { drained: (node, effects) => this.#hash(node, effects) },
     ]);
   }
@@ -329,7 +331,9 @@ export class World {
 
   #run(): RunResult {
     for (const node of this.#roster.nodes) node.start();
-    if (this.#stream("versions").chance(CHANCE_OF_UPGRADE)) this.#links.makeAll(this.#roster.nodes);
+    const linkAll = (): void => this.#links.makeAll(this.#roster.nodes);
+    if (this.profile.upgradeMs > 0) this.#queue.after(this.profile.upgradeMs, linkAll);
+    else if (this.#stream("versions").chance(CHANCE_OF_UPGRADE)) linkAll();
     this.#roster.start();
     this.#clients.start();
     if (this.#forwards) this.#connections.start();

@@ -29,7 +29,8 @@ export function answersAreTrue(reference: Reference): Partial<Observer> {
     // limits-hold.ts checks the result of the whole limit check.
     if (query.kind === "limit" || query.kind === "rules") return;
     // invoices-hold.ts checks what the invoice job makes of these reads.
-    if (query.kind === "periodCounters" || query.kind === "claims" || query.kind === "statement") return;
+    if (["periodCounters", "claims", "storedPeriods", "periodLimits", "statement"].includes(query.kind))
+      return;
     if (query.kind === "get") {
       const key = answer.kind === "get" && query.per !== undefined ? (answer.key ?? "") : query.key;
       if (!key.startsWith(query.key)) fail(`${who} read ${key} in the place of ${query.key}`);

@@ -82,7 +82,7 @@ function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | unde
 /** Without how long a refusal holds and the resolved periods, which each attempt has anew, and the required ranges, which no replay has. */
 function words(value: unknown): string {
   return JSON.stringify(value, (name, part: unknown) => {
-    if (name === "inMs" || name === "periods" || name === "required") return undefined;
+    if (["inMs", "periods", "proposal", "running", "required"].includes(name)) return undefined;
     return typeof part === "bigint" ? `${part}n` : part;
   });
 }

@@ -1,20 +1,26 @@
 /**
  * An invoice job that selects periods by their closing time lists every closed period exactly once. The amount equals the
- * sum of the period's statement, and the sum of the events that the log has counted, then and at any later time.
+ * sum of the period's statement, and the sum of the events that the log has counted, then and at any later time. From
+ * cluster version 6 on, each event is billed once, invoices do not overlap, and they have the bounds and limits of the model.
  */
 
-import type { Outcome, Payload } from "../../../src/counter/index.ts";
+import { type Limit, limitKey, type Outcome, type Payload } from "../../../src/counter/index.ts";
+import type { UsageRow } from "../../../src/service/limiter/usage-report.ts";
+import type { NaiveLimiter } from "../../counter/naive-limiter.ts";
+import type { NaivePeriod } from "../../counter/naive-periods.ts";
 import { Violation } from "../violation.ts";
 import type { Execution } from "./reference.ts";
 
-export const INVOICE_EVENTS = ["invoices written", "invoices with several events"] as const;
+export const INVOICE_EVENTS = [
+  "invoices written",
+  "invoices with several events",
+  "invoices of stored periods",
+] as const;
 
 /** The policy that is invoiced. Its counters never expire. */
 export const BILLED = "billed";
 
-export interface Invoice {
-  readonly key: string;
-  readonly used: bigint;
+export interface Invoice extends Pick<UsageRow, "key" | "subject" | "from" | "until" | "max" | "used"> {
   /** The amounts of the statement's events. */
   readonly lines: readonly bigint[];
 }
@@ -26,11 +32,17 @@ interface CountedPeriod {
   closedBy?: number;
 }
 
+type Entry = readonly [Pick<Payload, "format" | "time">, readonly Pick<Execution, "command" | "outcome">[]];
+
 export class InvoicesHold {
   readonly #count: (event: (typeof INVOICE_EVENTS)[number]) => void;
   /** By the key of the counter. */
   readonly #periods = new Map<string, CountedPeriod>();
   readonly #invoices = new Map<string, Invoice>();
+  readonly #entries: Entry[] = [];
+  readonly #stored = new Map<string, NaivePeriod>();
+  /** The subject, ID and timestamp of each billed event. */
+  readonly #billed = new Set<string>();
   #lateMs = Number.POSITIVE_INFINITY;
   #time = 0;
   #closedTo = 0;
@@ -40,17 +52,21 @@ export class InvoicesHold {
   }
 
   /** Takes each committed entry with commands, in order. */
-  applied(
-    { time = 0 }: Pick<Payload, "time">,
-    executions: readonly Pick<Execution, "command" | "outcome">[],
-  ): void {
+  applied(...entry: Entry): void {
+    this.#entries.push(entry);
+  }
+
+  #replay([{ format, time = 0 }, executions]: Entry): void {
     this.#time = Math.max(this.#time, time);
     this.#close();
     for (const { command, outcome } of executions) {
       const { operation } = command;
-      if (operation.kind === "limit") this.#book(outcome);
+      if (operation.kind === "limit") this.#book(operation.limits, outcome, format === 4);
       if (operation.kind !== "policy" || operation.name !== BILLED || outcome.kind !== "done") continue;
-      this.#lateMs = operation.settings?.lateMs ?? Number.POSITIVE_INFINITY;
+      const { lateEvents = this.#lateMs } = operation.patch ?? {
+        lateEvents: operation.settings?.lateMs ?? null,
+      };
+      this.#lateMs = Number(lateEvents ?? Number.POSITIVE_INFINITY);
       this.#close();
     }
   }
@@ -69,7 +85,27 @@ export class InvoicesHold {
     }
   }
 
-  ended(): void {
+  /** @param model - the state after the last entry. No verdict shows from which end a cut period closes. */
+  ended(model: NaiveLimiter): void {
+    const policy = model.policies.get(BILLED);
+    for (const period of policy?.periods.stored ?? []) this.#stored.set(period.key, period);
+    for (const entry of this.#entries) this.#replay(entry);
+    const invoices = [...this.#invoices.values()].filter(
+      ({ key }) => this.#stored.get(key)?.isAdopted === false,
+    );
+    for (const { key, subject, from, until, max } of invoices) {
+      const period = this.#stored.get(key);
+      if (
+        invoices.some(
+          (other) =>
+            other.key !== key && other.subject === subject && other.from < until && from < other.until,
+        )
+      )
+        fail(`${key} overlaps another invoice`);
+      if (from !== period?.from || until !== period.until) fail(`${key} has the bounds ${from} and ${until}`);
+      if (max !== policy?.history.maxAt(subject, until - 1)) fail(`${key} has the limit ${max}`);
+      this.#count("invoices of stored periods");
+    }
     for (const [key, { closedBy = Number.POSITIVE_INFINITY }] of this.#periods)
       if (closedBy < this.#closedTo && !this.#invoices.has(key))
         fail(`${key} is closed, and was not invoiced`);
@@ -85,15 +121,26 @@ export class InvoicesHold {
       if (period.end + this.#lateMs <= this.#time) period.closedBy ??= this.#time;
   }
 
-  #book(outcome: Outcome): void {
+  #book(limits: readonly Limit[], outcome: Outcome, isLegacy: boolean): void {
     if (outcome.kind === "refused" || outcome.replayed) return;
-    for (const part of outcome.parts ?? []) this.#book(part);
-    for (const { counter = "", resetAt = 0, event } of outcome.verdicts ?? []) {
+    for (const [position, part] of outcome.parts?.entries() ?? [])
+      this.#book(limits.slice(position), part, isLegacy);
+    for (const [position, limit] of limits.entries()) {
+      const { counter = "", resetAt = 0, event } = outcome.verdicts?.[position] ?? {};
       if (!counter.startsWith(`${BILLED}:`) || event?.isDuplicate !== false) continue;
-      const period = this.#periods.get(counter) ?? { end: resetAt, total: 0n };
+      const period = this.#periods.get(counter) ?? {
+        end: this.#stored.get(counter)?.nominalUntil ?? resetAt,
+        total: 0n,
+      };
       this.#periods.set(counter, period);
       if (period.closedBy !== undefined) fail(`${counter} has changed after it closed`);
-      if (!event.isHeld) period.total += event.by ?? 0n;
+      if (event.isHeld) continue;
+      period.total += event.by ?? 0n;
+      const name = (at: number | undefined): string =>
+        `the event ${limit.event} of ${limitKey(limit)} at ${at}`;
+      if (!isLegacy && this.#billed.has(name(limit.at)))
+        throw new Violation("each event is billed once", `${name(limit.at)}, again in ${counter}`);
+      this.#billed.add(name(limit.at ?? event.at)).add(name(event.at));
     }
   }
 }

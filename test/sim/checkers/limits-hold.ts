@@ -14,8 +14,9 @@ import {
   type Payload,
 } from "../../../src/counter/index.ts";
 import type { WriteResult } from "../../../src/service/index.ts";
-import { isLimiterOperation, LIMITER_CASES } from "../../counter/naive-limiter.ts";
+import { isLimiterOperation, LIMITER_CASES, type NaiveLimiter } from "../../counter/naive-limiter.ts";
 import { type Bare, bare, NaiveModel } from "../../counter/naive-model.ts";
+import { PERIOD_CASES } from "../../counter/naive-periods.ts";
 import { Violation } from "../violation.ts";
 import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
 
@@ -34,12 +35,14 @@ const CHECK_EVENTS = [
   "dry runs of a limit check",
   "limit checks refused by a read",
   "limit checks replayed",
+  "changes of rules replayed",
 ] as const;
 export const LIMITER_EVENTS: readonly [
   ...typeof LIMITER_CASES,
+  ...typeof PERIOD_CASES,
   ...typeof SIMULATED_EVENT_CASES,
   ...typeof CHECK_EVENTS,
-] = [...LIMITER_CASES, ...SIMULATED_EVENT_CASES, ...CHECK_EVENTS];
+] = [...LIMITER_CASES, ...PERIOD_CASES, ...SIMULATED_EVENT_CASES, ...CHECK_EVENTS];
 
 /** The cluster time runs at half speed while it is ahead, on a clock that may be slow. */
 const SLOWEST_RATE = 0.4;
@@ -50,6 +53,7 @@ type Count = (event: (typeof LIMITER_EVENTS)[number]) => void;
 interface CommittedEntry {
   readonly index: number;
   readonly term: number;
+  readonly format: NonNullable<Payload["format"]>;
   readonly time: number | undefined;
   readonly resetTo: number | undefined;
   /** The executions of the limiter's operations. */
@@ -59,6 +63,7 @@ interface CommittedEntry {
 }
 
 export interface LimitCall {
+  /** For a call that a read has answered: the command of that read, with its periods. */
   readonly request: LimitCommand;
   readonly isDryRun: boolean;
   /** Virtual time, ms. */
@@ -89,13 +94,15 @@ export class LimitsHold {
 
   /** Takes each committed entry with commands, in order. */
   applied(
-    { time }: Payload,
+    { format = 4, time }: Payload,
     all: readonly Execution[],
     { index, term }: Pick<Applied, "index" | "term">,
   ): void {
     const executions = all.filter(({ command }) => isLimiterOperation(command.operation));
+    if (executions.some(({ outcome }) => outcome.replayed && "encoded" in outcome))
+      this.#options.count("changes of rules replayed");
     const seenMs = this.#options.virtualMs();
-    this.#entries.push({ index, term, time, resetTo: timeAfterReset(all), executions, seenMs });
+    this.#entries.push({ index, term, format, time, resetTo: timeAfterReset(all), executions, seenMs });
   }
 
   acknowledge(index: number): void {
@@ -129,12 +136,13 @@ export class LimitsHold {
     this.#reads.push({ call, result });
   }
 
-  /** Replays the log through the model, and compares each read with the model at its index. */
-  ended(): void {
-    const model = new NaiveModel(this.#options.limits, undefined, this.#options.count);
-    model.reachedInEvents = (name) => {
-      for (const event of SIMULATED_EVENT_CASES) if (event === name) this.#options.count(event);
+  /** Replays the log through the model, and compares each read with the model at its index. Returns the final state. */
+  ended(): NaiveLimiter {
+    const count = (name: string): void => {
+      for (const event of LIMITER_EVENTS) if (event === name) this.#options.count(event);
     };
+    const model = new NaiveModel(this.#options.limits, undefined, count);
+    model.reachedInEvents = count;
     const reads = this.#reads.toSorted((a, b) => b.result.index - a.result.index);
     const checkReadsBefore = (index: number): void => {
       for (let read = reads.at(-1); read !== undefined && read.result.index < index; read = reads.at(-1)) {
@@ -142,16 +150,17 @@ export class LimitsHold {
         reads.pop();
       }
     };
-    for (const { index, time, resetTo, executions } of this.#entries) {
+    for (const { index, format, time, resetTo, executions } of this.#entries) {
       checkReadsBefore(index);
       const performed = executions.filter(({ outcome }) => wasPerformed(outcome));
       const items = performed.map(
         ({ command: { operation } }) => ({ kind: "command", command: { operation } }) as const,
       );
-      const expected = model.applyPayload({ format: 4, elapsed: 0, time: time ?? 0, resetTo, items });
+      const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items });
       for (const [at, { outcome }] of performed.entries()) compare(`entry ${index}`, outcome, expected[at]);
     }
     checkReadsBefore(Number.POSITIVE_INFINITY);
+    return model.limiter;
   }
 
   /** The time of a read must have kept running since the last entry of the same leader. */
@@ -168,8 +177,18 @@ export class LimitsHold {
     // These refusals depend on the clock of a node or of its front end.
     if (outcome.kind === "refused" && outcome.code !== "POLICY_NOT_FOUND" && outcome.code !== "INVALID_BODY")
       return;
-    const time = Math.max(model.time, outcome.kind === "done" ? (outcome.time ?? 0) : 1);
-    compare(`a read at ${index}`, outcome, bare(model.limiter.preview(request.operation, time)));
+    const time = Math.max(
+      model.time,
+      outcome.kind === "done" ? (outcome.time ?? 0) : earliestTime(request, outcome),
+    );
+    const { limiter } = model;
+    const { isLegacy } = limiter;
+    const preview = (): Bare => bare(limiter.preview(request.operation, time));
+    // A node reads under the new rules before the first entry has their format.
+    if (isLegacy && toText(preview()) === toText(bare(outcome))) return;
+    limiter.isLegacy = false;
+    compare(`a read at ${index}`, outcome, preview());
+    limiter.isLegacy = isLegacy;
   }
 
   /** Whether the call was counted by `index`, and its outcome cannot have been forgotten. */
@@ -182,6 +201,19 @@ export class LimitsHold {
   }
 }
 
+/** A refusal has no time, but the periods of the limits that it has accepted had begun. */
+function earliestTime(
+  { operation: { limits } }: LimitCommand,
+  { code, position }: Outcome & { kind: "refused" },
+): number {
+  const starts = limits
+    .slice(0, code === "POLICY_NOT_FOUND" ? position : position + 1)
+    .map(
+      ({ at, periods, proposal, running }) => (at === undefined ? (periods ?? proposal) : running)?.from ?? 1,
+    );
+  return Math.max(1, ...starts);
+}
+
 function isAllowed(outcome: Outcome): boolean {
   return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) === false;
 }
@@ -192,10 +224,12 @@ function wasPerformed(outcome: Outcome): boolean {
 }
 
 /** Ignores revisions, because this model sees no other writes. */
+function toText(outcome: Bare | undefined): string {
+  return canonicalText(outcome ?? null).replaceAll(/"revision":\d+,/g, "");
+}
+
 function compare(where: string, outcome: Outcome, model: Bare | undefined): void {
-  const [found, expected] = [bare(outcome), model].map((one) =>
-    canonicalText(one ?? null).replaceAll(/"revision":\d+,/g, ""),
-  );
+  const [found, expected] = [bare(outcome), model].map(toText);
   if (found !== expected)
     throw new Violation("limits match the model", `${where}: ${found}, not ${expected}`);
 }

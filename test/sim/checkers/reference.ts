@@ -188,7 +188,8 @@ function keysOf({ operation }: Command, outcome: Outcome): string[] {
 
 /** A command as text, independent of the order of its fields. */
 export function textOf({ operation, idempotency: once, tenant }: Command): string {
-  if (isLimiterOperation(operation)) return `${canonicalText(operation)} | ${onceText(once)}`;
+  // An inferred period has a field for usage reports, which is not encoded.
+  if (isLimiterOperation(operation)) return `${canonicalText(operation).replaceAll(/"nextUntil":\d+,/g, "")} | ${onceText(once)}`;
   const isOther =
     operation.kind === "openSession" || operation.kind === "setting" || operation.kind === "resetClock";
   const changes = isOther ? [operation] : changesOf(operation);
@@ -260,6 +261,7 @@ export function sameOutcome(one: Outcome, other: Outcome): boolean {
   if (other.kind !== "done" || one.session !== other.session) return false;
   if (one.reset?.byMs !== other.reset?.byMs || one.reset?.expiries !== other.reset?.expiries) return false;
   if (one.time !== other.time || !isDeepStrictEqual(one.verdicts, other.verdicts)) return false;
+  if (one.encoded?.join() !== other.encoded?.join()) return false;
   const [parts = [], otherParts = []] = [one.parts, other.parts];
   if (parts.length !== otherParts.length) return false;
   if (parts.some((part, at) => !sameOutcome(part, otherParts[at] as Outcome))) return false;
