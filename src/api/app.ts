@@ -20,7 +20,7 @@ import { mount, type RouteDeclaration, type RouteServices } from "./route.ts";
 import { ROUTES } from "./routes/all.ts";
 import { READ_ROUTES } from "./routes/reads.ts";
 import { AccessGate, type OperatorRequest } from "./steps/access.ts";
-import { CounterAudit } from "./steps/audit.ts";
+import { AuditLog } from "./steps/audit.ts";
 import { type ForwardOptions, LeaderRouter } from "./steps/forward.ts";
 import { type BackupWriter, writeBackupFile } from "./streams/backup.ts";
 import type { WatchLimits } from "./streams/watch.ts";
@@ -93,7 +93,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     throttling,
     limiter: new Limiter(() => Date.now()),
     authenticator,
-    audit: new CounterAudit(options.onOperated),
+    audit: new AuditLog(options.onOperated),
     metrics,
     onError,
     writeBackup: options.writeBackup ?? writeBackupFile,

@@ -12,7 +12,7 @@ import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
 import { refuseParameters } from "./http/target.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import type { PageOptions } from "./pages/page.ts";
-import type { CounterAudit } from "./steps/audit.ts";
+import type { AuditLog } from "./steps/audit.ts";
 import type { ToLeader } from "./steps/forward.ts";
 import type { BackupWriter } from "./streams/backup.ts";
 import { refuseHead } from "./streams/sse.ts";
@@ -109,7 +109,7 @@ export interface RouteServices {
   readonly throttling: Throttling;
   readonly limiter: Limiter;
   readonly authenticator: Authenticator;
-  readonly audit: CounterAudit;
+  readonly audit: AuditLog;
   readonly metrics: Metrics;
   readonly writeBackup: BackupWriter;
   readonly onError: (error: unknown, requestId: string) => void;

@@ -17,7 +17,7 @@ const FIELD_INTEGER_MAX = 999_999_999_999_999n;
 export function rateLimitHeaders(name: string, fields: LimitFields): Record<string, string> {
   const { allowed, limit, remaining, windowMs, resetAfterMs, retryAfterMs } = fields;
   const item = `"${name.replace(/[^ -~]/gu, "?").replace(/["\\]/g, "\\$&")}"`;
-  // A sliding window takes up to two windows to empty, but `t` must not describe more than the policy's window.
+  // A limit can take longer to reset, as after a change of its rate, but `t` must not describe more than the policy's window.
   const resetMs = resetAfterMs === null ? null : Math.min(resetAfterMs, windowMs ?? resetAfterMs);
   const waitMs = allowed ? resetMs : retryAfterMs;
   return {

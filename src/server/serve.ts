@@ -317,13 +317,12 @@ class Server {
             "not listening for Redis clients; specify another address with --listen-redis",
           );
         },
-        onOperated: (about) =>
-          log.info(
-            about,
-            about.counters === undefined
-              ? "a request changed the cluster or its access settings"
-              : "a request set or deleted counters",
-          ),
+        onOperated: (about) => {
+          if (about.counters !== undefined) log.info(about, "a request set or deleted counters");
+          else if (about.rule !== undefined) log.info(about, "a request changed a policy or an override");
+          else if (about.reset) log.info(about, "a request reset a subject");
+          else log.info(about, "a request changed the cluster or its access settings");
+        },
         onRefused: (counts) =>
           log.warn(counts, "requests were refused because of a missing token or permission"),
         droppedLogLines: this.#droppedLogLines,

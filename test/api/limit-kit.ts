@@ -1,5 +1,6 @@
 /** Requests for the tests of limit checks and policies. */
 
+import type { ApiOptions } from "../../src/api/index.ts";
 import { type Bench, type Headers, makeBench } from "./kit.ts";
 
 export const START: number = Date.parse("2030-01-10T12:00:00Z");
@@ -7,10 +8,12 @@ export const START: number = Date.parse("2030-01-10T12:00:00Z");
 export type Fields = Record<string, unknown>;
 
 export class LimitBench {
-  readonly bench: Bench = makeBench();
-  readonly service: Bench["service"] = this.bench.service;
+  readonly bench: Bench;
+  readonly service: Bench["service"];
 
-  constructor() {
+  constructor(options: Partial<ApiOptions> = {}) {
+    this.bench = makeBench(options);
+    this.service = this.bench.service;
     this.service.time = START;
   }
 
@@ -33,6 +36,10 @@ export class LimitBench {
   /** @param path - follows `/v1/policies/`. */
   put(path: string, body: object): Promise<Fields> {
     return this.ok("PUT", `/v1/policies/${path}`, body);
+  }
+
+  patch(path: string, body: object, headers: Headers = {}): Promise<Fields> {
+    return this.ok("PATCH", `/v1/policies/${path}`, body, headers);
   }
 
   limit(body: object, headers: Headers = {}): Promise<Fields> {

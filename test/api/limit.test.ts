@@ -135,12 +135,14 @@ describe.for(RULES)("a policy with %o", (rule) => {
 });
 
 describe("the algorithms", () => {
-  it("allow 13 calls instead of 19 across the end of a sliding window", async () => {
+  it("allow 10 calls instead of 19 across the end of a sliding window", async () => {
     const call = { key: "k", max: 10, window: "6s", algorithm: "sliding" };
     api.service.time = START + 5_999;
     expect(await api.admitted(call, 20)).toBe(10);
     api.service.time += 2_000;
-    expect(await api.admitted(call, 20)).toBe(3);
+    expect(await api.admitted(call, 20)).toBe(0);
+    api.service.time += 4_000;
+    expect(await api.admitted(call, 20)).toBe(10);
   });
 
   it("allow exactly 7 an hour", async () => {

@@ -225,7 +225,11 @@ export class MemoryService implements NodeService {
     if (query.kind === "scanHolds" && this.insteadOfAnswers !== undefined) return this.insteadOfAnswers;
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
     if (query.kind === "settings") return { kind: "settings", settings: this.#table.settings() };
-    if (isLimiterQuery(query)) return runLimiterQuery(this.#table, Object.assign({ time: this.time }, query));
+    if (isLimiterQuery(query))
+      return runLimiterQuery(
+        this.#table,
+        Object.assign({ time: this.time, format: payloadFormat(this.logVersion) }, query),
+      );
     return this.insteadOfAnswers ?? answerMany(this.#table.shown(true), query);
   }
 

@@ -126,17 +126,19 @@ describe.for(["api", "api/subjects/acme"])("a new calendar at %s", (path) => {
     api.goTo("2030-02-01T00:00:00Z");
     expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-02-15T00:00:00.000Z" });
     const keyAt = async (at: string) => (await api.limit({ ...ACME, cost: 0, at }))["key"];
-    expect(await keyAt("2029-12-20T00:00:00Z")).toBe("api:acme:2029-12");
+    expect(await keyAt("2029-06-14T00:00:00Z")).toBe("api:acme:2029-06");
+    expect(await keyAt("2029-12-20T00:00:00Z")).toBe("api:acme:2029-12@15T000000");
     expect(await keyAt("2030-01-31T23:59:59Z")).toBe("api:acme:2030-01");
     expect(await keyAt("2030-02-01T00:00:00Z")).toBe("api:acme:2030-01@15T000000");
   });
 
-  it("stays in force when a late event gives the earlier period usage", async () => {
+  it("covers a late call from after its anchor", async () => {
     await api.put("api", MONTHLY);
     await change(MONTHLY, { anchor: "2029-06-15" });
     await api.limit({ ...ACME, cost: 10 });
     expect(await api.limit({ ...ACME, at: "2030-01-02T00:00:00Z" })).toMatchObject({
-      key: "api:acme:2030-01",
+      allowed: false,
+      key: "api:acme:2029-12@15T000000",
     });
     expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-15T00:00:00.000Z" });
   });

@@ -65,7 +65,7 @@ describe("recording usage", () => {
 
   it("takes 1,000 events, and records none if the request is refused", async () => {
     const bench = await start();
-    await bench.put("api", { max: 5, window: "1m" });
+    await bench.put("api", { max: 5, window: "1m", algorithm: "sliding" });
     const events = Array.from({ length: 1_000 }, (_, at) => ({
       policy: "tokens",
       subject: "a",
@@ -81,6 +81,19 @@ describe("recording usage", () => {
     expect(await bench.counters()).toEqual({});
     await bench.ok("POST", "/v1/usage", { events });
     expect(await bench.counters()).toEqual({ "tokens:a:2030-01": 1_000 });
+  });
+
+  it("adds a credit to the remaining amount in a gateway's headers", async () => {
+    const bench = await start();
+    await bench.record("credit", -500);
+    const headers = { "Raftally-Token": "none", "X-Customer": "acme" };
+    const response = await bench.send(
+      "GET",
+      "/v1/policies/tokens/gate?header=X-Customer",
+      undefined,
+      headers,
+    );
+    expect(response.headers.get("ratelimit")).toContain(";r=10499;");
   });
 
   it("needs count, and its list needs read", async () => {
@@ -173,6 +186,20 @@ describe("a reservation", () => {
     expect(reset).toMatchObject({ used: 0, held: 1_000, remaining: 9_000 });
   });
 
+  it("stays in a fixed window beside a quota, where usage only replaces it", async () => {
+    const bench = await start();
+    await bench.put("api", { max: 100, window: "1h" });
+    const limits = [{ policy: "api" }, { policy: "tokens" }];
+    const { at } = await bench.limit({ subject: "acme", event: "e", cost: 80, hold: "1m", limits });
+    await bench.passTo("2030-01-10T12:30:00Z");
+    expect(await bench.record("other", 9, { policy: "api" })).toMatchObject({ status: "ignored" });
+    expect(await bench.record("e", 30, { policy: "api", at, ifClosed: "current" })).toMatchObject({
+      status: "counted",
+      used: 30,
+      held: 0,
+    });
+  });
+
   it("in a list is decided by the periods, and counts once in a sliding window", async () => {
     const bench = await start();
     await bench.put("api", { max: 5, window: "1h", algorithm: "sliding" });
@@ -202,6 +229,7 @@ describe("a closed period", () => {
     const expired = await bench.record("a", 5, { at: JANUARY });
     expect([closed["status"], expired["status"]]).toEqual(["tooLate", "tooLate"]);
     expect(expired["detail"]).not.toBe(closed["detail"]);
+    expect([closed["expired"], expired["expired"]]).toEqual([undefined, true]);
   });
 
   it("has no holds, recognizes duplicates, and stays closed", async () => {
@@ -222,18 +250,42 @@ describe("a closed period", () => {
     ]);
   });
 
-  it("takes no event from before a change of zone, and is listed after lateEvents is removed", async () => {
+  it("closes as if a change of zone had not cut it, and is listed with a warning without lateEvents", async () => {
     const bench = await start();
     bench.goTo("2030-01-15T00:00:00Z");
     await bench.put("tokens/subjects/acme", { zone: "Asia/Tokyo" });
     await bench.record("a", 5);
     const early = { at: "2030-01-11T00:00:00Z" };
-    expect(await bench.record("b", 1, early)).toMatchObject({ status: "counted", used: 6 });
-    await bench.passTo("2030-02-03T20:00:00Z");
+    expect(await bench.record("b", 1, early)).toMatchObject({ status: "counted", used: 1 });
+    await bench.passTo("2030-02-04T00:00:00Z");
     expect(await bench.record("c", 1, early)).toMatchObject({ status: "tooLate" });
+    await bench.passTo("2030-02-05T00:00:00Z");
     await bench.put("tokens", { max: 1, per: "month" });
-    const closed = { used: 6, closesAt: "2030-02-03T15:00:00.000Z" };
-    expect(await bench.usage("&closedFrom=2030-01-01T00:00:00Z")).toMatchObject([closed]);
+    const cut = "2030-01-15T00:00:00.000Z";
+    expect(await bench.get("/v1/usage?policy=tokens&closedFrom=2030-01-01T00:00:00Z")).toMatchObject({
+      usage: [
+        { used: 5, limit: 10_000, start: cut, closesAt: "2030-02-03T15:00:00.000Z" },
+        { used: 1, limit: 10_000, end: cut, closesAt: "2030-02-04T00:00:00.000Z" },
+      ],
+      warnings: [{ code: "PERIODS_NEVER_CLOSE" }],
+    });
+  });
+
+  it("passes an event with ifClosed to the running period, once", async () => {
+    const bench = await start();
+    const late = { at: JANUARY, ifClosed: "current" };
+    await bench.record("a", 5, late);
+    await bench.passTo("2030-02-10T00:00:00Z");
+    expect(await bench.record("b", 7, late)).toMatchObject({
+      status: "counted",
+      at: "2030-01-20T00:00:00.000Z",
+    });
+    await bench.passTo("2030-06-10T00:00:00Z");
+    expect([await bench.record("a", 5, late), await bench.record("b", 7, late)]).toMatchObject([
+      { status: "duplicate", key: "tokens:acme:2030-01" },
+      { status: "duplicate", key: "tokens:acme:2030-02" },
+    ]);
+    expect(await bench.counters()).toEqual({ "tokens:acme:2030-01": 5, "tokens:acme:2030-02": 7 });
   });
 
   it("cannot outlast its counters", async () => {
@@ -262,7 +314,7 @@ describe("the list of usage", () => {
     expect(periods(await bench.usage("&period=previous&limit=1"))).toEqual([
       ["a", "2030-01-01", "2030-02-01", 1],
       ["b:1", "2029-12-31", "2030-01-31", 1],
-      ["c", "2029-12-31", "2030-01-31", 1],
+      ["c", "2030-01-10", "2030-01-31", 1],
     ]);
     expect(await bench.get("/v1/usage?policy=tokens")).toMatchObject({
       usage: [

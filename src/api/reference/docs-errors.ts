@@ -170,8 +170,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   EVENT_TOO_LATE: explain(
     "`at` selects a period that is closed, or whose counter has expired: more than the duration in `lateEvents` " +
       "or `expires` has passed since the period ended.",
-    "Handle this event separately, for example on the next invoice. For future events, choose a duration " +
-      "that is longer than the longest delay you expect.",
+    'To bill an event of a closed period, send it to `/v1/usage` with `"ifClosed":"current"`. If the response has ' +
+      '`"expired":true`, the event may be billed already. Choose durations that exceed the longest delay you expect.',
     "The counter of the period 2026-10 has expired.",
   ),
   EVENT_CONFLICT: explain(

@@ -29,7 +29,7 @@ import {
   readResponse,
   type StateRead,
 } from "../steps/read.ts";
-import { formatTimestamp } from "../steps/response-bodies.ts";
+import { type DoneOutcome, formatTimestamp } from "../steps/response-bodies.ts";
 import { performWrite } from "../steps/write.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
@@ -110,8 +110,21 @@ const copySmallValues = route({
     };
     if (dryRun === true || operations.length === 0) return respond(call);
     const command = { operation: { kind: "list", operations } } as const;
+    const counters = new Set(
+      keys.filter((_, at) => answer.revisions[at] !== 0 && answer.small?.[at] === undefined),
+    );
+    const audited = ({ parts = [] }: DoneOutcome) => ({
+      counters: operations.flatMap(({ key }, at) =>
+        counters.has(key) && parts[at]?.kind === "done" ? { replace: key } : [],
+      ),
+    });
     return performWrite(
-      { call, command, responder: { positions: false, done: (from, { parts }) => respond(from, parts) } },
+      {
+        call,
+        command,
+        audited,
+        responder: { positions: false, done: (from, { parts }) => respond(from, parts) },
+      },
       node,
     );
   },

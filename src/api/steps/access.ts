@@ -28,7 +28,7 @@ const STARTUP_WAIT_MS = 20_000;
 
 /**
  * A record for the audit log. It describes a request that changed the cluster, the tokens or the permissions of
- * anonymous clients, or that set or deleted counters.
+ * anonymous clients, or that overwrote counters, changed a rule or reset a subject.
  */
 export interface OperatorRequest {
   /** The name of the caller's token, or undefined for an anonymous caller. */
@@ -39,7 +39,16 @@ export interface OperatorRequest {
   readonly counters?: readonly (
     | { readonly set: string; readonly value: string }
     | { readonly delete: string }
+    /** A Redis string or hash has taken the counter's place. */
+    | { readonly replace: string }
   )[];
+  /** The fields of a policy or an override. Amounts are strings. */
+  readonly rule?: {
+    readonly before: object | undefined;
+    readonly after: object | undefined;
+    readonly newPeriod?: true;
+  };
+  readonly reset?: true;
   readonly replayed?: boolean;
   /** The number of changed counters that `counters` leaves out. */
   readonly moreCounters?: number;

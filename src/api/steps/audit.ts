@@ -1,4 +1,4 @@
-/** Reports sets and deletes to the audit log. They change a total in a way that no event explains. */
+/** Reports the changes that no event explains to the audit log: overwritten counters, resets, and changes of rules. */
 
 import { changesOf, type Operation } from "../../counter/index.ts";
 import type { Call } from "../http/call.ts";
@@ -6,12 +6,14 @@ import { pathOf } from "../http/target.ts";
 import type { OperatorRequest } from "./access.ts";
 import type { DoneOutcome } from "./response-bodies.ts";
 
-/** Each front-end thread writes at most this many lines in one second. */
+/** Each front-end thread writes at most this many lines about counters and resets in one second. */
 const LINES_PER_SECOND = 20;
 /** A line names at most this many counters of a batch. */
 const COUNTERS_MAX = 10;
 
-export class CounterAudit {
+export type AuditedChange = Pick<OperatorRequest, "counters" | "rule" | "reset">;
+
+export class AuditLog {
   readonly #log: ((request: OperatorRequest) => void) | undefined;
   #lines = 0;
   /** The latest request that got no line in this second, and the number of such requests before it. */
@@ -23,23 +25,22 @@ export class CounterAudit {
   }
 
   /** @param by - the name of the caller's token. */
-  record(call: Call, by: string | undefined, operation: Operation, outcome: DoneOutcome): void {
-    if (this.#log === undefined || !overwrites(operation)) return;
-    const changes = changesOf(operation).flatMap(({ kind }, at) => {
-      const result = outcome.results[at];
-      if (!isOverwrite({ kind }) || result?.changed !== true) return [];
-      return [kind === "set" ? { set: result.key, value: `${result.value}` } : { delete: result.key }];
-    });
-    if (changes.length === 0) return;
+  record(call: Call, by: string | undefined, change: AuditedChange | undefined, outcome: DoneOutcome): void {
+    if (this.#log === undefined || change === undefined || change.counters?.length === 0) return;
+    const { counters = [] } = change;
     const line = {
       by,
       request: `${call.method} ${pathOf(call.target)}`,
       requestId: call.requestId(),
       // The node that got the first attempt may have failed before it could log it.
       ...(outcome.replayed && { replayed: true }),
-      counters: changes.slice(0, COUNTERS_MAX),
-      ...(changes.length > COUNTERS_MAX && { moreCounters: changes.length - COUNTERS_MAX }),
+      ...change,
+      ...(counters.length > COUNTERS_MAX && {
+        counters: counters.slice(0, COUNTERS_MAX),
+        moreCounters: counters.length - COUNTERS_MAX,
+      }),
     };
+    if (change.rule !== undefined) return this.#log(line);
     if (this.#lines === 0) setTimeout(() => this.#endSecond(), 1_000).unref();
     if (++this.#lines < LINES_PER_SECOND) return this.#log(line);
     if (this.#waiting !== undefined) this.#omitted++;
@@ -51,6 +52,16 @@ export class CounterAudit {
       this.#log?.({ ...this.#waiting, ...(this.#omitted > 0 && { omitted: this.#omitted }) });
     [this.#lines, this.#waiting, this.#omitted] = [0, undefined, 0];
   }
+}
+
+export function findOverwrites(operation: Operation, outcome: DoneOutcome): AuditedChange | undefined {
+  if (!overwrites(operation)) return undefined;
+  const counters = changesOf(operation).flatMap(({ kind }, at) => {
+    const result = outcome.results[at];
+    if (!isOverwrite({ kind }) || result?.changed !== true) return [];
+    return [kind === "set" ? { set: result.key, value: `${result.value}` } : { delete: result.key }];
+  });
+  return { counters };
 }
 
 function isOverwrite({ kind }: { readonly kind: string }): boolean {

@@ -17,6 +17,7 @@ import { IDEMPOTENT } from "../request/parameters.ts";
 import { choice, query } from "../request/query.ts";
 import { describeSettings } from "../request/rules.ts";
 import type { ParsedRequest, RouteServices } from "../route.ts";
+import type { AuditedChange } from "./audit.ts";
 import { LINEARIZABLE, readState } from "./read.ts";
 import { type DoneOutcome, exactJson } from "./response-bodies.ts";
 import { performWrite, toCommand, writeHeaders } from "./write.ts";
@@ -64,12 +65,13 @@ export async function changeRule(
   { operation, read, describe }: RuleChange,
   node: RouteServices,
 ): Promise<Response> {
+  const toResult = ({ encoded }: DoneOutcome): RuleResult =>
+    encoded === undefined
+      ? { ...read, after: operation.settings, startsPeriod: false }
+      : decodeRuleResult(operation, encoded);
+  const audited = (outcome: DoneOutcome) => describeForAudit(toResult(outcome));
   const done = (_: Call, outcome: DoneOutcome): Response => {
-    const { encoded } = outcome;
-    const result =
-      encoded === undefined
-        ? { ...read, after: operation.settings, startsPeriod: false }
-        : decodeRuleResult(operation, encoded);
+    const result = toResult(outcome);
     const warnings = [
       ...(operation.patch === undefined ? warnOfDrops(result) : []),
       ...warnOfExpiry(result.after),
@@ -83,7 +85,7 @@ export async function changeRule(
   };
   if (query.dryRun !== "true")
     return await performWrite(
-      { call, command: toCommand(operation, headers), responder: { positions: false, done } },
+      { call, command: toCommand(operation, headers), responder: { positions: false, done }, audited },
       node,
     );
   const { outcome } = (await readState(node.service, { kind: "ruleChange", operation }, LINEARIZABLE)).answer;
@@ -94,6 +96,21 @@ export async function changeRule(
 function hasChanged({ before, after, startsPeriod }: RuleResult): boolean {
   const [old, current] = [before, after].map((settings) => settings && exactJson(describeSettings(settings)));
   return startsPeriod || old !== current;
+}
+
+function describeForAudit(result: RuleResult): AuditedChange | undefined {
+  if (!hasChanged(result)) return undefined;
+  const [before, after] = [result.before, result.after].map(
+    (settings) =>
+      settings &&
+      Object.fromEntries(
+        Object.entries(describeSettings(settings)).map(([name, value]) => [
+          name,
+          typeof value === "bigint" ? `${value}` : value,
+        ]),
+      ),
+  );
+  return { rule: { before, after, ...(result.startsPeriod && { newPeriod: true }) } };
 }
 
 function warnOfDrops({ before, after }: RuleResult): ResponseBody<"Warning">[] {

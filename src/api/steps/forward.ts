@@ -22,7 +22,7 @@ import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
 import { prefers } from "../request/prefer.ts";
 import { confirmCaller, parseBearer, unknownTokenError } from "./access.ts";
-import type { CounterAudit } from "./audit.ts";
+import type { AuditLog } from "./audit.ts";
 
 interface LeaderResult {
   readonly kind: string;
@@ -52,7 +52,7 @@ export interface NodeAccess {
   readonly service: NodeService;
   readonly toLeader: ToLeader;
   readonly authenticator: Pick<Authenticator, "idempotencyKeys">;
-  readonly audit: CounterAudit;
+  readonly audit: AuditLog;
 }
 
 /**

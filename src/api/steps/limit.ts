@@ -30,6 +30,7 @@ export async function performLimit(
     submit: ({ forward }) => checkLimits(defined(caller, "limit: the caller is known"), check, node, forward),
     respond(result) {
       if (result.kind === "done") {
+        if (operation.resets === true) node.audit.record(call, caller?.token, { reset: true }, result);
         const body = format(result);
         return typeof body === "string" ? new Response(body, { headers: writeHeaders(call, result) }) : body;
       }

@@ -43,5 +43,8 @@ export async function storeRunningPeriod(
   const result = await runCheck(service, check, undefined, true);
   assert(result.kind !== "redirect", "limit: a forwarded write is not redirected");
   if (result.kind === "failed") throw toProblemError(result);
-  if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
+  const { outcome } = result;
+  // After any other refusal, as for a Redis string under the period's key, there is no period to store.
+  if (outcome.kind === "refused" && (outcome.code === "POLICY_CHANGED" || outcome.code === "CLOCK_SKEW"))
+    throw new ProblemError(outcome.code, outcome.detail);
 }

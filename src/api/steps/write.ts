@@ -17,6 +17,7 @@ import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
 import { prefersText } from "../request/headers.ts";
 import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
+import { type AuditedChange, findOverwrites } from "./audit.ts";
 import type { NodeAccess } from "./forward.ts";
 import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
 import { waitForRanges, waitForReset } from "./retry-after.ts";
@@ -33,6 +34,8 @@ interface Write {
   readonly call: Call;
   readonly command: Command;
   readonly responder: WriteResponder;
+  /** Describes a change other than a set or a delete for the audit log. */
+  readonly audited?: (outcome: DoneOutcome) => AuditedChange | undefined;
 }
 
 /**
@@ -64,7 +67,10 @@ export function performWrite(
       if (result.kind === "applied") {
         const { outcome } = result;
         authenticator.idempotencyKeys.count(authorized?.token, command, outcome);
-        if (outcome.kind === "done") audit.record(call, authorized?.token, command.operation, outcome);
+        if (outcome.kind === "done") {
+          const change = write.audited?.(outcome) ?? findOverwrites(command.operation, outcome);
+          audit.record(call, authorized?.token, change, outcome);
+        }
       }
       return respondToWrite(write, result, service);
     },
