@@ -2,7 +2,7 @@
 
 import { countOf, type FieldName, fieldNames } from "../base/index.ts";
 import { printable, type Terminal } from "../cli-shared/index.ts";
-import { type Json, type Override, type Policy, printExact } from "../client/index.ts";
+import { type Json, type Override, type Policy, type PolicyChange, printExact } from "../client/index.ts";
 import { confirmDeletion } from "./confirm.ts";
 
 /** The rate comes first. */
@@ -16,7 +16,8 @@ export interface Diff {
   /** Set if the change is about an override. */
   readonly subject?: string;
   readonly before: (Settings & Partial<Pick<Policy, "overrides">>) | undefined;
-  readonly after: Settings | undefined;
+  readonly after: (Settings & Partial<PolicyChange>) | undefined;
+  readonly startsPeriod?: boolean;
 }
 
 /** The result is not escaped for a terminal. */
@@ -30,22 +31,28 @@ export function formatSettings(settings: Settings | Override): string {
 }
 
 export function printChange(terminal: Terminal, change: Diff, json: boolean): void {
-  const { policy, subject, before, after } = change;
+  const { policy, subject, before, after, startsPeriod } = change;
+  const warnings = after?.warnings?.map((warning) => ({ ...warning }));
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
   const fields = FIELDS.filter((name) => before?.[name] !== after?.[name]);
-  const isSame = (before === undefined) === (after === undefined) && fields.length === 0;
+  const isSame = (before === undefined) === (after === undefined) && fields.length === 0 && !startsPeriod;
+  const notes = startsPeriod ? ["new period"] : [];
   const target = printable(formatTarget(change));
-  if (json) terminal.out(printExact({ policy, subject, changed: !isSame, before: old, after: wanted }));
+  if (json)
+    terminal.out(printExact({ policy, subject, changed: !isSame, before: old, after: wanted, warnings }));
   else if (isSame)
     terminal.out(`= ${target}: ${after === undefined ? "does not exist" : formatSettings(after)}`);
-  else if (before === undefined) terminal.out(`+ ${target}: ${formatSettings(after ?? {})}`);
+  else if (before === undefined)
+    terminal.out(`+ ${target}: ${[formatSettings(after ?? {}), ...notes].join(", ")}`);
   else if (after === undefined) {
     const overrides = before.overrides ? `, overrides ${before.overrides}` : "";
     terminal.out(`- ${target}: ${formatSettings(before)}${overrides}`);
   } else {
     const parts = fields.map((name) => `${name} ${before[name] ?? "none"} -> ${after[name] ?? "none"}`);
-    terminal.out(`~ ${target}: ${parts.join(", ")}`);
+    terminal.out(`~ ${target}: ${[...parts, ...notes].join(", ")}`);
   }
+  if (!json)
+    for (const { detail } of warnings ?? []) terminal.error(`Warning: ${target}: ${printable(detail)}`);
 }
 
 /** Asks for confirmation if the changes delete a policy that has overrides, which no file may be able to restore. */

@@ -1,11 +1,11 @@
 /** The options that describe a rate limit or a quota, for `raftally limit` and `raftally policy`. */
 
-import { type FieldName, type FieldScope, mapFields, POLICY_FIELDS } from "../base/index.ts";
+import { type FieldName, type FieldScope, fieldNames, mapFields, POLICY_FIELDS } from "../base/index.ts";
 import { choice, int64, type Option, omitUndefined, optional, text, toggle } from "../cli-shared/index.ts";
 import type { PolicySettings } from "../client/index.ts";
 import { PERIOD_OPTIONS } from "./period-options.ts";
 
-const toFlag = (name: string): string => name.replace(/[A-Z]/g, "-$&").toLowerCase();
+export const toFlag = (name: string): string => name.replace(/[A-Z]/g, "-$&").toLowerCase();
 
 export function fieldOptions<Scope extends FieldScope>(scope: Scope) {
   return mapFields(scope, (name, { kind, choices = [], help: markdown }): Option<unknown> => {
@@ -22,6 +22,21 @@ export function fieldOptions<Scope extends FieldScope>(scope: Scope) {
     return optional<unknown>(toFlag(name), { placeholder, help, read });
   });
 }
+
+export const UNSET_OPTION: Option<readonly FieldName[] | undefined> = optional<readonly FieldName[]>(
+  "unset",
+  {
+    placeholder: "NAMES",
+    help: "Remove these settings, such as anchor,zone.",
+    isList: true,
+    read(given) {
+      const names = fieldNames("policy");
+      const flags = given.split(",").map((word) => toFlag(word.trim()));
+      const unknown = flags.map(choice(...names.map(toFlag))).find((result) => !result.ok);
+      return unknown ?? { ok: true, value: names.filter((name) => flags.includes(toFlag(name))) };
+    },
+  },
+);
 
 /** The values of those `fieldOptions` that were given. */
 export function givenFields<Scope extends FieldScope>(

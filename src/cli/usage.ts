@@ -11,9 +11,16 @@ import {
   formatRecords,
   omitUndefined,
   type ParsedBy,
+  printable,
   type Terminal,
 } from "../cli-shared/index.ts";
-import { printExact, type RaftallyClient, type UsageQuery, type UsageRow } from "../client/index.ts";
+import {
+  printExact,
+  type RaftallyClient,
+  type UsageQuery,
+  type UsageRow,
+  type Warning,
+} from "../client/index.ts";
 import type { USAGE_OPTIONS } from "./commands/lazy-options.ts";
 import { parseExportTarget } from "./export-target.ts";
 import { prefetchFirst, writeLines } from "./write-lines.ts";
@@ -27,6 +34,7 @@ interface Summary {
   rows: number;
   leftOut: number;
   closedTo?: string | undefined;
+  warnings?: readonly Warning[];
 }
 
 export async function writeUsage(
@@ -44,7 +52,8 @@ export async function writeUsage(
     const lines = formatRecords(rows, format, LAYOUT);
     if (file === "-") for await (const line of lines) terminal.out(displayKey(terminal, line));
     else await writeLines(lines, file, isGzip);
-    if (json) terminal.error(printExact({ ...summary }));
+    if (json)
+      terminal.error(printExact({ ...summary, warnings: summary.warnings?.map((one) => ({ ...one })) }));
     else printSummary(terminal, summary, file);
     return EXIT.done;
   });
@@ -61,17 +70,25 @@ async function* readRows(
     summary.rows += page.usage.length;
     summary.leftOut += page.leftOut;
     summary.closedTo = page.closedTo;
+    for (const warning of page.warnings ?? [])
+      if (!summary.warnings?.some(({ code }) => code === warning.code))
+        summary.warnings = [...(summary.warnings ?? []), warning];
     yield* page.usage;
     cursor = page.cursor;
   } while (cursor !== undefined);
 }
 
-function printSummary(terminal: Terminal, { rows, leftOut, closedTo }: Summary, file: string): void {
+function printSummary(
+  terminal: Terminal,
+  { rows, leftOut, closedTo, warnings }: Summary,
+  file: string,
+): void {
   if (file !== "-") terminal.error(`Wrote ${countOf(rows, "row")} to ${file}.`);
   if (leftOut > 0)
     terminal.error(
       `Warning: left out ${countOf(leftOut, "counter")}. Increments with another per or anchor create ` +
         "counters that fit no period of their subject.",
     );
+  for (const { detail } of warnings ?? []) terminal.error(`Warning: ${printable(detail)}`);
   if (closedTo !== undefined) terminal.error(`The next run needs --closed-from ${closedTo}`);
 }

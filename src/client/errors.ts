@@ -62,6 +62,8 @@ export class Refused extends RaftallyError {
    * Set for NOT_ALLOWED: the key prefixes for which the caller has the required permission. Empty if there are none.
    */
   readonly prefixes: readonly string[] | undefined;
+  /** True for EVENT_TOO_LATE if the period has expired, so that the event may have been counted before. */
+  readonly expired: boolean | undefined;
 
   constructor(
     code: FailureCode,
@@ -70,11 +72,13 @@ export class Refused extends RaftallyError {
     position?: number,
     limit?: LimitMet,
     prefixes?: readonly string[],
+    expired?: boolean,
   ) {
     super(code, detail, attempts);
     this.position = position;
     this.limit = limit;
     this.prefixes = prefixes;
+    this.expired = expired;
   }
 }
 

@@ -97,19 +97,30 @@ export type {
   LimitActivity,
   LimitAlgorithm,
   Override,
+  OverrideChangeOptions,
   OverridePage,
+  OverridePatch,
   OverrideSettings,
   OverridesOptions,
   Policy,
   PolicyChange,
   PolicyChangeOptions,
+  PolicyPatch,
   PolicySettings,
   PutPolicyOptions,
   SubjectUsage,
+  Warning,
 } from "./limiter/policy-types.ts";
 export type { RateLimitOptions } from "./limiter/request-limiter.ts";
 export type { Usage } from "./limiter/usage.ts";
-export type { UsageEvent, UsagePage, UsageQuery, UsageResult, UsageRow } from "./limiter/usage-types.ts";
+export type {
+  UsageEvent,
+  UsageListQuery,
+  UsagePage,
+  UsageQuery,
+  UsageResult,
+  UsageRow,
+} from "./limiter/usage-types.ts";
 export type {
   Age,
   AllocateOptions,

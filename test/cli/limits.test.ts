@@ -73,6 +73,11 @@ it.each([
   "policy set api --max 5",
   "policy override api acme",
   "policy override api acme --max 5 --delete",
+  "policy update api",
+  "policy update api --max 5 --unset max",
+  "policy update api --unset zome",
+  "policy update api --anchor 2030-01-01 --new-period",
+  "policy update api acme --unset late-events",
   "delete --prefix k --per day --yes",
   "set k 1 --zone UTC",
 ])("refuses `%s` without a request", async (line) => {
@@ -83,6 +88,55 @@ it.each([
 it("sets, expires and deletes the counter of a period", async () => {
   for (const line of ["set k 5", "expire k 1d", "delete k"])
     expect(await json(`${line} --per day`)).toMatchObject([{ key: "k:2030-03-10", changed: true }]);
+});
+
+it("updates some settings of a policy or an override", async () => {
+  const update = async (rest: string): Promise<string> => (await run(`policy update tokens ${rest}`)).out;
+  await run("policy set tokens --max 10 --per month --late-events 3d --expires 400d");
+  for (const flag of [" --dry-run", ""])
+    expect(await update(`--max 20 --unset late-events${flag}`)).toBe(
+      "~ policy tokens: max 10 -> 20, lateEvents 3d -> none",
+    );
+  await update("acme --anchor 2030-01-05");
+  expect(await update("acme --max 5")).toBe('~ override tokens "acme": max none -> 5');
+  expect(await update("acme --unset max --unset anchor")).toBe(
+    '- override tokens "acme": max 5, anchor 2030-01-05',
+  );
+});
+
+it.each(["update", "override"])("starts a new period once with policy %s", async (command) => {
+  const line = `policy ${command} tokens acme --anchor 2030-03-05`;
+  await run("policy set tokens --max 1 --per month");
+  await run(line);
+  await run("limit tokens acme");
+  for (const changed of [true, false]) {
+    expect(await json(`${line} --new-period`)).toMatchObject([{ changed }]);
+    cluster.service.time += 1_000;
+    expect(await run("limit tokens acme")).toMatchObject({ exitCode: changed ? 0 : 4 });
+  }
+});
+
+it.each([
+  ["policy set tokens --max 1 --per day --expires 2d --dry-run", "FIELD_DROPPED"],
+  ["policy apply FILE --dry-run", "FIELD_DROPPED"],
+  ["policy override tokens acme --max 5 --dry-run", "FIELD_DROPPED"],
+  ["policy update tokens --expires 2h", "EXPIRES_TOO_SOON"],
+  ["usage tokens --closed-from 2030-01-01T00:00:00Z", "PERIODS_EXPIRED"],
+])("prints the warning of `%s`", async (template, code) => {
+  const folder = mkdtempSync(join(tmpdir(), "raftally-warnings-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "policies.json");
+  writeFileSync(file, '{"policies":{"tokens":{"max":1,"per":"day","expires":"2d"}}}');
+  await run("policy set tokens --max 1 --per day --late-events 1h --expires 2d");
+  await run("policy update tokens acme --zone Asia/Tokyo");
+  await run("limit tokens acme");
+  cluster.service.time += 5 * 86_400_000;
+  await run("limit tokens acme");
+  const line = template.replace("FILE", file);
+  const { out, error } = await run(`${line} --json`);
+  const { warnings } = JSON.parse(out + error);
+  expect(warnings).toMatchObject([{ code }]);
+  expect(await run(line)).toMatchObject({ exitCode: 0, error: expect.stringContaining(warnings[0].detail) });
 });
 
 describe("policy", () => {

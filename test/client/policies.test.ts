@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { Refused } from "../../src/client/index.ts";
 import { failure } from "./kit.ts";
 import { memoryCluster } from "./memory-cluster.ts";
@@ -73,4 +73,56 @@ it("sends nothing for a subject that would change the path, or for a misplaced o
 it("grants the permissions for limits to a token", async () => {
   const may = { limit: ["api:"], policies: ["tokens:"] };
   expect((await memoryCluster().client.createToken("web", may)).may).toEqual(may);
+});
+
+it("updates and removes single fields, and accepts a result with warnings as settings", async () => {
+  const { policies } = memoryCluster().client;
+  const stored = await policies.put("tokens", { max: 10, per: "month", lateEvents: "3d", expires: "14d" });
+  expect(await policies.put("tokens", stored)).toMatchObject({ warnings: [{ code: "EXPIRES_TOO_SOON" }] });
+  const { expires: _, warnings: __, ...kept } = stored;
+  expect(await policies.update("tokens", { expires: null })).toEqual(kept);
+  await policies.override("tokens", "acme", { max: 5, enforce: false });
+  expect(await policies.updateOverride("tokens", "acme", { max: null, zone: "Asia/Tokyo" })).toEqual({
+    subject: "acme",
+    zone: "Asia/Tokyo",
+    enforce: false,
+    changed: true,
+  });
+});
+
+it("bills a late event with ifClosed, and reports an expired period in results, errors and lists", async () => {
+  const { client, service } = memoryCluster();
+  await client.policies.put("tokens", { max: 10, per: "day", lateEvents: "1h", expires: "2d" });
+  const call = { policy: "tokens", subject: "acme", event: "a", at: "2030-03-09T12:00:00Z" };
+  expect(await client.usage.record({ ...call, ifClosed: "current" })).toMatchObject({
+    key: "tokens:acme:2030-03-10",
+  });
+  service.time += 5 * 86_400_000;
+  expect(await client.usage.record(call)).toMatchObject({ status: "tooLate", expired: true });
+  expect(await failure(client.limit(call))).toMatchObject({ code: "EVENT_TOO_LATE", expired: true });
+
+  for (const subject of ["a", "b"]) await client.limit({ policy: "tokens", subject });
+  service.time += 86_400_000;
+  await client.increment("tick");
+  const [onWarning, warn] = [vi.fn(), vi.spyOn(console, "warn").mockReturnValue()];
+  onTestFinished(() => warn.mockRestore());
+  const query = { policy: "tokens", closedFrom: new Date(0), limit: 1 };
+  const subjects: string[] = [];
+  for (const given of [query, { ...query, onWarning }])
+    for await (const { subject } of client.usage.list(given)) subjects.push(subject);
+  expect(subjects).toEqual(["a", "b", "a", "b"]);
+  expect(onWarning.mock.calls).toMatchObject([[{ code: "PERIODS_EXPIRED" }]]);
+  expect(warn).toHaveBeenCalledOnce();
+});
+
+it("has more than the limit left after a credit, with a policy and with a plain quota", async () => {
+  const { client } = memoryCluster();
+  await client.policies.put("tokens", { max: 1_000, per: "month" });
+  await client.usage.record({ policy: "tokens", subject: "acme", event: "credit", by: -500 });
+  expect(await client.limit({ policy: "tokens", subject: "acme" })).toMatchObject({ remaining: 1_499n });
+  for (const cost of [1, 2_000])
+    expect(await client.limit("tokens:acme", { max: 1_000, per: "month", cost })).toMatchObject({
+      used: -498n,
+      remaining: 1_498n,
+    });
 });

@@ -134,21 +134,19 @@ describe("saving an override", () => {
     const { client } = memoryCluster();
     const read = async (): Promise<unknown> => (await client.policies.subject("tokens", "acme")).override;
     await client.policies.put("tokens", { max: 100, per: "month" });
-    const { stored } = fillForm({ max: 200n });
-    await client.policies.override("tokens", "acme", { max: 300, enforce: false });
-    const updated = await saveOverride(client, target, { stored, texts: { ...stored, zone: AUCKLAND } });
-    expect(await read()).toEqual({ max: 300n, enforce: false });
-    expect(await saveOverride(client, target, updated ?? expect.fail())).toBeUndefined();
+    const stored = fillForm({ max: 200n, anchor: "2030-01-05" });
+    await client.policies.override("tokens", "acme", { max: 300, anchor: "2030-01-05", enforce: false });
+    await saveOverride(client, target, { stored, texts: { ...stored, anchor: "", zone: AUCKLAND } });
     expect(await read()).toEqual({ max: 300n, enforce: false, zone: AUCKLAND });
   });
 
   it("can be repeated after a lost response", async () => {
     const { client } = memoryCluster();
     await client.policies.put("tokens", { max: 100, per: "month" });
-    const { stored } = fillForm(undefined);
+    const stored = fillForm(undefined);
     const form = { stored, texts: { ...stored, max: "5,000" } };
-    expect(await saveOverride(client, target, form)).toBeUndefined();
-    expect(await saveOverride(client, target, form)).toBeUndefined();
+    await saveOverride(client, target, form);
+    await saveOverride(client, target, form);
     expect((await client.policies.subject("tokens", "acme")).limit).toBe(5_000n);
   });
 });

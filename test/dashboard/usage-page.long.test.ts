@@ -41,14 +41,12 @@ async function rollOver(page: Page, key: string): Promise<void> {
   });
 }
 
-async function overrideAfterConflict(page: Page, client: RaftallyClient): Promise<void> {
+async function overrideBesideAnotherChange(page: Page, client: RaftallyClient): Promise<void> {
   await button(page, "Override…").click();
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Limit", { exact: true }).fill("20,000");
   const { override } = await client.policies.subject("tokens", SUBJECT.subject);
   await client.policies.override("tokens", SUBJECT.subject, { ...override, enforce: false });
-  await button(dialog, "Save").click();
-  await dialog.getByRole("alert").waitFor();
   await button(dialog, "Save").click();
   await dialog.waitFor({ state: "detached" });
   const saved = await client.policies.subject("tokens", SUBJECT.subject);
@@ -104,7 +102,7 @@ it("shows and changes the current period of a subject", { timeout: 300_000 }, as
   await expectText(page.locator(".limits-used"), ["1,240 of 10,000"]);
   await page.locator(".limits-subject").getByText("4,000 held").waitFor();
   await page.locator("#policies-card td", { hasText: "3d" }).waitFor();
-  await overrideAfterConflict(page, client);
+  await overrideBesideAnotherChange(page, client);
   await page.goto(url + listAddress({ search: `${BASE}:` }));
   await page.getByRole("row", { name: /5,240/ }).getByText("4,000 held").waitFor();
   await switchWithoutPolicy(page, client, url);

@@ -37,6 +37,7 @@ const DECODED = {
   Top: RESPONSES.Top,
   LimitVerdict: RESPONSES.LimitVerdict,
   LimitResult: RESPONSES.LimitResult,
+  Warning: RESPONSES.Warning,
   Policy: RESPONSES.Policy,
   Policies: RESPONSES.Policies,
   Override: RESPONSES.Override,

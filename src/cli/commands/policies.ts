@@ -1,6 +1,6 @@
 /** `raftally policy`: the policies of the rate limiter, their overrides, and their subjects. */
 
-import { PAGE_MAX } from "../../base/index.ts";
+import { type FieldName, fieldNames, PAGE_MAX } from "../../base/index.ts";
 import {
   CLIENT_OPTIONS,
   type ClientValues,
@@ -29,7 +29,7 @@ import {
   formatTarget,
   printChange,
 } from "../policy-changes.ts";
-import { fieldOptions, givenFields } from "../rule-options.ts";
+import { fieldOptions, givenFields, toFlag, UNSET_OPTION } from "../rule-options.ts";
 import { APPLY_OPTIONS } from "./lazy-options.ts";
 
 export const POLICY_GROUP: CommandGroup = {
@@ -141,6 +141,7 @@ const set = command({
   about: [
     "Stores the policy, and prints what has changed. Specify the whole rule each time: --max, and --window or " +
       "--per. Each subject keeps what it has used. --window, --per and --algorithm cannot be changed later.",
+    "To change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME"],
   options: {
@@ -173,6 +174,60 @@ const set = command({
   },
 });
 
+const NEW_PERIOD = toggle(
+  "new-period",
+  "End the subject's running period, and start the next with the whole quota. Needs an --anchor that is not in " +
+    "the future. Nothing changes unless it is later than the anchor of the previous --new-period.",
+);
+
+const update = command({
+  name: "policy update",
+  summary: "change some settings of a policy, or of one subject",
+  about: [
+    "Changes the settings that you specify, keeps the others, and prints what has changed. With a SUBJECT, " +
+      "changes or creates that subject's override, and deletes it if no setting is left.",
+  ],
+  positionals: ["NAME", "[SUBJECT]"],
+  options: {
+    ...fieldOptions("policy"),
+    unset: UNSET_OPTION,
+    newPeriod: NEW_PERIOD,
+    dryRun: SHARED.dryRun,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    { description: "raise the limit of acme", line: "raftally policy update api acme --max 500" },
+    { description: "keep new counters forever", line: "raftally policy update tokens --unset expires" },
+  ],
+  exits: WRITE_EXITS,
+  run(parsed, terminal) {
+    const [policy = "", subject] = parsed.positionals;
+    const { unset = [], newPeriod, dryRun } = parsed.values;
+    const given = givenFields("policy", parsed.values);
+    const problem = updateProblem([...(Object.keys(given) as FieldName[]), ...unset], subject, newPeriod);
+    if (problem !== undefined) throw new UsageError(problem, "policy update");
+    const patch = { ...given, ...Object.fromEntries(unset.map((name) => [name, null])) };
+    return runChange(parsed, terminal, `update the policy ${policy}`, async (policies) => {
+      if (subject === undefined) {
+        const before = await policies.get(policy);
+        return { policy, before, after: await policies.update(policy, patch, { dryRun }) };
+      }
+      const { override: before } = await policies.subject(policy, subject);
+      const stored = await policies.updateOverride(policy, subject, patch, { newPeriod, dryRun });
+      const after = fieldNames("override").some((name) => name in stored) ? stored : undefined;
+      return { policy, subject, before, after, startsPeriod: newPeriod && stored.changed };
+    });
+  },
+});
+
+function updateProblem(names: readonly FieldName[], subject: string | undefined, newPeriod: boolean) {
+  if (names.length === 0) return "specify settings such as --max, or --unset";
+  if (new Set(names).size < names.length) return "a setting cannot both get a value and be in --unset";
+  if (subject === undefined) return newPeriod ? "--new-period needs a SUBJECT" : undefined;
+  const misplaced = names.find((name) => !fieldNames("override").some((own) => own === name));
+  return misplaced && `a SUBJECT cannot have its own --${toFlag(misplaced)}`;
+}
+
 const deleteCommand = command({
   name: "policy delete",
   aliases: ["policy rm", "policy remove"],
@@ -202,11 +257,12 @@ const override = command({
   summary: "give one subject its own limit, anchor or time zone",
   about: [
     "Replaces the subject's override, and prints what has changed. The settings that you leave out come from " +
-      "the policy. The subject keeps what it has used.",
+      "the policy. The subject keeps what it has used. To change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME", "SUBJECT"],
   options: {
     ...fieldOptions("override"),
+    newPeriod: NEW_PERIOD,
     deletes: toggle("delete", "Delete the override, so that the subject follows the policy again."),
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
@@ -218,15 +274,17 @@ const override = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = "", subject = ""] = parsed.positionals;
-    const { deletes, dryRun } = parsed.values;
+    const { deletes, newPeriod, dryRun } = parsed.values;
     const settings = givenFields("override", parsed.values);
-    if (deletes === Object.keys(settings).length > 0)
+    if (deletes === (newPeriod || Object.keys(settings).length > 0))
       throw new UsageError("specify either settings such as --max, or --delete", "policy override");
     return runChange(parsed, terminal, `change an override of the policy ${policy}`, async (policies) => {
       const { override: before } = await policies.subject(policy, subject);
       if (deletes) await policies.deleteOverride(policy, subject, { dryRun });
-      const after = deletes ? undefined : await policies.override(policy, subject, settings, { dryRun });
-      return { policy, subject, before, after };
+      const after = deletes
+        ? undefined
+        : await policies.override(policy, subject, settings, { newPeriod, dryRun });
+      return { policy, subject, before, after, startsPeriod: newPeriod && after?.changed === true };
     });
   },
 });
@@ -272,4 +330,13 @@ const apply = command({
   run: async (parsed, terminal) => (await import("../policy-apply.ts")).applyPolicies(parsed, terminal),
 });
 
-export const POLICY_COMMANDS: readonly Command[] = [list, show, set, deleteCommand, override, reset, apply];
+export const POLICY_COMMANDS: readonly Command[] = [
+  list,
+  show,
+  set,
+  update,
+  deleteCommand,
+  override,
+  reset,
+  apply,
+];

@@ -88,6 +88,7 @@ type NextStep<T> =
       readonly position: number | undefined;
       readonly limit: LimitMet | undefined;
       readonly prefixes: readonly string[] | undefined;
+      readonly expired: boolean | undefined;
     }
   | {
       readonly kind: "retry";
@@ -326,13 +327,13 @@ function failed(response: HttpResponse): NextStep<never> {
       response.status,
     );
   }
-  const { code, detail, position, limit, prefixes, retryAfterMs } = problem;
+  const { code, detail, position, limit, prefixes, expired, retryAfterMs } = problem;
   const info = ERRORS[code];
   const unknown = problem.outcome === "unknown";
   // A node sends 408 on a connection that has stayed unused. `fetch` opens such connections in advance, and may send a
   // valid request on one at that moment.
   const retryable = info.retry || response.status === 408;
-  if (!unknown && !retryable) return { kind: "refused", code, detail, position, limit, prefixes };
+  if (!unknown && !retryable) return { kind: "refused", code, detail, position, limit, prefixes, expired };
   return {
     kind: "retry",
     code,
@@ -366,6 +367,7 @@ interface ProblemFields {
   readonly retryAfterMs: number | undefined;
   readonly limit: LimitMet | undefined;
   readonly prefixes: readonly string[] | undefined;
+  readonly expired: boolean | undefined;
 }
 
 const readProblemFields = lenient(object(lenientFields(wire.Problem)));
@@ -380,6 +382,7 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
     outcome = ERRORS[code].outcome,
     position,
     prefixes,
+    expired,
     value,
     held,
     remaining,
@@ -388,7 +391,7 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
   const retryAfterMs = (problem.retryAfterMs ?? 0) >= 0 ? problem.retryAfterMs : undefined;
   const hasLimit = value !== undefined && remaining !== undefined;
   const limit = hasLimit ? { value, ...(held && { held }), remaining, expiresAt, retryAfterMs } : undefined;
-  return { code, detail, outcome, position, retryAfterMs, limit, prefixes };
+  return { code, detail, outcome, position, retryAfterMs, limit, prefixes, expired };
 }
 
 /** Returns the `Retry-After` header in ms, or 0 if it is absent or not a whole number of seconds. */
@@ -407,12 +410,12 @@ function refusal<T>(
   progress: CallProgress,
   verdict: Extract<NextStep<T>, { kind: "refused" }>,
 ): RaftallyError {
-  const { code, detail, position, limit, prefixes } = verdict;
+  const { code, detail, position, limit, prefixes, expired } = verdict;
   if (call.effect.kind !== "none" && progress.unknownSinceMs !== undefined && !ERRORS[code].byState) {
     const why = `an earlier attempt may have counted before this one was refused: ${detail}`;
     return unknown(call, why, progress);
   }
-  return new Refused(code, detail, progress.attempts, position, limit, prefixes);
+  return new Refused(code, detail, progress.attempts, position, limit, prefixes, expired);
 }
 
 /** Returns the error for a call that got no definite response from any node. */

@@ -16,17 +16,18 @@ import { INCREMENT, type Increment } from "../counters/increment.ts";
 import { PERIOD } from "../counters/period.ts";
 import type { EventsOptions } from "../counters/statement.ts";
 import { Refused } from "../errors.ts";
-import { fieldTypes } from "../limiter/fields.ts";
+import { fieldTypes, patchTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
 import type {
   ActivityOptions,
+  OverrideChangeOptions,
   OverrideSettings,
   OverridesOptions,
   PolicyChangeOptions,
   PolicySettings,
   PutPolicyOptions,
 } from "../limiter/policy-types.ts";
-import type { UsageEvent, UsageQuery } from "../limiter/usage-types.ts";
+import type { UsageEvent, UsageListQuery, UsageQuery } from "../limiter/usage-types.ts";
 import type {
   AllocateOptions,
   CallOptions,
@@ -75,6 +76,15 @@ const CALL: Fields<CallOptions> = { signal: SIGNAL, timeoutMs: CHECKED_LATER };
 const WRITE: Fields<WriteOptions> = { ...CALL, idempotencyKey: orNull(STRING), place: ofType("object") };
 const READ: Fields<ReadOptions> = { ...CALL, consistency: STRING, minIndex: CHECKED_LATER };
 const PAGE = { limit: CHECKED_LATER, cursor: STRING };
+const USAGE = {
+  ...CALL,
+  ...PAGE,
+  policy: STRING,
+  period: STRING,
+  at: PERIOD.at,
+  closedFrom: PERIOD.at,
+  closedTo: PERIOD.at,
+};
 const STREAM: Fields<StreamOptions> = {
   signal: SIGNAL,
   silenceMs: NUMBER,
@@ -144,7 +154,7 @@ type Method =
   | ("client" | "combining" | "call" | "createToken")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
-  | ("events" | "usage")
+  | ("events" | "usage" | "listUsage" | "changeOverride")
   | ("get" | "list" | "sum" | "query" | "watch" | "clusterEvents" | "status");
 
 /** The options that each method accepts. The entries `write` and `call` serve methods without options of their own. */
@@ -191,6 +201,11 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...EVENT, dryRun: BOOLEAN }),
   putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
   changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
+  changeOverride: writeOptions<OverrideChangeOptions>("this change", {
+    ...WRITE,
+    dryRun: BOOLEAN,
+    newPeriod: BOOLEAN,
+  }),
   overrides: readOptions<OverridesOptions>("policies.overrides()", { ...CALL, ...PAGE }),
   activity: readOptions<ActivityOptions>("policies.activity()", { ...CALL, policy: STRING }),
   get: readOptions<GetOptions>("get()", { ...READ, ...PERIOD }),
@@ -211,15 +226,8 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     event: STRING,
     order: STRING,
   }),
-  usage: readOptions<UsageQuery>("a usage query", {
-    ...CALL,
-    ...PAGE,
-    policy: STRING,
-    period: STRING,
-    at: PERIOD.at,
-    closedFrom: PERIOD.at,
-    closedTo: PERIOD.at,
-  }),
+  usage: readOptions<UsageQuery>("a usage query", USAGE),
+  listUsage: readOptions<UsageListQuery>("a usage query", { ...USAGE, onWarning: CALLBACK }),
   history: readOptions<HistoryOptions>("history()", { ...READ, ...RANGE }),
   top: readOptions<TopOptions>("top()", { ...READ, ...RANGE, prefix: STRING, limit: CHECKED_LATER }),
   query: readOptions<ReadOptions>("query()", READ),
@@ -252,6 +260,7 @@ export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
   by: CHECKED_LATER,
   event: STRING,
   at: PERIOD.at,
+  ifClosed: STRING,
 });
 
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;
@@ -286,13 +295,26 @@ export const PERMISSIONS: Shape = body<Rights>("the permissions", {
 });
 
 /* The ignored fields let a program read a policy or an override, change a field, and pass the object back. */
-export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>("the override", fieldTypes("override"), {
-  ignored: ["subject", "changed"],
-});
-export const POLICY_SETTINGS: Shape = body<PolicySettings>("the policy", fieldTypes("policy"), {
-  ignored: ["name", "overrides", "changed"],
+const OF_OVERRIDE: Extras = {
+  ignored: ["subject", "changed", "warnings"],
+  sibling: { fields: { newPeriod: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the fourth argument" },
+};
+const OF_POLICY: Extras = {
+  ignored: ["name", "overrides", "changed", "warnings"],
   sibling: { fields: { adopt: BOOLEAN, dryRun: BOOLEAN }, argument: "the options, the third argument" },
-});
+};
+export const OVERRIDE_SETTINGS: Shape = body<OverrideSettings>(
+  "the override",
+  fieldTypes("override"),
+  OF_OVERRIDE,
+);
+export const OVERRIDE_PATCH: Shape = body<OverrideSettings>(
+  "the override",
+  patchTypes("override"),
+  OF_OVERRIDE,
+);
+export const POLICY_SETTINGS: Shape = body<PolicySettings>("the policy", fieldTypes("policy"), OF_POLICY);
+export const POLICY_PATCH: Shape = body<PolicySettings>("the policy", patchTypes("policy"), OF_POLICY);
 
 /** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
 const FROM_MEMBERS: Extras = {

@@ -546,7 +546,7 @@ export interface LimitVerdict {
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;
-  /** How much is left; never negative */
+  /** How much is left; never negative. After a credit, it can exceed `limit` */
   readonly remaining: bigint;
   /** When the whole limit is available again if nothing more is counted; absent for never */
   readonly resetAt?: string;
@@ -596,7 +596,7 @@ export interface LimitResult {
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;
-  /** How much is left; never negative */
+  /** How much is left; never negative. After a credit, it can exceed `limit` */
   readonly remaining: bigint;
   /** When the whole limit is available again if nothing more is counted; absent for never */
   readonly resetAt?: string;
@@ -641,6 +641,16 @@ export const LimitResult: Readers<LimitResult> = {
   limits: optional(list(object(LimitVerdict))),
 };
 
+export interface Warning {
+  /** `FIELD_DROPPED` or `EXPIRES_TOO_SOON` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage */
+  readonly code: string;
+  readonly detail: string;
+}
+export const Warning: Readers<Warning> = {
+  code: string,
+  detail: string,
+};
+
 export interface Policy {
   readonly name: string;
   readonly max: bigint;
@@ -657,6 +667,8 @@ export interface Policy {
   readonly overrides: number;
   /** Only in the response to a change: false if everything was as requested already */
   readonly changed?: boolean;
+  /** Reasons why an invoice may be wrong or missing. Absent if there are none */
+  readonly warnings?: readonly Warning[];
 }
 export const Policy: Readers<Policy> = {
   name: string,
@@ -672,6 +684,7 @@ export const Policy: Readers<Policy> = {
   enforce: boolean,
   overrides: number,
   changed: optional(boolean),
+  warnings: optional(list(object(Warning))),
 };
 
 export interface Policies {
@@ -690,6 +703,8 @@ export interface Override {
   readonly enforce?: boolean;
   /** Only in the response to a change: false if everything was as requested already */
   readonly changed?: boolean;
+  /** Reasons why an invoice may be wrong or missing. Absent if there are none */
+  readonly warnings?: readonly Warning[];
 }
 export const Override: Readers<Override> = {
   subject: string,
@@ -699,6 +714,7 @@ export const Override: Readers<Override> = {
   anchor: optional(string),
   enforce: optional(boolean),
   changed: optional(boolean),
+  warnings: optional(list(object(Warning))),
 };
 
 export interface Overrides {
@@ -734,7 +750,7 @@ export interface SubjectUsage {
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;
-  /** How much is left; never negative */
+  /** How much is left; never negative. After a credit, it can exceed `limit` */
   readonly remaining: bigint;
   /** When the whole limit is available again if nothing more is counted; absent for never */
   readonly resetAt?: string;
@@ -811,12 +827,14 @@ export const LimitActivity: Readers<LimitActivity> = {
 };
 
 export interface UsageResult {
-  /** `duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired */
-  readonly status: "counted" | "duplicate" | "conflict" | "tooLate";
+  /** `duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace */
+  readonly status: "counted" | "duplicate" | "conflict" | "tooLate" | "ignored";
   /** For `conflict` and `tooLate`: the error code */
   readonly code?: string;
-  /** For `conflict` and `tooLate`: the reason */
+  /** For `conflict`, `tooLate` and `ignored`: the reason */
   readonly detail?: string;
+  /** True for `tooLate` if the period has expired, so that the event may have been billed; otherwise absent */
+  readonly expired?: boolean;
   /** For `counted` and `duplicate`: the counter that has the event */
   readonly key?: string;
   /** The event's timestamp */
@@ -829,9 +847,10 @@ export interface UsageResult {
   readonly remaining?: bigint;
 }
 export const UsageResult: Readers<UsageResult> = {
-  status: oneOf("counted", "duplicate", "conflict", "tooLate"),
+  status: oneOf("counted", "duplicate", "conflict", "tooLate", "ignored"),
   code: optional(string),
   detail: optional(string),
+  expired: optional(boolean),
   key: optional(string),
   at: optional(string),
   used: optional(int64),
@@ -853,7 +872,7 @@ export interface UsageRow {
   readonly used: bigint;
   /** The amount that is reserved; 0 for a closed period */
   readonly held: bigint;
-  /** The subject's current `max` */
+  /** The subject's `max` just before the period's end, or now if the period is running */
   readonly limit: bigint;
   /** If true, `used` no longer changes through the policy */
   readonly closed: boolean;
@@ -880,6 +899,8 @@ export interface UsagePage {
   readonly leftOut: number;
   /** Only for a selection by closing time: its end, which is the `closedFrom` of the next run */
   readonly closedTo?: string;
+  /** Reasons why an invoice may be wrong or missing. Absent if there are none */
+  readonly warnings?: readonly Warning[];
   /** The `cursor` for the next page. Absent on the last page */
   readonly next?: string;
 }
@@ -888,6 +909,7 @@ export const UsagePage: Readers<UsagePage> = {
   usage: list(object(UsageRow)),
   leftOut: number,
   closedTo: optional(string),
+  warnings: optional(list(object(Warning))),
   next: optional(string),
 };
 
@@ -1382,6 +1404,8 @@ export interface Problem {
   readonly remaining?: bigint;
   /** When the counter expires. Absent if the counter has no expiry */
   readonly expiresAt?: string;
+  /** True with `EVENT_TOO_LATE` if the period has expired, so that the event may have been counted */
+  readonly expired?: boolean;
 }
 export const Problem: Readers<Problem> = {
   type: string,
@@ -1399,6 +1423,7 @@ export const Problem: Readers<Problem> = {
   held: optional(int64),
   remaining: optional(int64),
   expiresAt: optional(string),
+  expired: optional(boolean),
 };
 
 export interface WatchOpened {

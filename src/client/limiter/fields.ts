@@ -4,8 +4,8 @@ import { type FieldName, type FieldScope, mapFields } from "../../base/index.ts"
 import { PERIOD } from "../counters/period.ts";
 import { formatTime, type Int64, int64 } from "../encoding/checks.ts";
 import type { Json } from "../encoding/json.ts";
-import { BOOLEAN, CHECKED_LATER, DURATION, type FieldType, STRING } from "../encoding/shape.ts";
-import type { PolicySettings } from "./policy-types.ts";
+import { BOOLEAN, CHECKED_LATER, DURATION, type FieldType, orNull, STRING } from "../encoding/shape.ts";
+import type { Patch, PolicySettings } from "./policy-types.ts";
 
 const TYPES = { ...PERIOD, amount: CHECKED_LATER, duration: DURATION, boolean: BOOLEAN, choice: STRING };
 
@@ -13,13 +13,19 @@ export function fieldTypes<Scope extends FieldScope>(scope: Scope): Record<Field
   return mapFields(scope, (_, { kind }) => TYPES[kind]);
 }
 
+export function patchTypes<Scope extends FieldScope>(scope: Scope): Record<FieldName<Scope>, FieldType> {
+  return mapFields(scope, (_, { kind }) => orNull(TYPES[kind]));
+}
+
 /** @throws {Refused} INVALID_BODY. */
 export function encodeFields(
   scope: FieldScope,
-  settings: Partial<PolicySettings>,
+  settings: Patch<PolicySettings>,
+  isPatch: boolean = false,
 ): Record<string, Json | undefined> {
   return mapFields(scope, (name, { kind }) => {
     const value = settings[name];
+    if (isPatch && (value === null || value === undefined)) return value;
     const isRequired = name === "max" && scope !== "override";
     if (kind === "amount" && (value !== undefined || isRequired)) return int64(name, value as Int64);
     return value instanceof Date ? formatTime(value, name) : value;

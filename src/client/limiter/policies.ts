@@ -1,7 +1,13 @@
 /** `client.policies`: the policies of the rate limiter, their overrides, and the usage of their subjects. */
 
 import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
-import { OPTIONS, OVERRIDE_SETTINGS, POLICY_SETTINGS } from "../encoding/arguments.ts";
+import {
+  OPTIONS,
+  OVERRIDE_PATCH,
+  OVERRIDE_SETTINGS,
+  POLICY_PATCH,
+  POLICY_SETTINGS,
+} from "../encoding/arguments.ts";
 import { checkText, formatCount, formatQuery } from "../encoding/checks.ts";
 import { BODY } from "../encoding/decode.ts";
 import { printExact } from "../encoding/json.ts";
@@ -14,12 +20,15 @@ import type {
   ActivityOptions,
   LimitActivity,
   Override,
+  OverrideChangeOptions,
   OverridePage,
+  OverridePatch,
   OverrideSettings,
   OverridesOptions,
   Policy,
   PolicyChange,
   PolicyChangeOptions,
+  PolicyPatch,
   PolicySettings,
   PutPolicyOptions,
   SubjectUsage,
@@ -47,7 +56,7 @@ const decodeOverride = decoder<Override & PolicyChange>({ ...wire.Override, ...C
 const decodeOverrides = decoder(wire.Overrides);
 const decodeUsage = decoder(wire.SubjectUsage);
 const decodeActivity = decoder(wire.LimitActivity);
-const decodeChange = decoder<PolicyChange>(CHANGE);
+const decodeChange = decoder(CHANGE);
 
 /**
  * Changes need the `policies` permission for the prefix `NAME:`, and reads need `read` or `policies`. Every method throws
@@ -73,6 +82,22 @@ export class Policies {
     OPTIONS.putPolicy.check(options);
     const body = printExact({ ...encodeFields("policy", settings), adopt: options.adopt });
     return this.#change({ method: "PUT", path: policyPath(name), headers: {}, body }, options, decodeStored);
+  }
+
+  /** Changes the given fields of a policy, and keeps the others. Null removes a field. */
+  async update(
+    name: string,
+    patch: PolicyPatch,
+    options: PolicyChangeOptions = {},
+  ): Promise<Policy & PolicyChange> {
+    POLICY_PATCH.check(patch);
+    OPTIONS.changePolicy.check(options);
+    const body = printExact(encodeFields("policy", patch, true));
+    return this.#change(
+      { method: "PATCH", path: policyPath(name), headers: {}, body },
+      options,
+      decodeStored,
+    );
   }
 
   /** Returns undefined if the policy does not exist. */
@@ -103,12 +128,21 @@ export class Policies {
     name: string,
     subject: string,
     settings: OverrideSettings,
-    options: PolicyChangeOptions = {},
+    options: OverrideChangeOptions = {},
   ): Promise<Override & PolicyChange> {
     OVERRIDE_SETTINGS.check(settings);
-    OPTIONS.changePolicy.check(options);
-    const [path, body] = [subjectPath(name, subject), printExact(encodeFields("override", settings))];
-    return this.#change({ method: "PUT", path, headers: {}, body }, options, decodeOverride);
+    return this.#changeOverride("PUT", subjectPath(name, subject), settings, options);
+  }
+
+  /** Like {@link update}. Creates the override if the subject has none, and deletes it if no field is left. */
+  async updateOverride(
+    name: string,
+    subject: string,
+    patch: OverridePatch,
+    options: OverrideChangeOptions = {},
+  ): Promise<Override & PolicyChange> {
+    OVERRIDE_PATCH.check(patch);
+    return this.#changeOverride("PATCH", subjectPath(name, subject), patch, options);
   }
 
   /** Makes a subject follow the policy again. */
@@ -151,6 +185,19 @@ export class Policies {
 
   #get<T>(path: string, options: CallOptions, decode: Decode<T>): Promise<T> {
     return this.#requests.read({ method: "GET", path, headers: {} }, options, decode);
+  }
+
+  #changeOverride(
+    method: "PUT" | "PATCH",
+    path: string,
+    fields: OverridePatch,
+    options: OverrideChangeOptions,
+  ) {
+    OPTIONS.changeOverride.check(options);
+    // A server of release 0.4.0 refuses even `"newPeriod":false`.
+    const newPeriod = options.newPeriod || undefined;
+    const body = printExact({ ...encodeFields("override", fields, method === "PATCH"), newPeriod });
+    return this.#change({ method, path, headers: {}, body }, options, decodeOverride);
   }
 
   #change<T>(request: HttpRequest, options: PolicyChangeOptions, decode: Decode<T>): Promise<T> {

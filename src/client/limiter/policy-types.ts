@@ -6,7 +6,7 @@ import type * as wire from "../encoding/wire.ts";
 import type { CallOptions, WriteOptions } from "../types.ts";
 
 /**
- * `fixed` counts in a window that starts with its first call. `sliding` adds a falling share of the previous window.
+ * `fixed` counts in a window that starts with its first call. `sliding` estimates the calls that are less than a window ago.
  * `bucket` allows `burst` at once, and then `max` per window at an even rate.
  */
 export type LimitAlgorithm = wire.Policy["algorithm"];
@@ -34,6 +34,11 @@ export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "p
   readonly lateEvents?: string;
 }
 
+/** A missing field keeps its value, and null removes a field. */
+export type Patch<Settings> = { readonly [Name in keyof Settings]?: Settings[Name] | null };
+export type PolicyPatch = Patch<PolicySettings> & { readonly max?: Int64 };
+export type OverridePatch = Patch<OverrideSettings>;
+
 export interface PolicyChangeOptions extends WriteOptions {
   /** Returns the usual result or error, but changes nothing. */
   readonly dryRun?: boolean;
@@ -42,6 +47,14 @@ export interface PolicyChangeOptions extends WriteOptions {
 export interface PutPolicyOptions extends PolicyChangeOptions {
   /** Creates the policy even if counters have the prefix `NAME:`, and counts in them. */
   readonly adopt?: boolean;
+}
+
+export interface OverrideChangeOptions extends PolicyChangeOptions {
+  /**
+   * Ends the running period, and starts the next with the whole quota. Needs an `anchor` that is not in the future. The call
+   * changes nothing unless that anchor is later than the anchor of the subject's previous `newPeriod`.
+   */
+  readonly newPeriod?: boolean;
 }
 
 export interface OverridesOptions extends CallOptions {
@@ -56,17 +69,20 @@ export interface ActivityOptions extends CallOptions {
   readonly policy?: string;
 }
 
-export interface Policy extends Omit<wire.Policy, "per" | "changed"> {
+export interface Policy extends Omit<wire.Policy, "per" | keyof PolicyChange> {
   readonly per?: PeriodUnit;
 }
 
-export type Override = Omit<wire.Override, "changed">;
+export type Override = Omit<wire.Override, keyof PolicyChange>;
+export type Warning = wire.Warning;
 export type SubjectUsage = wire.SubjectUsage;
 export type LimitActivity = wire.LimitActivity;
 
 export interface PolicyChange {
   /** False if everything was as requested already. */
   readonly changed: boolean;
+  /** Reasons why the change may make an invoice wrong or missing. Absent if there are none. */
+  readonly warnings?: readonly Warning[];
 }
 
 export interface OverridePage {

@@ -5,7 +5,7 @@ import type * as wire from "../encoding/wire.ts";
 import type { CallOptions } from "../types.ts";
 
 export interface UsageEvent {
-  /** The name of a policy with `per`. */
+  /** The name of a policy with `per`. In a policy with a fixed window, an event only replaces its hold. */
   readonly policy: string;
   readonly subject: string;
   /** The amount that was used, 1 by default. A negative amount is a credit. */
@@ -14,6 +14,8 @@ export interface UsageEvent {
   readonly event: string;
   /** When the event happened; now by default. To settle a reservation, pass the `at` of its result. */
   readonly at?: string | Date | undefined;
+  /** With `current`, an event whose period is closed, but has not expired, counts in the running period. */
+  readonly ifClosed?: "current";
 }
 
 /** Give `period` and `at`, or `closedFrom` and `closedTo`. Selecting by closing time needs a policy with `lateEvents`. */
@@ -31,6 +33,11 @@ export interface UsageQuery extends CallOptions {
   readonly limit?: number;
   /** The `cursor` of the previous page. The other fields must be the same as for that page. */
   readonly cursor?: string | undefined;
+}
+
+export interface UsageListQuery extends UsageQuery {
+  /** Receives each warning once, before the rows of its page. Throw to stop. The default writes it to `console.warn`. */
+  readonly onWarning?: (warning: wire.Warning) => void;
 }
 
 export type UsageResult = wire.UsageResult;

@@ -8,7 +8,14 @@ import { list, object } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import type { CallOptions } from "../types.ts";
 import { decoder, type Requests } from "./policies.ts";
-import type { UsageEvent, UsagePage, UsageQuery, UsageResult, UsageRow } from "./usage-types.ts";
+import type {
+  UsageEvent,
+  UsageListQuery,
+  UsagePage,
+  UsageQuery,
+  UsageResult,
+  UsageRow,
+} from "./usage-types.ts";
 
 const decodeResult = decoder(wire.UsageResult);
 const decodeResults = decoder({ results: list(object(wire.UsageResult)) });
@@ -65,11 +72,18 @@ export class Usage {
   }
 
   /** Iterates over the rows of all pages. Only {@link page} returns `leftOut` and `closedTo`. */
-  async *list(query: UsageQuery): AsyncGenerator<UsageRow, void, void> {
-    OPTIONS.usage.check(query);
+  async *list(given: UsageListQuery): AsyncGenerator<UsageRow, void, void> {
+    OPTIONS.listUsage.check(given);
+    const { onWarning, ...query } = given;
+    const warn = onWarning ?? (({ detail }) => console.warn(`raftally: usage of ${query.policy}: ${detail}`));
+    const reported = new Set<string>();
     let { cursor } = query;
     do {
       const page = await this.page({ ...query, limit: query.limit ?? PAGE_MAX, cursor });
+      for (const warning of page.warnings ?? []) {
+        if (!reported.has(warning.code)) warn(warning);
+        reported.add(warning.code);
+      }
       yield* page.usage;
       cursor = page.cursor;
     } while (cursor !== undefined);
@@ -78,6 +92,6 @@ export class Usage {
 
 function eventBody(given: UsageEvent): Json {
   USAGE_EVENT.check(given);
-  const { policy, subject, by, event, at } = given;
-  return { policy, subject, by: optionalInt64("by", by), event, at: formatTime(at, "at") };
+  const { policy, subject, by, event, at, ifClosed } = given;
+  return { policy, subject, by: optionalInt64("by", by), event, at: formatTime(at, "at"), ifClosed };
 }

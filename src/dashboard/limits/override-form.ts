@@ -1,53 +1,34 @@
 /** Turns the texts of the override form into a request. */
 
 import { type FieldName, fieldNames, mapFields } from "../../base/index.ts";
-import type { OverrideSettings, RaftallyClient, SubjectUsage } from "../../client/index.ts";
+import type { OverridePatch, RaftallyClient, SubjectUsage } from "../../client/index.ts";
 
 const NAMES = fieldNames("override");
 
 /** An empty text is a field that the override lacks. */
 type OverrideTexts = Readonly<Record<FieldName<"override">, string>>;
 
-export interface OverrideForm {
-  /** The override that the form was filled from. */
-  readonly stored: OverrideTexts;
-  readonly texts: OverrideTexts;
-}
-
-export function fillForm(override: SubjectUsage["override"]): OverrideForm {
-  const stored = mapFields("override", (name) => `${override?.[name] ?? ""}`);
-  return { stored, texts: stored };
+export function fillForm(override: SubjectUsage["override"]): OverrideTexts {
+  return mapFields("override", (name) => `${override?.[name] ?? ""}`);
 }
 
 /**
- * Saving replaces the whole override. If the override has changed since the form was filled, this therefore saves
- * nothing, and returns a form with the user's edits on top of the new override.
+ * Sends only the edited fields, because the others may have changed since the form was filled from `stored`.
  * @throws {Error} with a message for the user.
  */
 export async function saveOverride(
   { policies }: RaftallyClient,
   { policy, subject }: { readonly policy: string; readonly subject: string },
-  { stored, texts }: OverrideForm,
-): Promise<OverrideForm | undefined> {
-  const settings = parseSettings(texts);
-  const latest = fillForm((await policies.subject(policy, subject)).override).stored;
-  // A field may already have the user's value, because an earlier attempt was applied without a response.
-  if (NAMES.some((name) => latest[name] !== stored[name] && latest[name] !== `${settings[name] ?? ""}`))
-    return {
-      stored: latest,
-      texts: mapFields("override", (name) => (texts[name] === stored[name] ? latest : texts)[name]),
-    };
-  await policies.override(policy, subject, settings);
-  return undefined;
-}
-
-function parseSettings(texts: OverrideTexts): OverrideSettings {
+  { stored, texts }: { readonly stored: OverrideTexts; readonly texts: OverrideTexts },
+): Promise<void> {
   if (NAMES.every((name) => texts[name] === "")) throw new Error("Set at least one field.");
-  return mapFields("override", (name, { kind, label = name }) => {
-    if (texts[name] === "") return undefined;
+  const patch = mapFields("override", (name, { kind, label = name }) => {
+    if (texts[name] === stored[name]) return undefined;
+    if (texts[name] === "") return null;
     if (kind === "amount") return parseAmount(label.toLowerCase(), texts[name]);
     return kind === "boolean" ? texts[name] === "true" : texts[name];
-  }) as OverrideSettings;
+  });
+  await policies.updateOverride(policy, subject, patch as OverridePatch);
 }
 
 /** Accepts thousands separators, because the page shows numbers with them. */

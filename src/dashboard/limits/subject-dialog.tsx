@@ -39,9 +39,6 @@ const CHANGES = {
   },
 } as const;
 
-const CONFLICT =
-  "The override has changed, so nothing was saved. The fields that you did not edit now show its new values.";
-
 export type SubjectChange = keyof typeof CHANGES;
 
 interface DialogProps extends RequestCallbacks {
@@ -56,17 +53,11 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
   const { policy, subject, rule } = target;
   const { title, action, effect, done } = CHANGES[change];
   // A poll must not change the form while the user edits it.
-  const [form, setForm] = useState(() => fillForm(override));
-  const save = async (fields: FormData): Promise<void> => {
-    const texts = mapFields("override", (name) => readField(fields, name));
-    const updated = await saveOverride(writer.client(), target, { ...form, texts });
-    if (updated === undefined) return;
-    setForm(updated);
-    throw new Error(CONFLICT);
-  };
+  const [stored] = useState(() => fillForm(override));
   const send = async (fields: FormData): Promise<void> => {
     const { policies } = writer.client();
-    if (change === "override") await save(fields);
+    const texts = mapFields("override", (name) => readField(fields, name));
+    if (change === "override") await saveOverride(writer.client(), target, { stored, texts });
     else if (change === "remove") await policies.deleteOverride(policy, subject);
     else await policies.reset(policy, subject);
     onDone(done);
@@ -83,7 +74,7 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
         <p>{effect}</p>
         {change === "override" &&
           fieldNames("override").map((name) => (
-            <OverrideField key={name + JSON.stringify(form)} {...{ name, rule }} initial={form.texts[name]} />
+            <OverrideField key={name} {...{ name, rule }} initial={stored[name]} />
           ))}
       </RequestForm>
     </Dialog>
@@ -92,7 +83,6 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
 
 type FieldProps = Pick<Target, "rule"> & { readonly name: FieldName; readonly initial: string };
 
-/** Saving replaces the whole override, so the form has every field that fits the policy. */
 function OverrideField({ name, rule, initial }: FieldProps): VNode | null {
   const [value, setValue] = useState(initial);
   const { kind, label = name, help, needs: [other, ...values] = [] } = POLICY_FIELDS[name];

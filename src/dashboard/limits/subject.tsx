@@ -118,7 +118,9 @@ function keyPrefix({ policy, subject }: Target): string {
 
 function Usage(usage: SubjectUsage): VNode {
   const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, key } = usage;
-  const share = remaining === 0n ? 1 : 1 - Number(remaining) / Number(limit);
+  // After a credit, `used` is negative, and more than the limit can remain.
+  const share = remaining === 0n ? 1 : Math.max(0, 1 - Number(remaining) / Number(limit));
+  const heldShare = used > 0n ? Number(held) / Number(used + held) : 1;
   const characters = Math.max(formatInteger(used).length, formatInteger(limit).length);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   return (
@@ -128,9 +130,7 @@ function Usage(usage: SubjectUsage): VNode {
       </p>
       <div class="limits-meter" data-full={remaining === 0n}>
         <span style={{ width: `${100 * share}%` }}>
-          {held > 0n && (
-            <span class="limits-held" style={{ width: `${(100 * Number(held)) / Number(used + held)}%` }} />
-          )}
+          {held > 0n && <span class="limits-held" style={{ width: `${100 * heldShare}%` }} />}
         </span>
       </div>
       <p class="one-facts">
