@@ -21,7 +21,9 @@ export interface InvoiceRun {
   readonly numbers: readonly bigint[];
   /** The counters under the policy's prefix that belong to none of its periods, and got no invoice. */
   readonly leftOut: number;
-  /** Every period that closed before this timestamp has its invoice. */
+  /** Reasons why invoices may be missing. */
+  readonly warnings: readonly string[];
+  /** Without warnings, every period that closed before this timestamp has its invoice. */
   readonly closedTo: string;
 }
 
@@ -36,17 +38,19 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
   const checkpoint = join(directory, "checkpoint");
   const closedFrom = existsSync(checkpoint) ? await readFile(checkpoint, "utf8") : BEGINNING;
   const numbers: bigint[] = [];
+  const warnings = new Set<string>();
   let [closedTo, leftOut] = [closedFrom, 0];
   let cursor: string | undefined;
   do {
     const page = await client.usage.page({ policy, closedFrom, limit, cursor });
     for (const row of page.usage) numbers.push(await writeInvoice(job, row));
+    for (const { detail } of page.warnings ?? []) warnings.add(detail);
     leftOut += page.leftOut;
     closedTo = page.closedTo ?? closedTo;
     cursor = page.cursor;
   } while (cursor !== undefined);
   await writeDurably(checkpoint, closedTo);
-  return { numbers, leftOut, closedTo };
+  return { numbers, leftOut, warnings: [...warnings], closedTo };
 }
 
 async function writeInvoice(job: InvoiceJob, { subject, key, start, end, used }: UsageRow): Promise<bigint> {

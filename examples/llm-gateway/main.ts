@@ -34,8 +34,9 @@ if (positionals[0] === "serve") {
   await outbox.drain(client, AbortSignal.timeout(30_000)).catch(onError);
 } else if (positionals[0] === "invoice") {
   const directory = join(values.data, "invoices");
-  const { numbers, leftOut } = await writeInvoices({ client, policy, directory, pageSize: 1_000 });
+  const { numbers, leftOut, warnings } = await writeInvoices({ client, policy, directory, pageSize: 1_000 });
   for (const number of numbers) console.log(join(directory, `${number}.json`));
+  for (const warning of warnings) console.error(`warning: ${warning}`);
   if (leftOut > 0)
     console.error(`counters that fit no period of the policy, and have no invoice: ${leftOut}`);
 } else {

@@ -52,11 +52,12 @@ export class Outbox {
     for (const name of names.slice(0, BATCH_EVENTS_MAX))
       settlements.push(JSON.parse(await readFile(join(this.#pending, name), "utf8")));
     if (settlements.length === 0) return 0;
-    const results = await client.usage.record(settlements, { signal });
+    const events = settlements.map((settlement) => ({ ...settlement, ifClosed: "current" as const }));
+    const results = await client.usage.record(events, { signal });
     for (const [position, settlement] of settlements.entries()) {
       const name = `${settlement.event}.json`;
       const status = results[position]?.status;
-      // A retry cannot help with `tooLate` or `conflict`, so a person has to decide.
+      // A retry cannot help with an expired period or a conflict, so a person has to decide.
       if (status !== "counted" && status !== "duplicate")
         await writeDurably(join(this.#rejected, name), JSON.stringify({ ...settlement, status }));
       await rm(join(this.#pending, name));

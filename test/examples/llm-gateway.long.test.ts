@@ -33,6 +33,8 @@ interface Call {
   tokens: number;
   id: string;
   at: string;
+  /** The start of the period that has recorded the call. */
+  billedIn?: number;
   /** Ends a pause. */
   readonly resume: AbortController;
   ended?: Promise<unknown>;
@@ -50,7 +52,8 @@ interface Invoice {
 }
 
 const periodStart = ({ at }: Call): number => Math.floor(Date.parse(at) / MINUTE_MS) * MINUTE_MS;
-const closingTime = (call: Call): number => periodStart(call) + MINUTE_MS + LATE_MS;
+const closingTime = (start: number): number => start + MINUTE_MS + LATE_MS;
+const isLate = (call: Call): boolean => call.billedIn !== periodStart(call);
 const sum = (items: readonly { readonly tokens: number }[]): number =>
   items.reduce((total, { tokens }) => total + tokens, 0);
 
@@ -153,7 +156,7 @@ class Shop {
     await this.#outbox.add({ policy: POLICY, subject, by, event, at });
   }
 
-  read<T>(folder: "rejected" | "invoices"): T[] {
+  read<T>(folder: string): T[] {
     return this.names(folder).map((name) =>
       JSON.parse(readFileSync(join(this.directory, folder, name), "utf8")),
     );
@@ -163,24 +166,28 @@ class Shop {
     return readdirSync(join(this.directory, folder)).filter((name) => name.endsWith(".json"));
   }
 
-  isRejected({ id }: Call): boolean {
-    return this.names("rejected").includes(`${id}.json`);
-  }
-
   async clusterTime(): Promise<number> {
     const { resetAt = "", resetAfterMs = 0 } = await this.client.policies.subject(POLICY, "nobody");
     return Date.parse(resetAt) - resetAfterMs;
   }
 
-  /** Waits until each call is recorded, or rejected because its period has closed. */
+  /** Waits until each call is recorded: in its own period, or in a later one if its own has closed. */
   async settled(calls: readonly Call[]): Promise<void> {
     for (const call of calls) {
-      const query = { per: "minute", at: call.at, event: call.id } as const;
-      const isRecorded = async (): Promise<boolean> =>
-        (await this.client.events(`${POLICY}:${call.customer}`, query)).state === "recorded";
-      await vi.waitUntil(async () => this.isRejected(call) || (await isRecorded()), POLLING);
-      if (this.isRejected(call)) expect(await this.clusterTime()).toBeGreaterThanOrEqual(closingTime(call));
+      call.billedIn = await vi.waitUntil(() => this.#findPeriod(call), POLLING);
+      if (isLate(call))
+        expect(await this.clusterTime()).toBeGreaterThanOrEqual(closingTime(periodStart(call)));
     }
+  }
+
+  async #findPeriod(call: Call): Promise<number | undefined> {
+    const now = await this.clusterTime();
+    for (let start = periodStart(call); start <= now; start += MINUTE_MS) {
+      const name = new Date(start).toISOString().slice(0, 16).replace(":", "");
+      const { state } = await this.client.events(`${POLICY}:${call.customer}:${name}`, { event: call.id });
+      if (state === "recorded") return start;
+    }
+    return undefined;
   }
 
   async drained(): Promise<void> {
@@ -192,11 +199,11 @@ class Shop {
     const endings = ["finish", "fail", "disconnect"] as const;
     const calls = await Promise.all(CUSTOMERS.flatMap((one) => endings.map((end) => this.start(one, end))));
     await this.settled(calls);
-    if (calls.some((call) => this.isRejected(call))) await this.traffic();
+    if (calls.some(isLate)) await this.traffic();
   }
 
-  /** Runs the job until the period of `call` is invoiced. The job crashes after each new number, before its invoice. */
-  async invoice(call: Call): Promise<InvoiceRun[]> {
+  /** Runs the job until the period from `start` is invoiced. The job crashes after each new number, before its invoice. */
+  async invoice(start: number): Promise<InvoiceRun[]> {
     const crash = new Error("the job has crashed");
     const client = this.#cluster.client(2, PATIENT);
     vi.spyOn(client, "allocate").mockImplementation(async (...args) => {
@@ -206,8 +213,8 @@ class Shop {
     });
     const job = { client, policy: POLICY, directory: join(this.directory, "invoices"), pageSize: 2 };
     const runs: InvoiceRun[] = [];
-    await vi.waitUntil(async () => (await this.clusterTime()) > closingTime(call), POLLING);
-    while (!runs.some(({ closedTo }) => Date.parse(closedTo) > closingTime(call))) {
+    await vi.waitUntil(async () => (await this.clusterTime()) > closingTime(start), POLLING);
+    while (!runs.some(({ closedTo }) => Date.parse(closedTo) > closingTime(start))) {
       try {
         runs.push(await writeInvoices(job));
       } catch (error) {
@@ -260,10 +267,9 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
   expect(invoices.map(({ key }) => key).sort()).toEqual(counters.map(({ key }) => key));
 
   const byId = (a: { readonly id: string }, b: { readonly id: string }): number => a.id.localeCompare(b.id);
-  const billed = shop.calls.filter((call) => !shop.isRejected(call));
   for (const { key, customer, start, tokens, cents, unexplained, calls } of invoices) {
-    const own = billed.filter(
-      (call) => call.customer === customer && periodStart(call) === Date.parse(start),
+    const own = shop.calls.filter(
+      (call) => call.customer === customer && call.billedIn === Date.parse(start),
     );
     expect(calls.toSorted(byId), key).toEqual(
       own.sort(byId).map(({ id, at, tokens }) => ({ id, at, tokens })),
@@ -274,10 +280,9 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
       count: calls.length,
     });
   }
-  const rejected = shop.read<{ by: number; status: string }>("rejected");
-  expect(new Set(rejected.map(({ status }) => status))).toEqual(new Set(["tooLate"]));
-  expect(sum(invoices) + sum(rejected.map(({ by }) => ({ tokens: by })))).toBe(sum(shop.calls));
-  expect(new Set(billed.map(periodStart)).size).toBeGreaterThan(1);
+  expect([shop.names("rejected"), runs.flatMap(({ warnings }) => warnings)]).toEqual([[], []]);
+  expect(sum(invoices)).toBe(sum(shop.calls));
+  expect(new Set(shop.calls.map(periodStart)).size).toBeGreaterThan(1);
 }
 
 it("invoices each period once, with the tokens that the model counted, through kills and redeliveries", {
@@ -305,16 +310,17 @@ it("invoices each period once, with the tokens that the model counted, through k
   await surviveOutage(cluster, shop, stopDelivery);
   shop.deliver();
 
-  const runs = await withLeaderKill(cluster, () => shop.invoice(tooLate));
+  const runs = await withLeaderKill(cluster, () => shop.invoice(periodStart(tooLate)));
   await shop.finish(tooLate);
+  await shop.settled([tooLate]);
   await shop.drained();
-  expect(shop.isRejected(tooLate)).toBe(true);
+  expect(isLate(tooLate)).toBe(true);
   // Many of these duplicates belong to a period that has its invoice already.
   await withLeaderKill(cluster, async () => {
     for (const call of shop.calls) await shop.redeliver(call);
     await shop.drained();
   });
-  runs.push(...(await shop.invoice(shop.calls.reduce((a, b) => (a.at > b.at ? a : b)))));
+  runs.push(...(await shop.invoice(Math.max(...shop.calls.map(({ billedIn = 0 }) => billedIn)))));
 
   const rerun = await vi.waitUntil(async () => {
     const ended = await shop.program("invoice").ended;
