@@ -1,4 +1,4 @@
-/** An invoice job over months of usage, while the anchors, the time zones and `lateEvents` change. */
+/** An invoice job over counters without stored periods, while the rules change. test/billing covers stored periods. */
 
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
@@ -60,6 +60,7 @@ function runJob(table: MemoryTable, closedFrom: number, limit: number): InvoiceR
 function expectExactInvoices(seed: number, onInvoice: () => void): void {
   const prng = new Prng(seed);
   const node = new LimiterNode();
+  node.format = 4;
   const checker = new InvoicesHold(onInvoice);
   const rules = new RuleDrawer(prng);
   const shape = { algorithm: "fixed", unit: UNITS[seed % UNITS.length] ?? "day" } as const;
@@ -109,6 +110,7 @@ it("continues after a page that has examined only counters outside the selection
   });
   const earlier = Array.from({ length: 10_500 }, (_, at) => row(`a${at}`, "2029-11"));
   const source = memorySource([...earlier, row("z", "2030-01")]);
+  node.apply({ kind: "set", key: `${BILLED}:z:2030-01`, value: 1n });
   const time = Date.parse("2030-01-20T00:00:00Z");
   const page = (after: string | undefined) => {
     const selection = { kind: "containing", time } as const;
@@ -116,12 +118,12 @@ it("continues after a page that has examined only counters outside the selection
     let next = steps.next();
     while (next.done !== true) {
       const { query } = next.value;
-      const found = isScanQuery(query) ? runScan(query, source) : expect.unreachable();
+      const found = isScanQuery(query) ? runScan(query, source) : answer(node.table, query);
       next = steps.next({ kind: "answer", answer: found, index: 1, term: 1, ageMs: 0 });
     }
     return "kind" in next.value ? expect.unreachable() : next.value;
   };
   const first = page(undefined);
-  expect(first).toEqual({ rows: [], leftOut: 0, next: expect.any(String) });
+  expect(first).toEqual({ rows: [], leftOut: 0, mayHaveExpired: false, next: expect.any(String) });
   expect(page(first.next)).toMatchObject({ rows: [{ subject: "z" }], next: undefined });
 });

@@ -54,13 +54,18 @@ export class SubjectPeriods {
     const previous = others.filter(({ searchUntil, until }) => searchUntil <= time && until >= earliestEnd);
     const isExpired =
       covering.some((one) => this.#hasLostIds(one)) || this.#isForgotten(time, proposal, stored);
+    // Cluster version 5 can give a counter the bounds of another time zone than the one in which it has counted.
+    for (const name of [proposal.name, ...proposal.nearby]) {
+      const other = this.#named(name);
+      if (other?.isInferred && !previous.includes(other) && !covering.includes(other)) previous.push(other);
+    }
     return { period, covering, previous, isExpired };
   }
 
   /** Gives periods to the proposal's counters that have none. Returns false if the proposal lacks their bounds. */
   adopt({ name: own, nearby, inferred }: PeriodProposal): boolean {
     for (const name of [own, ...nearby]) {
-      const counter = this.#hasPeriod(name) ? undefined : this.#view.counter(periodKey(this.#owner, name));
+      const counter = this.#named(name) ? undefined : this.#view.counter(periodKey(this.#owner, name));
       if (counter === undefined) continue;
       const bounds = inferred.find((one) => one.name === name);
       if (bounds === undefined) return false;
@@ -85,15 +90,13 @@ export class SubjectPeriods {
     return closingTime(this.#owner.policy.closings, nominalUntil) <= this.#view.time;
   }
 
-  #hasPeriod(name: string): boolean {
-    return (
-      this.#view.periods.period(this.#owner, name) !== undefined ||
-      this.unstored.some((one) => one.name === name)
-    );
+  #named(name: string): StoredPeriod | undefined {
+    return this.#view.periods.period(this.#owner, name) ?? this.unstored.find((one) => one.name === name);
   }
 
   #cut(time: number, proposal: PeriodProposal, near: readonly StoredPeriod[]): StoredPeriod {
-    const { removedUntil } = readPast(this.#owner.policy);
+    const { policy } = this.#owner;
+    const { removedUntil, legacyUntil } = readPast(policy);
     let { name, from, until } = proposal;
     for (const other of near) {
       if (other.until <= time) from = Math.max(from, other.until);
@@ -103,12 +106,13 @@ export class SubjectPeriods {
       from = Math.max(from, removedUntil);
       // A removed period may have had this name, and its invoice this key. Time zones differ by less than two days.
       const namedSince =
-        proposal.from -
-        (proposal.mayCollide ? longestPeriodMs(this.#owner.policy) + LONGEST_PERIOD_MS.day : 0);
-      if (removedUntil > Math.max(0, namedSince)) name = `${name}~${from}`;
+        proposal.from - (proposal.mayCollide ? longestPeriodMs(policy) + LONGEST_PERIOD_MS.day : 0);
+      const mayLackRow =
+        proposal.mayCollide && mayHaveExpired(policy, [namedSince, time], this.#view.time, legacyUntil);
+      if (mayLackRow || removedUntil > Math.max(0, namedSince)) name = `${name}~${from}`;
     }
     const isTaken = (): boolean =>
-      this.#hasPeriod(name) || this.#view.counter(periodKey(this.#owner, name)) !== undefined;
+      this.#named(name) !== undefined || this.#view.counter(periodKey(this.#owner, name)) !== undefined;
     for (let number = proposal.serial; isTaken(); number++) name = `${proposal.name}~${number}`;
     const period = this.#create({ name, from, until, nominalUntil: proposal.nominalUntil });
     this.unstored.push(period);
@@ -124,7 +128,6 @@ export class SubjectPeriods {
       searchFrom: from,
       searchUntil: until,
       latestAt: 0,
-      storedAt: this.#view.time,
       clockResets: this.#view.clockResets,
       expiresAt: undefined,
       isInferred: false,
@@ -150,11 +153,12 @@ export class SubjectPeriods {
     const { removedUntil, legacyUntil } = readPast(policy);
     if (stored === undefined && time < removedUntil) return true;
     if (legacyUntil === 0) return false;
-    // The counters that existed when the period was stored have got their own periods then.
-    const { storedAt = this.#view.time, until = Number.POSITIVE_INFINITY } = stored ?? {};
-    const knownSince = Math.min(storedAt, this.#view.time);
-    return [proposal.nominalUntil, ...proposal.legacyEnds].some(
-      (end) => time < end && end < until && mayHaveExpired(policy, [end, end], knownSince, legacyUntil),
-    );
+    return [proposal.nominalUntil, ...proposal.legacyEnds].some((end) => {
+      // A row knows of its own expiry, except if cluster version 5 has created the counter again afterwards.
+      const expiredBy = end === stored?.nominalUntil ? legacyUntil : this.#view.time;
+      return (
+        time < end && mayHaveExpired(policy, [end, end], Math.min(expiredBy, this.#view.time), legacyUntil)
+      );
+    });
   }
 }

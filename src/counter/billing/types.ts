@@ -15,8 +15,7 @@ export interface StoredPeriod extends PeriodBounds {
   readonly searchUntil: number;
   /** The latest timestamp that was in the future when it was counted. */
   readonly latestAt: number;
-  readonly storedAt: number;
-  /** `Totals.clockResets` at `storedAt`. */
+  /** `Totals.clockResets` when the period was stored. */
   readonly clockResets: number;
   /** When the period loses the IDs of its events. */
   readonly expiresAt: number | undefined;

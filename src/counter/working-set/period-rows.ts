@@ -2,7 +2,7 @@
  * The stored periods of policies, and the history of their limits (see billing/limit-history.ts). Each lineage of a policy
  * has one set. A *page* lists a subject's periods that start in a fixed span of time, so every lookup is by ID.
  *
- *     SUBJECT:=NAME    [from, until, nominalUntil, searchFrom, searchUntil, latestAt, storedAt, clockResets, flags, expiresAt?]
+ *     SUBJECT:=NAME    [from, until, nominalUntil, searchFrom, searchUntil, latestAt, clockResets, flags, expiresAt?]
  *     SUBJECT:#PAGE    [[from, name] ...]
  */
 
@@ -126,19 +126,12 @@ function encodePeriod(period: StoredPeriod): wire.Wire {
     (period.hadCounter ? HAD_COUNTER : 0) |
     (period.hasReferrals ? HAS_REFERRALS : 0) |
     (period.hasExpired ? HAS_EXPIRED : 0);
-  return wire.wireTuple([
-    ...bounds,
-    period.latestAt,
-    period.storedAt,
-    period.clockResets,
-    flags,
-    period.expiresAt,
-  ]);
+  return wire.wireTuple([...bounds, period.latestAt, period.clockResets, flags, period.expiresAt]);
 }
 
 function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
   const number = (at: number): number => wire.decodeCount(fields[at]);
-  const flags = number(8);
+  const flags = number(7);
   return {
     name,
     from: number(0),
@@ -147,9 +140,8 @@ function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
     searchFrom: number(3),
     searchUntil: number(4),
     latestAt: number(5),
-    storedAt: number(6),
-    clockResets: number(7),
-    expiresAt: wire.decodeOptional(fields[9], wire.decodeCount),
+    clockResets: number(6),
+    expiresAt: wire.decodeOptional(fields[8], wire.decodeCount),
     isInferred: (flags & IS_INFERRED) !== 0,
     hadCounter: (flags & HAD_COUNTER) !== 0,
     hasReferrals: (flags & HAS_REFERRALS) !== 0,

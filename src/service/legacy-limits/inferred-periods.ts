@@ -62,7 +62,7 @@ class UsagePeriods {
 
   /** Undefined if none of the subject's calendars has a period of this name. */
   find({ base, name: fullName, schedule }: SubjectCounter, claims: Claims): UsagePeriod | undefined {
-    const { calendars } = schedule;
+    const { calendars, legacyUntil = 0 } = schedule;
     const [name = "", number] = fullName.split("~");
     const key = keyInPeriod(base, { name: fullName });
     const claim = claims.get(key);
@@ -71,6 +71,10 @@ class UsagePeriods {
       const period = this.#periodNamed(calendar.per, name);
       return period === undefined ? [] : [{ ...calendar, at, period }];
     });
+    // An event from before the upgrade may have been a period ahead. Later calendars must not move its counter.
+    const legacy = fitting.findLast(({ since }) => since < legacyUntil);
+    if (legacy !== undefined && legacy.period.from - legacyUntil <= legacy.period.until - legacy.period.from)
+      fitting.length = fitting.indexOf(legacy) + 1;
     const found =
       fitting.find(({ serial }) => serial === owner) ??
       fitting.find(({ at, period }) => period.from <= (calendars[at + 1]?.since ?? period.from)) ??

@@ -22,8 +22,8 @@ export function proposePeriod(schedule: Schedule, time: number): PeriodProposal 
     for (const { name, from, until } of periodsTouching(calendar.per, period)) {
       nearby.add(name);
       if (mayCollide(calendars, at, name)) nearby.add(`${name}~${calendar.serial}`);
-      const endsInside = until > period.from && until < period.until;
-      if (calendar.isLegacy && endsInside && from <= replacedAt + length) legacyEnds.add(until);
+      const hasOtherEnd = until > period.from && until !== period.until;
+      if (calendar.isLegacy && hasOtherEnd && from <= replacedAt + length) legacyEnds.add(until);
     }
   }
   nearby.delete(period.name);
@@ -48,7 +48,8 @@ function mayRepeatName(
 ): boolean {
   return calendars.slice(0, position + 1).some(({ since }, at) => {
     const replaced = calendars[at - 1];
-    const sharesNames = replaced === undefined ? hasAdopted : replaced.per.split(" ")[2] === name.split("@")[1];
+    const sharesNames =
+      replaced === undefined ? hasAdopted : replaced.per.split(" ")[2] === name.split("@")[1];
     return sharesNames === true && from <= since + (until - from) + 2 * DAY_MS;
   });
 }

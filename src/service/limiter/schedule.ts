@@ -31,6 +31,8 @@ export interface Schedule {
   readonly calendars: readonly SubjectCalendar[];
   /** Whether the policy has adopted the periods of a deleted one, whose calendars are unknown. */
   readonly hasAdopted?: boolean;
+  /** See `PolicyPast`. */
+  readonly legacyUntil?: number;
 }
 
 /** The length of a date such as "2026-01-31". Any other anchor is a timestamp. */
@@ -71,7 +73,12 @@ export function subjectSchedule(policy: Policy, override: Override | undefined):
         isLegacy: since <= legacyUntil,
       });
   }
-  return { serial: calendarSerial(policy, override), calendars, hasAdopted: lineage !== policy.id };
+  return {
+    serial: calendarSerial(policy, override),
+    calendars,
+    hasAdopted: lineage !== policy.id,
+    legacyUntil,
+  };
 }
 
 /** Returns ms since 1970. A date is midnight in the time zone. */
