@@ -192,11 +192,11 @@ describe("a blocked subject", () => {
   });
 });
 
-describe("a new anchor or zone", () => {
+describe.each([4, 5] as const)("a new anchor or zone, in payload format %i", (format) => {
   const date = (text: string): number => Date.parse(`2026-${text}Z`);
 
   it("starts when the running period ends, or at once for a subject without usage", () => {
-    const node = nodeWith({ max: 5n, unit: "month" });
+    const node = nodeWith({ max: 5n, unit: "month" }, format);
     node.count(3n);
     node.time++;
     node.apply(putPolicy("p", { max: 5n, unit: "month", anchor: "2025-12-05" }));
@@ -212,7 +212,7 @@ describe("a new anchor or zone", () => {
   });
 
   it("gives its first period a counter of its own if the name is taken", () => {
-    const node = nodeWith({ max: 5n, unit: "day" });
+    const node = nodeWith({ max: 5n, unit: "day" }, format);
     node.count(5n);
     node.apply(putOverride("p", "x", { zone: "America/Los_Angeles" }));
     expect(node.count()).toMatchObject({ isExceeded: true, resetAt: date("01-11T00:00") });
@@ -225,7 +225,7 @@ describe("a new anchor or zone", () => {
   });
 
   it("stays in force when a late event counts in the earlier calendar", () => {
-    const node = nodeWith({ max: 5n, unit: "month" });
+    const node = nodeWith({ max: 5n, unit: "month" }, format);
     node.time++;
     node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
     node.count(5n);
@@ -233,9 +233,18 @@ describe("a new anchor or zone", () => {
     expect(node.count()).toMatchObject({ isExceeded: true, counter: "p:x:2026-01@05T000000" });
   });
 
+  it("finds an event that was counted under the anchor before the policy had it", () => {
+    const node = nodeWith({ max: 5n, unit: "month" }, format);
+    node.apply(add("p:x:2026-01@05T000000", 1n, { once: "e" }));
+    node.time++;
+    node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
+    const event = check({ policy: "p", subject: "x", cost: 1n, event: "e", at: START_MS });
+    expect(firstVerdict(node.run(event)).event?.isDuplicate).toBe(true);
+  });
+
   it("keeps the usage that a policy has adopted from a deleted policy with several zones", () => {
     const inZone = (zone: string): Settings => ({ max: 5n, unit: "day", zone });
-    const node = nodeWith(inZone("UTC"));
+    const node = nodeWith(inZone("UTC"), format);
     node.apply(putPolicy("p", inZone("Asia/Tokyo")));
     node.count(5n);
     for (const settings of [undefined, inZone("Asia/Tokyo"), inZone("UTC")])
@@ -258,8 +267,7 @@ describe("the rows of the limiter", () => {
   });
 
   it("reset a subject whose holds exceed its limit", () => {
-    const node = new LimiterNode();
-    node.apply(putPolicy("p", { max: 4n, unit: "day" }));
+    const node = nodeWith({ max: 4n, unit: "day" });
     node.count(2n);
     node.run({ ...check({ policy: "p", subject: "x", cost: 2n, event: "e" }), hold: { afterMs: 10 } });
     node.apply(putPolicy("p", { max: 1n, unit: "day" }));

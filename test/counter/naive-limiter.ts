@@ -422,7 +422,7 @@ export class NaiveLimiter {
     const steps = charges.map((charge) => {
       const { account, id, limit } = charge;
       if (this.#skips(charge, check, settles)) return { charge, after: account, wait: 0, isSkipped: true };
-      const wait = waitMs(charge, now);
+      const wait = waitMs(charge, check, now);
       const end = check.hold && hasPeriod && !this.isLegacy ? account.windowEnd : undefined;
       this.#note("holds that last for their window", end !== undefined);
       const booking = end === undefined ? check : { ...check, hold: { at: end } };
@@ -908,14 +908,14 @@ function isRepeat(id: OpenId | undefined, hold: Expiry | undefined): boolean {
   return id?.state === "recorded" || (id?.state === "held" && hold !== undefined);
 }
 
-function waitMs({ account, limit: { cost, at }, id }: Charge, now: number): number | undefined {
+function waitMs({ account, limit: { cost, at }, id }: Charge, { hold }: CheckLimits, now: number): number | undefined {
   const fits = (time: number, amount: bigint = cost): boolean =>
     account.usedAt(time) <= (account.capacity - amount) * account.denominator;
   const [beyond, settles] = [cost - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
   if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond)) return 0;
   // An event stays in the period of its timestamp or its hold.
   const time =
-    settles || (at !== undefined && account.kind === "a period") ? undefined : firstTime(now, fits);
+    (settles && !hold) || (at !== undefined && account.kind === "a period") ? undefined : firstTime(now, fits);
   return time === undefined ? undefined : time - now;
 }
 
