@@ -17,11 +17,13 @@ const DONE = { kind: "done", results: [], replayed: false } as const;
 
 describe("the checker of invoices", () => {
   /** Counts 3 in a period that ends at 100 and closes at 110. */
-  function count(checker: InvoicesHold, time: number, counter: string = KEY): InvoicesHold {
+  function count(checker: InvoicesHold, time: number, id: string = "e"): InvoicesHold {
     const event = { isHeld: false, isDuplicate: false, by: 3n, at: 1 };
     const amounts = { capacity: 9n, used: 3n, windowMs: 100, resetAt: 100, retryAfterMs: 0 };
-    const verdicts = [{ isExceeded: false, isEnforced: true, ...amounts, counter, event }];
-    checker.applied({ time }, [{ command: { operation: check(EVENT) }, outcome: { ...DONE, verdicts } }]);
+    const verdicts = [{ isExceeded: false, isEnforced: true, ...amounts, counter: KEY, event }];
+    checker.applied({ time }, [
+      { command: { operation: check({ ...EVENT, event: id }) }, outcome: { ...DONE, verdicts } },
+    ]);
     return checker;
   }
 
@@ -55,13 +57,11 @@ describe("the checker of invoices", () => {
   });
 
   it("sees a closed period that changes", () => {
-    expect(() => count(closedAt110(), 111).ended(NO_PERIODS)).toThrow("after it closed");
+    expect(() => count(closedAt110(), 111, "f").ended(NO_PERIODS)).toThrow("after it closed");
   });
 
-  it("sees an event that is billed again in another period", () => {
-    expect(() => count(closedAt110(), 111, `${BILLED}:x:2`).ended(NO_PERIODS)).toThrow(
-      "each event is billed once",
-    );
+  it("sees an event that is billed again", () => {
+    expect(() => count(closedAt110(), 111)).toThrow("each event is billed once");
   });
 
   it.each([

@@ -4,7 +4,13 @@
  * cluster version 6 on, each event is billed once, invoices do not overlap, and they have the bounds and limits of the model.
  */
 
-import { type Limit, limitKey, type Outcome, type Payload } from "../../../src/counter/index.ts";
+import {
+  type EventResult,
+  type Limit,
+  limitKey,
+  type Outcome,
+  type Payload,
+} from "../../../src/counter/index.ts";
 import type { UsageRow } from "../../../src/service/limiter/usage-report.ts";
 import type { NaiveLimiter } from "../../counter/naive-limiter.ts";
 import type { NaivePeriod } from "../../counter/naive-periods.ts";
@@ -53,15 +59,30 @@ export class InvoicesHold {
 
   /** Takes each committed entry with commands, in order. */
   applied(...entry: Entry): void {
+    const [{ format }, executions] = entry;
     this.#entries.push(entry);
+    for (const {
+      command: { operation },
+      outcome,
+    } of executions)
+      for (const { limit, counter, event } of operation.kind === "limit"
+        ? listCounted(operation.limits, outcome)
+        : []) {
+        if (event.isHeld) continue;
+        const name = (at: number | undefined): string =>
+          `the event ${limit.event} of ${limitKey(limit)} at ${at}`;
+        if (format !== 4 && this.#billed.has(name(limit.at)))
+          throw new Violation("each event is billed once", `${name(limit.at)}, again in ${counter}`);
+        this.#billed.add(name(limit.at ?? event.at)).add(name(event.at));
+      }
   }
 
-  #replay([{ format, time = 0 }, executions]: Entry): void {
+  #replay([{ time = 0 }, executions]: Entry): void {
     this.#time = Math.max(this.#time, time);
     this.#close();
     for (const { command, outcome } of executions) {
       const { operation } = command;
-      if (operation.kind === "limit") this.#book(operation.limits, outcome, format === 4);
+      if (operation.kind === "limit") this.#book(operation.limits, outcome);
       if (operation.kind !== "policy" || operation.name !== BILLED || outcome.kind !== "done") continue;
       const { lateEvents = this.#lateMs } = operation.patch ?? {
         lateEvents: operation.settings?.lateMs ?? null,
@@ -121,28 +142,31 @@ export class InvoicesHold {
       if (period.end + this.#lateMs <= this.#time) period.closedBy ??= this.#time;
   }
 
-  #book(limits: readonly Limit[], outcome: Outcome, isLegacy: boolean): void {
-    if (outcome.kind === "refused" || outcome.replayed) return;
-    for (const [position, part] of outcome.parts?.entries() ?? [])
-      this.#book(limits.slice(position), part, isLegacy);
-    for (const [position, limit] of limits.entries()) {
-      const { counter = "", resetAt = 0, event } = outcome.verdicts?.[position] ?? {};
-      if (!counter.startsWith(`${BILLED}:`) || event?.isDuplicate !== false) continue;
-      const period = this.#periods.get(counter) ?? {
-        end: this.#stored.get(counter)?.nominalUntil ?? resetAt,
-        total: 0n,
-      };
+  #book(limits: readonly Limit[], outcome: Outcome): void {
+    for (const { counter, resetAt, event } of listCounted(limits, outcome)) {
+      const end = this.#stored.get(counter)?.nominalUntil ?? resetAt;
+      const period = this.#periods.get(counter) ?? { end, total: 0n };
       this.#periods.set(counter, period);
       if (period.closedBy !== undefined) fail(`${counter} has changed after it closed`);
-      if (event.isHeld) continue;
-      period.total += event.by ?? 0n;
-      const name = (at: number | undefined): string =>
-        `the event ${limit.event} of ${limitKey(limit)} at ${at}`;
-      if (!isLegacy && this.#billed.has(name(limit.at)))
-        throw new Violation("each event is billed once", `${name(limit.at)}, again in ${counter}`);
-      this.#billed.add(name(limit.at ?? event.at)).add(name(event.at));
+      if (!event.isHeld) period.total += event.by ?? 0n;
     }
   }
+}
+
+/** The events that a check has reserved or recorded in the invoiced policy. */
+function listCounted(
+  limits: readonly Limit[],
+  outcome: Outcome,
+): { limit: Limit; counter: string; resetAt: number; event: EventResult }[] {
+  if (outcome.kind === "refused" || outcome.replayed) return [];
+  return limits.flatMap((limit, position) => {
+    const part = outcome.parts?.[position];
+    if (part !== undefined) return listCounted([limit], part);
+    const { counter = "", resetAt = 0, event } = outcome.verdicts?.[position] ?? {};
+    return counter.startsWith(`${BILLED}:`) && event?.isDuplicate === false
+      ? [{ limit, counter, resetAt, event }]
+      : [];
+  });
 }
 
 function fail(text: string): never {

@@ -189,7 +189,8 @@ function keysOf({ operation }: Command, outcome: Outcome): string[] {
 /** A command as text, independent of the order of its fields. */
 export function textOf({ operation, idempotency: once, tenant }: Command): string {
   // An inferred period has a field for usage reports, which is not encoded.
-  if (isLimiterOperation(operation)) return `${canonicalText(operation).replaceAll(/"nextUntil":\d+,/g, "")} | ${onceText(once)}`;
+  if (isLimiterOperation(operation))
+    return `${canonicalText(operation).replaceAll(/"nextUntil":\d+,/g, "")} | ${onceText(once)}`;
   const isOther =
     operation.kind === "openSession" || operation.kind === "setting" || operation.kind === "resetClock";
   const changes = isOther ? [operation] : changesOf(operation);
