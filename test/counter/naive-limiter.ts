@@ -908,14 +908,20 @@ function isRepeat(id: OpenId | undefined, hold: Expiry | undefined): boolean {
   return id?.state === "recorded" || (id?.state === "held" && hold !== undefined);
 }
 
-function waitMs({ account, limit: { cost, at }, id }: Charge, { hold }: CheckLimits, now: number): number | undefined {
+function waitMs(
+  { account, limit: { cost, at }, id }: Charge,
+  { hold }: CheckLimits,
+  now: number,
+): number | undefined {
   const fits = (time: number, amount: bigint = cost): boolean =>
     account.usedAt(time) <= (account.capacity - amount) * account.denominator;
   const [beyond, settles] = [cost - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
   if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond)) return 0;
   // An event stays in the period of its timestamp or its hold.
   const time =
-    (settles && !hold) || (at !== undefined && account.kind === "a period") ? undefined : firstTime(now, fits);
+    (settles && !hold) || (at !== undefined && account.kind === "a period")
+      ? undefined
+      : firstTime(now, fits);
   return time === undefined ? undefined : time - now;
 }
 

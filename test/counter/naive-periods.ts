@@ -50,7 +50,6 @@ export interface NaivePeriod {
   /** False if `timestamps` may be incomplete, as in an adopted period or after a clock reset. */
   knowsTimestamps: boolean;
   readonly isAdopted: boolean;
-  readonly storedAt: number;
   hadCounter: boolean;
   expiry: number;
   hasExpired: boolean;
@@ -166,14 +165,14 @@ export class NaivePeriods {
       .flatMap(({ referrals }) => referrals.get(event ?? "") ?? [])
       .filter(({ until }) => until > now)
       .map(({ target }) => target);
-    let found = [...covering, ...referred, ...this.#recent(known, own, at)].find(request.hasEvent);
+    let found = [...covering, ...referred, ...this.#recent(known, own, at, proposal)].find(request.hasEvent);
     this.#note("events found through a referral", found !== undefined && referred.includes(found));
     const moves =
       !found && running !== undefined && referred.length === 0 && !isExpired && request.isClosed(own);
     if (moves) {
       const others = [...withRunning, own];
       const current = this.#periodAt({ ...request, proposal: running }, others, now);
-      found = [current, ...this.#recent(others, current, now)].find(request.hasEvent) ?? current;
+      found = [current, ...this.#recent(others, current, now, running)].find(request.hasEvent) ?? current;
     }
     const period = found ?? own;
     const save = (isCounted: boolean): void => {
@@ -199,7 +198,7 @@ export class NaivePeriods {
       const bounds = proposal.inferred.find((period) => period.name === name);
       if (bounds === undefined) return false;
       const { from, until, searchFrom } = bounds;
-      const period = emptyPeriod(request, { key, from, until, nominalUntil: until });
+      const period = emptyPeriod(request.base, { key, from, until, nominalUntil: until });
       setExpiry(period, counter.expiry ?? NEVER);
       known.push({
         ...period,
@@ -228,20 +227,31 @@ export class NaivePeriods {
     const namedSince = wanted.from - (proposal.mayCollide ? this.#lengthMs + LONGEST_PERIOD_MS.day : 0);
     const plain = `${base}:${wanted.name}`;
     // The key of a removed period may be on an invoice.
-    let key = namedSince < this.#removedUntil && this.#removedUntil <= time ? `${plain}~${from}` : plain;
+    const mayRepeat =
+      namedSince < this.#removedUntil ||
+      (proposal.mayCollide && this.#mayHaveLost({ from: namedSince, until: time + 1 }, now));
+    let key = mayRepeat && this.#removedUntil <= time ? `${plain}~${from}` : plain;
     const taken = known.map((period) => period.key);
     for (let number = proposal.serial; taken.includes(key) || this.#counter(key); number++)
       key = `${plain}~${number}`;
     this.#note("periods cut to fit", from !== wanted.from || until !== wanted.until);
-    return emptyPeriod({ base, now }, { key, from, until, nominalUntil: wanted.nominalUntil });
+    return emptyPeriod(base, { key, from, until, nominalUntil: wanted.nominalUntil });
   }
 
-  /** The periods that can have the timestamp, and then those that ended at the start of `own` or shortly before `time`. */
-  #recent(known: readonly NaivePeriod[], own: NaivePeriod, time: number): NaivePeriod[] {
+  /** The periods that can have the timestamp, those that have just ended, and the adopted ones, whose bounds may be wrong. */
+  #recent(
+    known: readonly NaivePeriod[],
+    own: NaivePeriod,
+    time: number,
+    { name, nearby }: PeriodProposal,
+  ): NaivePeriod[] {
     const begun = latestFirst(known).filter(({ stamps }) => stamps.from <= time);
     return [
       ...begun.filter(({ stamps }) => time < stamps.until),
       ...begun.filter(({ until }) => until >= own.from || 3 * (time - until) <= this.#lengthMs),
+      ...[name, ...nearby].flatMap((one) =>
+        known.filter(({ key, isAdopted }) => isAdopted && key === `${own.base}:${one}`),
+      ),
     ];
   }
 
@@ -255,15 +265,19 @@ export class NaivePeriods {
   /** Whether a removed period, or an expired counter without a stored period, may have had the timestamp. */
   #isForgotten({ now, at = now, proposal }: PeriodRequest, own: NaivePeriod, isKnown: boolean): boolean {
     if (!isKnown && at < this.#removedUntil) return true;
-    const ends = [proposal.nominalUntil, ...proposal.legacyEnds].filter(
-      (end) => at < end && (!isKnown || end < own.until),
-    );
+    return [proposal.nominalUntil, ...proposal.legacyEnds].some((end) => {
+      const by = isKnown && end === own.nominalUntil ? Math.min(now, this.legacyUntil) : now;
+      return at < end && this.#mayHaveLost({ from: end, until: end + 1 }, by);
+    });
+  }
+
+  /** Whether a counter without a stored period can have had one of these ends, and have expired by `time`. */
+  #mayHaveLost(ends: NaivePeriod["stamps"], time: number): boolean {
     const retentions = this.retentions.filter(({ since }) => since <= this.legacyUntil);
     return retentions.some(({ since, keepMs }, position) => {
       const lastEnd = (retentions[position + 1]?.since ?? this.legacyUntil) + 2 * this.#lengthMs;
-      return ends.some(
-        (end) => end <= lastEnd && since < end + keepMs && end + keepMs <= Math.min(now, own.storedAt),
-      );
+      const end = Math.max(ends.from, since - keepMs + 1);
+      return contains(ends, end) && end <= lastEnd && end + keepMs <= time;
     });
   }
 
@@ -317,11 +331,11 @@ function setExpiry(period: NaivePeriod, expiry: number): void {
 }
 
 function emptyPeriod(
-  { base, now }: Pick<PeriodRequest, "base" | "now">,
+  base: string,
   bounds: Pick<NaivePeriod, "key" | "from" | "until" | "nominalUntil">,
 ): NaivePeriod {
   const stamps = { from: bounds.from, until: bounds.until };
   const flags = { knowsTimestamps: true, isAdopted: false, hadCounter: false, hasExpired: false };
-  const times = { storedAt: now, expiry: NEVER, sweepAt: NEVER };
+  const times = { expiry: NEVER, sweepAt: NEVER };
   return { base, ...bounds, stamps, ...flags, ...times, timestamps: [], referrals: new Map() };
 }
