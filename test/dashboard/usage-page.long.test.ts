@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it } from "vitest";
 import { operatorToken } from "../../src/access/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
-import { counterAddress } from "../../src/dashboard/app/route.ts";
+import { counterAddress, limitsAddress } from "../../src/dashboard/app/route.ts";
 import { listAddress } from "../../src/dashboard/counters/list-query.ts";
 import { SECRET, startHiddenNodes } from "../support/one-address.ts";
 import { violations } from "./axe.ts";
@@ -51,6 +51,13 @@ async function overrideBesideAnotherChange(page: Page, client: RaftallyClient): 
   await dialog.waitFor({ state: "detached" });
   const saved = await client.policies.subject("tokens", SUBJECT.subject);
   expect(saved.override).toEqual({ ...override, max: 20_000n, enforce: false });
+}
+
+async function showCredit(page: Page, client: RaftallyClient, url: string): Promise<void> {
+  await client.usage.record({ policy: "tokens", subject: "globex", event: "credit", by: -500 });
+  await page.goto(url + limitsAddress("tokens", "globex"));
+  await page.locator(".limits-subject").getByText("10,500 left").waitFor();
+  expect(await page.locator(".limits-meter > span").getAttribute("style")).toBe("width: 0%;");
 }
 
 async function switchWithoutPolicy(page: Page, client: RaftallyClient, url: string): Promise<void> {
@@ -106,6 +113,7 @@ it("shows and changes the current period of a subject", { timeout: 300_000 }, as
   await page.goto(url + listAddress({ search: `${BASE}:` }));
   await page.getByRole("row", { name: /5,240/ }).getByText("4,000 held").waitFor();
   await switchWithoutPolicy(page, client, url);
+  await showCredit(page, client, url);
   expect(complaints.filter((text) => !text.includes("Failed to load resource"))).toEqual([]);
 
   const { token } = await client.createToken("acme", { read: [`${BASE}:`] });
