@@ -1,6 +1,6 @@
 /** A state machine with the real front end of the limiter, and a clock that the test sets. */
 
-import { defined, NEWEST_VERSION, type PayloadFormat } from "../../src/base/index.ts";
+import { defined } from "../../src/base/index.ts";
 import {
   applyPayload,
   type CheckLimits,
@@ -13,7 +13,6 @@ import {
   type Operation,
   type Outcome,
   outcomeOf,
-  payloadFormat,
   runLimiterQuery,
   type Verdict,
 } from "../../src/counter/index.ts";
@@ -25,7 +24,7 @@ import { MemoryTable } from "./memory-table.ts";
 export class LimiterNode {
   readonly table: MemoryTable = new MemoryTable();
   time: number = START_MS;
-  format: PayloadFormat = payloadFormat(NEWEST_VERSION);
+  format: 4 | 5 = 5;
   entries = 0;
   limits: Limits = LIMITS;
   readonly #limiter = new Limiter(() => this.time);
@@ -79,7 +78,7 @@ export class LimiterNode {
 }
 
 /** Returns a node with the policy `p`. */
-export function nodeWith(settings: Settings, format?: PayloadFormat): LimiterNode {
+export function nodeWith(settings: Settings, format?: 4 | 5): LimiterNode {
   const node = new LimiterNode();
   node.format = format ?? node.format;
   node.apply(putPolicy("p", settings));

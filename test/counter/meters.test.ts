@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { remainingAmount } from "../../src/api/steps/limit.ts";
-import { defined, type PayloadFormat } from "../../src/base/index.ts";
+import { defined } from "../../src/base/index.ts";
 import type { Verdict } from "../../src/counter/index.ts";
 import { add, set } from "./commands.ts";
 import { check, HOUR_MS, putOverride, putPolicy, START_MS } from "./limiter-commands.ts";
@@ -29,7 +29,7 @@ function wait(node: LimiterNode, ms: number): void {
 }
 
 describe("a fixed window beside a reserved quota", () => {
-  function withQuota(format?: PayloadFormat): LimiterNode {
+  function withQuota(format?: 4 | 5): LimiterNode {
     const node = nodeWith({ max: 100n, windowMs: HOUR_MS }, format);
     node.apply(putPolicy("quota", { max: 10_000n, unit: "month" }));
     return node;
@@ -204,7 +204,7 @@ describe("a quota of 1,000", () => {
   it.each([undefined, "refund"])(
     "refunds the same amount with and without an open hold (event: %s)",
     (event) => {
-      const afterRefund = (held: bigint, format?: PayloadFormat): bigint => {
+      const afterRefund = (held: bigint, format?: 4 | 5): bigint => {
         const node = nodeWith({ max: 1_000n, unit: "month" }, format);
         node.count(100n);
         reserve(node, ["p"], "e", held);

@@ -1,12 +1,12 @@
 /** The promises of a sliding window to its callers. */
 
 import { describe, expect, it } from "vitest";
-import { type PayloadFormat, Prng } from "../../src/base/index.ts";
+import { Prng } from "../../src/base/index.ts";
 import { cases, least, ownSeed } from "../support/cases.ts";
 import { DAY_MS, HOUR_MS, resetSubject } from "./limiter-commands.ts";
 import { type LimiterNode, nodeWith } from "./limiter-node.ts";
 
-function sliding(max: number, windowMs: number, format?: PayloadFormat): LimiterNode {
+function sliding(max: number, windowMs: number, format?: 4 | 5): LimiterNode {
   return nodeWith({ max: BigInt(max), algorithm: "sliding", windowMs }, format);
 }
 
@@ -25,7 +25,7 @@ interface Case {
   readonly where: string;
 }
 
-function* drawCases(count: number, format?: PayloadFormat): Generator<Case> {
+function* drawCases(count: number, format?: 4 | 5): Generator<Case> {
   for (let number = 0; number < cases(count); number++) {
     const seed = ownSeed(1) + number;
     const prng = new Prng(seed);

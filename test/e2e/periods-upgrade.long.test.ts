@@ -18,7 +18,7 @@ import {
   untilVersion,
 } from "./mixed-cluster.ts";
 
-type Request = readonly [method: string, path: string, body?: object, idempotencyKey?: string];
+type Request = readonly [method: string, path: string, body?: object, idempotencyKey?: string | undefined];
 
 interface Reply {
   readonly code?: string;

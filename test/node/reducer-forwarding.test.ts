@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { defined, NEWEST_FORMATS, NEWEST_VERSION } from "../../src/base/index.ts";
-import { decodePayload, type BundleTag, encodeBundle, joinBundles } from "../../src/counter/index.ts";
+import { type BundleTag, decodePayload, encodeBundle, joinBundles } from "../../src/counter/index.ts";
 import { ForwardedWrites } from "../../src/node/decide/forwarded-writes.ts";
 import { unknown } from "../../src/node/decide/refusals.ts";
 import { type Entry, index, nodeId, term } from "../../src/raft/index.ts";
@@ -306,7 +306,9 @@ describe("a forwarded write", () => {
       expect([older.n1.appended, older.n1.reducer.isIdle]).toEqual([[], false]);
       for (const follower of followers) follower.holdDisk = false;
       older.cluster.tick(3);
-      const formats = older.n1.appended.map((one) => one.kind === "command" && decodePayload(one.data).format);
+      const formats = older.n1.appended.map(
+        (one) => one.kind === "command" && decodePayload(one.data).format,
+      );
       expect(formats).toEqual([NEWEST_FORMATS.payload]);
     },
   );

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { crc32c, type PayloadFormat, Prng, versionFormats } from "../../src/base/index.ts";
+import { crc32c, Prng, TIMED_VERSION } from "../../src/base/index.ts";
 import {
   applyPayload,
   type Change,
@@ -13,6 +13,7 @@ import {
   type Item,
   type ItemOutcome,
   LIMITS,
+  payloadFormat,
   type SetSetting,
 } from "../../src/counter/index.ts";
 import {
@@ -48,7 +49,7 @@ export class LogMaker {
   readonly #random: Prng;
   /** The cluster's time: a moment in 2026. */
   #time = 1_800_000_000_000;
-  #format: PayloadFormat = 2;
+  #format = payloadFormat(TIMED_VERSION);
   position: SnapshotMeta = {
     index: index(0),
     term: term(1),
@@ -84,7 +85,7 @@ export class LogMaker {
 
   /** Raises the cluster version, and with it the format of later entries. */
   upgrade(version: number): Entry {
-    this.#format = versionFormats(version).payload;
+    this.#format = payloadFormat(version);
     return this.#entry({ kind: "configuration", configuration: { ...this.position.configuration, version } });
   }
 
