@@ -30,6 +30,8 @@ interface Period extends Span {
   isInvoiced?: boolean;
   /** Whether a wrong clock has expired the period. */
   wasWiped?: boolean;
+  /** The end at a clock reset. Events may have timestamps up to then, even if `newPeriod` ends the period earlier. */
+  untilAtReset?: number;
 }
 
 function contains({ from, until }: Pick<Span, "from" | "until">, time: number): boolean {
@@ -62,6 +64,10 @@ export class Auditor {
     }
   }
 
+  clockWasReset(): void {
+    for (const period of this.#periods) period.untilAtReset = period.until;
+  }
+
   periodEnded(subject: string): void {
     const period = this.#find(subject, this.#cluster.time);
     const cut = Math.max(this.#cluster.time, period?.latestAt ?? 0) + 1;
@@ -80,7 +86,8 @@ export class Auditor {
       return assert(this.#mayHaveExpired(own, at) || first?.hasExpired, "3: nothing has expired");
     // Usage that a wrong clock has wiped before its invoice can be sent again.
     const isNew =
-      first === undefined || (first.wasWiped && !this.#billed.has(event) && !first.events.includes(event ?? ""));
+      first === undefined ||
+      (first.wasWiped && !this.#billed.has(event) && !first.events.includes(event ?? ""));
     assert(
       isNew !== true ? reply.status === "duplicate" : reply.status !== "duplicate",
       "3: exactly the redeliveries are duplicates",
@@ -166,7 +173,7 @@ export class Auditor {
     const startsAtExpired =
       expected.key === undefined &&
       from > expected.from &&
-      this.#periods.some((one) => one.hasExpired && one.until === from);
+      this.#periods.some((one) => one.hasExpired && (one.untilAtReset ?? one.until) === from);
     assert(from === expected.from || startsAtExpired, "1, 2: the start of a period");
     const others = this.#periods.filter((one) => one !== expected && one.subject === expected.subject);
     assert(
@@ -212,13 +219,11 @@ export class Auditor {
   #mayHaveExpired(period: Period, at: number): boolean {
     const { time } = this.#cluster;
     if (at >= time) return false;
-    if (period.hasExpired) return true;
+    const expired = this.#periods.filter((one) => one.hasExpired && at < (one.untilAtReset ?? one.until));
+    if (expired.some(({ subject, from }) => subject === period.subject && from <= at)) return true;
     if (this.#cluster.counter(period.key ?? "")?.expiresAt !== undefined) return false;
     if (period.end + (this.#timeline.current.policy.keepMs ?? NEVER) <= time) return true;
     // The policy does not remember whose periods it has removed.
-    return (
-      !this.#periods.includes(period) &&
-      this.#periods.some(({ hasExpired, until }) => hasExpired && at < until)
-    );
+    return !this.#periods.includes(period) && expired.length > 0;
   }
 }

@@ -1,9 +1,9 @@
-import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
-import { loadRelease } from "./cluster.ts";
-import { requires } from "../support/capability.ts";
 import { expect, it } from "vitest";
+import { requires } from "../support/capability.ts";
 import { ownSeed } from "../support/cases.ts";
+import { loadRelease } from "./cluster.ts";
 import { HISTORY_CASES, runHistory } from "./history.ts";
+import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
 
 it("keeps the rules of billing in random histories", () => {
   const seen = new Set<string>();

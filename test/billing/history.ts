@@ -1,4 +1,4 @@
-/** A random history of about eight periods, under the eyes of the auditor. */
+/** A random history of about eight periods, which the auditor checks. */
 
 import { Auditor } from "./auditor.ts";
 import { Customers } from "./customers.ts";
@@ -58,6 +58,7 @@ export function runHistory(seed: number, saw: (name: string) => void): void {
     auditor.timePassed(true);
     cluster.resetClock(time + 1_000);
     timeline.resetClock(cluster.time);
+    auditor.clockWasReset();
     saw("clock reset");
   };
   const actions = [

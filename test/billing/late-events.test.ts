@@ -46,3 +46,11 @@ it("bills a settlement once in the period of its reservation", () => {
   expect(account.on("02-01T00:01").record("a", "02-01T00:01")).toBe("counted 2030-01");
   expect(account.on("02-20").record("a", "02-01T00:01")).toBe("expired");
 });
+
+it("refuses a settlement that its expired period could not remember", () => {
+  const account = new Account({ keepMs: 90 * DAY_MS, lateMs: undefined });
+  account.on("01-31").record("a", undefined, {}, 60 * DAY_MS);
+  account.patchPolicy({ expires: DAY_MS });
+  expect(account.on("03-05").record("a", "02-01")).toBe("expired");
+  expect(account.record("a", "01-31")).toBe("counted 2030-01");
+});

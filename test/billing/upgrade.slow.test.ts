@@ -1,9 +1,9 @@
-import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
 import { expect, it } from "vitest";
 import { DAY_MS } from "../../src/service/time-zones.ts";
-import { Account } from "./account.ts";
-import { loadRelease } from "./cluster.ts";
 import { requires } from "../support/capability.ts";
+import { Account, MONTHLY } from "./account.ts";
+import { loadRelease } from "./cluster.ts";
+import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
 
 it("keeps the overlapping periods of 0.4.0, and the events of both", async (context) => {
   requires(context, "history");
@@ -31,6 +31,34 @@ it("knows that a counter of 0.4.0 may have expired without a row", async (contex
   expect(account.record("a", "01-25")).toBe("expired");
   expect(account.invoice()).toEqual(["warning"]);
 });
+
+it("knows that 0.4.0 may have created an expired counter again", async (context) => {
+  requires(context, "history");
+  const account = new Account({ keepMs: 14 * DAY_MS, lateMs: undefined }, await loadRelease());
+  account.on("01-25").record("a");
+  account.on("02-20").changePolicy({ settings: { ...MONTHLY, lateMs: undefined } });
+  account.record("b", "01-26");
+  account.upgrade();
+  expect(account.record("a", "01-25")).toBe("expired");
+  expect(account.record("b", "01-26")).toBe("duplicate 2030-01");
+});
+
+it.for([
+  ["before", "02-01T08:00..03-01T08:00"],
+  ["after", "02-01..03-01"],
+])(
+  "keeps a future event and its listed bounds if the zone changes %s the upgrade",
+  async ([when, bounds], context) => {
+    requires(context, "history");
+    const account = new Account({}, await loadRelease());
+    account.on("01-31T23:58").record("a", "02-01T00:01");
+    if (when === "after") account.upgrade();
+    account.changePolicy({ settings: { ...MONTHLY, zone: "America/Los_Angeles" } });
+    if (when === "before") account.upgrade();
+    expect(account.on("02-02").record("a", "02-01T00:01")).toBe("duplicate 2030-02");
+    expect(account.on("03-05").invoice()).toEqual([`2030-02 ${bounds} 1/100`]);
+  },
+);
 
 it("bills every event once in random histories that begin on 0.4.0", async (context) => {
   requires(context, "history");

@@ -145,8 +145,10 @@ export class UpgradedHistory {
         );
         assert(from === old.from || hasLostCounter, "an old period keeps its start");
       }
+      // A counter of 0.4.0 that expires before the next write leaves no bounds behind.
+      const mayOverlap = (other: string) => this.#old.has(other) && (old || !cluster.counter(other));
       for (const other of this.#invoices)
-        if (other.subject === subject && !(old && this.#old.has(other.key)))
+        if (other.subject === subject && !mayOverlap(other.key))
           assert(other.until <= from || other.from >= until, "a new period overlaps no other");
       this.#invoices.push(row);
     }

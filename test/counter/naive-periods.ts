@@ -180,10 +180,13 @@ export class NaivePeriods {
       if (!isCounted || this.#counter(period.key) === undefined) return;
       this.#note("events moved to the running period", moves);
       const target = this.#count(request, period);
-      if (request.at !== undefined && !covering.includes(period) && !isExpired)
-        this.#refer(request, own, target);
+      if (request.at !== undefined && !covering.includes(period)) this.#refer(request, own, target);
     };
-    return { period, isExpired: !found && (isExpired || referred.length > 0), save };
+    return {
+      period,
+      isExpired: found ? isExpired && !covering.includes(found) : isExpired || referred.length > 0,
+      save,
+    };
   }
 
   #list(base: string): NaivePeriod[] {

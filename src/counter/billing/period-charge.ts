@@ -74,7 +74,11 @@ export class PeriodCharge {
       id,
       referrals.flatMap(({ since }) => this.#periods.near(since).filter(({ from }) => from === since)),
     );
-    if (found.event.state !== "free") return found;
+    if (found.event.state !== "free") {
+      // A settlement in another period needs a referral, which an expired period cannot keep.
+      const isTraceable = own.covering.includes(found.target.period) || !this.#isExpired(own);
+      return isTraceable ? found : { ...found, lateness: eventTooLate(own.period) };
+    }
     if (referrals.length > 0) return { ...found, lateness: eventTooLate(own.period) };
     const { running } = this.#limit;
     const lateness = this.#findLateness(own);
@@ -127,7 +131,7 @@ export class PeriodCharge {
           : counter.expiresAt,
     }));
     const { at, event: id } = this.#limit;
-    if (id === undefined || at === undefined || own.covering.includes(period) || this.#isExpired(own)) return;
+    if (id === undefined || at === undefined || own.covering.includes(period)) return;
     const { expiresAt = EXPIRY_MS_MAX } = this.#update(writer, own.period, (before) => ({
       hasReferrals: true,
       expiresAt: before.hasReferrals ? before.expiresAt : this.#expiryAfterWrite(before),
