@@ -20,7 +20,7 @@ import { expectEqual } from "../support/equal.ts";
 import { WIDE } from "./commands.ts";
 import { EVENT_IDS, eventHistory } from "./event-commands.ts";
 import { storedOrder } from "./expiry-order.ts";
-import { usageHistory } from "./limiter-commands.ts";
+import { limiterHistory, usageHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { ADD_EVENT_CASES, type Counter, findId, LIMIT_EVENT_CASES, sumHolds } from "./naive-events.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
@@ -128,6 +128,8 @@ describe("events", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60; seed++)
       expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15), reached);
+    // Few events have a bucket.
+    for (let seed = 1; seed <= 10; seed++) expectAgreement(seed, limiterHistory(seed, 50, 0), reached);
     expect(
       [...LIMIT_EVENT_CASES, ...PERIOD_CASES, ...EXPIRY_CASES].filter((name) => !reached.has(name)),
       "never happened",

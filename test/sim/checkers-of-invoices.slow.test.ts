@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LIMITS, type Operation } from "../../src/counter/index.ts";
-import { fixedSchedule } from "../../src/service/limiter/schedule.ts";
 import { proposePeriod } from "../../src/service/limiter/proposals.ts";
+import { fixedSchedule } from "../../src/service/limiter/schedule.ts";
 import { item } from "../counter/commands.ts";
 import { check, DAY_MS, putPolicy } from "../counter/limiter-commands.ts";
 import { NaiveModel } from "../counter/naive-model.ts";

@@ -46,7 +46,7 @@ const ANCHORS = [
 
 /* The maximum pauses of a client and of the operator, and the time after which a client retries, ms. */
 const PAUSE_MS = 30;
-const OPERATOR_PAUSE_MS = 200;
+const OPERATOR_PAUSE_MS = 120;
 const TIMEOUT_MS = 300;
 
 interface LimitClientsOptions {
@@ -64,8 +64,8 @@ interface Client {
 
 export class LimitClients {
   readonly checker: LimitsHold;
-  /** Whether a change of a rule has had a result, which shows that the cluster has version 6. */
-  isUpgraded = false;
+  /** Whether the clients know that the cluster has version 6, in which a change of a rule has a result. */
+  isUpgraded: boolean;
   readonly #options: LimitClientsOptions;
   readonly #rules: RuleDrawer;
   readonly #limiters: Map<SimNode, { readonly boot: number; readonly limiter: Limiter }> = new Map();
@@ -73,14 +73,18 @@ export class LimitClients {
   readonly #policies: readonly (readonly [string, Shape])[];
   /** The policies that exist, as far as the operator knows. */
   readonly #created: Set<string> = new Set();
+  /** The operators and the usage clients prefer the node that has answered them last. */
+  readonly #shared: Client = { session: undefined, node: undefined };
   #keys = 0;
   #isStopped = false;
 
   constructor(options: LimitClientsOptions) {
     const { profile, queue, prng, coverage } = options;
     this.#options = options;
+    this.isUpgraded = profile.upgradeMs === 0;
     this.#rules = new RuleDrawer(prng, ANCHORS);
-    this.#policies = [1, 2, 3].map(() => prng.pick(Object.entries(POLICIES)));
+    const all = Object.entries(POLICIES);
+    this.#policies = [all.filter(([, { unit }]) => unit), all, all].map((some) => prng.pick(some));
     this.checker = new LimitsHold({
       limits: profile.limits,
       isTimeSteady: profile.freezeEveryMs === 0 && profile.resetEveryMs === 0,
@@ -101,7 +105,7 @@ export class LimitClients {
 
   /** Runs a check for another kind of client, at any node. */
   send(operation: CheckLimits, done: (outcome?: Outcome) => void): void {
-    this.#attempt({ session: undefined, node: undefined }, { operation }, false, done);
+    this.#attempt(this.#shared, { operation }, false, done);
   }
 
   #later(msMax: number, act: () => void): void {
@@ -112,7 +116,7 @@ export class LimitClients {
   }
 
   #operate(): void {
-    const { prng, roster } = this.#options;
+    const { prng } = this.#options;
     const missing = this.#policies.find(([name]) => !this.#created.has(name));
     const change = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
     const operation = this.isUpgraded ? this.#rules.extend(change) : change;
@@ -120,8 +124,8 @@ export class LimitClients {
       ? { operation, idempotency: { kind: "key", key: `rule-${++this.#keys}` } }
       : { operation };
     if (command.idempotency !== undefined)
-      this.#later(OPERATOR_PAUSE_MS, () => this.write(prng.pick(roster.nodes), command, () => undefined));
-    this.write(prng.pick(roster.nodes), command, (outcome) => {
+      this.#later(OPERATOR_PAUSE_MS, () => this.write(command, () => undefined));
+    this.write(command, (outcome) => {
       if (operation.kind !== "policy" || operation.patch !== undefined || outcome.kind !== "done") return;
       if (operation.settings === undefined) this.#created.delete(operation.name);
       else this.#created.add(operation.name);
@@ -135,17 +139,24 @@ export class LimitClients {
     const dice = prng.real();
     if (dice < 0.45) return putPolicy(name, this.#rules.policy(shape));
     if (dice < 0.52) return putPolicy(name, this.#rules.policy({ algorithm: "sliding", windowMs: 1 }), false);
-    if (dice < 0.58) return putPolicy(name, undefined);
+    if (dice < 0.62) return putPolicy(name, undefined);
     return putOverride(name, this.#subject(), dice < 0.9 ? this.#rules.override(shape) : undefined);
   }
 
-  write(node: SimNode, command: Command, done: (outcome: Outcome) => void): void {
+  #pickNode({ node }: Client): SimNode {
+    const { prng, roster } = this.#options;
+    return node !== undefined && prng.chance(0.7) ? node : prng.pick(roster.nodes);
+  }
+
+  write(command: Command, done: (outcome: Outcome) => void): void {
+    const node = this.#pickNode(this.#shared);
     node.request(
       (id) => ({ kind: "write", id, command, forwarding: "wait" }),
       (answer) => {
         const result = answer as WriteResult;
         if (result.kind !== "applied") return;
         this.checker.acknowledge(result.index);
+        this.#shared.node = node;
         this.isUpgraded ||= "encoded" in result.outcome;
         done(result.outcome);
       },
@@ -167,7 +178,7 @@ export class LimitClients {
   }
 
   #token(client: Client): IdempotencyToken | undefined {
-    const { prng, roster } = this.#options;
+    const { prng } = this.#options;
     const { session } = client;
     if (prng.chance(0.2)) return undefined;
     if (session !== undefined && prng.chance(0.6)) {
@@ -175,7 +186,7 @@ export class LimitClients {
       return { kind: "session", session: session.id, seq, firstUnanswered: Math.max(0, seq - 2) };
     }
     if (session === undefined && prng.chance(0.3))
-      this.write(prng.pick(roster.nodes), { operation: { kind: "openSession" } }, (outcome) => {
+      this.write({ operation: { kind: "openSession" } }, (outcome) => {
         if (outcome.kind === "done") client.session ??= { id: outcome.session ?? 0, next: 0 };
       });
     return { kind: "key", key: `check-${++this.#keys}` };
@@ -203,8 +214,8 @@ export class LimitClients {
     isDryRun: boolean,
     done: (outcome?: Outcome) => void,
   ): void {
-    const { prng, roster, queue } = this.#options;
-    const node = client.node !== undefined && prng.chance(0.7) ? client.node : prng.pick(roster.nodes);
+    const { prng, queue } = this.#options;
+    const node = this.#pickNode(client);
     const { boot } = node;
     let isOver = false;
     const end = (outcome?: Outcome): void => {

@@ -317,7 +317,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
   // A clock reset reopens closed periods. On slow disks, the entries that close periods keep the log from settling.
   const hasInvoices = profile.resetEveryMs === 0 && profile.syncMs === 0 && prng.chance(0.6);
   const upgradeMs = prng.chance(0.35) ? Math.round(profile.faultyMs / 2) : 0;
-  return { ...profile, limiters, billers: hasInvoices ? 2 : 0, upgradeMs };
+  return { ...profile, limiters, billers: hasInvoices ? 5 : 0, upgradeMs };
 }
 
 /** On some seeds that forward writes, an operator revokes tokens. */

@@ -17,14 +17,14 @@ import type { Roster } from "./roster.ts";
 import { START_MS } from "./wall-clock.ts";
 
 /** Periods with these anchors end during a run. */
-const ANCHORS = [1, 1, 2, 3].map((seconds) => new Date(START_MS + 1_000 * seconds).toISOString());
+const ANCHORS = [0, 1, 1, 2, 3].map((seconds) => new Date(START_MS + 1_000 * seconds).toISOString());
 const SUBJECTS = ["x", "x", "y", "z"];
 /** A fixed window that some calls check beside their quota. */
 const PACED = "paced";
 
 /* The maximum pauses of a client, of the operator and of the job, and the time after which the job starts again, ms. */
 const PAUSE_MS = 40;
-const OPERATOR_PAUSE_MS = 600;
+const OPERATOR_PAUSE_MS = 300;
 const JOB_PAUSE_MS = 300;
 const JOB_TIMEOUT_MS = 1_000;
 
@@ -76,9 +76,9 @@ export class UsageClients {
   }
 
   #operate(): void {
-    const { prng, roster, limiters } = this.#options;
+    const { limiters } = this.#options;
     const operation = this.#change();
-    limiters.write(prng.pick(roster.nodes), { operation }, () => {
+    limiters.write({ operation }, () => {
       if (operation.kind === "policy") this.#created.add(operation.name);
     });
     this.#later(this.#created.has(PACED) ? OPERATOR_PAUSE_MS : 2 * PAUSE_MS, () => this.#operate());
@@ -94,7 +94,7 @@ export class UsageClients {
     const [subject, dice] = [prng.pick(SUBJECTS), prng.real() * (limiters.isUpgraded ? 1 : 0.5)];
     if (!this.#created.has(BILLED) || dice < 0.25)
       return putPolicy(BILLED, { max, unit: this.#unit, anchor, lateMs });
-    if (!this.#created.has(PACED)) return putPolicy(PACED, { max: 12n, windowMs: 700 });
+    if (!this.#created.has(PACED)) return putPolicy(PACED, { max: 12n, windowMs: 1_500 });
     if (dice < 0.5) return putOverride(BILLED, subject, prng.chance(0.8) ? { anchor } : undefined);
     if (dice < 0.6)
       return { ...putPolicy(BILLED, undefined), patch: prng.pick([{ max }, { lateEvents: lateMs }]) };
@@ -110,7 +110,10 @@ export class UsageClients {
     const cost = BigInt(prng.between(-1, 4));
     if (this.#events.length === 0 || prng.chance(0.45)) {
       // In cluster version 5, a timestamp and a change of the anchor can bend an invoice.
-      const at = limiters.isUpgraded && prng.chance(0.3) ? this.#time + prng.between(-2_000, 500) : undefined;
+      const at =
+        limiters.isUpgraded && prng.chance(0.5)
+          ? this.#time + prng.pick([-5_000, -5_000, -1_000, -300, 300])
+          : undefined;
       const event = {
         policy: BILLED,
         subject: prng.pick(SUBJECTS),
@@ -129,7 +132,7 @@ export class UsageClients {
     const { prng, limiters } = this.#options;
     const [dice, event] = [prng.real(), this.#event()];
     const limits =
-      this.#created.has(PACED) && prng.chance(0.4) ? [event, { ...event, policy: PACED }] : [event];
+      this.#created.has(PACED) && prng.chance(0.6) ? [event, { ...event, policy: PACED }] : [event];
     if (dice < 0.35 && event.cost >= 0n)
       return { ...check(...limits), hold: { afterMs: prng.pick([100, 600, 5_000]) } };
     if (dice < 0.55) return check(...limits);

@@ -1,6 +1,6 @@
 /** Runs one seed: a whole cluster with its network, clients, faults and checkers. */
 
-import { LIMITER_VERSION, NEWEST_VERSION, hash52, Prng } from "../../src/base/index.ts";
+import { hash52, LIMITER_VERSION, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
 import { Announcer } from "./announcer.ts";
 import { Billing } from "./billing.ts";
