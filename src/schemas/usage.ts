@@ -25,7 +25,7 @@ const warning = z.object({
   code: z
     .string()
     .describe(
-      "`FIELD_DROPPED` or `EXPIRES_TOO_SOON` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage",
+      "`FIELD_DROPPED`, `EXPIRES_TOO_SOON` or `NEW_PERIOD_IGNORED` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage",
     ),
   detail: z.string(),
 });

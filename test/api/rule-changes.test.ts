@@ -145,6 +145,7 @@ describe("newPeriod", () => {
         expect(await api.ok(method, url(ACME), { ...SUBSCRIBED, anchor })).toMatchObject({
           max: 900,
           changed: false,
+          warnings: [{ code: "NEW_PERIOD_IGNORED", detail: expect.any(String) }],
         });
       await api.passTo("2030-03-01T00:00:00Z");
       const cut = "2030-01-10T12:00:00.001Z";

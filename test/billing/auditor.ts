@@ -68,12 +68,13 @@ export class Auditor {
     for (const period of this.#periods) period.untilAtReset = period.until;
   }
 
-  periodEnded(subject: string): void {
+  periodEnded(subject: string): number | undefined {
     const period = this.#find(subject, this.#cluster.time);
     const cut = Math.max(this.#cluster.time, period?.latestAt ?? 0) + 1;
-    if (period === undefined || cut >= period.until) return;
+    if (period === undefined || cut >= period.until) return undefined;
     this.#saw(cut > this.#cluster.time + 1 ? "newPeriod after a future event" : "newPeriod");
     Object.assign(period, { until: cut, end: cut });
+    return cut;
   }
 
   replied(usage: Usage, reply: Reply): void {

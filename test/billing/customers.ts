@@ -159,8 +159,8 @@ export class Customers {
     this.timeline.setOverride(this.cluster.time, subject, settings);
   }
 
-  /** Sends `newPeriod`, sometimes as a replayed webhook. Calls `onCut` if that must end the running period. */
-  subscribe(onCut: (subject: string) => void): void {
+  /** Sends `newPeriod`, sometimes as a replayed webhook. Calls `onCut` if that must end the running period, for its new end. */
+  subscribe(onCut: (subject: string) => number | undefined): void {
     if (!takesAnchor(this.#unit)) return;
     const { prng, cluster, timeline } = this;
     const subject = prng.pick(SUBJECTS);
@@ -180,8 +180,9 @@ export class Customers {
     if (!cluster.changeOverride(subject, { patch, newPeriod }) || newPeriod <= latest) return;
     this.note("newPeriod", { subject, ...patch });
     this.#newPeriods.set(subject, newPeriod);
-    onCut(subject);
-    cluster.advanceTo(cluster.time + 1);
+    const cut = onCut(subject) ?? Number.POSITIVE_INFINITY;
+    // A period that ends within five minutes keeps its limit.
+    cluster.advanceTo(cut <= cluster.time + 300_000 ? cut : cluster.time + 1);
     timeline.setOverride(cluster.time, subject, { ...timeline.current.overrides[subject], ...patch });
   }
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { DAY_MS, HOUR_MS } from "../../src/service/time-zones.ts";
-import { Account, OR_CURRENT } from "./account.ts";
+import { Account, MONTHLY, OR_CURRENT } from "./account.ts";
 
 it("bills a late event once in the running period, and leaves the closed one alone", () => {
   const account = new Account();
@@ -53,4 +53,19 @@ it("refuses a settlement that its expired period could not remember", () => {
   account.patchPolicy({ expires: DAY_MS });
   expect(account.on("03-05").record("a", "02-01")).toBe("expired");
   expect(account.record("a", "01-31")).toBe("counted 2030-01");
+});
+
+it("never counts a request that was once a duplicate of an event without a timestamp", () => {
+  const account = new Account();
+  account.on("02-10").record("a");
+  expect(account.record("a", "01-20", OR_CURRENT)).toBe("duplicate 2030-02");
+  expect(account.on("04-10").record("a", "01-20", OR_CURRENT)).toBe("duplicate 2030-02");
+});
+
+it("remembers the expired periods of a deleted policy, even without adopt", () => {
+  const account = new Account({ keepMs: 14 * DAY_MS });
+  account.on("01-10").record("a", "01-10");
+  account.on("02-20").changePolicy({});
+  account.changePolicy({ settings: MONTHLY });
+  expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
 });

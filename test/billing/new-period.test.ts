@@ -27,7 +27,7 @@ it("cuts after the latest timestamp in the future", () => {
   const account = new Account();
   account.on("01-20").record("a", "01-20T00:03");
   account.record("b", "01-20T00:02");
-  account.subscribe("01-20", 100n);
+  account.subscribe("01-20", 1n);
   expect(account.on("01-21").record("a", "01-20T00:03")).toBe("duplicate 2030-01");
   expect(account.on("01-24").invoice()).toEqual(["2030-01 01-01..01-20T00:03:00.001 2/100"]);
 });

@@ -172,6 +172,7 @@ interface Opened {
   readonly isReopened?: boolean;
   /** Set if the limit has an event and a counter. */
   readonly id?: OpenId;
+  readonly isElsewhere?: boolean;
   savePeriods?(isCounted: boolean): void;
 }
 
@@ -298,7 +299,11 @@ export class NaiveLimiter {
     const deleted = this.deleted.get(name);
     const rules = { overrides: new Map(), changes: [], restarts: new Map(), resetSerial: 0 };
     this.deleted.delete(name);
-    if (adopts && deleted !== undefined && deleted.settings.unit === settings.unit) {
+    if (
+      (adopts || deleted?.periods.hasExpiredCounters) &&
+      deleted !== undefined &&
+      deleted.settings.unit === settings.unit
+    ) {
       this.#note("deleted policies adopted");
       if (deleted.deletedAt > this.#now) this.#backdate(deleted, this.#now);
       return { ...deleted, ...rules };
@@ -329,11 +334,13 @@ export class NaiveLimiter {
     if (!this.#record(policy, subject, { zone, anchor })) return "POLICY_CONFLICT";
     if (after === undefined) policy.overrides.delete(subject);
     else policy.overrides.set(subject, after);
+    let since = this.#now;
     if (startsPeriod) {
       policy.restarts.set(subject, newPeriod);
-      policy.periods.endRunning(`${operation.policy}:${subject}`, this.#now);
+      const ends = policy.periods.endRunning(`${operation.policy}:${subject}`, this.#now);
+      since = Math.max(this.#now + 1, ...ends.filter((end) => end - this.#now <= 300_000));
     }
-    this.#recordMax(policy, subject, max, startsPeriod ? this.#now + 1 : this.#now);
+    this.#recordMax(policy, subject, max, since);
     return { before, after, overrides, startsPeriod };
   }
 
@@ -391,6 +398,8 @@ export class NaiveLimiter {
     }
     if (deciding.some(({ id }) => isRepeat(id, hold))) {
       const verdicts = charges.map((charge) => this.#repeat(charge, hold));
+      for (const { id, isElsewhere, savePeriods } of isDryRun ? [] : charges)
+        if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
       return { kind: "done", results: [], verdicts, time: now, replayed: false };
     }
     for (const [position, { id, closesAt, isExpired, isReopened }] of charges.entries()) {
@@ -584,7 +593,12 @@ export class NaiveLimiter {
     if (placed === undefined) return "POLICY_CHANGED";
     const opened = open(placed.period);
     this.#note("checks under the limit of an ended period", opened.account.capacity !== rule.max);
-    return { ...opened, isExpired: placed.isExpired, savePeriods: placed.save };
+    return {
+      ...opened,
+      isExpired: placed.isExpired,
+      isElsewhere: placed.isElsewhere,
+      savePeriods: placed.save,
+    };
   }
 
   #account(limit: Limit, rule: PolicyRule, eras: readonly Era[]): Opened | RefusalCode {

@@ -78,6 +78,8 @@ interface Placement {
   readonly isExpired: boolean;
   /** Stores the adopted periods, and that of a counted call. */
   save(isCounted: boolean): void;
+  /** Whether the timestamp lies in another period, which can still keep a referral. */
+  readonly isElsewhere: boolean;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -91,6 +93,7 @@ export class NaivePeriods {
   readonly #lengthMs: number;
   readonly #counter: (key: string) => Counter | undefined;
   readonly #note: (name: PeriodCase, isReached?: boolean) => void;
+  hasExpiredCounters = false;
   #removedUntil = 0;
 
   constructor(
@@ -114,6 +117,7 @@ export class NaivePeriods {
       const counter = this.#counter(period.key);
       const noticedAt = period.hasExpired ? period.expiry : now;
       period.hasExpired ||= counter === undefined;
+      this.hasExpiredCounters ||= period.hadCounter && counter === undefined;
       period.sweepAt = counter
         ? (counter.expiry ?? now + LONGEST_PERIOD_MS.month)
         : Math.max(noticedAt, period.stamps.until) + this.#lengthMs;
@@ -129,7 +133,9 @@ export class NaivePeriods {
     this.#removedUntil = Math.min(this.#removedUntil, time);
   }
 
-  endRunning(base: string, now: number): void {
+  /** Returns the new ends. */
+  endRunning(base: string, now: number): number[] {
+    const ends: number[] = [];
     for (const period of this.#list(base)) {
       const end = Math.max(now, ...period.timestamps) + 1;
       if (!contains(period, now) || !contains(period, end)) continue;
@@ -137,7 +143,9 @@ export class NaivePeriods {
       period.until = end;
       period.nominalUntil = end;
       if (period.knowsTimestamps) period.stamps.until = end;
+      ends.push(end);
     }
+    return ends;
   }
 
   /** Returns undefined if the command lacks the bounds of a counter without a stored period. */
@@ -186,6 +194,7 @@ export class NaivePeriods {
       period,
       isExpired: found ? isExpired && !covering.includes(found) : isExpired || referred.length > 0,
       save,
+      isElsewhere: request.at !== undefined && !isExpired && !covering.includes(period),
     };
   }
 

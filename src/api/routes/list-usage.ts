@@ -41,7 +41,7 @@ const PERIODS_EXPIRED = {
 const PERIODS_NEVER_CLOSE = {
   code: "PERIODS_NEVER_CLOSE",
   detail:
-    "The policy has no lateEvents, so its open periods never close, and are never listed by closing time.",
+    "The policy has no lateEvents, so its open periods never close: their totals can change, and no selection by closing time has them.",
 };
 
 const timestamp = (description: string): typeof periodOptions.at =>
@@ -193,7 +193,7 @@ export const listUsage = route({
       step = steps.next(await service.read(withCaller(step.value.query, call), step.value.consistency));
     if ("kind" in step.value) throw toProblemError(step.value);
     const { rows, leftOut, mayHaveExpired, next } = step.value;
-    const neverCloses = isByClosing && policy.settings.lateMs === undefined;
+    const neverCloses = selection.kind !== "containing" && policy.settings.lateMs === undefined;
     const warnings = [
       ...(mayHaveExpired ? [PERIODS_EXPIRED] : []),
       ...(neverCloses ? [PERIODS_NEVER_CLOSE] : []),

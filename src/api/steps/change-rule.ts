@@ -56,6 +56,11 @@ const PERIOD_MS: Readonly<Record<PeriodUnit, number>> = {
   year: 366 * DAY_MS,
 };
 
+const NEW_PERIOD_IGNORED = {
+  code: "NEW_PERIOD_IGNORED",
+  detail: "Nothing was changed, because the anchor is not later than that of the previous newPeriod.",
+};
+
 /** Losing one of these fields changes invoices. */
 const BILLING_FIELDS = ["zone", "anchor", "lateEvents", "expires"];
 
@@ -72,7 +77,9 @@ export async function changeRule(
   const audited = (outcome: DoneOutcome) => describeForAudit(toResult(outcome));
   const done = (_: Call, outcome: DoneOutcome): Response => {
     const result = toResult(outcome);
+    const isIgnored = "newPeriod" in operation && !result.startsPeriod;
     const warnings = [
+      ...(isIgnored ? [NEW_PERIOD_IGNORED] : []),
       ...(operation.patch === undefined ? warnOfDrops(result) : []),
       ...warnOfExpiry(result.after),
     ];

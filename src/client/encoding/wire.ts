@@ -642,7 +642,7 @@ export const LimitResult: Readers<LimitResult> = {
 };
 
 export interface Warning {
-  /** `FIELD_DROPPED` or `EXPIRES_TOO_SOON` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage */
+  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON` or `NEW_PERIOD_IGNORED` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage */
   readonly code: string;
   readonly detail: string;
 }

@@ -26,6 +26,8 @@ export interface PeriodWrites {
   readonly adopt?: ((writer: LimitWriter) => void) | undefined;
   /** Stores the period in which the call has counted. It must follow the limit's meter. */
   readonly store?: ((writer: LimitWriter) => void) | undefined;
+  /** Whether the event is recorded in another period than that of its timestamp, so that even a duplicate must `store`. */
+  readonly needsReferral?: boolean | undefined;
 }
 
 export class PeriodCharge {
@@ -61,6 +63,11 @@ export class PeriodCharge {
       event,
       lateness,
       adopt: inferred.length > 0 ? adopt : undefined,
+      needsReferral:
+        event?.state === "recorded" &&
+        this.#limit.at !== undefined &&
+        lateness === undefined &&
+        !own.covering.includes(target.period),
       store: (writer) => this.#store(writer, own, target),
     };
   }

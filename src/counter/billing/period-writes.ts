@@ -46,9 +46,16 @@ function changePast({ workingSet, totals }: Transaction, name: string, changes: 
   else rules.putPolicy(totals, name, changed);
 }
 
-/** Ends a subject's running period as soon as possible, without leaving a counted timestamp outside it. */
-export function endRunningPeriod({ workingSet, totals }: Transaction, owner: PolicySubject): void {
+/** A period that a client's fast clock prolongs by up to this much still keeps its limit. */
+const CLOCK_ERROR_MS = 300_000;
+
+/**
+ * Ends a subject's running period as soon as possible, without leaving a counted timestamp outside it.
+ * @returns the time from which the history of limits has the `max` that comes with the new period.
+ */
+export function endRunningPeriod({ workingSet, totals }: Transaction, owner: PolicySubject): number {
   const { time, clockResets = 0 } = totals;
+  let since = time + 1;
   const rows = workingSet.rows(PERIODS);
   for (const period of rows.near(owner, time)) {
     const until = Math.max(time, period.latestAt) + 1;
@@ -56,7 +63,9 @@ export function endRunningPeriod({ workingSet, totals }: Transaction, owner: Pol
     const knowsTimestamps = !period.isInferred && period.clockResets === clockResets;
     const searchUntil = knowsTimestamps ? until : period.searchUntil;
     rows.put(totals, owner, { ...period, until, nominalUntil: until, searchUntil });
+    if (until <= time + CLOCK_ERROR_MS) since = Math.max(since, until);
   }
+  return since;
 }
 
 /** @param timer - a timer that is due, and has been removed. */

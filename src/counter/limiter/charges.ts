@@ -160,7 +160,7 @@ function listRates(view: LimitView, found: FoundRule, since: number): { since: n
 function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | CommandRefusal {
   const chosen = chooseCounter(view, limit, found);
   if (chosen === undefined) return POLICY_CHANGED;
-  const { target, event, lateness, adopt, store } = chosen;
+  const { target, event, lateness, adopt, store, needsReferral } = chosen;
   const wrongType = refuseType(view.small(target.key));
   if (wrongType !== undefined) return wrongType;
   const { rule, isEnforced } = found;
@@ -170,7 +170,7 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
     { ...target, mayHaveOffset: "policy" in limit },
     max === rule.max ? rule : { ...rule, max },
   );
-  return { limit, meter, isEnforced, event, lateness, adopt, store };
+  return { limit, meter, isEnforced, event, lateness, adopt, store, needsReferral };
 }
 
 function chooseCounter(view: LimitView, limit: Limit, { rule, owner }: FoundRule): ChosenCounter | undefined {

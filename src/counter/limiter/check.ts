@@ -37,8 +37,12 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
   }
   const call = classifyCall(charges, hold !== undefined);
   if (typeof call === "object") return call;
-  if (call === "duplicate")
-    return { verdicts: charges.map((one) => repeatedVerdict(one, check)), changed: [] };
+  if (call === "duplicate") {
+    const changed = charges
+      .flatMap(({ needsReferral, adopt, store }) => (needsReferral ? [adopt, store] : []))
+      .flatMap((store) => (store === undefined ? [] : { store }));
+    return { verdicts: charges.map((one) => repeatedVerdict(one, check)), changed };
+  }
   for (const [position, { lateness, event }] of charges.entries()) {
     if (lateness !== undefined) return { refusal: lateness, position };
     if (hold !== undefined && event !== undefined && holdExpiry(view.time, hold, event) <= view.time)

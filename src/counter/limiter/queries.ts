@@ -50,8 +50,8 @@ export type LimiterQuery =
   | TimedQuery
   | PeriodQuery
   | { readonly kind: "policies" }
-  /** Reads the claims of counters (see period-target.ts). */
-  | { readonly kind: "claims"; readonly keys: readonly string[] }
+  /** Reads the claims of counters (see period-target.ts). `skipsStored` leaves out the counters with a stored period. */
+  | { readonly kind: "claims"; readonly keys: readonly string[]; readonly skipsStored?: true }
   | {
       readonly kind: "overrides";
       readonly policy: string;
@@ -109,7 +109,16 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
   }
   const { time: appliedTime } = workingSet.totals();
   if (query.kind === "claims") {
-    const keys = query.keys.filter((key) => workingSet.read(key) !== undefined);
+    const isStored = (key: string): boolean => {
+      const [name = "", subject = "", period = ""] = key.split(":");
+      const policy = rules.policy(name);
+      return (
+        policy !== undefined && workingSet.rows(PERIODS).period({ policy, subject }, period) !== undefined
+      );
+    };
+    const keys = query.keys.filter(
+      (key) => workingSet.read(key) !== undefined && !(query.skipsStored && isStored(key)),
+    );
     const claim = (key: string): LimitState | undefined =>
       liveState(workingSet, stateKey(key, "claim"), appliedTime);
     return { kind: "claims", claims: new Map(keys.map((key) => [key, claim(key)])) };

@@ -108,7 +108,9 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
   if (problem !== undefined)
     return { code: "POLICY_CONFLICT", detail: `The change does not fit its policy: ${problem}.` };
   const deleted = before === undefined ? rules.deletedPolicy(name) : undefined;
-  const adopted = operation.adopts && deleted?.settings.unit === settings.unit ? deleted : undefined;
+  // Once its counters have expired, nothing asks for `adopt`, but their events may still be redelivered.
+  const adopts = operation.adopts ?? Boolean(deleted?.past?.lastExpired);
+  const adopted = adopts && deleted?.settings.unit === settings.unit ? deleted : undefined;
   const conflict = policyConflict(
     { before, policies: rules.policyCount, time: stamp.since },
     { settings, mayCreate },
@@ -219,14 +221,8 @@ function decideOverride(rules: RuleRows, stamp: Stamp, operation: PutOverride): 
     const isEmpty = settings === undefined && calendars.length === 0;
     const after = { settings, calendars, newPeriod: newPeriod ?? override?.newPeriod };
     rules.putOverride(totals, { policy, subject }, isEmpty ? undefined : after);
-    if (startsPeriod) endRunningPeriod(transaction, { policy, subject });
-    // The period that ends in the next ms keeps its limit.
-    const change = {
-      ...stamp,
-      since: stamp.since + Number(startsPeriod),
-      before: before?.max,
-      after: settings?.max,
-    };
+    const since = startsPeriod ? endRunningPeriod(transaction, { policy, subject }) : stamp.since;
+    const change = { ...stamp, since, before: before?.max, after: settings?.max };
     rules.putPolicy(totals, policy.name, {
       ...recordMax(transaction, policy, subjectSeries(subject), change),
       overrides: overrides + Number(settings !== undefined) - Number(before !== undefined),

@@ -186,6 +186,10 @@ export class Limiter {
       for (const name of [...names(limit.proposal), ...names(limit.running)])
         if (schedule !== undefined) counters.set(`${base}:${name}`, { base, name, schedule });
     }
+    if (counters.size === 0) return limits;
+    const read = yield* readStep({ kind: "claims", keys: [...counters.keys()], skipsStored: true }, "stale");
+    if (!("answer" in read)) return read;
+    for (const key of counters.keys()) if (!read.answer.claims.has(key)) counters.delete(key);
     const periods = yield* inferPeriods([...counters.values()]);
     if ("kind" in periods) return periods;
     const byKey = new Map([...counters.keys()].map((key, at) => [key, periods[at]]));
@@ -221,6 +225,8 @@ export class Limiter {
     const { rules, time, isLegacy } = read.answer;
     this.#isLegacy &&= isLegacy;
     if (consistency === "linearizable" && time > 0) this.#skewMs = time - this.#wallClock();
+    // Subjects without calendars of their own share a schedule, and so its cached periods.
+    const shared = new Map<string, CachedSchedule>();
     for (const [at, limit] of named.entries()) {
       const { policy, override } = rules[at] ?? {};
       if (policy === undefined) {
@@ -228,7 +234,10 @@ export class Limiter {
         continue;
       }
       this.#policies.set(policy.name, policy);
-      this.#schedules.set(scheduleKey(policy, limit), { schedule: subjectSchedule(policy, override) });
+      const owner = override?.calendars.length ? limitKey(limit) : policy.name;
+      const cached = shared.get(owner) ?? { schedule: subjectSchedule(policy, override) };
+      shared.set(owner, cached);
+      this.#schedules.set(scheduleKey(policy, limit), cached);
     }
     return undefined;
   }
