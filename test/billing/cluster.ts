@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { NEWEST_FORMATS } from "../../src/base/index.ts";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
 import * as counter from "../../src/counter/index.ts";
 import { Limiter } from "../../src/service/limiter/limiter.ts";
 import { type UsageRow, type UsageSelection, usagePage } from "../../src/service/limiter/usage-report.ts";
@@ -12,7 +12,7 @@ import { MemoryDisk } from "../counter/memory-disk.ts";
 import { memorySource } from "../store/memory-source.ts";
 import { checkOutRelease, FOURTH_RELEASE } from "../support/released.ts";
 
-const CURRENT = { ...counter, Limiter, usagePage, MemoryDisk, format: NEWEST_FORMATS.payload };
+const CURRENT = { ...counter, Limiter, usagePage, MemoryDisk, format: counter.payloadFormat(NEWEST_VERSION) };
 export type Program = typeof CURRENT;
 
 /** Loads 0.4.0, the last release that infers periods. */

@@ -217,7 +217,7 @@ export class Customers {
     ]);
   }
 
-  #drawChange(): OverrideSettings {
+  #drawChange(): Pick<OverrideSettings, "max" | "zone" | "anchor"> {
     const { prng } = this;
     if (prng.chance(0.3)) return { max: this.#drawMax() };
     if (!takesAnchor(this.#unit) || prng.chance(0.3)) return { zone: prng.pick(ZONES) };

@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { DAY_MS } from "../../src/service/time-zones.ts";
 import { Account, parseTime } from "./account.ts";
 
 const FREE = "2030-01 01-01..01-20T00:00:00.001 1/100";
@@ -46,7 +47,7 @@ it("takes an unused key if the anchor gives the same name", () => {
 
 it("ends a counter without a stored period, and still finds its events from the future", () => {
   const account = new Account();
-  const rule = { algorithm: "fixed", max: 5n } as const;
+  const rule = { algorithm: "fixed", max: 5n, keepMs: 14 * DAY_MS } as const;
   const limit = { key: "p:acme", per: "month utc", rule, cost: 1n, event: "a", at: parseTime("01-31") };
   account.on("01-20").check({ kind: "limit", limits: [limit] });
   account.subscribe("01-20");
@@ -54,4 +55,5 @@ it("ends a counter without a stored period, and still finds its events from the 
   account.subscribe("01-21");
   expect(account.record("a", "01-31")).toBe("duplicate 2030-01");
   expect(account.on("01-24").invoice()).toEqual([FREE]);
+  expect(account.on("02-15").record("a", "01-31")).toBe("expired");
 });

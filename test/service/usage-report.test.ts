@@ -24,6 +24,7 @@ import {
 } from "../counter/limiter-commands.ts";
 import { LimiterNode } from "../counter/limiter-node.ts";
 import type { MemoryTable } from "../counter/memory-table.ts";
+import { NaiveModel } from "../counter/naive-model.ts";
 import { BILLED, InvoicesHold } from "../sim/checkers/invoices-hold.ts";
 import { type InvoiceRun, runInvoiceJob } from "../sim/invoice-job.ts";
 import { memorySource } from "../store/memory-source.ts";
@@ -66,7 +67,9 @@ function expectExactInvoices(seed: number, onInvoice: () => void): void {
   const shape = { algorithm: "fixed", unit: UNITS[seed % UNITS.length] ?? "day" } as const;
   const stepMs = STEP_HOURS[shape.unit] * HOUR_MS;
   const apply = (operation: Operation): void =>
-    checker.applied({ time: node.time }, [{ command: { operation }, outcome: node.apply(operation) }]);
+    checker.applied({ format: node.format, time: node.time }, [
+      { command: { operation }, outcome: node.apply(operation) },
+    ]);
   const changePolicy = (lateMs: number | undefined): void =>
     apply(putPolicy(BILLED, { ...rules.policy(shape), max: 50n, keepMs: undefined, lateMs }));
   let closedTo = 0;
@@ -87,7 +90,7 @@ function expectExactInvoices(seed: number, onInvoice: () => void): void {
     checker.invoiced(run.closedTo, run.invoices);
     closedTo = run.closedTo;
   }
-  checker.ended();
+  checker.ended(new NaiveModel(node.limits).limiter);
 }
 
 it("lists every closed period once, with the sum of its statement", () => {
