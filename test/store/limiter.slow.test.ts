@@ -48,11 +48,11 @@ function readFormat(): unknown {
 }
 
 it.for([
-  { version: 5, format: 4 },
-  { version: 6, format: 5 },
+  { version: 5, emptyFormat: 1, format: 4 },
+  { version: 6, emptyFormat: 5, format: 5 },
 ])(
   "keeps the rows of the limiter through a restart, a snapshot and a backup, in format $format",
-  async ({ version, format }) => {
+  async ({ version, emptyFormat, format }) => {
     const log = new LogMaker(1);
     const plain = log.commands([item(add("a"))]);
     const upgrade = log.upgrade(version);
@@ -72,11 +72,11 @@ it.for([
     };
 
     const first = await openState();
-    await first.apply([plain], false);
+    await first.apply([plain, upgrade], false);
     await first.close();
-    expect(readFormat()).toBe(1);
+    expect(readFormat()).toBe(emptyFormat);
     const second = await openState();
-    await second.apply([upgrade, limiting], false);
+    await second.apply([limiting], false);
     await second.close();
     expect(readFormat()).toBe(format);
     const restarted = await openState();
