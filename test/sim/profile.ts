@@ -317,7 +317,27 @@ export function withDrawnLimiters(prng: Prng, profile: Profile): Profile {
   // A clock reset reopens closed periods. On slow disks, the entries that close periods keep the log from settling.
   const hasInvoices = profile.resetEveryMs === 0 && profile.syncMs === 0 && prng.chance(0.6);
   const upgradeMs = prng.chance(0.35) ? Math.round(profile.faultyMs / 2) : 0;
-  return { ...profile, limiters, billers: hasInvoices ? 5 : 0, upgradeMs };
+  const cluster = profile.syncMs === 0 && prng.chance(0.6) ? responsive(profile) : profile;
+  return { ...cluster, limiters, billers: hasInvoices ? 3 : 0, upgradeMs };
+}
+
+/** A referral or an invoice needs a long chain of successful requests, which the usual rate of faults seldom allows. */
+function responsive(profile: Profile): Profile {
+  const { loss, tail, stall, delayMs, raft, node } = profile;
+  const rarer = Object.keys(EVERY).map((name) => [name, 8 * profile[name as Timed]]);
+  return {
+    ...profile,
+    ...Object.fromEntries(rarer),
+    clients: 3,
+    thinkMs: 30,
+    loss: loss / 8,
+    tail: tail / 8,
+    stall: stall / 8,
+    delayMs: Math.min(delayMs, 3),
+    diskMs: Math.min(profile.diskMs, 3),
+    raft: { ...raft, messageBytesMax: 1_048_576, uncommittedBytesMax: 1_048_576 },
+    node: { ...node, pendingBytesMax: 1_048_576 },
+  };
 }
 
 /** On some seeds that forward writes, an operator revokes tokens. */
