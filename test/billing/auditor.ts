@@ -81,10 +81,15 @@ export class Auditor {
     const { time } = this.#cluster;
     const { subject, event, at = time } = usage;
     const own = this.#find(subject, at) ?? this.#predict(subject, at);
-    const first = this.#counted.get(event);
+    const [first, held] = [this.#counted.get(event), this.#holds.get(event)];
     this.#saw(`${first === undefined ? "new" : "redelivered"}: ${reply.status}`);
     if (reply.status === "expired")
-      return assert(this.#mayHaveExpired(own, at) || first?.hasExpired, "3: nothing has expired");
+      return assert(
+        this.#mayHaveExpired(own, at) ||
+          first?.hasExpired ||
+          (held && this.#hasCounter(held) && this.#mayHaveExpired(held, held.from)),
+        "3: nothing has expired",
+      );
     // Usage that a wrong clock has wiped before its invoice can be sent again.
     const isNew =
       first === undefined ||
@@ -98,7 +103,6 @@ export class Auditor {
       return assert(isClosed && usage.ifClosed === undefined, "3: the event has an open period");
     assert.equal(reply.max, this.#timeline.maxBefore(subject, reply.until), "4: the limit of a response");
     if (reply.status === "duplicate") return assert.equal(reply.key, first?.key);
-    const held = this.#holds.get(event);
     const running = isClosed && usage.ifClosed && (this.#find(subject, time) ?? this.#predict(subject, time));
     const expected = held?.key === reply.key ? held : running || own;
     assert(!this.#timeline.isClosed(expected, time), "5: a closed period takes no usage");

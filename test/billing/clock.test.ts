@@ -40,3 +40,12 @@ it("dates the changes under a wrong clock at the reset", () => {
   expect(account.on("03-05").invoice()).toEqual(["2030-02 01-31T23:00..02-28T23:00 1/500"]);
   expect(account.record("a", "12-01")).toBe("duplicate 2030-12");
 });
+
+it("refuses a late event whose ID a jump has expired, although the counter is left", () => {
+  const account = new Account();
+  account.record("a");
+  account.on("02-10").patchPolicy({ expires: 90 * DAY_MS });
+  expect(account.record("b", "01-10", OR_CURRENT)).toBe("counted 2030-02");
+  account.on("12-01").resetClock(parseTime("03-10"));
+  expect(account.record("b", "01-10", OR_CURRENT)).toBe("expired");
+});

@@ -12,8 +12,20 @@ import { MemoryDisk } from "../counter/memory-disk.ts";
 import { memorySource } from "../store/memory-source.ts";
 import { checkOutRelease, FOURTH_RELEASE } from "../support/released.ts";
 
-const CURRENT = { ...counter, Limiter, usagePage, MemoryDisk, format: counter.payloadFormat(NEWEST_VERSION) };
-export type Program = typeof CURRENT;
+export type Program = typeof counter & {
+  readonly Limiter: typeof Limiter;
+  readonly usagePage: typeof usagePage;
+  readonly MemoryDisk: typeof MemoryDisk;
+  readonly format: counter.Payload["format"];
+};
+
+const CURRENT: Program = {
+  ...counter,
+  Limiter,
+  usagePage,
+  MemoryDisk,
+  format: counter.payloadFormat(NEWEST_VERSION),
+};
 
 /** Loads 0.4.0, the last release that infers periods. */
 export async function loadRelease(): Promise<Program> {

@@ -69,3 +69,12 @@ it("remembers the expired periods of a deleted policy, even without adopt", () =
   account.changePolicy({ settings: MONTHLY });
   expect(account.record("a", "01-10", OR_CURRENT)).toBe("expired");
 });
+
+it("keeps a counter from before expires when an overdue settlement arrives", () => {
+  const account = new Account({ lateMs: undefined });
+  account.on("01-31").record("a");
+  account.record("b", undefined, {}, 60 * DAY_MS);
+  account.patchPolicy({ expires: DAY_MS });
+  expect(account.on("02-05").record("b", "01-31")).toBe("expired");
+  expect(account.statement("p:acme:2030-01")).toEqual(["a"]);
+});

@@ -50,10 +50,11 @@ it("ends a counter without a stored period, and still finds its events from the 
   const rule = { algorithm: "fixed", max: 5n, keepMs: 14 * DAY_MS } as const;
   const limit = { key: "p:acme", per: "month utc", rule, cost: 1n, event: "a", at: parseTime("01-31") };
   account.on("01-20").check({ kind: "limit", limits: [limit] });
+  account.check({ kind: "limit", limits: [{ ...limit, event: "z", cost: 0n }] });
   account.subscribe("01-20");
   expect(account.on("01-21").record("b")).toBe("counted 2030-01@20T000000");
   account.subscribe("01-21");
   expect(account.record("a", "01-31")).toBe("duplicate 2030-01");
   expect(account.on("01-24").invoice()).toEqual([FREE]);
-  expect(account.on("02-15").record("a", "01-31")).toBe("expired");
+  expect(account.on("02-15").record("z", "01-31")).toBe("expired");
 });

@@ -56,7 +56,9 @@ export class UpgradedHistory {
       [
         2,
         () =>
-          customers.subscribe((subject) => this.#cuts.set(subject, this.#cuts.get(subject) ?? cluster.time)),
+          customers.subscribe(
+            (subject) => void this.#cuts.set(subject, this.#cuts.get(subject) ?? cluster.time),
+          ),
       ],
     ] as const;
     try {

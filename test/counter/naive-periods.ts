@@ -115,6 +115,8 @@ export class NaivePeriods {
     for (const period of this.stored) {
       if (period.sweepAt > now) continue;
       const counter = this.#counter(period.key);
+      if (counter && period.referrals.size > 0 && period.expiry <= now)
+        period.expiry = Math.min(period.expiry, period.stamps.until);
       const noticedAt = period.hasExpired ? period.expiry : now;
       period.hasExpired ||= counter === undefined;
       this.hasExpiredCounters ||= period.hadCounter && counter === undefined;
@@ -183,6 +185,7 @@ export class NaivePeriods {
       found = [current, ...this.#recent(others, current, now, running)].find(request.hasEvent) ?? current;
     }
     const period = found ?? own;
+    const isOverdue = Math.max(period.until, this.#expiryAfterWrite(request, period)) <= now;
     const save = (isCounted: boolean): void => {
       for (const one of moves ? withRunning : known) if (!this.stored.has(one)) this.#store(request, one);
       if (!isCounted || this.#counter(period.key) === undefined) return;
@@ -192,7 +195,9 @@ export class NaivePeriods {
     };
     return {
       period,
-      isExpired: found ? isExpired && !covering.includes(found) : isExpired || referred.length > 0,
+      isExpired: found
+        ? isOverdue || (isExpired && !covering.includes(found))
+        : isExpired || referred.length > 0,
       save,
       isElsewhere: request.at !== undefined && !isExpired && !covering.includes(period),
     };

@@ -98,7 +98,15 @@ export class PeriodCharge {
   #search({ period, covering, previous }: Located, id: string, referred: readonly StoredPeriod[]) {
     const others = [...covering.slice(1), ...referred, ...previous].map((other) => this.#target(other));
     const closesAt = (until: number): number => closingTime(this.#owner.policy.closings, until);
-    return findEvent(this.#view, { id, given: this.#limit.at }, [this.#target(period), ...others], closesAt);
+    const found = findEvent(
+      this.#view,
+      { id, given: this.#limit.at },
+      [this.#target(period), ...others],
+      closesAt,
+    );
+    // A settlement would give a counter from before `expires` a TTL that has passed, and so delete it.
+    const isOverdue = found.event.state === "held" && this.#isOverdue(found.target.period);
+    return isOverdue ? { ...found, lateness: eventTooLate(found.target.period) } : found;
   }
 
   #target(period: StoredPeriod): Choice["target"] {
@@ -116,8 +124,12 @@ export class PeriodCharge {
   }
 
   #isExpired({ period, isExpired }: Located): boolean {
-    if (period.until > this.#view.time) return isExpired;
-    return isExpired || (this.#expiryAfterWrite(period) ?? Number.POSITIVE_INFINITY) <= this.#view.time;
+    return isExpired || this.#isOverdue(period);
+  }
+
+  #isOverdue(period: StoredPeriod): boolean {
+    const { time } = this.#view;
+    return period.until <= time && (this.#expiryAfterWrite(period) ?? Number.POSITIVE_INFINITY) <= time;
   }
 
   #expiryAfterWrite({ name, nominalUntil }: StoredPeriod): number | undefined {

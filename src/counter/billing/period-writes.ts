@@ -78,6 +78,10 @@ export function expirePeriod(transaction: Transaction, timer: LimitState): void 
   const owner = { policy, subject };
   const period = defined(rows.period(owner, name), "periods: a timer has a period");
   const counter = writeSet.at(periodKey(owner, name));
+  const { expiresAt = Number.POSITIVE_INFINITY } = period;
+  // Referrals that expire before the counter are still gone after a clock reset.
+  if (counter.exists && period.hasReferrals && expiresAt <= totals.time)
+    rows.put(totals, owner, { ...period, expiresAt: Math.min(expiresAt, period.searchUntil) });
   // A direct request has extended the counter's TTL, or created the counter again.
   if (counter.exists)
     return setTimer(transaction, owner, name, counter.expiry ?? totals.time + LONGEST_PERIOD_MS.month);
