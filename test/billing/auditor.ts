@@ -157,7 +157,13 @@ export class Auditor {
       ({ subject, until }) =>
         until <= time && time < (this.#find(subject, until) ?? this.#predict(subject, until)).until,
     );
-    this.#checkRows(this.#cluster.list({ kind: "previous", time }).rows, previous);
+    // The selection depends on the bounds of the following period, which are removed some time after its expiry.
+    const isCertain = ({ subject, until }: Pick<Period, "subject" | "until">): boolean =>
+      !this.#periods.some((one) => one.subject === subject && one.from >= until && one.hasExpired);
+    this.#checkRows(
+      this.#cluster.list({ kind: "previous", time }).rows.filter(isCertain),
+      previous.filter(isCertain),
+    );
   }
 
   #checkRows(rows: readonly UsageRow[], periods: readonly Period[]): void {
