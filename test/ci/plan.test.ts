@@ -2,9 +2,9 @@ import { existsSync, readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { listTestFiles, TIERS } from "../support/tiers.ts";
 import { AFFECTED, findAffectedJobs, matchLongTests } from "./affected.ts";
-import { CONTAINERS, mutants, NPM_TEST, SEED_COVERAGE } from "./jobs.ts";
+import { mutants, NPM_TEST, SEED_COVERAGE } from "./jobs.ts";
 import { parseOptions } from "./options.ts";
-import { balance, PARTS, planAll, planPart, selectShare } from "./plan.ts";
+import { balance, LONGEST_JOBS, PARTS, planAll, planPart, selectShare } from "./plan.ts";
 
 describe("the plan", () => {
   it("has each test file in exactly one tier", () => {
@@ -19,7 +19,7 @@ describe("the plan", () => {
     const always = [NPM_TEST, ...listTestFiles("slow")];
     for (const part of parts) expect(part).toEqual(expect.arrayContaining(always));
     const tools = matchLongTests(["{bench,chaos,sim/tool}/**/*", "fuzz/fuzzer"]);
-    expect(new Set([...parts.flat(), ...tools, CONTAINERS, SEED_COVERAGE])).toEqual(new Set(planAll()));
+    expect(new Set([...parts.flat(), ...tools, ...LONGEST_JOBS])).toEqual(new Set(planAll()));
   });
 
   it("gives each job to one shard", () => {

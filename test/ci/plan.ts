@@ -14,9 +14,15 @@ import {
 } from "./jobs.ts";
 
 /** The number of parts in the rotation. More parts make each run shorter. */
-export const PARTS = 24;
+export const PARTS = 40;
 
 const TESTS_OF_TOOLS = /^test\/(?:bench\/|chaos\/|sim\/tool\/|fuzz\/fuzzer)/;
+
+export const LONGEST_JOBS: readonly Job[] = [
+  CONTAINERS,
+  SEED_COVERAGE,
+  "test/store/differential.long.test.ts",
+];
 
 /** The assumed cost of a job without a recorded duration. */
 const DEFAULT_SECONDS = 10;
@@ -59,7 +65,7 @@ function listLongJobs(): readonly Job[] {
 
 /** The rotation leaves out the tests of the test tools, and the jobs that are longer than a part. */
 function rotates(job: Job): boolean {
-  return !TESTS_OF_TOOLS.test(job) && job !== CONTAINERS && job !== SEED_COVERAGE;
+  return !TESTS_OF_TOOLS.test(job) && !LONGEST_JOBS.includes(job);
 }
 
 export function planAll(): readonly Job[] {

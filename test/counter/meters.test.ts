@@ -112,7 +112,7 @@ describe("a fixed window whose counter has lost its TTL", () => {
 
   it.each([
     ["a policy", check({ policy: "p", subject: "x", cost: 1n })],
-    ["a rule in the request", check({ key: "p:x:window", rule, cost: 1n })],
+    ["an inline rule", check({ key: "p:x:window", rule, cost: 1n })],
   ])("ends one window after the first refusal by %s", (_, call) => {
     const node = nodeWith(rule);
     // The front end then expects a refusal, and tries to answer from a read.

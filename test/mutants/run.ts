@@ -160,6 +160,7 @@ function table(verdicts: readonly Verdict[]): string {
 
 async function run(chosen: Chosen): Promise<number> {
   const { mutants, jobs } = chosen;
+  if (mutants.length === 0) return 0;
   const packages = join(ROOT, "node_modules");
   const workspaces: Workspace[] = [];
   const clean = (): void => {
