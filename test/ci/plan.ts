@@ -25,7 +25,7 @@ export const LONGEST_JOBS: readonly Job[] = [
 ];
 
 /** The assumed cost of a job without a recorded duration. */
-const DEFAULT_SECONDS = 10;
+const DEFAULT_SECONDS = 40;
 
 /** Splits jobs into parts of similar duration: longest job first, each into the part that is shortest so far. */
 export function balance(
