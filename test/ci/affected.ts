@@ -54,7 +54,15 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   },
   "src/client-threads": { tests: [...PACKAGES, "api/*", "resp/*", "server/*", "e2e/breakdown"] },
   "src/counter": {
-    tests: ["sim/*", "fuzz/*", "store/differential*", "e2e/limits", "e2e/clock-reset", ...UPGRADES],
+    tests: [
+      "billing/*",
+      "sim/*",
+      "fuzz/*",
+      "store/differential*",
+      "e2e/limits",
+      "e2e/clock-reset",
+      ...UPGRADES,
+    ],
     commands: [FUZZ],
   },
   "src/dashboard": {},
@@ -71,7 +79,9 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   },
   "src/schemas": { tests: ["api/*", "client/*", "docs/code-blocks"] },
   "src/server": { tests: [...PACKAGES, "cli/https", "examples/*-life", "docs/runbook", "e2e/breakdown"] },
-  "src/service": { tests: ["sim/*", "api/*", "examples/llm-gateway", "e2e/limits", ...UPGRADES] },
+  "src/service": {
+    tests: ["billing/*", "sim/*", "api/*", "examples/llm-gateway", "e2e/limits", ...UPGRADES],
+  },
   "src/store": {
     tests: ["node/*", "e2e/*", "cli/saving"],
     commands: [FUZZ, ...chaos("kill-all", "back-up")],

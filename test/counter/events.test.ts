@@ -1,4 +1,4 @@
-/** Examples for events. events-model.test.ts has the rules. */
+/** Examples for events. events-model.slow.test.ts has the rules. */
 
 import { describe, expect, it, vi } from "vitest";
 import { EVENTS_VERSION, INT64_MIN } from "../../src/base/index.ts";
