@@ -92,8 +92,11 @@ export class PeriodRows extends PackedRows {
 
   #write(totals: Digest, { policy, subject }: PolicySubject, suffix: string, fields: wire.Wire): void {
     const [set, id] = [periodSet(policy), `${subject}:${suffix}`];
-    this.#cache.delete(`${set}:${id}`);
-    this.replace(totals, set, id, fields);
+    const key = `${set}:${id}`;
+    const isNew = this.#cache.get(key) === null && fields !== undefined;
+    this.#cache.delete(key);
+    if (isNew) this.insert(totals, set, id, fields);
+    else this.replace(totals, set, id, fields);
   }
 
   #cached<Row>(policy: Policy, id: string, decode: (fields: readonly unknown[]) => Row): Row | undefined {
