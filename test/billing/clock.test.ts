@@ -49,3 +49,13 @@ it("refuses a late event whose ID a jump has expired, although the counter is le
   account.on("12-01").resetClock(parseTime("03-10"));
   expect(account.record("b", "01-10", OR_CURRENT)).toBe("expired");
 });
+
+it("refuses a settlement that an invoiced period has counted, after a jump has expired the running one", () => {
+  const account = new Account({ keepMs: 40 * DAY_MS });
+  account.on("01-31T23:59").record("a", undefined, {}, DAY_MS);
+  expect(account.on("02-01T00:01").record("a", "02-01T00:01")).toBe("counted 2030-01");
+  expect(account.on("02-10").invoice()).toEqual(["2030-01 01-01..02-01 1/100"]);
+  account.on("12-01").resetClock(parseTime("02-11"));
+  expect(account.record("b", "02-01")).toBe("counted 2030-02");
+  expect(account.record("a", "02-01T00:01")).toBe("expired");
+});

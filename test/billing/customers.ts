@@ -144,7 +144,6 @@ export class Customers {
     this.cluster.changePolicy({});
     this.cluster.changePolicy({ settings, adopts: true });
     this.timeline.recreate(this.cluster.time, settings);
-    this.#newPeriods.clear();
   }
 
   changeOverride(): void {

@@ -103,6 +103,28 @@ it("continues the periods, closings and limits of a deleted policy with adopt", 
   expect(formatRows(account.list({ kind: "containing", time: parseTime("01-10") }))).toEqual(january);
 });
 
+it("ignores a replayed newPeriod after an adoption", () => {
+  const account = new Account();
+  account.on("01-20").subscribe("01-20");
+  const counted = account.on("01-21").record("a");
+  account.changePolicy({});
+  account.changePolicy({ settings: MONTHLY, adopts: true });
+  account.on("01-22").subscribe("01-20");
+  expect(account.on("01-23").record("b")).toBe(counted);
+});
+
+it("invoices no period again after a policy with another per has had the name", () => {
+  const account = new Account();
+  account.on("01-10").record("a");
+  expect(account.on("02-10").invoice()).toHaveLength(1);
+  for (const unit of ["day", "month"] as const) {
+    account.changePolicy({});
+    account.changePolicy({ settings: { ...MONTHLY, unit }, adopts: true });
+  }
+  expect(account.on("02-11").invoice()).toEqual([]);
+  expect(account.record("a", "01-10")).toBe("duplicate 2030-01");
+});
+
 it("forgets the periods of a deleted policy without adopt", () => {
   const account = new Account({ anchor: "2030-01-05" });
   account.on("01-10").record("a");

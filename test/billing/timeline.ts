@@ -19,8 +19,6 @@ export interface Span {
 
 export class Timeline {
   readonly #versions: (Rules & { since: number })[];
-  /** The position of the version that has created the policy, whose calendar covers all earlier time. */
-  #creation = 0;
 
   constructor(since: number, policy: PolicySettings) {
     this.#versions = [{ since, policy, overrides: {} }];
@@ -44,7 +42,7 @@ export class Timeline {
   }
 
   recreate(since: number, policy: PolicySettings): void {
-    this.#creation = this.#versions.push({ since, policy, overrides: {} }) - 1;
+    this.#versions.push({ since, policy, overrides: {} });
   }
 
   resetClock(time: number): void {
@@ -69,7 +67,7 @@ export class Timeline {
   calendarPeriod(subject: string, time: number): Span {
     let span: Span = { from: 0, until: 0, end: 0 };
     let [before, start]: [Calendar | undefined, number] = [undefined, 0];
-    for (const version of this.#versions.slice(this.#creation)) {
+    for (const version of this.#versions) {
       const calendar = findCalendar(version, subject);
       if (before !== undefined && calendar.per !== before.per) start = version.since;
       if (calendar.anchor !== before?.anchor) start = Math.min(start, calendar.anchoredAt ?? start);

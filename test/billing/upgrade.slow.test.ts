@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { DAY_MS } from "../../src/service/time-zones.ts";
 import { requires } from "../support/capability.ts";
-import { Account, MONTHLY } from "./account.ts";
+import { Account, formatRows, MONTHLY, parseTime } from "./account.ts";
 import { loadRelease } from "./cluster.ts";
 import { UPGRADE_CASES, UpgradedHistory } from "./upgraded-history.ts";
 
@@ -59,6 +59,22 @@ it.for([
     expect(account.on("03-05").invoice()).toEqual([`2030-02 ${bounds} 1/100`]);
   },
 );
+
+it("keeps the anchors and limits of 0.4.0 through a deletion and an adoption", async (context) => {
+  requires(context, "history");
+  const account = new Account({}, await loadRelease());
+  account.changeOverride("acme", { settings: { anchor: "2030-01-05", max: 500n } });
+  account.on("01-20").record("a");
+  account.upgrade();
+  account.on("02-06").changePolicy({});
+  account.changePolicy({ settings: { ...MONTHLY, anchor: "2030-01-10" }, adopts: true });
+  expect(account.record("a", "01-20")).toBe("duplicate 2030-01@05T000000");
+  account.record("b");
+  const listed = formatRows(account.list({ kind: "containing", time: parseTime("01-20") }));
+  expect(listed).toEqual(["2030-01@05T000000 01-05..02-05 1/500"]);
+  account.on("02-11").patchOverride({ max: 7n });
+  expect(account.on("02-14").invoice()).toEqual([...listed, "2030-01@10T000000 02-05..02-10 1/100"]);
+});
 
 it("bills every event once in random histories that begin on 0.4.0", async (context) => {
   requires(context, "history");

@@ -53,6 +53,7 @@ export class UpgradedHistory {
       ...before,
       [25, () => customers.redeliver()],
       [5, () => this.#invoice()],
+      [1, () => customers.recreatePolicy()],
       [
         2,
         () =>

@@ -303,6 +303,7 @@ describe("the rows of the limiter", () => {
     const oldRows = (): number => node.table.rows(RULES).page("p:1", "", 10).length;
     node.apply(putPolicy("p", undefined));
     node.apply(putPolicy("p", settings));
+    node.apply(add("none", 0n));
     expect(oldRows()).toBe(3);
     node.apply(putOverride("p", "a", { max: 7n }));
     expect([oldRows(), node.preview(0n, "e").capacity]).toEqual([1, 5n]);

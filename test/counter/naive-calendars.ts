@@ -28,6 +28,7 @@ export function listEras({ unit }: PolicySettings, changes: readonly CalendarCha
   if (unit === undefined) return eras;
   let earlierAnchor: string | undefined;
   for (const [at, { serial, since }] of changes.entries()) {
+    if (changes[at + 1]?.serial === serial) continue;
     const shared = changes.findLast(({ subject }, index) => index <= at && subject === undefined);
     const own = changes.findLast(({ subject }, index) => index <= at && subject !== undefined);
     const [zone, anchor] = [own?.zone ?? shared?.zone ?? "UTC", own?.anchor ?? shared?.anchor];

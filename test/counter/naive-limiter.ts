@@ -96,7 +96,7 @@ interface Policy {
   readonly history: MaxHistory;
   /** The latest `newPeriod` of each subject. */
   readonly restarts: Map<string, number>;
-  /** A clock reset outdates the proposals of front ends, like a change with this serial. */
+  /** A clock reset or an adoption outdates the proposals of front ends, like a change with this serial. */
   resetSerial: number;
 }
 
@@ -266,7 +266,7 @@ export class NaiveLimiter {
       if (this.isLegacy || before?.settings.unit === undefined) return result;
       before.history.endOverrides(this.#now);
       before.periods.endLegacy(this.#now);
-      this.deleted.set(name, { ...before, deletedAt: this.#now });
+      this.deleted.set(`${name} ${before.settings.unit}`, { ...before, deletedAt: this.#now });
       return result;
     }
     if (!isConsistent(settings)) return "POLICY_CONFLICT";
@@ -296,17 +296,20 @@ export class NaiveLimiter {
   }
 
   #create({ name, adopts }: PutPolicy, settings: PolicySettings): Policy {
-    const deleted = this.deleted.get(name);
+    const deleted = this.deleted.get(`${name} ${settings.unit}`);
     const rules = { overrides: new Map(), changes: [], restarts: new Map(), resetSerial: 0 };
-    this.deleted.delete(name);
-    if (
-      (adopts || deleted?.periods.hasExpiredCounters) &&
-      deleted !== undefined &&
-      deleted.settings.unit === settings.unit
-    ) {
+    this.deleted.delete(`${name} ${settings.unit}`);
+    if ((adopts || deleted?.periods.hasExpiredCounters) && deleted !== undefined) {
       this.#note("deleted policies adopted");
       if (deleted.deletedAt > this.#now) this.#backdate(deleted, this.#now);
-      return { ...deleted, ...rules };
+      const serial = this.#changes + 1;
+      const forgotten = deleted.changes
+        .filter(({ subject }) => subject === undefined)
+        .slice(0, 1 - CALENDARS_MAX);
+      const changes = deleted.changes.filter((change) => !forgotten.includes(change));
+      for (const [subject, { zone, anchor }] of deleted.overrides)
+        if (zone ?? anchor) changes.push({ subject, serial, since: this.#now });
+      return { ...deleted, overrides: new Map(), changes, resetSerial: serial };
     }
     for (const { sweepAt } of deleted?.periods.stored ?? []) this.orphanedTimers.push(sweepAt);
     const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
@@ -353,7 +356,7 @@ export class NaiveLimiter {
   #record({ changes }: Policy, subject: string | undefined, { zone, anchor }: Calendar): boolean {
     const own = changes.filter((change) => change.subject === subject);
     const isNew = changes.length === 0 || own.at(-1)?.zone !== zone || own.at(-1)?.anchor !== anchor;
-    if (isNew && own.length === CALENDARS_MAX) return false;
+    if (isNew && own.length >= CALENDARS_MAX) return false;
     this.#changes++;
     if (isNew) changes.push({ subject, zone, anchor, serial: this.#changes, since: this.#now });
     return true;

@@ -56,7 +56,7 @@ export interface NaivePeriod {
   /** When an entry next checks whether the period can be removed. */
   sweepAt: number;
   /** By the ID of the event. */
-  readonly referrals: Map<string, { readonly target: NaivePeriod; readonly until: number }>;
+  readonly referrals: Map<string, NaivePeriod>;
 }
 
 /** One limit of a check. */
@@ -115,8 +115,6 @@ export class NaivePeriods {
     for (const period of this.stored) {
       if (period.sweepAt > now) continue;
       const counter = this.#counter(period.key);
-      if (counter && period.referrals.size > 0 && period.expiry <= now)
-        period.expiry = Math.min(period.expiry, period.stamps.until);
       const noticedAt = period.hasExpired ? period.expiry : now;
       period.hasExpired ||= counter === undefined;
       this.hasExpiredCounters ||= period.hadCounter && counter === undefined;
@@ -171,10 +169,9 @@ export class NaivePeriods {
       (!isDirect && this.#isForgotten(request, own, known.includes(own)));
     this.#note("checks in a period that has lost its IDs", hasLostIds);
     const isExpired = hasLostIds || Math.max(own.until, this.#expiryAfterWrite(request, own)) <= now;
-    const referred = covering
-      .flatMap(({ referrals }) => referrals.get(event ?? "") ?? [])
-      .filter(({ until }) => until > now)
-      .map(({ target }) => target);
+    const referred = (hasLostIds ? [] : covering).flatMap(
+      ({ referrals }) => referrals.get(event ?? "") ?? [],
+    );
     let found = [...covering, ...referred, ...this.#recent(known, own, at, proposal)].find(request.hasEvent);
     this.#note("events found through a referral", found !== undefined && referred.includes(found));
     const moves =
@@ -275,7 +272,7 @@ export class NaivePeriods {
   #hasLostIds({ now, isClosed }: PeriodRequest, period: NaivePeriod): boolean {
     if (now < period.stamps.until) return false;
     const hasExpired = period.hasExpired || period.expiry <= now;
-    if (this.#counter(period.key) !== undefined) return hasExpired && period.referrals.size > 0;
+    if (this.#counter(period.key) !== undefined) return false;
     return hasExpired || (period.hadCounter && isClosed(period));
   }
 
@@ -317,10 +314,7 @@ export class NaivePeriods {
 
   #count(request: PeriodRequest, wanted: NaivePeriod): NaivePeriod {
     const period = this.#store(request, wanted);
-    const expiry = Math.min(
-      this.#counter(period.key)?.expiry ?? NEVER,
-      period.referrals.size > 0 ? period.expiry : NEVER,
-    );
+    const expiry = this.#counter(period.key)?.expiry ?? NEVER;
     if (period.hasExpired || expiry !== period.expiry) setExpiry(period, expiry);
     period.hadCounter = true;
     period.hasExpired = false;
@@ -330,7 +324,7 @@ export class NaivePeriods {
   #refer(request: PeriodRequest, own: NaivePeriod, target: NaivePeriod): void {
     const period = this.#store(request, own);
     if (period.referrals.size === 0) setExpiry(period, this.#expiryAfterWrite(request, period));
-    period.referrals.set(request.event ?? "", { target, until: period.expiry });
+    period.referrals.set(request.event ?? "", target);
   }
 }
 

@@ -43,13 +43,9 @@ export class MaxHistory {
     if (last?.max !== max) this.#changes.push({ subject, max, since: Math.max(since, last?.since ?? 0) });
   }
 
-  /** An override whose `max` has no dated change leaves no history. */
   endOverrides(since: number): void {
-    const dated = new Set(
-      this.#changes.flatMap((change) => (change.since > 0 ? (change.subject ?? []) : [])),
-    );
-    this.#changes = this.#changes.filter(({ subject }) => subject === undefined || dated.has(subject));
-    for (const subject of dated) this.#changes.push({ subject, max: undefined, since });
+    for (const subject of new Set(this.#changes.flatMap((change) => change.subject ?? [])))
+      this.#changes.push({ subject, max: undefined, since });
   }
 
   backdate(time: number): void {

@@ -7,10 +7,10 @@
  */
 
 import * as wire from "../encoding/wire.ts";
-import type { Policy } from "../limiter/types.ts";
+import type { Override, Policy } from "../limiter/types.ts";
 import type { Digest } from "../working-set/packed-rows.ts";
-import { type PeriodRows, periodSet } from "../working-set/period-rows.ts";
-import { changeTime } from "./past.ts";
+import type { PeriodRows } from "../working-set/period-rows.ts";
+import { changeTime, lineageSet } from "./past.ts";
 
 export interface MaxChange {
   readonly since: number;
@@ -40,23 +40,21 @@ export class LimitHistory {
   }
 
   append(totals: Digest, series: string, { since, serial, before, after }: MaxChange): void {
-    const [set, length] = [periodSet(this.#policy), this.#length(series) + 1];
+    const [set, length] = [lineageSet(this.#policy), this.#length(series) + 1];
     const amounts = [before, after].map((max) => (max === undefined ? null : wire.wireInt64(max)));
     const time = Math.max(since, this.#read(series, length - 1)?.since ?? 0);
     this.#rows.replace(totals, set, series, [length]);
     this.#rows.insert(totals, set, `${series} ${length}`, [time, serial, ...amounts]);
   }
 
-  /**
-   * Returns the `max` that a subject had just before `time`. The first known values cover all earlier time.
-   * @param own - the `max` of the subject's override now.
-   */
-  maxBefore(time: number, subject: string, own: bigint | undefined): bigint {
+  /** Returns the `max` that a subject had just before `time`. The first known values cover all earlier time. */
+  maxBefore(time: number, subject: string, override: Override | undefined): bigint {
+    const own = override?.settings?.max;
     const { settings, past } = this.#policy;
     if ((past?.maxChangedAt ?? 0) < time) return own ?? settings.max;
     const deletion = this.#lastBefore(DELETION_SERIES, time)?.serial ?? 0;
     return (
-      this.#valueBefore(subjectSeries(subject), time, own, deletion) ??
+      this.#valueBefore(subjectSeries(subject), time, own ?? override?.endedMax, deletion) ??
       this.#valueBefore(POLICY_SERIES, time, settings.max, 0) ??
       settings.max
     );
@@ -85,7 +83,8 @@ export class LimitHistory {
     deletion: number,
   ): bigint | undefined {
     const last = this.#lastBefore(series, time);
-    if (last !== undefined) return last.serial < deletion ? undefined : last.after;
+    if ((last?.serial ?? 0) < deletion) return undefined;
+    if (last !== undefined) return last.after;
     const first = this.#read(series, 1);
     return first === undefined ? current : first.before;
   }
@@ -102,11 +101,11 @@ export class LimitHistory {
   }
 
   #length(series: string): number {
-    return wire.decodeCount(this.#rows.fields(periodSet(this.#policy), series)?.[0] ?? 0);
+    return wire.decodeCount(this.#rows.fields(lineageSet(this.#policy), series)?.[0] ?? 0);
   }
 
   #read(series: string, number: number): MaxChange | undefined {
-    const fields = number > 0 && this.#rows.fields(periodSet(this.#policy), `${series} ${number}`);
+    const fields = number > 0 && this.#rows.fields(lineageSet(this.#policy), `${series} ${number}`);
     if (!fields) return undefined;
     const [since, serial] = [wire.decodeCount(fields[0]), wire.decodeCount(fields[1])];
     const [before, after] = fields.slice(2).map((max) => wire.decodeOptional(max, wire.decodeInt64));

@@ -2,16 +2,16 @@
 
 import type { Policy } from "../limiter/types.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
-import type { ClockReset, PolicyPast } from "./types.ts";
+import type { Milestone, PolicyPast } from "./types.ts";
 
 /** The state machine applies this limit, so it must be the same on all nodes. */
-const RESETS_MAX = 32;
+const MILESTONES_MAX = 32;
 
 /** @param legacyUntil - applies to a policy that no entry of cluster version 6 has changed or counted in. */
 export function readPast({ id, past }: Policy, legacyUntil: number = Number.POSITIVE_INFINITY): PolicyPast {
   if (past !== undefined) return past;
   const expiries = { removedUntil: 0, firstExpired: 0, lastExpired: 0 };
-  return { lineage: id, legacyUntil, ...expiries, maxChangedAt: 0, resets: [] };
+  return { lineage: id, legacyUntil, ...expiries, maxChangedAt: 0, resets: [], adoptions: [] };
 }
 
 export function withPast(policy: Policy, time: number, changes: Partial<PolicyPast> = {}): Policy {
@@ -40,15 +40,29 @@ export function backdateClosings(policy: Policy, time: number): Policy {
 }
 
 /** Usage from the reset on counts, even if the wrong clock has removed the running periods. */
-export function afterClockReset(policy: Policy, reset: ClockReset): Policy {
+export function afterClockReset(policy: Policy, reset: Milestone): Policy {
   const { time } = reset;
   const { removedUntil, legacyUntil, lastExpired, resets } = readPast(policy, time);
   return withPast(backdateClosings(policy, time), time, {
     removedUntil: Math.min(removedUntil, time),
     legacyUntil: Math.min(legacyUntil, time),
     lastExpired: Math.min(lastExpired, time + 2 * longestPeriodMs(policy)),
-    resets: [...resets, reset].slice(-RESETS_MAX),
+    resets: [...resets, reset].slice(-MILESTONES_MAX),
   });
+}
+
+export function afterAdoption(deleted: Policy, adoption: Milestone): Policy {
+  const { maxChangedAt, removedUntil, adoptions } = readPast(deleted);
+  // A clock reset corrects only the policies that exist.
+  const hasMissedReset = Math.max(maxChangedAt, removedUntil) > adoption.time;
+  return withPast(hasMissedReset ? afterClockReset(deleted, adoption) : deleted, adoption.time, {
+    adoptions: [...adoptions, adoption].slice(-MILESTONES_MAX),
+  });
+}
+
+/** Names the sets of a policy's overrides and periods, which an adoption continues. */
+export function lineageSet({ name, id, past }: Policy): string {
+  return `${name}:${past?.lineage ?? id}`;
 }
 
 /**

@@ -1,17 +1,15 @@
 /**
  * Chooses the period in which a limit counts. An event is always found again from its timestamp: it is either in a period that
- * covers the timestamp, or that period has a *referral* to it, a row of limiter state whose `since` lies in the other period.
+ * covers the timestamp, or that period has a *referral* to it, a row that names the other period and lasts as long as its own.
  */
 
 import { eventTooLate } from "../apply/results.ts";
 import type { CommandRefusal } from "../apply/transaction.ts";
 import { closingTime, periodClosed } from "../limiter/closing.ts";
 import { findEvent, type OpenEvent } from "../limiter/limit-events.ts";
-import { type LimitView, type LimitWriter, stateKey } from "../limiter/meters.ts";
+import type { LimitView, LimitWriter } from "../limiter/meters.ts";
 import type { Limit } from "../limiter/types.ts";
-import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import type { PolicySubject } from "../working-set/period-rows.ts";
-import { readPast } from "./past.ts";
 import { type Located, periodKey, SubjectPeriods } from "./subject-periods.ts";
 import type { PeriodProposal, StoredPeriod } from "./types.ts";
 
@@ -73,13 +71,13 @@ export class PeriodCharge {
   }
 
   #chooseForEvent(own: Located, id: string): Choice | undefined {
-    const referrals = own.covering.flatMap(
-      (period) => (period.hasReferrals && this.#view.state(this.#referralKey(period, id))) || [],
+    const referrals = (own.isExpired ? [] : own.covering).flatMap(
+      (period) => (period.hasReferrals && this.#view.periods.referral(this.#owner, period.name, id)) || [],
     );
     const found = this.#search(
       own,
       id,
-      referrals.flatMap(({ since }) => this.#periods.near(since).filter(({ from }) => from === since)),
+      referrals.flatMap((name) => this.#view.periods.period(this.#owner, name) ?? []),
     );
     if (found.event.state !== "free") {
       // A settlement in another period needs a referral, which an expired period cannot keep.
@@ -113,10 +111,6 @@ export class PeriodCharge {
     return { key: periodKey(this.#owner, period.name), period };
   }
 
-  #referralKey({ name }: StoredPeriod, id: string): string {
-    return stateKey(periodKey(this.#owner, name), `referral ${readPast(this.#owner.policy).lineage} ${id}`);
-  }
-
   /** Expiry comes first, because only a period that has not expired can tell a late event from a duplicate. */
   #findLateness(own: Located): CommandRefusal | undefined {
     if (this.#isExpired(own)) return eventTooLate(own.period);
@@ -141,27 +135,18 @@ export class PeriodCharge {
   #store(writer: LimitWriter, own: Located, { key, period }: Choice["target"]): void {
     const counter = this.#view.counter(key);
     if (counter === undefined) return;
-    this.#update(writer, period, ({ hasReferrals, expiresAt }) => ({
+    this.#update(writer, period, () => ({
       hadCounter: true,
       hasExpired: false,
-      expiresAt:
-        hasReferrals && expiresAt !== undefined
-          ? Math.min(expiresAt, counter.expiresAt ?? expiresAt)
-          : counter.expiresAt,
+      expiresAt: counter.expiresAt,
     }));
     const { at, event: id } = this.#limit;
     if (id === undefined || at === undefined || own.covering.includes(period)) return;
-    const { expiresAt = EXPIRY_MS_MAX } = this.#update(writer, own.period, (before) => ({
+    this.#update(writer, own.period, (before) => ({
       hasReferrals: true,
       expiresAt: before.hasReferrals ? before.expiresAt : this.#expiryAfterWrite(before),
     }));
-    writer.putState({
-      key: this.#referralKey(own.period, id),
-      since: period.from,
-      used: 0n,
-      rest: 0n,
-      at: expiresAt,
-    });
+    writer.putReferral(this.#owner, { name: own.period.name, id, target: period.name });
   }
 
   /** Starts from the stored row, which another limit of the same check may have changed. */

@@ -5,10 +5,10 @@
 
 import { defined } from "../../base/index.ts";
 import type { Transaction } from "../apply/transaction.ts";
-import { putState } from "../limiter/states.ts";
-import type { LimitState } from "../limiter/types.ts";
+import { PERIOD_CLEANUP, putState, scheduleCleanup } from "../limiter/states.ts";
+import type { LimitState, Policy } from "../limiter/types.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
-import { PERIODS, type PolicySubject, periodSet } from "../working-set/period-rows.ts";
+import { PERIODS, type PolicySubject, referralSet } from "../working-set/period-rows.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { longestPeriodMs, readPast, withPast } from "./past.ts";
 import { periodKey } from "./subject-periods.ts";
@@ -17,13 +17,8 @@ import type { PolicyPast, StoredPeriod } from "./types.ts";
 /** Begins the key of a timer, which continues with `POLICY:LINEAGE:SUBJECT:NAME`. */
 export const PERIOD_TIMER = "\u0002";
 
-function setTimer(
-  transaction: Transaction,
-  { policy, subject }: PolicySubject,
-  name: string,
-  at: number,
-): void {
-  const key = `${PERIOD_TIMER}${periodSet(policy)}:${subject}:${name}`;
+function setTimer(transaction: Transaction, owner: PolicySubject, name: string, at: number): void {
+  const key = PERIOD_TIMER + referralSet(owner, name);
   putState(transaction, { key, since: 0, used: 0n, rest: 0n, at });
 }
 
@@ -32,18 +27,22 @@ export function putPeriod(transaction: Transaction, owner: PolicySubject, period
   const rows = workingSet.rows(PERIODS);
   const before = rows.period(owner, period.name);
   rows.put(totals, owner, period);
-  if (owner.policy.past === undefined) changePast(transaction, owner.policy.name, {});
+  if (owner.policy.past === undefined) changePast(transaction, owner.policy, {});
   const { name, expiresAt } = period;
   if (expiresAt !== before?.expiresAt || before?.hasExpired === true)
     setTimer(transaction, owner, name, expiresAt === undefined ? 0 : Math.max(expiresAt, totals.time + 1));
 }
 
-function changePast({ workingSet, totals }: Transaction, name: string, changes: Partial<PolicyPast>): void {
+/** @param known - the policy, which the same entry may have changed since. */
+function changePast({ workingSet, totals }: Transaction, known: Policy, changes: Partial<PolicyPast>): void {
   const rules = workingSet.rows(RULES);
-  const policy = defined(rules.policy(name) ?? rules.deletedPolicy(name), "periods: a period has a policy");
+  const policy = defined(
+    rules.lineage(known.name, readPast(known).lineage),
+    "periods: a period has a policy",
+  );
   const changed = withPast(policy, totals.time, changes);
-  if (rules.policy(name) === undefined) rules.putDeletedPolicy(totals, name, changed);
-  else rules.putPolicy(totals, name, changed);
+  if (rules.policy(policy.name) === policy) rules.putPolicy(totals, policy.name, changed);
+  else rules.putDeletedPolicy(totals, changed);
 }
 
 /** A period that a client's fast clock prolongs by up to this much still keeps its limit. */
@@ -68,27 +67,31 @@ export function endRunningPeriod({ workingSet, totals }: Transaction, owner: Pol
   return since;
 }
 
+/** A period takes this many referrals with it, and leaves the others to later entries. */
+const REFERRALS_REMOVED = 16;
+
 /** @param timer - a timer that is due, and has been removed. */
 export function expirePeriod(transaction: Transaction, timer: LimitState): void {
   const { workingSet, totals, writeSet } = transaction;
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
-  const [policyName = "", lineage, subject = "", name = ""] = timer.key.slice(PERIOD_TIMER.length).split(":");
-  const policy = rules.policy(policyName) ?? rules.deletedPolicy(policyName);
-  if (policy === undefined || readPast(policy).lineage !== Number(lineage)) return;
+  const referrals = timer.key.slice(PERIOD_TIMER.length);
+  const [policyName = "", lineage, subject = "", name = ""] = referrals.split(":");
+  const policy = rules.lineage(policyName, Number(lineage));
+  const removeReferrals = (): void => {
+    if (rows.removeLowest(totals, referrals, REFERRALS_REMOVED) === REFERRALS_REMOVED)
+      scheduleCleanup(transaction, PERIOD_CLEANUP, referrals);
+  };
+  if (policy === undefined) return removeReferrals();
   const owner = { policy, subject };
   const period = defined(rows.period(owner, name), "periods: a timer has a period");
   const counter = writeSet.at(periodKey(owner, name));
-  const { expiresAt = Number.POSITIVE_INFINITY } = period;
-  // Referrals that expire before the counter are still gone after a clock reset.
-  if (counter.exists && period.hasReferrals && expiresAt <= totals.time)
-    rows.put(totals, owner, { ...period, expiresAt: Math.min(expiresAt, period.searchUntil) });
   // A direct request has extended the counter's TTL, or created the counter again.
   if (counter.exists)
     return setTimer(transaction, owner, name, counter.expiry ?? totals.time + LONGEST_PERIOD_MS.month);
   const { firstExpired, lastExpired, removedUntil } = readPast(policy);
   const { nominalUntil: end, searchUntil } = period;
   if (period.hadCounter && (end < firstExpired || end > lastExpired))
-    changePast(transaction, policyName, {
+    changePast(transaction, policy, {
       firstExpired: Math.min(firstExpired || end, end),
       lastExpired: Math.max(lastExpired, end),
     });
@@ -100,5 +103,6 @@ export function expirePeriod(transaction: Transaction, timer: LimitState): void 
     return setTimer(transaction, owner, name, removalAt);
   }
   rows.remove(totals, owner, period);
-  if (searchUntil > removedUntil) changePast(transaction, policyName, { removedUntil: searchUntil });
+  if (period.hasReferrals) removeReferrals();
+  if (searchUntil > removedUntil) changePast(transaction, policy, { removedUntil: searchUntil });
 }

@@ -35,8 +35,7 @@ export type PeriodAnswer =
 
 export function runPeriodQuery(workingSet: WorkingSet, query: PeriodQuery): PeriodAnswer {
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
-  const { name } = query.policy;
-  const policy = rules.policy(name) ?? rules.deletedPolicy(name) ?? query.policy;
+  const policy = rules.lineage(query.policy.name, readPast(query.policy).lineage) ?? query.policy;
   if (query.kind === "storedPeriods") {
     const periods = query.counters.map(({ subject, name }) => {
       const period = rows.period({ policy, subject }, name);
@@ -48,7 +47,7 @@ export function runPeriodQuery(workingSet: WorkingSet, query: PeriodQuery): Peri
   }
   const history = new LimitHistory(rows, policy);
   const limits = query.periods.map(({ subject, until }) =>
-    history.maxBefore(until, subject, rules.override(policy, subject)?.settings?.max),
+    history.maxBefore(until, subject, rules.override(policy, subject)),
   );
   const totals = workingSet.totals();
   const { firstExpired, lastExpired, legacyUntil } = readPast(policy);

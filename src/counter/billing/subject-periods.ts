@@ -42,7 +42,7 @@ export class SubjectPeriods {
     if (named?.isInferred === false && named.from <= time && time < named.until)
       return { period: named, covering: [named], previous: [], isExpired: this.#hasLostIds(named) };
     if (!this.adopt(proposal)) return undefined;
-    const near = this.near(time);
+    const near = [...this.#view.periods.near(this.#owner, time), ...this.unstored];
     const [stored] = near
       .filter(({ from, until }) => from <= time && time < until)
       .sort((a, b) => Number(a.isInferred) - Number(b.isInferred) || b.from - a.from);
@@ -55,7 +55,7 @@ export class SubjectPeriods {
     const isExpired =
       covering.some((one) => this.#hasLostIds(one)) || this.#isForgotten(time, proposal, stored);
     // Cluster version 5 can give a counter the bounds of another time zone than the one in which it has counted.
-    for (const name of [proposal.name, ...proposal.nearby]) {
+    for (const name of isEvent ? [proposal.name, ...proposal.nearby] : []) {
       const other = this.#named(name);
       if (other?.isInferred && !previous.includes(other) && !covering.includes(other)) previous.push(other);
     }
@@ -65,8 +65,8 @@ export class SubjectPeriods {
   /** Gives periods to the proposal's counters that have none. Returns false if the proposal lacks their bounds. */
   adopt({ name: own, nearby, inferred }: PeriodProposal): boolean {
     for (const name of [own, ...nearby]) {
-      const counter = this.#named(name) ? undefined : this.#view.counter(periodKey(this.#owner, name));
-      if (counter === undefined) continue;
+      const counter = this.#view.counter(periodKey(this.#owner, name));
+      if (counter === undefined || this.#named(name) !== undefined) continue;
       const bounds = inferred.find((one) => one.name === name);
       if (bounds === undefined) return false;
       const period = this.#create({ ...bounds, nominalUntil: bounds.until });
@@ -80,10 +80,6 @@ export class SubjectPeriods {
       });
     }
     return true;
-  }
-
-  near(time: number): readonly StoredPeriod[] {
-    return [...this.#view.periods.near(this.#owner, time), ...this.unstored];
   }
 
   isClosed({ nominalUntil }: PeriodBounds): boolean {
@@ -140,11 +136,10 @@ export class SubjectPeriods {
   #hasLostIds(period: StoredPeriod): boolean {
     const { time } = this.#view;
     if (period.searchUntil > time) return false;
-    const hasCounter = this.#view.counter(periodKey(this.#owner, period.name)) !== undefined;
-    if (hasCounter && !period.hasReferrals) return false;
+    if (this.#view.counter(periodKey(this.#owner, period.name)) !== undefined) return false;
     if (period.hasExpired || (period.expiresAt !== undefined && period.expiresAt <= time)) return true;
     // A counter that is deleted before it closes is on no invoice, so its events may be counted again.
-    return period.hadCounter && !hasCounter && this.isClosed(period);
+    return period.hadCounter && this.isClosed(period);
   }
 
   /** Whether the instant may belong to a period of which no row is left. */

@@ -22,9 +22,15 @@ export interface StoredPeriod extends PeriodBounds {
   /** Whether the counter existed before the row. Only such periods can overlap. */
   readonly isInferred: boolean;
   readonly hadCounter: boolean;
-  /** Whether an event of this period was counted in another, and has left a *referral* here. */
   readonly hasReferrals: boolean;
   readonly hasExpired: boolean;
+}
+
+/** The event `id`, whose timestamp lies in the period `name`, was counted in the period `target`. */
+export interface Referral {
+  readonly name: string;
+  readonly id: string;
+  readonly target: string;
 }
 
 /** The bounds that the rules of cluster version 5 give to a counter without a stored period. */
@@ -47,7 +53,8 @@ export interface PeriodProposal extends PeriodBounds {
   readonly inferred: readonly InferredPeriod[];
 }
 
-export interface ClockReset {
+/** A clock reset or an adoption. */
+export interface Milestone {
   /** The changes of rules with a lower serial happened at `time` at the latest. */
   readonly serial: number;
   readonly time: number;
@@ -66,5 +73,7 @@ export interface PolicyPast {
   readonly lastExpired: number;
   /** The `max` of the policy and of its overrides has not changed after this time. */
   readonly maxChangedAt: number;
-  readonly resets: readonly ClockReset[];
+  readonly resets: readonly Milestone[];
+  /** Each adoption has ended the overrides of the deleted policy. */
+  readonly adoptions: readonly Milestone[];
 }

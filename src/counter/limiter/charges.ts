@@ -15,7 +15,7 @@ import { findEvent, type OpenEvent } from "./limit-events.ts";
 import { Bucket, CounterMeter, type CounterTarget, type LimitView, type Meter } from "./meters.ts";
 import { calendarSerial, NO_POLICY } from "./rules.ts";
 import { SlidingWindow } from "./sliding-window.ts";
-import { type Limit, limitKey, type Rule } from "./types.ts";
+import { type Limit, limitKey, type Override, type Rule } from "./types.ts";
 
 /** The last segment of the counter of a policy's fixed window. */
 const WINDOW_SUFFIX = ":window";
@@ -52,7 +52,7 @@ interface FoundRule {
   readonly isEnforced: boolean;
   /** Absent for a rule in the request. */
   readonly owner?: PolicySubject;
-  readonly overriddenMax?: bigint | undefined;
+  readonly override?: Override | undefined;
 }
 
 export function hasPeriods({ periods, proposal }: Limit): boolean {
@@ -139,13 +139,13 @@ function findRule(
     rule,
     isEnforced: own?.enforce ?? settings.enforce,
     owner: { policy, subject },
-    overriddenMax: own?.max,
+    override,
   };
 }
 
-function findMaxBefore(view: LimitView, { rule, owner, overriddenMax }: FoundRule, time: number): bigint {
+function findMaxBefore(view: LimitView, { rule, owner, override }: FoundRule, time: number): bigint {
   if (owner === undefined || time > view.time) return rule.max;
-  return new LimitHistory(view.periods, owner.policy).maxBefore(time, owner.subject, overriddenMax);
+  return new LimitHistory(view.periods, owner.policy).maxBefore(time, owner.subject, override);
 }
 
 function listRates(view: LimitView, found: FoundRule, since: number): { since: number; max: bigint }[] {

@@ -4,7 +4,7 @@
  */
 
 import type { IdState } from "../apply/open-counters.ts";
-import type { StoredPeriod } from "../billing/types.ts";
+import type { Referral, StoredPeriod } from "../billing/types.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import type { CounterRow, EventRecord, Period, SmallValue } from "../types.ts";
 import type { PeriodRows, PolicySubject } from "../working-set/period-rows.ts";
@@ -42,6 +42,7 @@ export interface LimitWriter {
   /** A row that is already due deletes the state. */
   putState(row: LimitState): void;
   putPeriod(owner: PolicySubject, period: StoredPeriod): void;
+  putReferral(owner: PolicySubject, referral: Referral): void;
 }
 
 export interface Meter {

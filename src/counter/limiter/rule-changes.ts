@@ -9,14 +9,14 @@ import {
   POLICY_SERIES,
   subjectSeries,
 } from "../billing/limit-history.ts";
-import { afterClockReset, readPast, withPast } from "../billing/past.ts";
+import { afterAdoption, lineageSet, readPast, withPast } from "../billing/past.ts";
 import { endRunningPeriod } from "../billing/period-writes.ts";
 import type { OpenTotals } from "../types.ts";
 import { PERIODS } from "../working-set/period-rows.ts";
-import { RULES, type RuleRows } from "../working-set/rule-rows.ts";
-import { scheduleCleanup } from "./cleanup.ts";
+import { mayHaveOverrideRows, RULES, type RuleRows } from "../working-set/rule-rows.ts";
 import { withClosing } from "./closing.ts";
 import {
+  CALENDARS_MAX,
   hasLegacyRules,
   NO_POLICY,
   overrideConflict,
@@ -24,6 +24,7 @@ import {
   policyProblem,
   withCalendar,
 } from "./rules.ts";
+import { PERIOD_CLEANUP, RULE_CLEANUP, scheduleCleanup } from "./states.ts";
 import type {
   Calendar,
   CalendarChange,
@@ -41,7 +42,7 @@ export interface PutPolicy {
   readonly patch?: RulePatch;
   /** See `policyConflict`. Like `adopts`, this is not part of the fingerprint, because it may differ in a retry. */
   readonly mayCreate: boolean;
-  /** A new policy continues the periods, closings and limits of a deleted one with its name and `per`. */
+  /** A new policy continues the periods, calendars, closings and limits of a deleted one with its name and `per`. */
   readonly adopts?: true;
 }
 
@@ -107,22 +108,26 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
   const problem = policyProblem(settings);
   if (problem !== undefined)
     return { code: "POLICY_CONFLICT", detail: `The change does not fit its policy: ${problem}.` };
-  const deleted = before === undefined ? rules.deletedPolicy(name) : undefined;
+  const deleted =
+    before === undefined ? settings.unit && rules.deletedPolicy(name, settings.unit) : undefined;
   // Once its counters have expired, nothing asks for `adopt`, but their events may still be redelivered.
   const adopts = operation.adopts ?? Boolean(deleted?.past?.lastExpired);
-  const adopted = adopts && deleted?.settings.unit === settings.unit ? deleted : undefined;
+  const adopted = adopts ? deleted : undefined;
   const conflict = policyConflict(
     { before, policies: rules.policyCount, time: stamp.since },
     { settings, mayCreate },
   );
   if (conflict !== undefined) return conflict;
   const change = toCalendarChange(stamp, settings);
-  const calendars = before === undefined ? [change] : withCalendar(before.calendars, change);
+  const history = before?.calendars ?? adopted?.calendars.slice(1 - CALENDARS_MAX);
+  const calendars = history === undefined ? [change] : withCalendar(history, change);
   if ("code" in calendars) return calendars;
   const store = (transaction: Transaction): void => {
     const { totals } = transaction;
-    const earlier = before ?? (adopted && withMissedReset(adopted, stamp));
-    const { id = stamp.serial, overrides = 0, hasSubjectCalendars = false } = before ?? {};
+    const earlier =
+      before ?? (adopted && afterAdoption(adopted, { time: stamp.since, serial: stamp.serial }));
+    const { id = stamp.serial, overrides = 0 } = before ?? {};
+    const { hasSubjectCalendars = false } = earlier ?? {};
     const closings = withClosing(earlier?.closings ?? [], settings, totals.time);
     let policy: Policy = {
       ...earlier,
@@ -141,8 +146,8 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
         after: settings.max,
       });
     else if (keepsPast(transaction, policy)) policy = withPast(policy, operation.adopts ? totals.time : 0);
-    if (deleted !== undefined) rules.putDeletedPolicy(totals, name, undefined);
-    if (deleted !== undefined && adopted === undefined) scheduleCleanup(transaction, deleted, "past");
+    if (deleted !== undefined) rules.removeDeletedPolicy(totals, deleted);
+    if (deleted !== undefined && adopted === undefined) discardRows(transaction, deleted);
     rules.putPolicy(totals, name, policy);
     countClosing(totals, before?.settings, settings);
     totals.ruleChanges = stamp.serial;
@@ -150,10 +155,9 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
   return { ...result, store };
 }
 
-/** A clock reset corrects only the policies that exist. */
-function withMissedReset(deleted: Policy, { since: time, serial }: Stamp): Policy {
-  const { maxChangedAt, removedUntil } = readPast(deleted);
-  return Math.max(maxChangedAt, removedUntil) > time ? afterClockReset(deleted, { time, serial }) : deleted;
+function discardRows(transaction: Transaction, policy: Policy): void {
+  if (mayHaveOverrideRows(policy)) scheduleCleanup(transaction, RULE_CLEANUP, lineageSet(policy));
+  if (keepsPast(transaction, policy)) scheduleCleanup(transaction, PERIOD_CLEANUP, lineageSet(policy));
 }
 
 function deletePolicy(transaction: Transaction, stamp: Stamp, policy: Policy): void {
@@ -162,11 +166,9 @@ function deletePolicy(transaction: Transaction, stamp: Stamp, policy: Policy): v
   const { name, settings } = policy;
   rules.putPolicy(totals, name, undefined);
   countClosing(totals, settings, undefined);
-  if (policy.overrides > 0 || policy.hasSubjectCalendars) scheduleCleanup(transaction, policy, "overrides");
-  if (!keepsPast(transaction, policy)) return;
-  if (settings.unit === undefined) return scheduleCleanup(transaction, policy, "past");
+  if (!keepsPast(transaction, policy) || settings.unit === undefined) return discardRows(transaction, policy);
   const deletion = { ...stamp, before: settings.max, after: undefined };
-  rules.putDeletedPolicy(totals, name, recordMax(transaction, policy, DELETION_SERIES, deletion));
+  rules.putDeletedPolicy(totals, recordMax(transaction, policy, DELETION_SERIES, deletion));
 }
 
 function countClosing(totals: OpenTotals, before?: PolicySettings, after?: PolicySettings): void {
@@ -222,6 +224,12 @@ function decideOverride(rules: RuleRows, stamp: Stamp, operation: PutOverride): 
     const after = { settings, calendars, newPeriod: newPeriod ?? override?.newPeriod };
     rules.putOverride(totals, { policy, subject }, isEmpty ? undefined : after);
     const since = startsPeriod ? endRunningPeriod(transaction, { policy, subject }) : stamp.since;
+    // The row that is replaced may have the only record of a `max` from cluster version 5.
+    recordMax(transaction, policy, subjectSeries(subject), {
+      ...stamp,
+      before: override?.endedMax,
+      after: undefined,
+    });
     const change = { ...stamp, since, before: before?.max, after: settings?.max };
     rules.putPolicy(totals, policy.name, {
       ...recordMax(transaction, policy, subjectSeries(subject), change),

@@ -119,6 +119,7 @@ export function withCalendar(
 /** Identifies the calendars of a subject. Every change to them, and every clock reset, raises this number. */
 export function calendarSerial(policy: Policy, override: Override | undefined): number {
   return Math.max(
+    policy.id,
     policy.calendars.at(-1)?.serial ?? 0,
     override?.calendars.at(-1)?.serial ?? 0,
     policy.past?.resets.at(-1)?.serial ?? 0,

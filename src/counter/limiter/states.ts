@@ -6,6 +6,21 @@ import { LIMIT_STATES } from "../working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import type { LimitState } from "./types.ts";
 
+/* These begin the key of a row that schedules the removal of a set. No key of a counter begins with a control character. */
+export const RULE_CLEANUP = "\u0001";
+export const PERIOD_CLEANUP = "\u0003";
+
+/** A set can have a million rows, so later entries remove them. Nothing can reach them in the meantime. */
+export function scheduleCleanup(
+  transaction: Transaction,
+  table: typeof RULE_CLEANUP | typeof PERIOD_CLEANUP,
+  set: string,
+): void {
+  const key = table + set;
+  if (transaction.workingSet.rows(LIMIT_STATES).get(key) === undefined)
+    addState(transaction, { key, since: 0, used: 0n, rest: 0n, at: 0 });
+}
+
 /** Returns a row unless it has expired by `time`. */
 export function liveState(workingSet: WorkingSet, key: string, time: number): LimitState | undefined {
   const row = workingSet.rows(LIMIT_STATES).get(key);
@@ -19,7 +34,7 @@ export function putState(transaction: Transaction, row: LimitState): void {
   if (row.at > transaction.totals.time) addState(transaction, row);
 }
 
-export function addState({ workingSet, totals }: Transaction, row: LimitState): void {
+function addState({ workingSet, totals }: Transaction, row: LimitState): void {
   workingSet.rows(LIMIT_STATES).put(row);
   totals.digest = digestAdd(totals.digest, LIMIT_STATES.hash(row));
   totals.limitStates = (totals.limitStates ?? 0) + 1;

@@ -80,6 +80,8 @@ export interface Override {
   readonly calendars: readonly CalendarChange[];
   /** The anchor of the latest change that has started a period, ms since 1970. */
   readonly newPeriod?: number | undefined;
+  /** The `max` of an override that has ended with a deletion of its policy. */
+  readonly endedMax?: bigint | undefined;
 }
 
 /** A period in which a subject may be counting. A subject stays in the period of an earlier calendar while it has usage there. */

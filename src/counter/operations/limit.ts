@@ -312,6 +312,7 @@ function applyCheck(transaction: Transaction, operation: Check): Outcome {
     },
     putState: (row) => putState(transaction, row),
     putPeriod: (owner, period) => putPeriod(transaction, owner, period),
+    putReferral: (owner, referral) => workingSet.rows(PERIODS).putReferral(totals, owner, referral),
   };
   for (const meter of decision.changed) meter.store(writer);
   return { kind: "done", results, verdicts: decision.verdicts, time, replayed: false };

@@ -4,10 +4,12 @@
  *
  *     SUBJECT:=NAME    [from, until, nominalUntil, searchFrom, searchUntil, latestAt, clockResets, flags, expiresAt?]
  *     SUBJECT:#PAGE    [[from, name] ...]
+ *
+ * The referrals of each period form a further set, with the row [target] for each event ID.
  */
 
-import { longestPeriodMs } from "../billing/past.ts";
-import type { StoredPeriod } from "../billing/types.ts";
+import { lineageSet, longestPeriodMs } from "../billing/past.ts";
+import type { Referral, StoredPeriod } from "../billing/types.ts";
 import * as wire from "../encoding/wire.ts";
 import type { Policy } from "../limiter/types.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
@@ -36,11 +38,25 @@ const HAS_REFERRALS = 4;
 const HAS_EXPIRED = 8;
 
 /** Every check reads its period, so decoded rows are cached. A full cache is emptied. */
-const CACHE_BYTES_MAX = 8_388_608;
-const CACHED_ROW_BYTES = 300;
+const CACHE_BYTES_MAX = 12_582_912;
+const CACHED_SUBJECT_BYTES = 60;
+const DECODED_ROW_BYTES = 300;
 
-export function periodSet({ name, id, past }: Policy): string {
-  return `${name}:${past?.lineage ?? id}`;
+type Row = StoredPeriod | Page;
+
+/** The cached rows of one period's name or page's number. Most subjects have the same row, and share its object. */
+interface CachedRows {
+  readonly bySubject: Map<string, Row | null>;
+  latest?: { readonly bytes: Uint8Array; readonly row: Row };
+}
+
+export function referralSet({ policy, subject }: PolicySubject, name: string): string {
+  return `${lineageSet(policy)}:${subject}:${name}`;
+}
+
+/** @param slot - the name of a period, or the number of a page. */
+function rowId(subject: string, slot: string | number): string {
+  return `${subject}:${typeof slot === "string" ? "=" : "#"}${slot}`;
 }
 
 function pageNumber(policy: Policy, time: number): number {
@@ -48,11 +64,21 @@ function pageNumber(policy: Policy, time: number): number {
 }
 
 export class PeriodRows extends PackedRows {
-  readonly #cache = new Map<string, unknown>();
+  /** By lineage. */
+  readonly #cache = new Map<number, Map<string | number, CachedRows>>();
   #cacheBytes = 0;
 
-  period({ policy, subject }: PolicySubject, name: string): StoredPeriod | undefined {
-    return this.#cached(policy, `${subject}:=${name}`, (fields) => decodePeriod(name, fields));
+  period(owner: PolicySubject, name: string): StoredPeriod | undefined {
+    return this.#row(owner, name) as StoredPeriod | undefined;
+  }
+
+  /** Returns the name of the period that has counted an event of the period `name`. */
+  referral(owner: PolicySubject, name: string, id: string): string | undefined {
+    return wire.decodeOptional(this.fields(referralSet(owner, name), id)?.[0], wire.decodeString);
+  }
+
+  putReferral(totals: Digest, owner: PolicySubject, { name, id, target }: Referral): void {
+    this.replace(totals, referralSet(owner, name), id, [target]);
   }
 
   /** Returns at least the periods that overlap or touch any period that can contain `time`. */
@@ -72,47 +98,71 @@ export class PeriodRows extends PackedRows {
     const { name, from } = period;
     if (this.period(owner, name) === undefined)
       this.#changePage(totals, owner, from, (page) => [...page, [from, name]]);
-    this.#write(totals, owner, `=${name}`, encodePeriod(period));
+    this.#write(totals, owner, name, encodePeriod(period));
   }
 
   remove(totals: Digest, owner: PolicySubject, { name, from }: StoredPeriod): void {
     this.#changePage(totals, owner, from, (page) => page.filter(([, other]) => other !== name));
-    this.#write(totals, owner, `=${name}`, undefined);
+    this.#write(totals, owner, name, undefined);
   }
 
-  #page({ policy, subject }: PolicySubject, number: number): Page {
-    return this.#cached(policy, `${subject}:#${number}`, decodePage) ?? [];
+  #page(owner: PolicySubject, number: number): Page {
+    return (this.#row(owner, number) as Page | undefined) ?? [];
   }
 
   #changePage(totals: Digest, owner: PolicySubject, from: number, change: (page: Page) => Page): void {
     const number = pageNumber(owner.policy, from);
     const page = change(this.#page(owner, number));
-    this.#write(totals, owner, `#${number}`, page.length === 0 ? undefined : page);
+    this.#write(totals, owner, number, page.length === 0 ? undefined : page);
   }
 
-  #write(totals: Digest, { policy, subject }: PolicySubject, suffix: string, fields: wire.Wire): void {
-    const [set, id] = [periodSet(policy), `${subject}:${suffix}`];
-    const key = `${set}:${id}`;
-    const isNew = this.#cache.get(key) === null && fields !== undefined;
-    this.#cache.delete(key);
-    if (isNew) this.insert(totals, set, id, fields);
+  #write(totals: Digest, owner: PolicySubject, slot: string | number, fields: wire.Wire): void {
+    const [set, id] = [lineageSet(owner.policy), rowId(owner.subject, slot)];
+    const cached = this.#cachedRows(owner.policy, slot);
+    if (cached.bySubject.get(owner.subject) === null && fields !== undefined)
+      this.insert(totals, set, id, fields);
     else this.replace(totals, set, id, fields);
+    // Plain checks read a page only once in a period.
+    if (cached.bySubject.delete(owner.subject))
+      this.#cacheBytes -= CACHED_SUBJECT_BYTES + owner.subject.length;
+    if (typeof slot === "string") this.#row(owner, slot);
   }
 
-  #cached<Row>(policy: Policy, id: string, decode: (fields: readonly unknown[]) => Row): Row | undefined {
-    const set = periodSet(policy);
-    const key = `${set}:${id}`;
-    const known = this.#cache.get(key) as Row | null | undefined;
+  #row({ policy, subject }: PolicySubject, slot: string | number): Row | undefined {
+    const cached = this.#cachedRows(policy, slot);
+    const known = cached.bySubject.get(subject);
     if (known !== undefined) return known ?? undefined;
-    const fields = this.fields(set, id);
-    const row = fields && decode(fields);
+    const [bytes] = this.get(lineageSet(policy), rowId(subject, slot)) ?? [];
+    const { latest } = cached;
+    if (
+      bytes !== undefined &&
+      !(latest?.bytes.length === bytes.length && latest.bytes.every((byte, at) => byte === bytes[at]))
+    ) {
+      const fields = wire.unpackArray(bytes);
+      cached.latest = {
+        bytes: Uint8Array.from(bytes),
+        row: typeof slot === "string" ? decodePeriod(slot, fields) : decodePage(fields),
+      };
+      this.#cacheBytes += DECODED_ROW_BYTES;
+    }
+    const row = bytes && cached.latest?.row;
+    cached.bySubject.set(subject, row ?? null);
+    this.#cacheBytes += CACHED_SUBJECT_BYTES + subject.length;
+    return row;
+  }
+
+  #cachedRows({ id, past }: Policy, slot: string | number): CachedRows {
     if (this.#cacheBytes > CACHE_BYTES_MAX) {
       this.#cache.clear();
       this.#cacheBytes = 0;
     }
-    this.#cache.set(key, row ?? null);
-    this.#cacheBytes += CACHED_ROW_BYTES + key.length;
-    return row;
+    const lineage = past?.lineage ?? id;
+    const known = this.#cache.get(lineage)?.get(slot);
+    if (known !== undefined) return known;
+    const cached: CachedRows = { bySubject: new Map() };
+    this.#cache.set(lineage, (this.#cache.get(lineage) ?? new Map()).set(slot, cached));
+    this.#cacheBytes += 2 * DECODED_ROW_BYTES;
+    return cached;
   }
 }
 

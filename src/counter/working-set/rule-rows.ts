@@ -1,15 +1,16 @@
 /**
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
- * overrides of each policy form another.
+ * overrides of each lineage form another.
  *
  *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?]   see limiter/codec.ts for the settings
- *     override  [[calendar ...], settings?, newPeriod?]
+ *     override  [[calendar ...], settings?, newPeriod?, policy?]   the ID of the policy, unless it is the lineage
  *     calendar  [since, serial, zone?, anchor?]
  *     closing   [since, lateMs?, keepMs?]
- *     past      [[[serial, time] ...], number ...]   the clock resets, and then `PAST_NUMBERS`
+ *     past      [resets, adoptions, number ...]   two lists of [serial, time], and then `PAST_NUMBERS`
  */
 
-import type { PolicyPast } from "../billing/types.ts";
+import { lineageSet, readPast } from "../billing/past.ts";
+import type { Milestone, PolicyPast } from "../billing/types.ts";
 import * as wire from "../encoding/wire.ts";
 import { compareKeys } from "../key-order.ts";
 import {
@@ -21,6 +22,7 @@ import {
 } from "../limiter/codec.ts";
 import { POLICIES_MAX } from "../limiter/rules.ts";
 import type { CalendarChange, Closing, Override, OverrideSettings, Policy } from "../limiter/types.ts";
+import { PERIOD_UNITS, type PeriodUnit } from "../periods/periods.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
 
 export const RULES: PackedTable<RuleRows> = packedTable(
@@ -34,8 +36,8 @@ const DELETED_SET = "deleted";
 /** Begins the ID of an override, because a subject can be empty and an ID cannot. */
 const SUBJECT_MARK = ":";
 
-export function overrideSet({ name, id }: Policy): string {
-  return `${name}:${id}`;
+export function mayHaveOverrideRows({ overrides, hasSubjectCalendars, past }: Policy): boolean {
+  return overrides > 0 || hasSubjectCalendars || Boolean(past?.adoptions.length);
 }
 
 export interface OverridePage {
@@ -61,15 +63,15 @@ export class RuleRows extends PackedRows {
   }
 
   override(policy: Policy, subject: string): Override | undefined {
-    if (policy.overrides === 0 && !policy.hasSubjectCalendars) return undefined;
-    const values = this.get(overrideSet(policy), SUBJECT_MARK + subject);
-    return values && decodeOverride(values);
+    if (!mayHaveOverrideRows(policy)) return undefined;
+    const values = this.get(lineageSet(policy), SUBJECT_MARK + subject);
+    return values && decodeOverride(policy, values);
   }
 
   overrides(policy: Policy, after: string | undefined, limit: number): OverridePage {
-    const rows = this.page(overrideSet(policy), after === undefined ? "" : SUBJECT_MARK + after, limit + 1);
+    const rows = this.page(lineageSet(policy), after === undefined ? "" : SUBJECT_MARK + after, limit + 1);
     const overrides = rows.slice(0, limit).flatMap(({ id, values }) => {
-      const { settings } = decodeOverride(values);
+      const { settings } = decodeOverride(policy, values);
       return settings === undefined ? [] : [{ subject: id.slice(SUBJECT_MARK.length), settings }];
     });
     return {
@@ -91,17 +93,34 @@ export class RuleRows extends PackedRows {
     { policy, subject }: { readonly policy: Policy; readonly subject: string },
     override: Override | undefined,
   ): void {
-    this.replace(totals, overrideSet(policy), SUBJECT_MARK + subject, override && encodeOverride(override));
+    this.replace(
+      totals,
+      lineageSet(policy),
+      SUBJECT_MARK + subject,
+      override && encodeOverride(policy, override),
+    );
   }
 
-  /** Returns a deleted policy with periods, which a new policy of its name can adopt. */
-  deletedPolicy(name: string): Policy | undefined {
-    const values = this.get(DELETED_SET, name);
+  /** Returns a deleted policy with periods, which a new policy of its name and unit can adopt. */
+  deletedPolicy(name: string, unit: PeriodUnit): Policy | undefined {
+    const values = this.get(DELETED_SET, `${name} ${unit}`);
     return values && decodePolicy(name, values);
   }
 
-  putDeletedPolicy(totals: Digest, name: string, policy: Policy | undefined): void {
-    this.replace(totals, DELETED_SET, name, policy && encodePolicy(policy));
+  putDeletedPolicy(totals: Digest, policy: Policy): void {
+    this.replace(totals, DELETED_SET, `${policy.name} ${policy.settings.unit}`, encodePolicy(policy));
+  }
+
+  removeDeletedPolicy(totals: Digest, { name, settings }: Policy): void {
+    this.replace(totals, DELETED_SET, `${name} ${settings.unit}`, undefined);
+  }
+
+  /** Returns the latest policy of a lineage, even if it is deleted. */
+  lineage(name: string, lineage: number): Policy | undefined {
+    const matches = (policy?: Policy): boolean =>
+      policy !== undefined && readPast(policy).lineage === lineage;
+    const live = this.policy(name);
+    return matches(live) ? live : PERIOD_UNITS.map((unit) => this.deletedPolicy(name, unit)).find(matches);
   }
 
   #loaded(): Map<string, Policy> {
@@ -132,17 +151,25 @@ const PAST_NUMBERS = [
 ] as const;
 
 function encodePast(past: PolicyPast): wire.Wire {
-  return [past.resets.map(({ serial, time }) => [serial, time]), ...PAST_NUMBERS.map((name) => past[name])];
+  const lists = [past.resets, past.adoptions].map((list) => list.map(({ serial, time }) => [serial, time]));
+  return [...lists, ...PAST_NUMBERS.map((name) => past[name])];
 }
 
-function decodePast(value: unknown): PolicyPast {
-  const [list, ...numbers] = wire.decodeArray(value);
-  const resets = wire
+function decodeMilestones(list: unknown): Milestone[] {
+  return wire
     .decodeArray(list)
     .map(wire.decodeArray)
     .map(([serial, time]) => ({ serial: wire.decodeCount(serial), time: wire.decodeCount(time) }));
+}
+
+function decodePast(value: unknown): PolicyPast {
+  const [resets, adoptions, ...numbers] = wire.decodeArray(value);
   const fields = Object.fromEntries(PAST_NUMBERS.map((name, at) => [name, wire.decodeCount(numbers[at])]));
-  return { ...(fields as Record<(typeof PAST_NUMBERS)[number], number>), resets };
+  return {
+    ...(fields as Record<(typeof PAST_NUMBERS)[number], number>),
+    resets: decodeMilestones(resets),
+    adoptions: decodeMilestones(adoptions),
+  };
 }
 
 function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
@@ -168,21 +195,29 @@ function decodeClosing(value: unknown): Closing {
   };
 }
 
-function encodeOverride({ settings, calendars, newPeriod }: Override): wire.Wire {
+function encodeOverride({ id, past }: Policy, { settings, calendars, newPeriod }: Override): wire.Wire {
   return wire.wireTuple([
     calendars.map(encodeCalendar),
     settings && encodeOverrideSettings(settings),
     newPeriod,
+    past?.adoptions.length ? id : undefined,
   ]);
 }
 
-function decodeOverride([bytes]: [Uint8Array]): Override {
-  const [calendars, settings, newPeriod] = wire.unpackArray(bytes);
-  return {
+/** A row from before an adoption reads as an override that was deleted then. */
+function decodeOverride({ past }: Policy, [bytes]: [Uint8Array]): Override {
+  const [history, settings, newPeriod, policyId] = wire.unpackArray(bytes);
+  const calendars = wire.decodeArray(history).map(decodeCalendar);
+  const stored = {
     settings: wire.decodeOptional(settings, decodeOverrideSettings),
-    calendars: wire.decodeArray(calendars).map(decodeCalendar),
+    calendars,
     ...(wire.isSet(newPeriod) && { newPeriod: wire.decodeCount(newPeriod) }),
   };
+  const adoption = past?.adoptions.find(({ serial }) => serial > wire.decodeCount(policyId ?? 0));
+  if (adoption === undefined) return stored;
+  const { zone, anchor, max } = stored.settings ?? {};
+  if ((zone ?? anchor) !== undefined) calendars.push({ since: adoption.time, serial: adoption.serial });
+  return { ...stored, settings: undefined, endedMax: max };
 }
 
 function encodeCalendar({ since, serial, zone, anchor }: CalendarChange): wire.Wire {

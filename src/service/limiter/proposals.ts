@@ -42,15 +42,14 @@ export function proposePeriod(schedule: Schedule, time: number): PeriodProposal 
 
 /** Names lack the time zone. Zones differ by less than two days, and an event may have been a period ahead. */
 function mayRepeatName(
-  { calendars, hasAdopted }: Schedule,
+  { calendars }: Schedule,
   position: number,
   { name, from, until }: CalendarPeriod,
 ): boolean {
   return calendars.slice(0, position + 1).some(({ since }, at) => {
     const replaced = calendars[at - 1];
-    const sharesNames =
-      replaced === undefined ? hasAdopted : replaced.per.split(" ")[2] === name.split("@")[1];
-    return sharesNames === true && from <= since + (until - from) + 2 * DAY_MS;
+    const sharesNames = replaced !== undefined && replaced.per.split(" ")[2] === name.split("@")[1];
+    return sharesNames && from <= since + (until - from) + 2 * DAY_MS;
   });
 }
 

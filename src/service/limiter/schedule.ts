@@ -29,8 +29,6 @@ export interface Schedule {
   readonly serial: number;
   /** Oldest first. */
   readonly calendars: readonly SubjectCalendar[];
-  /** Whether the policy has adopted the periods of a deleted one, whose calendars are unknown. */
-  readonly hasAdopted?: boolean;
   /** See `PolicyPast`. */
   readonly legacyUntil?: number;
 }
@@ -47,19 +45,22 @@ export function fixedSchedule(per: string): Schedule {
 export function subjectSchedule(policy: Policy, override: Override | undefined): Schedule | undefined {
   const { unit } = policy.settings;
   if (unit === undefined) return undefined;
-  const { legacyUntil, lineage } = readPast(policy);
+  const { legacyUntil } = readPast(policy);
   const changes = [...policy.calendars, ...(override?.calendars ?? [])].sort((a, b) => a.serial - b.serial);
   const calendars: SubjectCalendar[] = [];
   let shared: Calendar = policy.calendars[0] ?? {};
   let own: Calendar = {};
-  for (const change of changes) {
-    const earlierAnchor = own.anchor ?? shared.anchor;
+  let earlierAnchor = shared.anchor;
+  for (const [at, change] of changes.entries()) {
     if (policy.calendars.includes(change)) shared = change;
     else own = change;
+    // An adoption changes both calendars at once.
+    if (changes[at + 1]?.serial === change.serial) continue;
     const [zone, anchor] = [own.zone ?? shared.zone, own.anchor ?? shared.anchor];
     const per = encodeCalendar(unit, { zone, anchor });
     const since = changeTime(policy, change);
     const isAnchorNew = anchor !== undefined && anchor !== earlierAnchor;
+    earlierAnchor = anchor;
     // Periods begin at whole seconds, but an anchor may have a fraction.
     const start = Math.min(since, isAnchorNew ? periodAt(per, anchorTime(anchor, zone)).from : since);
     const last = calendars.at(-1);
@@ -76,7 +77,6 @@ export function subjectSchedule(policy: Policy, override: Override | undefined):
   return {
     serial: calendarSerial(policy, override),
     calendars,
-    hasAdopted: lineage !== policy.id,
     legacyUntil,
   };
 }

@@ -15,7 +15,6 @@ import {
   type PeriodUnit,
   type Policy,
   perOf,
-  readPast,
 } from "../../counter/index.ts";
 import { periodAt } from "../calendar.ts";
 import { inferPeriods } from "../legacy-limits/inferred-periods.ts";
@@ -220,10 +219,9 @@ function nameRange({ policy, unit, selection }: UsageRequest): {
     selection.kind === "closed"
       ? [firstEndClosingAt(policy, selection.from) - longest, firstEndClosingAt(policy, selection.to)]
       : [selection.time - (selection.kind === "previous" ? 2 : 1) * longest, selection.time];
-  const [only, other] =
-    policy.hasSubjectCalendars || readPast(policy).lineage !== policy.id
-      ? []
-      : (subjectSchedule(policy, undefined)?.calendars ?? []);
+  const [only, other] = policy.hasSubjectCalendars
+    ? []
+    : (subjectSchedule(policy, undefined)?.calendars ?? []);
   const [per, marginMs] =
     only === undefined || other !== undefined ? [perOf(unit, "UTC"), ZONE_MARGIN_MS] : [only.per, 1];
   const date = (time: number): string | undefined => periodAt(per, time).name.split("@")[0];
