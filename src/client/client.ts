@@ -7,6 +7,7 @@ import { listMembers, makeChange, openBackup, planChange, transfer } from "./adm
 import type { HttpRequest, HttpResponse } from "./connection/attempt.ts";
 import { Caller, type CallerOptions, type Effect } from "./connection/call.ts";
 import { randomId } from "./connection/random-id.ts";
+import { ISOLATES_REQUESTS } from "./connection/runtime.ts";
 import { Sessions } from "./connection/session.ts";
 import { clusterEvents, watch } from "./connection/stream.ts";
 import { withToken } from "./connection/token.ts";
@@ -178,7 +179,7 @@ export class RaftallyClient {
       discoverMs: discoverMs === 0 ? 0 : milliseconds("discoverMs", discoverMs),
     };
     this.#caller = new Caller(this.#options);
-    const sessions = new Sessions(this.#caller, this.#options.timeoutMs);
+    const sessions = ISOLATES_REQUESTS ? undefined : new Sessions(this.#caller, this.#options.timeoutMs);
     this.#sessions = options.exactlyOnce === "sessions" ? sessions : undefined;
     this.#checkSessions = options.exactlyOnce === "keys" ? undefined : sessions;
   }

@@ -5,6 +5,7 @@ import { type Json, tryParse } from "../encoding/json.ts";
 import { lenient, lenientFields, object, pick, string } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
+import { isCrossOrigin } from "./runtime.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -15,6 +16,8 @@ export interface HttpRequest {
   readonly streamed?: true;
   /** Whether an attempt may outlast its timeout while the node is ready. */
   readonly isSlow?: true;
+  /** Set if `POST /v1/calls` can carry the request. A proxy may choose the cluster by the path of a `keyed` request. */
+  readonly shareable?: "always" | "keyed";
 }
 
 /** The server did not act on the request, and named another base URL. */
@@ -33,7 +36,7 @@ export type AttemptResult =
   | {
       readonly kind: "response";
       readonly status: number;
-      readonly headers: Headers;
+      readonly headers: Pick<Headers, "get">;
       readonly json: Json | undefined;
       /** The base URL that responded. It differs from the requested one if the runtime followed a redirect. */
       readonly base: string;
@@ -58,7 +61,7 @@ export class NotSent extends Error {
 /** A {@link NotSent} whose cause is permanent, so the call fails without waiting for its deadline. */
 export class CannotSend extends NotSent {}
 
-interface AttemptOptions {
+export interface AttemptOptions {
   readonly fetch: typeof fetch;
   readonly timeoutMs: number;
   /** The time until the call's deadline, for which a slow request may wait. */
@@ -92,11 +95,8 @@ export async function attempt(
     return result;
   } catch (cause) {
     if (cause instanceof NotSent) return { kind: "notSent", reason: cause.message, cause };
-    if (controller.signal.aborted) {
-      const aborted = options.signal?.aborted === true;
-      const seconds = ((performance.now() - silentSinceMs) / 1_000).toFixed(1);
-      return { kind: "lost", reason: aborted ? "aborted" : `no answer in ${seconds} s`, cause };
-    }
+    if (controller.signal.aborted)
+      return { kind: "lost", reason: describeSilence(options.signal, silentSinceMs), cause };
     const code = findErrorCode(cause);
     const neverSent =
       NEVER_SENT.has(code ?? "") || certificateProblem(code) !== undefined || isBadPort(cause);
@@ -107,6 +107,12 @@ export async function attempt(
     // A streamed response keeps the listener, so that the signal can still abort the stream.
     if (!isStreaming) options.signal?.removeEventListener("abort", stop);
   }
+}
+
+/** Why an attempt was given up before its response. */
+export function describeSilence(signal: AbortSignal | undefined, silentSinceMs: number): string {
+  if (signal?.aborted === true) return "aborted";
+  return `no answer in ${((performance.now() - silentSinceMs) / 1_000).toFixed(1)} s`;
 }
 
 /**
@@ -141,8 +147,7 @@ function probeWhileWaiting(
  * policy of older nodes does not allow the header.
  */
 function preferForwarding(base: string, request: HttpRequest): HttpRequest {
-  const { location } = globalThis as { readonly location?: { readonly origin: string } };
-  if (location !== undefined && location.origin !== new URL(base).origin) return request;
+  if (isCrossOrigin(base)) return request;
   return { ...request, headers: { ...request.headers, prefer: "forward" } };
 }
 

@@ -395,7 +395,7 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
 }
 
 /** Returns the `Retry-After` header in ms, or 0 if it is absent or not a whole number of seconds. */
-function retryAfterHeaderMs(headers: Headers): number {
+function retryAfterHeaderMs(headers: HttpResponse["headers"]): number {
   const text = headers.get("retry-after") ?? "";
   return /^[0-9]{1,5}$/.test(text) ? Number(text) * 1000 : 0;
 }
