@@ -1,7 +1,7 @@
 /** Measures an earlier commit of Raftally in the same run, in turn with the working tree. */
 
 import { join } from "node:path";
-import { checkOut, installMissingPackages } from "./contenders/installed.ts";
+import { checkOut, installMissingPackages, versionAt } from "./contenders/installed.ts";
 import type { Selected } from "./selection.ts";
 import { baselineName, type Contender } from "./types.ts";
 
@@ -17,6 +17,9 @@ function atCommit(contender: Contender, commit: string): Contender {
     id: baselineName(contender.id),
     name: `${contender.name} (baseline)`,
     probe: async (world) => {
+      const { since } = contender;
+      if (since !== undefined && versionAt(commit).localeCompare(since, "en", { numeric: true }) < 0)
+        return { available: false, reason: `these rows need Raftally ${since} or later` };
       const availability = await contender.probe(world);
       return availability.available ? { available: true, version: `commit ${commit}` } : availability;
     },

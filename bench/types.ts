@@ -30,6 +30,7 @@ export type FigureName =
   | "loopBusy"
   | "loopCost"
   | "httpBusy"
+  | "appCost"
   | "clusterCost"
   | "stolen"
   | "nodeCpu"
@@ -93,6 +94,7 @@ export const FIGURES: Readonly<Record<FigureName, FigureInfo>> = {
     better: "neither",
     about: "what the leader's thread for HTTP used: 1 is all it can",
   },
+  appCost: { unit: "µs", better: "lower", about: "CPU of the application process for a call" },
   clusterCost: { unit: "µs", better: "lower", about: "CPU of all nodes together for an operation" },
   stolen: { unit: "cores", better: "neither", about: "CPU time that the hypervisor gave to other machines" },
   nodeCpu: { unit: "cores", better: "neither", about: "what the busiest node used" },
@@ -205,6 +207,8 @@ interface ContenderInfo {
   readonly about: string;
   /** Its Debian packages, which `--install` installs. */
   readonly packages: readonly string[];
+  /** The first version of Raftally that can run its workloads. An older baseline is skipped. */
+  readonly since?: string;
   /** The most rounds in which it takes part; all if left out. For workloads that take minutes (30 kills). */
   readonly rounds?: number;
   /** Only in a full run. */
@@ -257,7 +261,7 @@ export function contender<System>(of: ContenderOf<System>): Contender {
 
 /** The name of a contender or series of Raftally when it runs the baseline commit. Other names stay as they are. */
 export function baselineName(name: string): string {
-  return name.replace(/^raftally/, "baseline");
+  return name.replace(/^raftally/, "baseline").replace(/^limiter/, "baseline-limiter");
 }
 
 /** One figure of one series: `{ series: "etcd/put", figure: "rate" }`. It stands for the median over the rounds. */

@@ -1,5 +1,6 @@
 /** All contenders, in the order of a round. */
 
+import { raftallyApplication, redisApplication } from "../application/rows.ts";
 import { applyCost } from "../apply/apply-cost.ts";
 import { limiterRows } from "../rows/limiter.ts";
 import { beyondCache, mainRows, scriptRows } from "../rows/main.ts";
@@ -30,6 +31,8 @@ export const MAIN_SERIES: readonly string[] = MAIN.flatMap((one) =>
 
 export const CONTENDERS: readonly Contender[] = [
   ...MAIN,
+  redisApplication(MAIN_KEYS),
+  raftallyApplication(MAIN_KEYS),
   raftally,
   etcd,
   postgres,

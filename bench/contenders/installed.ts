@@ -43,6 +43,11 @@ export function findCommit(name: string): string | undefined {
   }
 }
 
+export function versionAt(commit: string): string {
+  const manifest = execFileSync("git", ["show", `${commit}:package.json`], { cwd: ROOT, encoding: "utf8" });
+  return (JSON.parse(manifest) as { version: string }).version;
+}
+
 /** Writes the source tree of a commit to `place`, which does not exist yet. The tree uses this clone's packages. */
 export function checkOut(commit: string, place: string): void {
   mkdirSync(place);

@@ -9,10 +9,13 @@ import { join } from "node:path";
 import { freePorts } from "../../chaos/index.ts";
 import { Child, output, versionOf } from "../child.ts";
 import { CONDA_PREFIX } from "../install.ts";
+import type { LoadResult } from "../load/closed-loop.ts";
 import { incr, PIPELINE, REDIS_CONNECTIONS, type RespWork, respLoad } from "../load/resp-load.ts";
 import { compilerLack } from "../programs.ts";
 import {
+  type Check,
   type Contender,
+  type ContenderOf,
   contender,
   type Sample,
   type StartContext,
@@ -31,13 +34,14 @@ function program(name: "redis-server" | "redis-cli"): string {
   return existsSync(installed) ? installed : name;
 }
 
-interface Redis {
+export interface Redis {
+  readonly directory: string;
   readonly children: readonly Child[];
   /** The port of the primary. */
   readonly port: number;
 }
 
-async function start({ directory, signal }: StartContext, replicas: number): Promise<Redis> {
+export async function startRedis({ directory, signal }: StartContext, replicas: number): Promise<Redis> {
   const ports = await freePorts(1 + replicas);
   const [primary = 0] = ports;
   const children: Child[] = [];
@@ -61,46 +65,50 @@ async function start({ directory, signal }: StartContext, replicas: number): Pro
       const sync = ["--appendfsync", "always", "--repl-diskless-sync-delay", "0"];
       const child = new Child(program("redis-server"), [...files, ...sync, ...follows]);
       children.push(child);
-      await child.until("ready", async () => (await cli(port, "PING").catch(() => "")) === "PONG", signal);
+      await child.until(
+        "ready",
+        async () => (await redisCli(port, "PING").catch(() => "")) === "PONG",
+        signal,
+      );
     }
     await children[0]?.until(
       "followed",
-      async () => (await cli(primary, "INFO", "replication")).split("state=online").length - 1 === replicas,
+      async () =>
+        (await redisCli(primary, "INFO", "replication")).split("state=online").length - 1 === replicas,
       signal,
     );
-    return { children, port: primary };
+    return { directory, children, port: primary };
   } catch (error) {
     await Promise.all(children.map((child) => child.stop()));
     throw error;
   }
 }
 
-async function cli(port: number, ...words: readonly string[]): Promise<string> {
+export async function redisCli(port: number, ...words: readonly string[]): Promise<string> {
   return (await output(program("redis-cli"), ["-h", "127.0.0.1", "-p", String(port), ...words])).trim();
 }
 
 /** Sums all counters in the server, because there are too many keys for a command line. There are no other keys. */
-async function sumOf(port: number): Promise<bigint> {
+export async function redisSumCheck(
+  port: number,
+  { acknowledged, underway }: Pick<LoadResult, "acknowledged" | "underway">,
+): Promise<Check> {
   const script = `local sum = 0
     for _, key in ipairs(redis.call("KEYS", "*")) do sum = sum + redis.call("GET", key) end
     return sum`;
-  return BigInt(await cli(port, "EVAL", script, "0"));
+  const found = BigInt(await redisCli(port, "EVAL", script, "0"));
+  return { about: "the sum of the keys", acknowledged: BigInt(acknowledged), found, underway };
 }
 
 async function increments({ port }: Redis, work: Work, timing: Timing): Promise<Sample> {
-  await cli(port, "FLUSHALL");
+  await redisCli(port, "FLUSHALL");
   // As in Raftally's rows, every counter exists before the load begins.
   const create = 'for at = 0, ARGV[1] - 1 do redis.call("SET", string.format("key:%012d", at), 0) end';
-  await cli(port, "EVAL", create, "0", String(work.keys));
+  await redisCli(port, "EVAL", create, "0", String(work.keys));
   const done = await respLoad(port, { ...work, command: incr("key") }, timing);
   return {
     figures: { rate: done.rate, ...done.figures },
-    check: {
-      about: "the sum of the keys",
-      acknowledged: BigInt(done.acknowledged),
-      found: await sumOf(port),
-      underway: done.underway,
-    },
+    check: await redisSumCheck(port, done),
   };
 }
 
@@ -129,13 +137,13 @@ async function probe(needsWaitAof: boolean): ReturnType<Contender["probe"]> {
   return { available: true, version: `Redis ${version}` };
 }
 
-const COMMON = {
+export const REDIS_COMMON: Pick<ContenderOf<Redis>, "packages" | "probe" | "stop"> = {
   packages: ["redis-server", "redis-tools", "gcc"],
   probe: () => probe(false),
   stop: async ({ children }: Redis): Promise<void> => {
     await Promise.all(children.map((child) => child.stop()));
   },
-} as const;
+};
 
 function mainWorkloads(keys: number, synced: string, barrier?: Work["barrier"]): WorkloadOf<Redis>[] {
   const work = { keys, connections: REDIS_CONNECTIONS, pipeline: 1, barrier };
@@ -155,33 +163,33 @@ function mainWorkloads(keys: number, synced: string, barrier?: Work["barrier"]):
 /** The counterpart of Raftally's main rows, with the same durability. */
 export function redisDurable(keys: number): Contender {
   return contender<Redis>({
-    ...COMMON,
+    ...REDIS_COMMON,
     id: "redis-durable",
     name: "Redis with WAITAOF",
     about: `a primary and two replicas, ${keys.toLocaleString("en")} random keys; appendfsync always, and WAITAOF 1 1 0 after each pipeline`,
     probe: () => probe(true),
-    start: (context) => start(context, REPLICAS),
+    start: (context) => startRedis(context, REPLICAS),
     workloads: mainWorkloads(keys, "synced by a majority", WAITAOF),
   });
 }
 
 export function redisMain(keys: number): Contender {
   return contender<Redis>({
-    ...COMMON,
+    ...REDIS_COMMON,
     id: "redis-main",
     name: "Redis, main rows",
     about: `a primary and two replicas, ${keys.toLocaleString("en")} random keys; appendfsync always, but replication is asynchronous, so a failover can lose acknowledged writes`,
-    start: (context) => start(context, REPLICAS),
+    start: (context) => startRedis(context, REPLICAS),
     workloads: mainWorkloads(keys, "synced by the primary alone"),
   });
 }
 
 export const redis: Contender = contender<Redis>({
-  ...COMMON,
+  ...REDIS_COMMON,
   id: "redis",
   name: "Redis",
   about: "a primary and two replicas, appendfsync always on each; replicas follow asynchronously",
-  start: (context) => start(context, REPLICAS),
+  start: (context) => startRedis(context, REPLICAS),
   workloads: [
     workload("incr", "INCR of one key, acknowledged by the primary alone", ONE),
     workload("incr-wait", "INCR of one key and WAIT 1: a replica has it in memory", {
@@ -192,11 +200,11 @@ export const redis: Contender = contender<Redis>({
 });
 
 export const redisAlone: Contender = contender<Redis>({
-  ...COMMON,
+  ...REDIS_COMMON,
   id: "redis-alone",
   fullOnly: true,
   name: "Redis alone",
   about: "one node without replicas, appendfsync always",
-  start: (context) => start(context, 0),
+  start: (context) => startRedis(context, 0),
   workloads: [workload("incr", "INCR of one key", ONE)],
 });

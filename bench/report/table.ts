@@ -77,30 +77,43 @@ function figuresTable({ series }: Result): string {
   return tableOf(head, rows);
 }
 
-const BASELINE_FIGURES: readonly FigureName[] = [
+const RATIO_FIGURES: readonly FigureName[] = [
   "rate",
+  "p50",
   "p99",
+  "appCost",
+  "clusterCost",
   "ready",
   "memoryLoaded",
   "applyCost",
   "flushCost",
 ];
 
-/** The section with the ratios to the baseline commit; empty if the run had no baseline. */
-function baselineSection({ series }: Result): readonly string[] {
-  const rows = series.flatMap(({ series: name }) => {
-    if (baselineName(name) === name) return [];
-    const cells = BASELINE_FIGURES.map((figure) => {
-      const ratio = ratioOf(series, { series: name, figure }, { series: baselineName(name), figure });
-      return ratio === undefined ? "" : spreadText(ratio, (value) => `${numberText(value)} ×`);
-    });
-    return cells.some((text) => text !== "") ? [[name, ...cells]] : [];
-  });
-  if (rows.length === 0) return [];
+/**
+ * The section with the ratios of each series to its counterpart; empty if the run measured no counterpart.
+ * @param counterpart returns the name unchanged if the series has none
+ */
+function ratioSection(
+  { series }: Result,
+  title: string,
+  counterpart: (name: string) => string,
+): readonly string[] {
+  const ratioCell = (name: string, figure: FigureName): string => {
+    const ratio = ratioOf(series, { series: name, figure }, { series: counterpart(name), figure });
+    return ratio === undefined ? "" : spreadText(ratio, (value) => `${numberText(value)} ×`);
+  };
+  const names = series
+    .map((one) => one.series)
+    .filter(
+      (name) => counterpart(name) !== name && RATIO_FIGURES.some((figure) => ratioCell(name, figure) !== ""),
+    );
+  if (names.length === 0) return [];
+  const figures = RATIO_FIGURES.filter((figure) => names.some((name) => ratioCell(name, figure) !== ""));
+  const rows = names.map((name) => [name, ...figures.map((figure) => ratioCell(name, figure))]);
   return [
-    "## Ratios to the baseline\n",
-    "Each figure divided by the baseline's. Higher is better for `rate`, and lower for the others.\n",
-    `${tableOf(["series", ...BASELINE_FIGURES], rows)}\n`,
+    `## Ratios to ${title}\n`,
+    `Each figure divided by ${title}'s. Higher is better for \`rate\`, and lower for the others.\n`,
+    `${tableOf(["series", ...figures], rows)}\n`,
   ];
 }
 
@@ -148,7 +161,8 @@ export function reportOf(result: Result): string {
     "Medians over the rounds, with their ranges in brackets.\n",
     `${figuresTable(result)}\n`,
     ...troublesOf(result).map((trouble) => `- ${trouble}\n`),
-    ...baselineSection(result),
+    ...ratioSection(result, "the baseline", baselineName),
+    ...ratioSection(result, "rate-limiter-flexible", (name) => name.replace(/^\w+-app\//, "redis-app/")),
     "## Workloads\n",
     "`cpu` is the load generator's own CPU use. `FIGURES` in `bench/types.ts` defines the other figures.\n",
     `${result.series.map((series) => workloadItem(series, result)).join("\n")}\n`,

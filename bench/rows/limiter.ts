@@ -1,4 +1,4 @@
-/** `/v1/limit` with policies, beside plain increments on the same cluster. Releases before 0.4 cannot run these rows. */
+/** `/v1/limit` with policies, beside plain increments on the same cluster. */
 
 import type { PolicySettings } from "../../src/client/index.ts";
 import { CONNECTIONS, probeRaftally } from "../contenders/raftally.ts";
@@ -82,6 +82,7 @@ export function limiterRows(keys: number): Contender {
     name: "Raftally, limits and events",
     about: `three nodes with their defaults, ${keys.toLocaleString("en")} random subjects`,
     packages: ["gcc"],
+    since: "0.4.0",
     probe: probeRaftally,
     start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
     stop: ({ raftally }) => raftally.cluster.stop(),

@@ -31,6 +31,24 @@ describe("the report", () => {
     expect(reportOf(resultOf(ours))).not.toContain("baseline");
   });
 
+  it("compares the limiter's rows with the baseline, and both clients with rate-limiter-flexible", () => {
+    const rates = {
+      "limiter/fixed": 70,
+      "baseline-limiter/fixed": 10,
+      "raftally-app/limit": 50,
+      "baseline-app/limit": 10,
+      "redis-app/limit": 100,
+    };
+    const report = reportOf(resultOf(...Object.entries(rates).map(([name, rate]) => seriesOf(name, [rate]))));
+    const ratios = [...report.matchAll(/^\| (\S+) +\| (\S+) × +\| (\S+) × +\|$/gm)];
+    expect(ratios.map((match) => match.slice(1))).toEqual([
+      ["limiter/fixed", "7", "0.143"],
+      ["raftally-app/limit", "5", "0.2"],
+      ["raftally-app/limit", "0.5", "2"],
+      ["baseline-app/limit", "0.1", "10"],
+    ]);
+  });
+
   it("gives the number of rounds of each series, and how many failed", () => {
     const report = reportOf(resultOf(seriesOf("a/x", [100]), seriesOf("b/y", [100, undefined, 90])));
     expect(report).toMatch(/\| a\/x +\| 1 +\|/);

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { raftallyApplication } from "../../bench/application/rows.ts";
 import { applyCost } from "../../bench/apply/apply-cost.ts";
 import { withBaseline } from "../../bench/baseline.ts";
 import { CONTENDERS } from "../../bench/contenders/all.ts";
@@ -95,6 +96,18 @@ function expectCounted(samples: ReadonlyMap<string, Sample>): void {
       expect(value, `${id} ${name}`).toBeGreaterThanOrEqual(0);
   }
 }
+
+describe("the application", { timeout: 120_000 }, () => {
+  it("counts every call, and reports its own and the servers' CPU time", async (context) => {
+    requires(context, "compiler");
+    const samples = await perform(raftallyApplication(1_000));
+    expectCounted(samples);
+    for (const [id, { figures }] of samples) {
+      expect(figures.appCost, id).toBeGreaterThan(0);
+      expect(figures.clusterCost, id).toBeGreaterThan(0);
+    }
+  });
+});
 
 describe("the state machine alone", { timeout: 60_000 }, () => {
   it("stores every increment of each kind, and reports the CPU time of applies and flushes", async () => {

@@ -1,0 +1,34 @@
+/** The argument of the application process. */
+
+export interface Job {
+  readonly backend: RaftallyBackend | RedisBackend;
+  /** The processes whose CPU time is `clusterCost`. */
+  readonly serverPids: readonly number[];
+  readonly warmupSeconds: number;
+  readonly seconds: number;
+  readonly load: Callers | { readonly expressPort: number };
+}
+
+export interface RaftallyBackend {
+  readonly call: "limit" | "increment" | "usage";
+  /** The file URL of the packed client, which may belong to an earlier commit. */
+  readonly clientModule: string;
+  readonly urls: readonly string[];
+  /** The name of the policy. The keys of all counters begin with this name and a colon. */
+  readonly name: string;
+}
+
+export interface RedisBackend {
+  readonly redisPort: number;
+}
+
+export interface Callers {
+  readonly callers: number;
+  readonly subjects: number;
+  /** Each caller waits for a random time of up to this many ms before each call. */
+  readonly thinkMsMax: number;
+}
+
+/** A limit that no subject reaches. */
+export const AMPLE = 1_000_000_000;
+export const WINDOW_SECONDS = 3_600;
