@@ -9,6 +9,8 @@ const NO_SUBJECT = "-";
 /** Matches the names of headers whose values must not appear in keys, backups or the dashboard. */
 const CREDENTIAL = /authorization|auth$|cookie|credential|jwt|key|password|secret|session|token/;
 const AUTHORIZATION_SCHEME = /^\S+\s+/;
+/** `a.b.c.d:port`, `[v6]:port` or `[v6]`. A client gets another port with each connection. */
+const WITH_PORT = /^(?:(\d+(?:\.\d+){3}):\d+|\[([\da-f]*:[\w:.%-]+)\](?::\d+)?)$/i;
 
 /**
  * Returns the subject, not escaped.
@@ -27,7 +29,11 @@ export function parseSubjectHeader(call: Call, name: string, isSecret: boolean):
 function identifyingPart(call: Call, name: string): string {
   const value = call.header(name) ?? "";
   // Each proxy appends an address, so only the last address is not the end user's own claim.
-  if (name === "x-forwarded-for") return value.slice(value.lastIndexOf(",") + 1).trim();
+  if (name === "x-forwarded-for")
+    return value
+      .slice(value.lastIndexOf(",") + 1)
+      .trim()
+      .replace(WITH_PORT, "$1$2");
   // The application might read any of the values.
   if (call.isRepeated(name)) return "";
   return name.endsWith("authorization") ? value.replace(AUTHORIZATION_SCHEME, "") : value;
