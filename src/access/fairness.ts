@@ -1,6 +1,6 @@
 /** Decides which clients share one turn in the queues of scripts and scans. */
 
-import { networkOf } from "../service/index.ts";
+import { networkOf } from "../base/index.ts";
 import { type Caller, INCREMENT_TENANT } from "./authenticator.ts";
 
 /**

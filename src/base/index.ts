@@ -46,6 +46,7 @@ export { parseLongIntegers } from "./long-integers.ts";
 export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
 export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
+export { isWideNetwork, networkOf } from "./networks.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
 export {
   type FieldName,

@@ -78,6 +78,11 @@ const FIELDS = {
     stored: "lateMs",
     help: "With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be longer",
   },
+  subjects: {
+    kind: "choice",
+    choices: ["ip"],
+    help: "With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Other text stays as it is. It cannot be changed later",
+  },
   enforce: {
     kind: "boolean",
     alsoIn: ["override"],

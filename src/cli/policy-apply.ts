@@ -1,7 +1,15 @@
 /** `raftally policy apply`: makes the cluster's policies equal to those of a JSON file. */
 
 import { readFile } from "node:fs/promises";
-import { countOf, duplicateName, encodingOf, PAGE_MAX, parseJson } from "../base/index.ts";
+import {
+  countOf,
+  duplicateName,
+  encodingOf,
+  isWideNetwork,
+  networkOf,
+  PAGE_MAX,
+  parseJson,
+} from "../base/index.ts";
 import {
   CommandFailure,
   createClient,
@@ -138,9 +146,21 @@ async function readPolicies(file: string): Promise<readonly WantedPolicy[]> {
   if (unknown !== undefined) throw refusal(`it has the field "${unknown}", but only "policies" is allowed`);
   return Object.entries(record('"policies"', policies)).map(([name, fields]) => {
     const { overrides: given, ...settings } = record(`the policy ${name}`, fields);
-    const overrides =
-      given === undefined ? given : new Map(Object.entries(record(`"overrides" of ${name}`, given)));
-    return { name, settings, overrides } as unknown as WantedPolicy;
+    const overrides = new Map<string, unknown>();
+    const hasAddresses = settings["subjects"] === "ip";
+    for (const [text, override] of given === undefined
+      ? []
+      : Object.entries(record(`"overrides" of ${name}`, given))) {
+      // The cluster lists an override under its network, and has no dry run for the overrides of a new policy.
+      const subject = hasAddresses ? networkOf(text) : text;
+      if (hasAddresses && isWideNetwork(text))
+        throw refusal(
+          `the override "${text}" of ${name} is wider than one IPv4 address or one IPv6 /64 network`,
+        );
+      if (overrides.has(subject)) throw refusal(`the policy ${name} has two overrides for ${subject}`);
+      overrides.set(subject, override);
+    }
+    return { name, settings, overrides: given && overrides } as unknown as WantedPolicy;
   });
 }
 

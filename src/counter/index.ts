@@ -59,6 +59,7 @@ export { type ListedEvent, readStatement, type Statement, type StatementQuery } 
 export { compareKeys } from "./key-order.ts";
 export { periodKeys } from "./legacy-limits/period-target.ts";
 export { closingTime } from "./limiter/closing.ts";
+export { withNetwork } from "./limiter/ip-subjects.ts";
 export {
   isLimiterQuery,
   isTimedQuery,

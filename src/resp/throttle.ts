@@ -5,7 +5,8 @@
 
 import { type Authenticator, type Caller, validCaller } from "../access/index.ts";
 import type { RateLimit } from "../base/index.ts";
-import { networkOf, type Throttling } from "../service/index.ts";
+import { networkOf } from "../base/index.ts";
+import type { Throttling } from "../service/index.ts";
 import type { Identity } from "./identity.ts";
 import { error } from "./replies.ts";
 

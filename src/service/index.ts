@@ -10,7 +10,7 @@ export { formatAnchor, type PeriodAt, periodAt, periodsAround } from "./calendar
 export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
-export { type LimitCheck, Limiter } from "./limiter/limiter.ts";
+export { type CheckResult, type LimitCheck, Limiter } from "./limiter/limiter.ts";
 export { anchorTime } from "./limiter/schedule.ts";
 export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./limiter/subjects.ts";
 export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-report.ts";
@@ -48,7 +48,6 @@ export { TextCache } from "./text-cache.ts";
 export { threadCpuUsage, threadUse } from "./thread-use.ts";
 export {
   type Budget,
-  networkOf,
   OwnThrottling,
   type StreamKind,
   type Throttling,

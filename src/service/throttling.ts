@@ -1,6 +1,5 @@
 /** The rate limit and the stream limits with which a node protects itself. All its client threads share them. */
 
-import { isIPv6 } from "node:net";
 import type { RateLimiterMemory, RateLimiterRes } from "rate-limiter-flexible";
 import { defined, hash52, type RateLimit } from "../base/index.ts";
 
@@ -40,26 +39,6 @@ export interface Throttling {
  */
 const CLIENTS_MAX = 100_000;
 const SHARED_ACCOUNTS = 1_024;
-
-/**
- * Returns an IPv4 address unchanged, and reduces an IPv6 address to its /64 network, because one machine can use every
- * address in that network.
- */
-export function networkOf(address: string | undefined): string {
-  if (address === undefined) return "unknown";
-  const mapped = /^::ffff:([0-9.]+)$/i.exec(address)?.[1];
-  if (mapped !== undefined) return mapped;
-  if (!isIPv6(address)) return address;
-  const [head = "", tail = ""] = (address.split("%")[0] ?? "").split("::");
-  const before = head === "" ? [] : head.split(":");
-  const after = tail === "" ? [] : tail.split(":");
-  const zeros = Array.from({ length: Math.max(0, 8 - before.length - after.length) }, () => "0");
-  const groups = address.includes("::") ? [...before, ...zeros, ...after] : before;
-  return `${groups
-    .slice(0, 4)
-    .map((group) => Number.parseInt(group, 16).toString(16))
-    .join(":")}::/64`;
-}
 
 export class OwnThrottling implements Throttling {
   readonly #limit: RateLimit | undefined;

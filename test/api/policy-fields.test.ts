@@ -5,7 +5,7 @@ import { fieldNames, mapFields } from "../../src/base/index.ts";
 import { type Fields, LimitBench } from "./limit-kit.ts";
 
 const POLICIES: readonly Fields[] = [
-  { max: 5, window: "1m", algorithm: "bucket", burst: 9, enforce: false },
+  { max: 5, window: "1m", algorithm: "bucket", burst: 9, enforce: false, subjects: "ip" },
   { max: 5, per: "month", zone: "Europe/Berlin", anchor: "2026-01-31", expires: "30d", lateEvents: "3d" },
 ];
 

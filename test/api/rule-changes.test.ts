@@ -186,6 +186,7 @@ it("only replaces rules below cluster version 6", async () => {
     ["PATCH", url("tokens?dryRun=true"), { max: 1 }],
     ["PATCH", url(ACME), { max: 1 }],
     ["PUT", url(ACME), SUBSCRIBED],
+    ["PUT", url("visitors?dryRun=true"), { ...MONTHLY, subjects: "ip" }],
     ["POST", "/v1/usage", { ...CALL, event: "a", ifClosed: "current" }],
   ] as const)
     expect(await old.refusal(method, path, body)).toBe("UPGRADE_PENDING");

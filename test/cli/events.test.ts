@@ -213,3 +213,20 @@ it("applies lateEvents from a file", async () => {
   writeFileSync(file, JSON.stringify({ policies: { tokens: { max: 100, per: "month", lateEvents: "5d" } } }));
   expect(await out(`policy apply ${file}`)).toBe("~ policy tokens: lateEvents 3d -> 5d");
 });
+
+it("matches the addresses in a file with the networks of the overrides", async () => {
+  await run("policy set p --max 9 --window 1m --subjects ip");
+  expect(await out("policy update p ::1 --max 0")).toBe('+ override p "0:0:0:0::/64": max 0');
+  const file = join(makeFolder(), "policies.json");
+  const apply = (name: string, ...subjects: string[]): Promise<Ran> => {
+    const overrides = Object.fromEntries(subjects.map((subject) => [subject, { max: 0 }]));
+    writeFileSync(
+      file,
+      JSON.stringify({ policies: { [name]: { max: 9, window: "1m", subjects: "ip", overrides } } }),
+    );
+    return run(`policy apply ${file} --prune --yes`);
+  };
+  expect(await apply("p", "::2")).toMatchObject({ exitCode: 0, out: "" });
+  for (const subjects of [["::1", "::2"], ["10.0.0.0/8"]])
+    expect(await apply("new", ...subjects)).toMatchObject({ exitCode: 2, out: "" });
+});

@@ -271,6 +271,7 @@ const policyFields = {
   window: duration,
   expires: duration,
   lateEvents: duration,
+  subjects: fc.constantFrom("ip", "none"),
   per: fc.constantFrom("month", "day", "never"),
   algorithm: fc.constantFrom("fixed", "bucket", "none"),
 };

@@ -24,6 +24,7 @@ import {
   takesAnchor,
   type Verdict,
   type WorkingSet,
+  withNetwork,
 } from "../../src/counter/index.ts";
 import { resolveEventPeriods, resolvePeriods } from "../../src/service/legacy-limits/candidate-periods.ts";
 import { inferPeriods } from "../../src/service/legacy-limits/inferred-periods.ts";
@@ -31,6 +32,7 @@ import { proposePeriod } from "../../src/service/limiter/proposals.ts";
 import { fixedSchedule, type Schedule, subjectSchedule } from "../../src/service/limiter/schedule.ts";
 import { add, command, expire, keyed, OPEN, place, remove, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
+import { IPV4, MAPPED_IPV4, WIDE_NETWORK } from "./naive-rules.ts";
 
 export const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
@@ -210,9 +212,11 @@ class HistoryMaker {
   #time = START_MS;
   /** Whether the history has events and `lateEvents` instead of clock resets. */
   readonly #hasEvents: boolean;
+  readonly #hasAddresses: boolean;
   #format: 4 | 5 = 4;
 
-  constructor(seed: number, hasEvents: boolean) {
+  constructor(seed: number, hasEvents: boolean, hasAddresses: boolean = false) {
+    this.#hasAddresses = hasAddresses;
     this.#prng = new Prng(seed);
     this.#hasEvents = hasEvents;
     this.#rules = new RuleDrawer(this.#prng);
@@ -282,11 +286,22 @@ class HistoryMaker {
   }
 
   /** The clock of the front end is sometimes wrong. */
-  #resolve(operation: Operation): Operation {
+  #resolve(given: Operation): Operation {
+    const operation = this.#hasAddresses ? this.#guessNetworks(given) : given;
     const time = this.#time + (this.#prng.chance(0.1) ? this.#prng.between(-12, 12) * HOUR_MS : 0);
     if (operation.kind !== "limit") return operation;
     if (this.#format === 4) return withPeriods(this.#table, operation, time);
     return withProposals(this.#table, operation, time, this.#prng.chance(0.8));
+  }
+
+  /** The front end may have cached the other kind of policy, and another kind for a retry. */
+  #guessNetworks(operation: Operation): Operation {
+    const settings = this.#prng.chance(0.7) ? ({ subjects: "ip" } as const) : {};
+    const guess = <Named extends Pick<PutOverride, "subject" | "address">>({ address, ...named }: Named) =>
+      withNetwork(settings, { ...named, subject: address ?? named.subject });
+    if (operation.kind === "override") return guess(operation);
+    if (operation.kind !== "limit") return operation;
+    return { ...operation, limits: operation.limits.map((one) => ("policy" in one ? guess(one) : one)) };
   }
 
   /** Has the options of payload format 5, anchors near the cluster time, and redeliveries after a long time. */
@@ -317,6 +332,7 @@ class HistoryMaker {
 
   #settings(shape: Shape): PolicySettings {
     const settings = this.#rules.policy(shape);
+    if (this.#hasAddresses && this.#prng.chance(0.7)) return { ...settings, subjects: "ip" };
     if (!this.#hasEvents || shape.unit === undefined) return settings;
     const lateMs = this.#prng.pick([undefined, ...LATE_MS]);
     return {
@@ -379,6 +395,7 @@ class HistoryMaker {
   }
 
   #subject(): string {
+    if (this.#hasAddresses) return this.#prng.pick([IPV4, MAPPED_IPV4, MAPPED_IPV4, WIDE_NETWORK]);
     return this.#prng.pick(["x", "x", "x", "y", ""]);
   }
 
@@ -420,6 +437,11 @@ export function usageHistory(
   upgradeAt: number = Number.POSITIVE_INFINITY,
 ): readonly (Payload & { items: Item[] })[] {
   return new HistoryMaker(seed, true).make(entries, upgradeAt);
+}
+
+/** Like {@link limiterHistory}, with policies for IP addresses. */
+export function addressHistory(seed: number, entries: number): readonly (Payload & { items: Item[] })[] {
+  return new HistoryMaker(seed, false, true).make(entries, 0);
 }
 
 /** A failure shrinks to the shortest beginning of its history. */

@@ -13,7 +13,7 @@ import {
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
 import { SMALL, WIDE } from "./commands.ts";
-import { limiterHistory } from "./limiter-commands.ts";
+import { addressHistory, limiterHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { LIMITER_CASES } from "./naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
@@ -60,6 +60,11 @@ function expectAgreement(
   limits: Limits,
   reached?: (name: string) => void,
   upgradeAt?: number,
+  makeHistory: (
+    seed: number,
+    entries: number,
+    upgradeAt?: number,
+  ) => ReturnType<typeof limiterHistory> = limiterHistory,
 ): void {
   const prng = new Prng(seed);
   const disk = new MemoryDisk();
@@ -68,7 +73,7 @@ function expectAgreement(
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   let flushes = flushForever(table, disk);
   // The empty entry removes the overrides of a policy that the last entry has deleted.
-  for (const [at, payload] of [...limiterHistory(seed, 50, upgradeAt), { elapsed: 0, items: [] }].entries()) {
+  for (const [at, payload] of [...makeHistory(seed, 50, upgradeAt), { elapsed: 0, items: [] }].entries()) {
     const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
     const where = `seed ${seed}, entry ${at}`;
     expect(bareOutcomes(payload.items, outcomes), where).toEqual(model.applyPayload(payload));
@@ -106,6 +111,11 @@ describe("the limiter", () => {
   it("agrees with the naive model in payload format 5, and across the upgrade", () => {
     for (let seed = 1; seed <= 40 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, seed % 2 === 0 ? 0 : 15);
+  });
+
+  it("agrees with the naive model on IP addresses", () => {
+    for (let seed = 1; seed <= 30 + cases(20); seed++)
+      expectAgreement(seed, WIDE, undefined, 0, addressHistory);
   });
 
   it("agrees with the naive model on further histories, also while idempotency keys are scarce", () => {

@@ -42,7 +42,7 @@ import {
   withoutId,
 } from "./naive-events.ts";
 import { type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
-import { isConsistent, MaxHistory, patched } from "./naive-rules.ts";
+import { isConsistent, isResolved, MaxHistory, patched, WIDE_NETWORK } from "./naive-rules.ts";
 import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
 
 /** The rules of the limiter, which the model reports when they decide an outcome. */
@@ -270,8 +270,8 @@ export class NaiveLimiter {
       return result;
     }
     if (!isConsistent(settings)) return "POLICY_CONFLICT";
-    const shape = ({ unit, windowMs, algorithm }: PolicySettings): string =>
-      `${unit} ${windowMs} ${algorithm}`;
+    const shape = ({ unit, windowMs, algorithm, subjects }: PolicySettings): string =>
+      `${unit} ${windowMs} ${algorithm} ${subjects}`;
     if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
       return "POLICY_CONFLICT";
     const policy: Policy = before ?? this.#create(operation, settings);
@@ -323,6 +323,7 @@ export class NaiveLimiter {
     const { subject, patch, newPeriod } = operation;
     const policy = this.policies.get(operation.policy);
     if (policy === undefined) return "POLICY_NOT_FOUND";
+    if (!isResolved(policy.settings, operation)) return "POLICY_CHANGED";
     const [before, overrides] = [policy.overrides.get(subject), policy.overrides.size];
     const startsPeriod = newPeriod !== undefined;
     if (startsPeriod && newPeriod <= (policy.restarts.get(subject) ?? -1)) {
@@ -332,6 +333,7 @@ export class NaiveLimiter {
     const fields = patch && patched<OverrideSettings>(before ?? {}, patch);
     const after =
       fields === undefined ? operation.settings : Object.keys(fields).length > 0 ? fields : undefined;
+    if (after && policy.settings.subjects && subject === WIDE_NETWORK) return "POLICY_CONFLICT";
     const { burst, zone, anchor, max } = after ?? {};
     if (!isConsistent({ ...policy.settings, burst, zone, anchor })) return "POLICY_CONFLICT";
     if (!this.#record(policy, subject, { zone, anchor })) return "POLICY_CONFLICT";
@@ -542,6 +544,7 @@ export class NaiveLimiter {
     const policy = this.policies.get(limit.policy);
     if (policy === undefined) return "POLICY_NOT_FOUND";
     const { settings, overrides, closedUpTo } = policy;
+    if (!isResolved(settings, limit)) return "POLICY_CHANGED";
     const changes = policy.changes.filter(
       ({ subject }) => subject === undefined || subject === limit.subject,
     );

@@ -917,6 +917,8 @@ function asText(operation: Operation): string {
     // Each attempt of a request has its periods resolved again.
     if (["resolved", "periods", "proposal", "running", "mayCreate", "adopts", "accepts"].includes(name))
       return undefined;
+    if (value instanceof Object && "address" in value)
+      return { ...value, subject: value.address, address: undefined };
     return typeof value === "bigint" ? `${value}n` : value;
   });
 }
@@ -925,7 +927,10 @@ function isRemembered(outcome: Outcome, operation: Operation): boolean {
   if (operation.kind === "limit" && operation.isUsage) return false;
   if (operation.kind === "limit")
     return outcome.kind === "done" && !outcome.verdicts?.some((one) => one.isExceeded && one.isEnforced);
-  return outcome.kind === "done" || !["IDEMPOTENCY_CAPACITY", "CLOCK_SKEW"].includes(outcome.code);
+  return (
+    outcome.kind === "done" ||
+    !["IDEMPOTENCY_CAPACITY", "CLOCK_SKEW", "POLICY_CHANGED"].includes(outcome.code)
+  );
 }
 
 function refusal(code: RefusalCode): Refusal {

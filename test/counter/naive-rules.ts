@@ -68,3 +68,15 @@ export class MaxHistory {
     return BigInt(until - from) * (max > rate ? max : rate);
   }
 }
+
+export const IPV4 = "192.0.2.1";
+export const MAPPED_IPV4 = "%3A%3Affff%3A192.0.2.1";
+export const WIDE_NETWORK = "192.0.2.0/24";
+
+/** Whether a front end has resolved the subject for this kind of policy. The model knows only the addresses above. */
+export function isResolved(
+  { subjects }: PolicySettings,
+  { subject, address = subject }: { readonly subject: string; readonly address?: string },
+): boolean {
+  return subject === (subjects === "ip" && address === MAPPED_IPV4 ? IPV4 : address);
+}

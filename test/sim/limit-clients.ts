@@ -14,6 +14,7 @@ import type {
   PutOverride,
   PutPolicy,
 } from "../../src/counter/index.ts";
+import { withNetwork } from "../../src/counter/index.ts";
 import { Limiter, type ReadResult, type WriteResult } from "../../src/service/index.ts";
 import {
   check,
@@ -23,6 +24,7 @@ import {
   resetSubject,
   type Shape,
 } from "../counter/limiter-commands.ts";
+import { IPV4, MAPPED_IPV4 } from "../counter/naive-rules.ts";
 import { LimitsHold } from "./checkers/limits-hold.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
@@ -73,6 +75,8 @@ export class LimitClients {
   readonly #policies: readonly (readonly [string, Shape])[];
   /** The policies that exist, as far as the operator knows. */
   readonly #created: Set<string> = new Set();
+  /** The policies for IP addresses. A deleted policy returns as the other kind, which outdates the caches of front ends. */
+  readonly #forAddresses: Set<string> = new Set();
   /** The operators and the usage clients prefer the node that has answered them last. */
   readonly #shared: Client = { session: undefined, node: undefined };
   #keys = 0;
@@ -119,7 +123,7 @@ export class LimitClients {
     const { prng } = this.#options;
     const missing = this.#policies.find(([name]) => !this.#created.has(name));
     const change = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
-    const operation = this.isUpgraded ? this.#rules.extend(change) : change;
+    const operation = this.isUpgraded ? this.#rules.extend(this.#withAddresses(change)) : change;
     const command: Command = prng.chance(0.2)
       ? { operation, idempotency: { kind: "key", key: `rule-${++this.#keys}` } }
       : { operation };
@@ -127,10 +131,18 @@ export class LimitClients {
       this.#later(OPERATOR_PAUSE_MS, () => this.write(command, () => undefined));
     this.write(command, (outcome) => {
       if (operation.kind !== "policy" || operation.patch !== undefined || outcome.kind !== "done") return;
-      if (operation.settings === undefined) this.#created.delete(operation.name);
-      else this.#created.add(operation.name);
+      const { name, settings } = operation;
+      if (settings !== undefined) this.#created.add(name);
+      else if (this.#created.delete(name) && this.isUpgraded && !this.#forAddresses.delete(name))
+        this.#forAddresses.add(name);
     });
     this.#later(missing ? 2 * PAUSE_MS : OPERATOR_PAUSE_MS, () => this.#operate());
+  }
+
+  #withAddresses(change: PutPolicy | PutOverride): PutPolicy | PutOverride {
+    if (!this.#forAddresses.has(change.kind === "policy" ? change.name : change.policy)) return change;
+    if (change.kind === "override") return withNetwork({ subjects: "ip" }, change);
+    return { ...change, settings: change.settings && { ...change.settings, subjects: "ip" } };
   }
 
   #change(): PutPolicy | PutOverride {
@@ -164,7 +176,7 @@ export class LimitClients {
   }
 
   #subject(): string {
-    return this.#options.prng.pick(["x", "x", "x", "y"]);
+    return this.#options.prng.pick([IPV4, IPV4, IPV4, MAPPED_IPV4]);
   }
 
   #operation(): CheckLimits {

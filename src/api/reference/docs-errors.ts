@@ -193,7 +193,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "There is no such policy.",
   ),
   POLICY_CONFLICT: explain(
-    "The request would change the `per`, `window` or `algorithm` of a policy, create a policy over existing " +
+    "The request would change the `per`, `window`, `algorithm` or `subjects` of a policy, create a policy over existing " +
       "counters, or store an override that does not fit its policy. A cluster can also have at most 1,000 " +
       "policies, an anchor or zone can change 32 times in 800 days, and `lateEvents` and `expires` 256 times. " +
       "`lateEvents` must stay shorter than the `expires` with which existing counters were created.",

@@ -52,8 +52,8 @@ const putPolicy = route({
   summary: "Create or replace a policy",
   description:
     "A policy is a named rule that limits each subject separately. It needs `max`, and `window` or `per`. A change " +
-    "applies to every call that starts after this response, and keeps what each subject has used. `per`, `window` " +
-    "and `algorithm` cannot be changed. A field that the body lacks is removed, with a warning if it affects invoices.\n\n" +
+    "applies to every call that starts after this response, and keeps what each subject has used. `per`, `window`, " +
+    "`algorithm` and `subjects` cannot be changed. A field that the body lacks is removed, with a warning if it affects invoices.\n\n" +
     "A new `anchor` or `zone` applies at once to a subject that has no usage in its running period. For any other " +
     "subject it applies when that period ends, beginning with one short period.\n\n" +
     "A closed period has no holds, and takes no more usage through the policy. It stays closed if `lateEvents` is " +
@@ -95,6 +95,8 @@ const putPolicy = route({
     const problem = policyProblem(settings);
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
     const { policy, isLegacy } = await readRules(call, node, { policy: name }, "change");
+    if (settings.subjects !== undefined)
+      await requireClusterVersion(node.service, STORED_PERIODS_VERSION, "a policy with subjects");
     const mayCreate = fields.adopt || (policy === undefined && !(await hasCounters(node.service, name)));
     const adoption = fields.adopt === true && !isLegacy && ({ adopts: true } as const);
     const operation = { kind: "policy", name, settings, mayCreate, ...adoption } as const;

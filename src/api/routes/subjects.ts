@@ -2,7 +2,13 @@
 
 import { z } from "zod";
 import { assert, defined, type FieldName, PAGE_MAX, STORED_PERIODS_VERSION } from "../../base/index.ts";
-import type { CheckLimits, OverrideSettings, RuleResult } from "../../counter/index.ts";
+import {
+  type CheckLimits,
+  limitKey,
+  type OverrideSettings,
+  type RuleResult,
+  withNetwork,
+} from "../../counter/index.ts";
 import { escapeSubject, isShortened, unescapeSubject } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -29,7 +35,7 @@ import { performLimit, usageFields } from "../steps/limit.ts";
 import { awaitAnchor, storeRunningPeriod } from "../steps/new-period.ts";
 import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
 import { exactJson } from "../steps/response-bodies.ts";
-import { inspectionNeed, RULE_ERRORS, readRules, requirePolicy } from "../steps/rules.ts";
+import { inspectionNeed, mayInspect, RULE_ERRORS, readRules, requirePolicy } from "../steps/rules.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
@@ -48,10 +54,14 @@ const USAGE = {
   override: { max: 500 },
 };
 
+/** `named` is the subject in an operation, and `shown` in a response. The caller needs both an address and its network. */
 async function readOverride(call: Call, node: RouteServices, path: SubjectPath, to: "change" | "inspect") {
-  const subject = escapeSubject(path.subject);
-  const { policy, override, time } = await readRules(call, node, { policy: path.policy, subject }, to);
-  return { policy: requirePolicy(policy), subject, before: override?.settings, time };
+  const given = { policy: path.policy, subject: escapeSubject(path.subject) };
+  const rules = await readRules(call, node, given, to);
+  const named = withNetwork(requirePolicy(rules.policy).settings, given);
+  const { policy, override, time } = named === given ? rules : await readRules(call, node, named, to);
+  const shown = named === given ? path.subject : unescapeSubject(named.subject);
+  return { policy: requirePolicy(policy), named, shown, before: override?.settings, time };
 }
 
 const NEW_PERIOD = z
@@ -69,7 +79,8 @@ async function changeOverride(
   node: RouteServices,
 ): Promise<Response> {
   const { call, param, body } = request;
-  const { policy, subject, before, time } = await readOverride(call, node, param, "change");
+  const { policy, named, shown, before, time } = await readOverride(call, node, param, "change");
+  const { subject } = named;
   const [isPatch, startsPeriod] = [call.method === "PATCH", body.newPeriod === true];
   if (isPatch || startsPeriod)
     await requireClusterVersion(
@@ -85,9 +96,9 @@ async function changeOverride(
   const zone = (isPatch && body.zone === undefined ? before : given)?.zone ?? policy.settings.zone;
   const start = startsPeriod && { newPeriod: await awaitAnchor({ anchor: given.anchor, zone }, time) };
   if (startsPeriod && request.query.dryRun !== "true") await storeRunningPeriod(node, policy.name, subject);
-  const operation = { kind: "override", policy: policy.name, subject, ...change, ...start } as const;
+  const operation = { kind: "override", ...named, ...change, ...start } as const;
   const describe = ({ after = {} }: RuleResult): object => ({
-    subject: param.subject,
+    subject: shown,
     ...describeSettings(after),
   });
   return await changeRule(
@@ -189,18 +200,18 @@ const deleteOverride = route({
       content: jsonContent("RuleDeleted", { deleted: { changed: true } }),
     },
   },
-  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT"],
+  errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CONFLICT", "POLICY_CHANGED"],
   curl: { options: "-X DELETE", target: "/v1/policies/api/subjects/acme" },
   async handle(request, node) {
-    const { policy, subject, before } = await readOverride(request.call, node, request.param, "change");
-    const operation = { kind: "override", policy: policy.name, subject, settings: undefined } as const;
+    const { policy, named, before } = await readOverride(request.call, node, request.param, "change");
+    const operation = { kind: "override", ...named, settings: undefined } as const;
     return await changeRule(request, { operation, read: { before, overrides: policy.overrides } }, node);
   },
 });
 
 /** A check that counts nothing, and so reports the usage. */
-function usageCheck(policy: string, subject: string): CheckLimits {
-  return { kind: "limit", limits: [{ policy, subject, cost: 0n }] };
+function usageCheck({ policy, subject }: SubjectPath): CheckLimits {
+  return { kind: "limit", limits: [{ policy, subject: escapeSubject(subject), cost: 0n }] };
 }
 
 function usageText(subject: string, { verdicts, time }: Checked, override?: OverrideSettings): string {
@@ -226,13 +237,17 @@ const readSubject = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { target: "/v1/policies/api/subjects/acme" },
   async handle({ call, param }, node) {
-    const { subject, before } = await readOverride(call, node, param, "inspect");
-    const check = node.limiter.check({ operation: usageCheck(param.policy, subject) }, true);
+    const { shown, before } = await readOverride(call, node, param, "inspect");
+    const check = node.limiter.check({ operation: usageCheck(param) }, true, (limits) => {
+      // `readOverride` has authorized the network, unless the policy was re-created since.
+      if (!limits.every((limit) => mayInspect(call, `${limitKey(limit)}:`)))
+        throw new ProblemError("POLICY_CHANGED", "the policy was replaced during the request");
+    });
     const result = await runCheck(node.service, check);
     assert(result.kind !== "redirect", "limit: every node serves a dry run");
     if (result.kind === "failed") throw toProblemError(result);
     if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
-    return uncached(call, usageText(param.subject, toChecked(result.outcome), before));
+    return uncached(call, usageText(shown, toChecked(result.outcome), before));
   },
 });
 
@@ -258,9 +273,9 @@ const resetSubject = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { options: "-X POST", target: "/v1/policies/api/subjects/acme/reset" },
   async handle({ call, param, headers: idempotency }, node) {
-    const { subject, before } = await readOverride(call, node, param, "change");
-    const operation: CheckLimits = { ...usageCheck(param.policy, subject), resets: true };
-    const format = (checked: Checked): string => usageText(param.subject, checked, before);
+    const { shown, before } = await readOverride(call, node, param, "change");
+    const operation: CheckLimits = { ...usageCheck(param), resets: true };
+    const format = (checked: Checked): string => usageText(shown, checked, before);
     return await performLimit(call, { operation, idempotency }, node, format);
   },
 });

@@ -12,6 +12,7 @@ import {
 } from "../../counter/index.ts";
 import type {
   AccessVersion,
+  CheckResult,
   LimitCheck,
   NodeRefusal,
   NodeService,
@@ -59,7 +60,9 @@ export async function checkLimits(
     await requireClusterVersion(service, STORED_PERIODS_VERSION, "ifClosed");
   const command = toCommand(operation, isDryRun ? undefined : idempotency);
   authorizeWrite(caller, command, isList);
-  const steps = node.limiter.check(withTenant(command, caller.tenant) as LimitCommand, isDryRun);
+  const steps = node.limiter.check(withTenant(command, caller.tenant) as LimitCommand, isDryRun, (limits) =>
+    authorizeWrite(caller, { operation: { ...operation, limits } }, isList),
+  );
   const result = await runCheck(service, steps, caller.accessVersion, forward);
   if (result.kind !== "applied") return result;
   const { outcome, index } = result;
@@ -68,7 +71,7 @@ export async function checkLimits(
   const checked = toChecked(outcome);
   const { verdicts, time, replayed } = checked;
   if (!isDryRun && !replayed && operation.resets !== true)
-    node.metrics.limits.count(operation.limits, verdicts);
+    node.metrics.limits.count(result.limits ?? operation.limits, verdicts);
   if (!verdicts.some(waitsForHolds)) return checked;
   const shortened = verdicts.map((verdict, position) =>
     withHoldExpiries(service, verdict, operation.limits[position]?.cost ?? 0n, { index, time }),
@@ -99,7 +102,7 @@ export async function runCheck(
   check: LimitCheck,
   accessVersion?: AccessVersion,
   forward: boolean = false,
-): Promise<WriteResult> {
+): Promise<CheckResult> {
   const write = (command: LimitCommand): Promise<WriteResult> =>
     forward ? service.forward(command, accessVersion) : service.write(command, accessVersion);
   let next = check.next();

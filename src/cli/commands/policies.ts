@@ -140,7 +140,7 @@ const set = command({
   summary: "create or replace a policy",
   about: [
     "Stores the policy, and prints what has changed. Specify the whole rule each time: --max, and --window or " +
-      "--per. Each subject keeps what it has used. --window, --per and --algorithm cannot be changed later.",
+      "--per. Each subject keeps what it has used. --window, --per, --algorithm and --subjects cannot be changed later.",
     "To change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME"],
@@ -215,7 +215,7 @@ const update = command({
       const { override: before } = await policies.subject(policy, subject);
       const stored = await policies.updateOverride(policy, subject, patch, { newPeriod, dryRun });
       const after = fieldNames("override").some((name) => name in stored) ? stored : undefined;
-      return { policy, subject, before, after, startsPeriod: newPeriod && stored.changed };
+      return { policy, subject: stored.subject, before, after, startsPeriod: newPeriod && stored.changed };
     });
   },
 });
@@ -279,12 +279,12 @@ const override = command({
     if (deletes === (newPeriod || Object.keys(settings).length > 0))
       throw new UsageError("specify either settings such as --max, or --delete", "policy override");
     return runChange(parsed, terminal, `change an override of the policy ${policy}`, async (policies) => {
-      const { override: before } = await policies.subject(policy, subject);
+      const { override: before, subject: counted } = await policies.subject(policy, subject);
       if (deletes) await policies.deleteOverride(policy, subject, { dryRun });
       const after = deletes
         ? undefined
         : await policies.override(policy, subject, settings, { newPeriod, dryRun });
-      return { policy, subject, before, after, startsPeriod: newPeriod && after?.changed === true };
+      return { policy, subject: counted, before, after, startsPeriod: newPeriod && after?.changed === true };
     });
   },
 });

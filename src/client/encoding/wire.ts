@@ -662,6 +662,7 @@ export interface Policy {
   readonly anchor?: string;
   readonly expires?: string;
   readonly lateEvents?: string;
+  readonly subjects?: "ip";
   readonly enforce: boolean;
   /** The number of subjects that have an override */
   readonly overrides: number;
@@ -681,6 +682,7 @@ export const Policy: Readers<Policy> = {
   anchor: optional(string),
   expires: optional(string),
   lateEvents: optional(string),
+  subjects: optional(oneOf("ip")),
   enforce: boolean,
   overrides: number,
   changed: optional(boolean),

@@ -21,7 +21,7 @@ export interface OverrideSettings extends Pick<PeriodOptions, "zone" | "anchor">
   readonly enforce?: boolean;
 }
 
-/** Give `window` or `per`. These two and `algorithm` cannot be changed later. */
+/** Give `window` or `per`. These two, `algorithm` and `subjects` cannot be changed later. */
 export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "per"> {
   readonly max: Int64;
   /** The length of the window, such as `1m`. */
@@ -32,6 +32,8 @@ export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "p
   readonly expires?: string;
   /** With `per`: closes each period this long after its end, such as `3d`. It must be shorter than `expires`. */
   readonly lateEvents?: string;
+  /** With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Needs servers of 0.5.0. */
+  readonly subjects?: "ip";
 }
 
 /** A missing field keeps its value, and null removes a field. */

@@ -11,19 +11,16 @@ import { keyInPeriod } from "../periods/periods.ts";
 import { refuseType } from "../small-value.ts";
 import type { PolicySubject } from "../working-set/period-rows.ts";
 import type { RuleRows } from "../working-set/rule-rows.ts";
+import { isSubjectOutdated } from "./ip-subjects.ts";
 import { findEvent, type OpenEvent } from "./limit-events.ts";
 import { Bucket, CounterMeter, type CounterTarget, type LimitView, type Meter } from "./meters.ts";
-import { calendarSerial, NO_POLICY } from "./rules.ts";
+import { calendarSerial, NO_POLICY, POLICY_CHANGED } from "./rules.ts";
 import { SlidingWindow } from "./sliding-window.ts";
 import { type Limit, limitKey, type Override, type Rule } from "./types.ts";
 
 /** The last segment of the counter of a policy's fixed window. */
 const WINDOW_SUFFIX = ":window";
 
-const POLICY_CHANGED: CommandRefusal = {
-  code: "POLICY_CHANGED",
-  detail: "The policy or its period changed while the request was on its way.",
-};
 const NEEDS_PERIODS: CommandRefusal = {
   code: "INVALID_BODY",
   detail: "A timestamp can only select a period, and this limit has a window.",
@@ -123,6 +120,7 @@ function findRule(
   const policy = rules.policy(limit.policy);
   if (policy === undefined) return NO_POLICY;
   const { settings } = policy;
+  if (isSubjectOutdated(settings, limit)) return POLICY_CHANGED;
   const { subject } = limit;
   const override = rules.override(policy, subject);
   // The cluster version may have changed since the front end resolved the periods.

@@ -2,7 +2,7 @@
  * The encodings that the limiter's operations, rows and outcomes share. Absent fields are null.
  *
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
- *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?]
+ *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?]
  *     patch     [[name, value?] ...]                                         sorted by the names of the API
  *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?]
@@ -82,9 +82,17 @@ export function decodeRule([max, algorithm, windowMs, burst, keepMs]: readonly u
 }
 
 export function encodePolicySettings(settings: PolicySettings): Wire {
-  const { unit, enforce, zone, anchor, lateMs } = settings;
+  const { unit, enforce, zone, anchor, lateMs, subjects } = settings;
   const rule = encodeRule(settings);
-  return wire.wireTuple([unit && PERIOD_UNITS.indexOf(unit), enforce, zone, anchor, ...rule, lateMs]);
+  return wire.wireTuple([
+    unit && PERIOD_UNITS.indexOf(unit),
+    enforce,
+    zone,
+    anchor,
+    ...rule,
+    lateMs,
+    subjects && true,
+  ]);
 }
 
 export function decodePolicySettings(value: unknown): PolicySettings {
@@ -96,6 +104,7 @@ export function decodePolicySettings(value: unknown): PolicySettings {
     zone: decodeOptional(zone, decodeLabel),
     anchor: decodeOptional(anchor, decodeLabel),
     lateMs: decodeOptional(rule[RULE_FIELDS], decodeDuration),
+    ...(rule[RULE_FIELDS + 1] === true && { subjects: "ip" as const }),
   };
   const problem = policyProblem(settings);
   if (problem !== undefined) throw new MalformedBytes(problem);

@@ -15,11 +15,13 @@ import type { OpenTotals } from "../types.ts";
 import { PERIODS } from "../working-set/period-rows.ts";
 import { mayHaveOverrideRows, RULES, type RuleRows } from "../working-set/rule-rows.ts";
 import { withClosing } from "./closing.ts";
+import { isSubjectOutdated } from "./ip-subjects.ts";
 import {
   CALENDARS_MAX,
   hasLegacyRules,
   NO_POLICY,
   overrideConflict,
+  POLICY_CHANGED,
   policyConflict,
   policyProblem,
   withCalendar,
@@ -28,6 +30,7 @@ import { PERIOD_CLEANUP, RULE_CLEANUP, scheduleCleanup } from "./states.ts";
 import type {
   Calendar,
   CalendarChange,
+  NamedSubject,
   OverrideSettings,
   Policy,
   PolicySettings,
@@ -46,10 +49,9 @@ export interface PutPolicy {
   readonly adopts?: true;
 }
 
-export interface PutOverride {
+export interface PutOverride extends NamedSubject {
   readonly kind: "override";
   readonly policy: string;
-  readonly subject: string;
   /** Undefined deletes the override. With `patch`, only `fullSubject` is used. */
   readonly settings: OverrideSettings | undefined;
   readonly patch?: RulePatch;
@@ -207,13 +209,14 @@ function decideOverride(rules: RuleRows, stamp: Stamp, operation: PutOverride): 
   const { subject, newPeriod } = operation;
   const policy = rules.policy(operation.policy);
   if (policy === undefined) return NO_POLICY;
+  if (isSubjectOutdated(policy.settings, operation)) return POLICY_CHANGED;
   const override = rules.override(policy, subject);
   const before = override?.settings;
   const { overrides } = policy;
   if (newPeriod !== undefined && newPeriod <= (override?.newPeriod ?? -1))
     return { before, after: before, overrides, startsPeriod: false, store: () => undefined };
   const settings = patchOverride(before, operation);
-  const conflict = settings && overrideConflict(policy, settings);
+  const conflict = settings && overrideConflict(policy, subject, settings);
   if (conflict !== undefined) return conflict;
   const calendars = withCalendar(override?.calendars ?? [], toCalendarChange(stamp, settings));
   if ("code" in calendars) return calendars;

@@ -4,6 +4,7 @@ import type { PayloadFormat } from "../../base/index.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { RefusalCode } from "../types.ts";
 import { closingProblem } from "./closing.ts";
+import { isWideSubject } from "./ip-subjects.ts";
 import type {
   Calendar,
   CalendarChange,
@@ -31,6 +32,10 @@ interface RuleRefusal {
 }
 
 export const NO_POLICY: RuleRefusal = { code: "POLICY_NOT_FOUND", detail: "There is no such policy." };
+export const POLICY_CHANGED: RuleRefusal = {
+  code: "POLICY_CHANGED",
+  detail: "The policy or its period changed while the request was on its way.",
+};
 
 /** Whether entries of this format follow the rules of cluster version 5 (see the folder `legacy-limits`). */
 export function hasLegacyRules(format: PayloadFormat): boolean {
@@ -85,6 +90,10 @@ export function policyConflict(
       ? undefined
       : conflict('Counters already have the prefix of this policy. Send "adopt":true to use them.');
   }
+  if (before.settings.subjects !== settings.subjects)
+    return conflict(
+      "The field subjects cannot be added or removed. Keep it as it is, or create a policy with another name.",
+    );
   const { unit, windowMs, algorithm } = before.settings;
   if (unit === settings.unit && windowMs === settings.windowMs && algorithm === settings.algorithm) {
     const problem = closingProblem(before.closings, settings, time);
@@ -95,7 +104,15 @@ export function policyConflict(
   );
 }
 
-export function overrideConflict({ settings }: Policy, override: OverrideSettings): RuleRefusal | undefined {
+export function overrideConflict(
+  { settings }: Policy,
+  subject: string,
+  override: OverrideSettings,
+): RuleRefusal | undefined {
+  if (isWideSubject(settings, subject))
+    return conflict(
+      "An override applies to one IPv4 address or one IPv6 /64 network, and this network is wider.",
+    );
   const problem =
     ruleProblem({ ...settings, burst: override.burst }, settings.unit !== undefined) ??
     calendarProblem(settings, override);

@@ -39,6 +39,7 @@ export interface PolicySettings extends Rule, Calendar {
   readonly enforce: boolean;
   /** How long after its end a period closes; never by default. */
   readonly lateMs?: number | undefined;
+  readonly subjects?: "ip" | undefined;
 }
 
 /** The settings that decide how long a period stays open and its counter exists, from the cluster time `since` on. */
@@ -122,10 +123,15 @@ interface LimitBase {
   readonly event?: string | undefined;
 }
 
-interface PolicyLimit extends LimitBase {
-  readonly policy: string;
+export interface NamedSubject {
   /** Escaped, so that it is one segment of a key. */
   readonly subject: string;
+  /** The client's escaped subject, if `subject` is its network (see ip-subjects.ts). It replaces `subject` in the fingerprint. */
+  readonly address?: string;
+}
+
+interface PolicyLimit extends LimitBase, NamedSubject {
+  readonly policy: string;
 }
 
 interface InlineLimit extends LimitBase {

@@ -2,7 +2,7 @@
  * Checks limits, and counts their costs if all allow the call.
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
- *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?] ...]]   see billing/proposal-codec.ts
+ *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?] ...]]   see billing/proposal-codec.ts
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
  */
@@ -80,7 +80,7 @@ export const LIMIT: Definition<CheckLimits> = {
   ...tupleCodec(encodeCheck, decodeCheck),
   fingerprint: (check) => [
     check.resets === true ? "reset limits" : "limits",
-    ...check.limits.flatMap((limit) => wireParts(encodeLimit({ ...limit, periods: undefined }))),
+    ...check.limits.flatMap((limit) => wireParts(encodeLimit(asRequested(limit)))),
     ...encodeEvents(check).flatMap(wireParts),
     ...check.limits.flatMap(({ ifClosed }, at) => (ifClosed === undefined ? [] : `ifClosed ${at}`)),
   ],
@@ -92,6 +92,16 @@ export const LIMIT: Definition<CheckLimits> = {
   apply: applyLimits,
 };
 
+function findAddress(limit: Limit): string | undefined {
+  return "address" in limit ? limit.address : undefined;
+}
+
+/** Undoes what the front end has resolved, which may differ in a retry. */
+function asRequested(limit: Limit): Limit {
+  const subject = findAddress(limit);
+  return subject === undefined ? { ...limit, periods: undefined } : { ...limit, periods: undefined, subject };
+}
+
 /** The outcome of a limit names its counter twice. */
 function limitBytes(limit: Limit): number {
   const periods =
@@ -99,7 +109,8 @@ function limitBytes(limit: Limit): number {
     periodBytes(limit.periods?.others) +
     proposalBytes(limit.proposal) +
     proposalBytes(limit.running);
-  return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + utf8Bytes(limit.event ?? "") + periods;
+  const texts = utf8Bytes(limit.event ?? "") + (findAddress(limit)?.length ?? 0);
+  return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + texts + periods;
 }
 
 function periodBytes(periods: readonly CandidatePeriod[] | undefined): number {
@@ -115,25 +126,27 @@ function neededAccess(limit: Limit, { resets, isUsage }: Check): Access<never> {
 }
 
 export function hasProposals({ limits }: Check): boolean {
-  return limits.some(({ proposal, ifClosed }) => proposal !== undefined || ifClosed !== undefined);
+  return limits.some((limit) => (limit.proposal ?? limit.ifClosed ?? findAddress(limit)) !== undefined);
 }
 
 function encodeCheck(check: Check): readonly Wire[] {
   const [events, hold, isUsage] = encodeEvents(check);
   const fields = [check.limits.map(encodeLimit), check.resets, events, hold, isUsage];
   if (!hasProposals(check)) return [TAG, ...fields];
-  const proposals = check.limits.map(({ proposal, ifClosed, running }) =>
+  const proposals = check.limits.map((limit) =>
     wire.wireTuple([
-      proposal && encodeProposal(proposal),
-      ifClosed && true,
-      running && encodeProposal(running),
+      limit.proposal && encodeProposal(limit.proposal),
+      limit.ifClosed && true,
+      limit.running && encodeProposal(limit.running),
+      findAddress(limit),
     ]),
   );
   return [PROPOSING_TAG, ...fields, proposals];
 }
 
 function withProposals(limit: wire.Draft<Limit>, value: unknown): Limit {
-  const [proposal, ifClosed, running] = wire.decodeArray(value);
+  const [proposal, ifClosed, running, address] = wire.decodeArray(value);
+  if (wire.isSet(address) && "policy" in limit) limit.address = decodeSubject(address);
   if (ifClosed === true) limit.ifClosed = "current";
   if (!wire.isSet(proposal)) return limit;
   if (!("policy" in limit)) throw new MalformedBytes("only a policy has stored periods");

@@ -4,7 +4,7 @@
  *     [19, name, mayCreate, policy?]
  *     [20, policy, subject, override?]
  *     [33, name, mayCreate, policy?, patch?, adopts?]
- *     [34, policy, subject, override?, patch?, newPeriod?]
+ *     [34, policy, subject, override?, patch?, newPeriod?, address?]
  *     result  [overrides, startsPeriod, before?, after?]
  */
 
@@ -53,9 +53,11 @@ const SETTINGS_BYTES = 360;
 const FULL_SUBJECT_BYTES_MAX = 16_384;
 
 function isExtended(operation: PutPolicy | PutOverride): boolean {
-  return (
-    (operation.patch ?? (operation.kind === "policy" ? operation.adopts : operation.newPeriod)) !== undefined
-  );
+  const option =
+    operation.kind === "policy"
+      ? (operation.adopts ?? operation.settings?.subjects)
+      : (operation.newPeriod ?? operation.address);
+  return (operation.patch ?? option) !== undefined;
 }
 
 function requiredVersion(operation: PutPolicy | PutOverride): number {
@@ -107,17 +109,18 @@ export const OVERRIDE: Definition<PutOverride> = {
   tags: [OVERRIDE_TAG, EXTENDED_OVERRIDE_TAG],
   version: requiredVersion,
   bytes: (operation) =>
-    settingsBytes(operation) + utf8Bytes(operation.subject + (operation.settings?.fullSubject ?? "")),
+    settingsBytes(operation) +
+    utf8Bytes(operation.subject + (operation.address ?? "") + (operation.settings?.fullSubject ?? "")),
   textProblem({ policy, subject, settings: { fullSubject = "" } = {} }) {
     const isValid = !hasLoneSurrogate(fullSubject) && utf8Bytes(fullSubject) <= FULL_SUBJECT_BYTES_MAX;
     if (isValid) return badKey({ key: `${policy}:${subject}` });
     return `the subject of an override must be valid Unicode of at most ${FULL_SUBJECT_BYTES_MAX} bytes`;
   },
   ...tupleCodec(encodeOverride, decodeOverride),
-  fingerprint: (operation) => {
-    const [, , , settings, ...extension] = encodeOverride(operation);
-    const rest = isExtended(operation) ? wireParts(extension) : [];
-    return ["override", operation.policy, operation.subject, ...wireParts(settings), ...rest];
+  fingerprint: ({ address, ...operation }) => {
+    const [, , , settings, patch, newPeriod] = encodeOverride(operation);
+    const rest = isExtended(operation) ? wireParts([patch, newPeriod]) : [];
+    return ["override", operation.policy, address ?? operation.subject, ...wireParts(settings), ...rest];
   },
   ...NO_KEYS,
   addsRows: ({ settings }) => settings !== undefined,
@@ -126,13 +129,19 @@ export const OVERRIDE: Definition<PutOverride> = {
 };
 
 function encodeOverride(operation: PutOverride): readonly Wire[] {
-  const { policy, subject, settings, patch, newPeriod } = operation;
+  const { policy, subject, settings, patch, newPeriod, address } = operation;
   const head = [isExtended(operation) ? EXTENDED_OVERRIDE_TAG : OVERRIDE_TAG, policy, wireString(subject)];
-  return [...head, settings && encodeOverrideSettings(settings), patch && encodePatch(patch), newPeriod];
+  return [
+    ...head,
+    settings && encodeOverrideSettings(settings),
+    patch && encodePatch(patch),
+    newPeriod,
+    address,
+  ];
 }
 
 function decodeOverride([tag, policy, subject, settings, ...rest]: readonly unknown[]): PutOverride {
-  const [patch, newPeriod] = tag === OVERRIDE_TAG ? [] : rest;
+  const [patch, newPeriod, address] = tag === OVERRIDE_TAG ? [] : rest;
   const operation: PutOverride = {
     kind: "override",
     policy: decodePolicyName(policy),
@@ -140,6 +149,7 @@ function decodeOverride([tag, policy, subject, settings, ...rest]: readonly unkn
     settings: decodeOptional(settings, decodeOverrideSettings),
     ...(isSet(patch) && { patch: decodePatch(patch, "override") }),
     ...(isSet(newPeriod) && { newPeriod: decodeMs(newPeriod) }),
+    ...(isSet(address) && { address: decodeSubject(address) }),
   };
   if (isSet(newPeriod) && !isSet((operation.patch ?? operation.settings)?.anchor))
     throw new MalformedBytes("a new period needs an anchor");

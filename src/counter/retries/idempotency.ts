@@ -235,6 +235,7 @@ export function isRemembered(outcome: Outcome, operation: Operation): boolean {
   if (operation.kind === "limit")
     return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) === false;
   if (outcome.kind !== "refused") return true;
+  if (outcome.code === "POLICY_CHANGED") return false;
   if (outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds) === true) return false;
   return outcome.code !== "IDEMPOTENCY_CAPACITY" && outcome.code !== "CLOCK_SKEW";
 }

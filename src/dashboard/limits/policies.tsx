@@ -98,13 +98,14 @@ function PolicyRow({
 
 /** `enforce` and `overrides` have their own places in the row. */
 function describeRule({ name, overrides, enforce, expires, ...rule }: Policy): string {
-  const { max, window, per, algorithm, zone, anchor, lateEvents, ...others } = rule;
+  const { max, window, per, algorithm, zone, anchor, lateEvents, subjects, ...others } = rule;
   const parts = [
     `${formatInteger(max)} per ${window ?? per}`,
     window && (algorithm === "bucket" ? algorithm : `${algorithm} window`),
     ...Object.entries(others).map(
       ([field, value]) => `${field} ${typeof value === "bigint" ? formatInteger(value) : value}`,
     ),
+    subjects && "by IP address",
     anchor && `from ${anchor}`,
     zone,
     lateEvents && `late events for ${lateEvents}`,

@@ -80,7 +80,7 @@ function Subject(target: Target): VNode {
   );
   return (
     <div class="limits-subject">
-      <h3 class="mono">{formatSubject(subject)}</h3>
+      <h3 class="mono">{formatSubject(data?.subject ?? subject)}</h3>
       {error !== undefined && (
         <p class="ops-problem" role="alert">
           {error}

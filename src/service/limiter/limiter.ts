@@ -1,8 +1,8 @@
 /**
- * The front end's part of a limit check: it resolves the periods, and decides between a read and a write. A check is a
+ * The front end's part of a limit check: it resolves periods and networks, and decides between a read and a write. A check is a
  * generator of requests to the node, so that the simulator can run it without promises.
  *
- * Nothing here decides a result. The state machine refuses periods that are out of date with POLICY_CHANGED, and the check
+ * Nothing here decides a result. The state machine refuses periods and networks that are out of date with POLICY_CHANGED, and the check
  * then reads the rules, the cluster time and the counters without a stored period, and tries again.
  */
 
@@ -17,6 +17,7 @@ import {
   type PeriodProposal,
   type Policy,
   type ResolvedPeriods,
+  withNetwork,
 } from "../../counter/index.ts";
 import { resolveEventPeriods, resolvePeriods } from "../legacy-limits/candidate-periods.ts";
 import { inferPeriods, type SubjectCounter } from "../legacy-limits/inferred-periods.ts";
@@ -30,7 +31,13 @@ type LimiterStep = ReadStep | { readonly kind: "write"; readonly command: LimitC
 type Steps<Result> = Generator<LimiterStep, Result, ReadResult | WriteResult>;
 
 /** A check that a read has answered is reported as applied, at the index of the state that was read. */
-export type LimitCheck = Steps<WriteResult>;
+export type LimitCheck = Steps<CheckResult>;
+
+/** `limits` is set if networks have replaced addresses. */
+export type CheckResult = WriteResult & { readonly limits?: readonly Limit[] };
+
+/** Throws if the caller may not check these limits. */
+type Authorize = (limits: readonly Limit[]) => void;
 
 interface CachedSchedule {
   /** Undefined for a policy with a window. */
@@ -94,13 +101,25 @@ export class Limiter {
     this.#wallClock = wallClock;
   }
 
-  /** @param request - a command whose limits lack their periods. */
-  *check(request: LimitCommand, isDryRun: boolean): LimitCheck {
-    const { limits } = request.operation;
+  /**
+   * @param request - a command whose limits lack their periods and networks.
+   * @param authorize - is called if a network replaces an address, because a prefix may cover only the address.
+   */
+  *check(request: LimitCommand, isDryRun: boolean, authorize?: Authorize): LimitCheck {
+    const given = request.operation.limits;
+    let limits = this.#withNetworks(given);
     const unknown = limits.filter((limit) => this.#cached(limit) === undefined);
     // A failure is no problem here, because the state machine checks the periods.
     if (unknown.length > 0) yield* this.#load(unknown, "stale");
     for (let attempt = 1; ; attempt++) {
+      if (attempt > 1 || unknown.length > 0) limits = this.#withNetworks(given);
+      try {
+        if (limits !== given) authorize?.(limits);
+      } catch (error) {
+        if (attempt > 1) throw error;
+        // The cached policy may be out of date. If it is not, the state machine refuses these subjects.
+        limits = given;
+      }
       const proposed = limits.map((limit) => this.#withPeriods(limit));
       const resolved = attempt === 1 ? proposed : yield* this.#withInferred(proposed);
       if ("kind" in resolved) return resolved;
@@ -109,7 +128,8 @@ export class Limiter {
       const { outcome } = result;
       const code = outcome.kind === "refused" ? outcome.code : undefined;
       if (!isDryRun) this.#remember(limits, outcome);
-      if (code !== "POLICY_CHANGED" || attempt === ATTEMPTS_MAX) return result;
+      if (code !== "POLICY_CHANGED" || attempt === ATTEMPTS_MAX)
+        return limits === given ? result : { ...result, limits };
       const failure = yield* this.#load(limits, "linearizable");
       if (failure !== undefined) return failure;
     }
@@ -156,6 +176,20 @@ export class Limiter {
       )
         this.#blocked.delete(blockedKey(limit));
     }
+  }
+
+  /** Returns the same list if no subject changes. */
+  #withNetworks(given: readonly Limit[]): readonly Limit[] {
+    let limits: Limit[] | undefined;
+    for (const [at, limit] of given.entries()) {
+      if (!("policy" in limit)) continue;
+      const policy = this.#policies.get(limit.policy);
+      const counted = policy === undefined ? limit : withNetwork(policy.settings, limit);
+      if (counted === limit) continue;
+      limits ??= [...given];
+      limits[at] = counted;
+    }
+    return limits ?? given;
   }
 
   #withPeriods(limit: Limit): Limit {

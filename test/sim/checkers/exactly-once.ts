@@ -51,11 +51,11 @@ export function exactlyOnce(limits: Limits): Watcher {
   };
 }
 
-/** Refusals that concern the idempotency key, the session or the front end's clock, and not the operation. Also limits that holds may free. */
+/** Refusals that concern the idempotency key, the session or the front end's clock or cache, and not the operation. Also limits that holds may free. */
 function isNeverRemembered(outcome: Outcome): boolean {
   if (outcome.kind === "refused" && outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds))
     return true;
-  return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_/.test(outcome.code);
+  return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_|^POLICY_CHANGED$/.test(outcome.code);
 }
 
 /** The retry of a refused limit check is checked again. */
@@ -83,6 +83,8 @@ function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | unde
 function words(value: unknown): string {
   return JSON.stringify(value, (name, part: unknown) => {
     if (["inMs", "periods", "proposal", "running", "required"].includes(name)) return undefined;
+    if (part instanceof Object && "address" in part)
+      return { ...part, subject: part.address, address: undefined };
     return typeof part === "bigint" ? `${part}n` : part;
   });
 }
