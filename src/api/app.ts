@@ -91,6 +91,11 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     toLeader,
     forward,
     throttling,
+    throttle,
+    respondToError(error, call) {
+      access.count(error);
+      return respondToError(error, call.requestId(), options);
+    },
     limiter: new Limiter(() => Date.now()),
     authenticator,
     audit: new AuditLog(options.onOperated),
@@ -107,10 +112,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     ({ enabled }) => enabled?.(services) ?? true,
   );
   const gate = new Gate(new Origins(service, options.origins), throttle);
-  const fail = (error: Error, context: ApiContext): Response => {
-    access.count(error);
-    return respondToError(error, context, options);
-  };
+  const fail = (error: Error, context: ApiContext): Response =>
+    services.respondToError(error, new Call(context));
   for (const route of routes.map((declaration) => mount(declaration, services))) {
     const handler = access.guard(route);
     if (route.forwardAuth)
@@ -203,8 +206,7 @@ function matchesWithSlashes(
   return path.startsWith(before) && path.endsWith(after) && path.length > before.length + after.length;
 }
 
-function respondToError(error: Error, context: ApiContext, options: ApiOptions): Response {
-  const requestId = new Call(context).requestId();
+function respondToError(error: Error, requestId: string, options: ApiOptions): Response {
   if (error instanceof ProblemError) return problemResponse(error.code, error.details, requestId);
   if (error instanceof InvariantViolation) options.onFatal(error);
   else options.onError?.(error, requestId);

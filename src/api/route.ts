@@ -10,6 +10,7 @@ import type { Limiter, NodeService, Throttling } from "../service/index.ts";
 import { type ApiContext, Call, type Route } from "./http/call.ts";
 import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
 import { refuseParameters } from "./http/target.ts";
+import type { Throttle } from "./http/throttle.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import type { PageOptions } from "./pages/page.ts";
 import type { AuditLog } from "./steps/audit.ts";
@@ -107,6 +108,8 @@ export interface RouteServices {
   /** Always forwards, for clients that cannot follow a redirect. */
   readonly forward: ToLeader;
   readonly throttling: Throttling;
+  readonly throttle: Throttle;
+  readonly respondToError: (error: Error, call: Call) => Response;
   readonly limiter: Limiter;
   readonly authenticator: Authenticator;
   readonly audit: AuditLog;
@@ -179,8 +182,16 @@ export function route<Param = undefined, Query = undefined, Headers = undefined,
   return declaration;
 }
 
-/** Builds the route's handler. It parses the path, the query, the headers and the body, and reports the first error. */
 export function mount(declaration: RouteDeclaration, node: RouteServices): Route {
+  const handler = callHandler(declaration, node);
+  return { ...declaration, handler: (context) => handler(context, new Call(context)) };
+}
+
+/** Builds the route's handler. It parses the path, the query, the headers and the body, and reports the first error. */
+export function callHandler(
+  declaration: RouteDeclaration,
+  node: RouteServices,
+): (context: ApiContext, call: Call) => Response | Promise<Response> {
   const { param: path, stream, errorFormat } = declaration;
   // This function is not `async`, because an extra promise per request would measurably slow down increments.
   const serve = (context: ApiContext, call: Call): Response | Promise<Response> => {
@@ -198,8 +209,7 @@ export function mount(declaration: RouteDeclaration, node: RouteServices): Route
       declaration.handle({ context, call, param, query, headers, body: read }, node),
     );
   };
-  const handler = errorFormat === undefined ? serve : withErrorFormat(errorFormat, serve);
-  return { ...declaration, handler: (context) => handler(context, new Call(context)) };
+  return errorFormat === undefined ? serve : withErrorFormat(errorFormat, serve);
 }
 
 /**

@@ -19,6 +19,8 @@ export const BATCH_MAX = 1_000;
 export const LIMITS_MAX = 16;
 /** The maximum number of events in one request to `POST /v1/usage`. */
 export const USAGE_MAX = 1_000;
+/** The maximum number of calls in one request to `POST /v1/calls`. */
+export const CALLS_MAX = 256;
 /** The most that one request may add with the `increment` permission, summed over all of its counters. */
 export const INCREMENT_MAX = 100;
 /** The maximum size of an HTTP request body. */

@@ -177,6 +177,7 @@ export class RaftallyClient {
       backoffMsMin: milliseconds("backoffMsMin", options.backoffMsMin ?? 50),
       backoffMsMax: milliseconds("backoffMsMax", options.backoffMsMax ?? 1_000),
       discoverMs: discoverMs === 0 ? 0 : milliseconds("discoverMs", discoverMs),
+      shareRequests: ISOLATES_REQUESTS ? false : options.shareRequests,
     };
     this.#caller = new Caller(this.#options);
     const sessions = ISOLATES_REQUESTS ? undefined : new Sessions(this.#caller, this.#options.timeoutMs);
@@ -744,7 +745,7 @@ function incrementRequest(key: string, change: Increment | Int64): HttpRequest {
   }
   if (!isAmount) INCREMENT_CHANGE.check(change);
   const body = printExact(isAmount ? { by: int64("the amount", change) } : incrementBody(change));
-  return { method: "POST", path: `${counterPath(key)}/increment`, headers: {}, body };
+  return { method: "POST", path: `${counterPath(key)}/increment`, headers: {}, body, shareable: "keyed" };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY, INVALID_HEADER. */

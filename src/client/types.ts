@@ -64,6 +64,11 @@ export interface ClientOptions {
    * its own `idempotencyKey` does not use the session.
    */
   readonly exactlyOnce?: "keys" | "sessions";
+  /**
+   * Whether concurrent limit checks, usage and increments share one HTTP request, if the node supports that. By default they
+   * do, but increments only at the URL of a member, because a proxy may choose the cluster by the key in the path.
+   */
+  readonly shareRequests?: boolean;
 }
 
 /** The options that every call accepts. */

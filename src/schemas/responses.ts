@@ -597,6 +597,16 @@ export const RESPONSE_SCHEMAS = {
   Incremented: incremented,
   Changed: changedCounter,
   BatchDone: batchDone,
+  CallResults: z.object({
+    results: z.array(
+      z.object({
+        call: whole.describe("The position of the call in the request, from 0"),
+        status: whole.describe("The HTTP status that the call's route gives"),
+        replayed: z.boolean().describe("Stands for the header `Idempotency-Replayed`").optional(),
+        body: z.looseObject({}).describe("The response of the call's route, or a problem document"),
+      }),
+    ),
+  }),
   Session: session,
   CarriedOut: forwarded,
   Allocated: allocated,

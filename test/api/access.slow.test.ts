@@ -33,6 +33,7 @@ function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
   if (need === "operator") return ["operate"];
   if (need === "increment") return ["increment", "count", "write"];
   if (need === "limit") return ["limit", "count", "write"];
+  if (need === "calls") return ["limit", "increment", "count", "write"];
   if (need === "rules") return ["read", "policies"];
   return need === "count" ? ["count", "write"] : [need];
 }

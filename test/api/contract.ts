@@ -280,8 +280,12 @@ export function holdToContract(api: Api): void {
   api.fetch = async (request, env, context) => {
     const response = await fetch(request, env, context);
     const type = response.headers.get("content-type")?.split(";", 1)[0] ?? "";
+    const isStream = response.headers.has("x-accel-buffering");
     const isText =
-      READ.includes(type) && request.method !== "HEAD" && !response.headers.has("content-encoding");
+      !isStream &&
+      READ.includes(type) &&
+      request.method !== "HEAD" &&
+      !response.headers.has("content-encoding");
     const body = isText ? await response.text() : undefined;
     const headers = new Map(response.headers);
     const incoming =

@@ -16,12 +16,14 @@ async function start(max = 100): Promise<MemoryCluster> {
   return cluster;
 }
 
-/** For each request: `open`, or how it can be recognized as a retry. */
+/** For each request that is not shared: `open`, or how it can be recognized as a retry. */
 function tokens({ sent }: MemoryCluster): readonly string[] {
-  return sent.map(({ line, headers }) => {
-    if (line === OPEN) return "open";
-    return headers.has("raftally-session") ? "session" : headers.has("idempotency-key") ? "key" : "none";
-  });
+  return sent
+    .filter(({ line }) => line !== "POST /v1/calls")
+    .map(({ line, headers }) => {
+      if (line === OPEN) return "open";
+      return headers.has("raftally-session") ? "session" : headers.has("idempotency-key") ? "key" : "none";
+    });
 }
 
 function problem(code: ErrorCode, retryAfterMs?: number): Response {
@@ -76,14 +78,15 @@ it("repeats a check with an unknown outcome by its place", async () => {
 
 it("continues its session after more refusals than the session has numbers", async () => {
   const cluster = await start(1);
-  await cluster.client.limit(API);
-  await cluster.client.limit(API);
+  const client = cluster.connect({ shareRequests: false });
+  await client.limit(API);
+  await client.limit(API);
   const { index } = cluster.service;
-  const results = await Promise.all(Array.from({ length: 300 }, () => cluster.client.limit(API)));
+  const results = await Promise.all(Array.from({ length: 300 }, () => client.limit(API)));
   expect(results.some(({ allowed }) => allowed)).toBe(false);
   expect(cluster.service.index).toBe(index);
   cluster.service.time += 60_000;
-  expect(await cluster.client.limit(API)).toMatchObject({ allowed: true });
+  expect(await client.limit(API)).toMatchObject({ allowed: true });
   expect(tokens(cluster).filter((token) => token !== "session")).toEqual(["open"]);
 });
 

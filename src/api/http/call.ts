@@ -63,6 +63,8 @@ export class Call {
   readonly authorization: Authorization | undefined;
   /** Only on a forward-auth route, where the `Authorization` header belongs to the gateway's client. */
   readonly gatewayToken: string | undefined;
+  /** Set if the body was part of another JSON document. */
+  readonly bodyText: string | undefined;
   readonly #request: Request;
   readonly #incoming: IncomingMessage | undefined;
   #body: Buffer | undefined;
@@ -183,6 +185,7 @@ type JsonText = string | undefined;
 
 /** @throws {ProblemError} UNSUPPORTED_MEDIA_TYPE, BODY_TOO_LARGE, INVALID_JSON. */
 export function readJsonText(call: Call): JsonText | Promise<JsonText> {
+  if (call.bodyText !== undefined) return call.bodyText;
   const length = call.header("content-length");
   if (length !== undefined && Number(length) > BODY_BYTES_MAX) throw tooLarge();
   // If Content-Length announces a body, a wrong Content-Type is refused before the body is read.
@@ -331,9 +334,10 @@ type Method = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
  * - `known`: any token is enough, and none is needed while access is open.
  * - `operator`: a token with the permission to operate is needed, even while access is open.
  * - `rules`: the caller must have `read` or `policies` for at least one key.
+ * - `calls`: the caller must have `limit` or `increment` for at least one key.
  * - A `Permission`: the caller must have it for at least one key. `requirePermissions` checks the request's keys later.
  */
-export type RoutePermission = "nothing" | "known" | "operator" | "rules" | Permission;
+export type RoutePermission = "nothing" | "known" | "operator" | "rules" | "calls" | Permission;
 
 export interface Route {
   readonly method: Method;

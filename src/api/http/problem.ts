@@ -1,6 +1,7 @@
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
 import { isExpiredPeriod } from "../../counter/index.ts";
 import { formatTimestamp, heldField } from "../steps/response-bodies.ts";
+import { textResponse } from "./text-response.ts";
 
 /** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
 interface ProblemDetails {
@@ -116,7 +117,7 @@ export function problemResponse(code: ErrorCode, details: ProblemDetails, reques
   if (ERRORS[code].status === 401) headers["WWW-Authenticate"] = "Bearer";
   if (details.replayed === true) headers["Idempotency-Replayed"] = "true";
   const body = problemText(code, details, { requestId });
-  return new Response(body, { status: ERRORS[code].status, headers });
+  return textResponse(body, headers, ERRORS[code].status);
 }
 
 /**

@@ -54,7 +54,7 @@ export class Throttle {
     const token = tokenOf(context);
     const caller =
       token === undefined ? undefined : validCaller(await this.#access.identify(token, "latest"));
-    await this.#charge(context, caller);
+    await this.charge(context, caller);
   }
 
   /**
@@ -67,11 +67,16 @@ export class Throttle {
     caller: Caller,
     respond: () => Response | Promise<Response>,
   ): Promise<Response> {
-    if (!this.#charges.has(context)) await this.#charge(context, caller);
+    if (!this.#charges.has(context)) await this.charge(context, caller);
     return this.mark(await respond(), context);
   }
 
-  async #charge(context: ApiContext, caller: Caller | undefined): Promise<void> {
+  hasCharged(context: ApiContext): boolean {
+    return this.#charges.has(context);
+  }
+
+  /** @throws {ProblemError} TOO_MANY_REQUESTS. */
+  async charge(context: ApiContext, caller: Caller | undefined): Promise<void> {
     const limit = caller?.rateLimit ?? this.#limit;
     if (limit === undefined) return;
     const address = networkOf(context.env?.incoming?.socket.remoteAddress);

@@ -81,6 +81,10 @@ export class Metrics {
     return this.#http.time(route, handler);
   }
 
+  routeTimes(route: Pick<Route, "method" | "path">): RouteTimes {
+    return this.#http.open(route);
+  }
+
   timeOthers(handler: ApiHandler): ApiHandler {
     return this.#http.time({ method: "any", path: "none" }, handler);
   }
@@ -210,13 +214,17 @@ class RouteTimes {
 class HttpTimes {
   readonly #routes: RouteTimes[] = [];
 
-  /** Wraps a handler to measure the time until its response is ready. A stream is timed until it starts. */
-  time(
-    { method, path }: { readonly method: string; readonly path: string },
-    handler: ApiHandler,
-  ): ApiHandler {
+  open({ method, path }: { readonly method: string; readonly path: string }): RouteTimes {
+    const known = this.#routes.find(({ labels }) => labels.route === path && labels.method === method);
+    if (known !== undefined) return known;
     const times = new RouteTimes({ route: path, method });
     this.#routes.push(times);
+    return times;
+  }
+
+  /** Wraps a handler to measure the time until its response is ready. A stream is timed until it starts. */
+  time(route: { readonly method: string; readonly path: string }, handler: ApiHandler): ApiHandler {
+    const times = this.open(route);
     const failed = (error: unknown, beganMs: number): never => {
       times.observe(error instanceof ProblemError ? ERRORS[error.code].status : 500, beganMs);
       throw error;

@@ -18,6 +18,7 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   read: "Permission: `read`.",
   increment: "Permission: `count`, or `increment` for a small increment.",
   limit: "Permission: `limit` or `count`.",
+  calls: "Permission: that of each call's route.",
   rules: "Permission: `read` or `policies`.",
   policies: "Permission: `policies`.",
   count: "Permission: `count`.",

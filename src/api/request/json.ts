@@ -11,6 +11,24 @@ export class NumberToken {
   constructor(source: string) {
     this.source = source;
   }
+
+  toJSON(): unknown {
+    return rawJSON(this.source);
+  }
+}
+
+/** The ES2023 types lack `JSON.rawJSON`. */
+const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
+
+/** The reverse of {@link parseJson}. @throws {ProblemError} INVALID_JSON. */
+export function printJson(value: unknown): string {
+  try {
+    return JSON.stringify(value, (_, field: unknown) =>
+      typeof field === "bigint" ? rawJSON(`${field}`) : field,
+    );
+  } catch {
+    throw new ProblemError("INVALID_JSON", "the body is nested too deeply");
+  }
 }
 
 /**

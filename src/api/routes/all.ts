@@ -2,6 +2,7 @@ import type { RouteDeclaration } from "../route.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { hitBadge } from "./badge.ts";
 import { writeBatch } from "./batch.ts";
+import { runCalls } from "./calls.ts";
 import { resetClock } from "./clock.ts";
 import { CLUSTER_ROUTES } from "./cluster.ts";
 import { COMPAT_ROUTES } from "./compat.ts";
@@ -36,6 +37,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   incrementCounter,
   ...WRITE_ROUTES,
   writeBatch,
+  runCalls,
   openSession,
   carryOutOperation,
   checkLimit,

@@ -10,6 +10,7 @@ import {
   mayReadStatus,
   type Need,
   needsConfirmation,
+  type Permission,
   refusalText,
   unmet,
 } from "../../access/index.ts";
@@ -303,10 +304,13 @@ export function checkRoutePermission(caller: Caller, need: RoutePermission): voi
     if (mayReadStatus(caller)) return;
     throw new ProblemError("TOKEN_REQUIRED", "node status and metrics need a token");
   }
+  const findMissing = (permission: Permission): Need | undefined =>
+    unmet(caller.permissions, [{ permission, start: undefined }]);
   if (need === "rules" && (caller.permissions.policies ?? []).length > 0) return;
-  const missing = unmet(caller.permissions, [
-    { permission: need === "rules" ? "read" : need, start: undefined },
-  ]);
+  const missing =
+    need === "calls"
+      ? findMissing("limit") && findMissing("increment")
+      : findMissing(need === "rules" ? "read" : need);
   if (missing !== undefined) throw permissionError(caller, missing);
 }
 

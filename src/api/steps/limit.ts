@@ -5,6 +5,7 @@ import { isRefusal, type Verdict } from "../../counter/index.ts";
 import type { NodeRefusal } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
+import { textResponse } from "../http/text-response.ts";
 import type { RouteServices } from "../route.ts";
 import { type Checked, checkLimits, type LimitRequest, requireLimiter } from "./check-limits.ts";
 import { eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
@@ -32,7 +33,7 @@ export async function performLimit(
       if (result.kind === "done") {
         if (operation.resets === true) node.audit.record(call, caller?.token, { reset: true }, result);
         const body = format(result);
-        return typeof body === "string" ? new Response(body, { headers: writeHeaders(call, result) }) : body;
+        return typeof body === "string" ? textResponse(body, writeHeaders(call, result)) : body;
       }
       if (caller !== undefined) authorizeWrite(caller, command, isList);
       const details = result.kind === "refused" ? refusalDetails(result, isList) : result;

@@ -15,6 +15,7 @@ import {
 import type { NodeService, Redirect, WriteResult } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
+import { textResponse } from "../http/text-response.ts";
 import { prefersText } from "../request/headers.ts";
 import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
 import { type AuditedChange, findOverwrites } from "./audit.ts";
@@ -178,8 +179,7 @@ export const CHANGE_RESPONDER: WriteResponder = {
   done(call, outcome, at) {
     const changed = onlyResult(outcome);
     const headers = counterHeaders(call, outcome);
-    if (!prefersText(call.header("accept")))
-      return new Response(changedText(changed, at), { status: 200, headers });
+    if (!prefersText(call.header("accept"))) return textResponse(changedText(changed, at), headers);
     headers["Content-Type"] = "text/plain; charset=utf-8";
     return new Response(`${changed.value}\n`, { status: 200, headers });
   },

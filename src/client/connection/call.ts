@@ -25,6 +25,8 @@ import {
 } from "./attempt.ts";
 import { Discovery, type DiscoveryOptions } from "./discovery.ts";
 import { Nodes } from "./nodes.ts";
+import { isCrossOrigin } from "./runtime.ts";
+import { Sharing } from "./sharing.ts";
 import { sleep } from "./sleep.ts";
 
 export interface CallerOptions extends DiscoveryOptions {
@@ -32,6 +34,7 @@ export interface CallerOptions extends DiscoveryOptions {
   readonly timeoutMs: number;
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
+  readonly shareRequests?: boolean | undefined;
 }
 
 /** The side effect of a call, which determines how a lost response is handled. */
@@ -50,6 +53,8 @@ interface CallSpec<T> {
   readonly timeoutMs: number | undefined;
   /** Overrides the client's attempt timeout, for requests that take a node longer. */
   readonly attemptTimeoutMs?: number;
+  /** Whether an earlier call has sent this write, and got no response. */
+  readonly isRepeat?: boolean;
 }
 
 /**
@@ -76,6 +81,8 @@ const LAST_ATTEMPT_MS_MIN = 100;
  * idempotency key after ten minutes, so a later retry could be applied twice.
  */
 const KEY_MS_MAX = 540_000;
+
+const UNKNOWN_KEYS_MAX = 10_000;
 
 type NextStep<T> =
   | { readonly kind: "done"; readonly value: T; readonly base: string }
@@ -127,6 +134,9 @@ export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
   readonly #discovery: Discovery;
+  /** The idempotency keys of the latest calls that ended with an unknown outcome. A program may repeat such a call. */
+  readonly #unknownKeys = new Set<string>();
+  readonly #sharing = new Map<string, Sharing>();
 
   constructor(options: CallerOptions) {
     this.#options = options;
@@ -140,7 +150,18 @@ export class Caller {
    * @throws {OutcomeUnknown} if a write may have been applied.
    * @throws the signal's reason if the call is aborted before anything may have been applied.
    */
-  async run<T>(call: CallSpec<T>): Promise<T> {
+  run<T>(call: CallSpec<T>): Promise<T> {
+    const key = call.effect.kind === "once" ? call.effect.idempotencyKey : undefined;
+    if (key === undefined) return this.#run(call);
+    const keys = this.#unknownKeys;
+    return this.#run(keys.has(key) ? { ...call, isRepeat: true } : call).catch((error: unknown) => {
+      if (error instanceof OutcomeUnknown) keys.add(key);
+      if (keys.size > UNKNOWN_KEYS_MAX) keys.delete(keys.values().next().value ?? key);
+      throw error;
+    });
+  }
+
+  async #run<T>(call: CallSpec<T>): Promise<T> {
     const { backoffMsMin, backoffMsMax } = this.#options;
     const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
     const deadline = performance.now() + timeoutMs;
@@ -231,13 +252,17 @@ export class Caller {
   ): Promise<NextStep<T>> {
     const sentMs = performance.now();
     const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;
-    const { fetch: fetchFn } = this.#options;
-    const result = await attempt(base, call.request, {
-      ...options,
-      fetch: fetchFn,
-      signal: call.signal,
-      silentSinceMs,
-    });
+    const { fetch: fetchFn, shareRequests } = this.#options;
+    const { timeoutMs, leftMs, forward } = options;
+    const settings = { timeoutMs, leftMs, forward, fetch: fetchFn, signal: call.signal, silentSinceMs };
+    const isRetry = call.isRepeat === true || progress.unknownSinceMs !== undefined;
+    const request = isRetry && hasToken(call) ? await this.#markRetry(base, call, timeoutMs) : call.request;
+    const { shareable } = request;
+    const isShared =
+      shareable !== undefined && (shareRequests ?? (shareable === "always" || this.#nodes.isMember(base)));
+    const result = await (isShared
+      ? this.#findSharing(base).attempt(request, settings)
+      : attempt(base, request, settings));
     if (result.kind === "lost") progress.silentSinceMs.set(base, silentSinceMs);
     else progress.silentSinceMs.delete(base);
     const verdict = classify(result, call.decode);
@@ -253,6 +278,30 @@ export class Caller {
     this.#discovery.noteFailure();
     if (verdict.unknown) progress.unknownSinceMs ??= sentMs;
     return verdict;
+  }
+
+  /** Asks the cluster to remember a refusal, so that an earlier attempt cannot count after it. */
+  async #markRetry(base: string, call: CallSpec<unknown>, timeoutMs: number): Promise<HttpRequest> {
+    // The CORS policy of nodes before release 0.5 would block a request with this header.
+    let isAllowed = !isCrossOrigin(base);
+    const probe = async (): Promise<void> => {
+      isAllowed = await this.#findSharing(base).hasRoute();
+    };
+    if (!isAllowed) await sleep(timeoutMs / 2, call.signal, probe());
+    const { request } = call;
+    return isAllowed ? { ...request, headers: { ...request.headers, "raftally-retry": "true" } } : request;
+  }
+
+  #findSharing(base: string): Sharing {
+    const known = this.#sharing.get(base);
+    if (known !== undefined) return known;
+    for (const url of this.#sharing.keys()) if (!this.#nodes.knows(url)) this.#sharing.delete(url);
+    const sharing = new Sharing(base, {
+      fetch: this.#options.fetch,
+      timeoutMs: this.#options.attemptTimeoutMs,
+    });
+    this.#sharing.set(base, sharing);
+    return sharing;
   }
 }
 
@@ -398,6 +447,10 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
 function retryAfterHeaderMs(headers: HttpResponse["headers"]): number {
   const text = headers.get("retry-after") ?? "";
   return /^[0-9]{1,5}$/.test(text) ? Number(text) * 1000 : 0;
+}
+
+function hasToken({ effect }: CallSpec<unknown>): boolean {
+  return effect.kind === "once" && (effect.idempotencyKey ?? effect.place) !== undefined;
 }
 
 function isKeyed({ effect }: CallSpec<unknown>): boolean {

@@ -30,6 +30,7 @@ export class Nodes {
   readonly #verified = new Map<string, string>();
   #latest: { readonly clusterId: string; readonly commit: number } | undefined;
   #isDirect = false;
+  #configuredMembers: readonly string[] = [];
   /** The URLs that did not respond to their latest request. */
   readonly #failing = new Set<string>();
   #preferred: string | undefined;
@@ -55,6 +56,11 @@ export class Nodes {
   /** Whether `url` is configured or discovered, as opposed to known only from a redirect. */
   knows(url: string): boolean {
     return this.isConfigured(url) || this.#members.has(url);
+  }
+
+  /** Whether `url` leads straight to a member, and not to a proxy. */
+  isMember(url: string): boolean {
+    return this.#configuredMembers.includes(url) || (this.#members.has(url) && this.isUsable(url));
   }
 
   isFailing(url: string): boolean {
@@ -160,6 +166,7 @@ export class Nodes {
     else this.#isDirect = false;
     this.#latest = { clusterId, commit };
     this.#members = members;
+    this.#configuredMembers = this.#configured.filter((url) => shareAddress([url], apis));
     this.#isDirect ||= apiUrl === undefined || shareAddress(this.#configured, [apiUrl, ...apis]);
     this.identify(base, status);
     for (const url of this.#failing) if (!this.knows(url)) this.#failing.delete(url);

@@ -32,6 +32,7 @@ interface SessionWrite<T> {
 
 interface Opening {
   readonly session: Promise<Session>;
+  opened?: Session;
   readonly startedMs: number;
   readonly deadline: number;
 }
@@ -51,7 +52,7 @@ export class Sessions {
 
   /**
    * Sends a write in the current session, with retries.
-   * @param fallback - sends the write in another way, within the given time, if the cluster denies a session.
+   * @param fallback - sends the write in another way, within the given time, if the cluster denies a session or the session is stalled.
    * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async write<T>(write: SessionWrite<T>, fallback?: (timeoutMs: number) => Promise<T>): Promise<T> {
@@ -62,14 +63,18 @@ export class Sessions {
       let opening: Opening;
       let session: Session;
       try {
-        [opening, session] = await this.#session(wait);
+        const current = this.#current;
+        [opening, session] = current?.opened ? [current, current.opened] : await this.#session(wait);
+        opening.opened = session;
       } catch (error) {
         if (fallback === undefined || !isDenial(error)) throw error;
         this.#deniedUntilMs = performance.now() + DENIED_MS;
         return fallback(Math.max(1, wait.deadline - performance.now()));
       }
+      if (fallback !== undefined && session.isStalled)
+        return fallback(Math.max(1, wait.deadline - performance.now()));
       const repeated = write.place === undefined ? undefined : session.retake(write.place);
-      const seq = repeated ?? (await session.take(wait));
+      const seq = repeated ?? session.takeNow() ?? (await session.take(wait));
       try {
         return await this.#send(write, session, seq, wait);
       } catch (error) {
@@ -95,6 +100,7 @@ export class Sessions {
           return { ...request, headers: { ...request.headers, "raftally-session": header } };
         },
         effect: { kind: "once", idempotencyKey: undefined, place },
+        isRepeat: isUnknown,
         decode,
         signal: wait.signal,
         timeoutMs: Math.max(1, wait.deadline - performance.now()),
@@ -250,9 +256,18 @@ class Session {
     return lowest ?? this.#next;
   }
 
-  /** Allocates the sequence number for a new write. Waits while too many are in use. */
+  /** Whether a few slow writes keep all others waiting. */
+  get isStalled(): boolean {
+    return !this.#hasRoom() && this.#pending.size < SESSION_PENDING_MAX / 2;
+  }
+
+  /** Allocates the sequence number for a new write, unless too many are in use. */
+  takeNow(): number | undefined {
+    return this.#waiting.length === 0 && this.#hasRoom() ? this.#allocate() : undefined;
+  }
+
+  /** Waits for a sequence number, after {@link takeNow} has found none. */
   take({ deadline, signal }: Wait): Promise<number> {
-    if (this.#waiting.length === 0 && this.#hasRoom()) return Promise.resolve(this.#allocate());
     let waiter: ((seq: number) => void) | undefined;
     return withDeadline<number>(
       { deadline, signal },

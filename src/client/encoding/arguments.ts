@@ -134,6 +134,7 @@ const CLIENT: Fields<ClientOptions> = {
   backoffMsMin: CHECKED_LATER,
   backoffMsMax: CHECKED_LATER,
   discoverMs: CHECKED_LATER,
+  shareRequests: orNull(BOOLEAN),
   exactlyOnce: orNull({
     expected: '"keys" or "sessions"',
     accepts: (value) => value === "keys" || value === "sessions",

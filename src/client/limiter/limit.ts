@@ -167,7 +167,7 @@ export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: 
     ...event,
     dryRun: dryRun || undefined,
   });
-  return { method: "POST", path: "/v1/limit", headers: {}, body };
+  return { method: "POST", path: "/v1/limit", headers: {}, body, shareable: "always" };
 }
 
 function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {

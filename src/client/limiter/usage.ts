@@ -45,7 +45,7 @@ export class Usage {
     OPTIONS.call.check(options);
     const isList = Array.isArray(given);
     const body = printExact(isList ? { events: given.map(eventBody) } : eventBody(given as UsageEvent));
-    const request = { method: "POST", path: "/v1/usage", headers: {}, body } as const;
+    const request = { method: "POST", path: "/v1/usage", headers: {}, body, shareable: "always" } as const;
     if (!isList) return this.#requests.write(request, options, decodeResult);
     return (await this.#requests.write(request, options, decodeResults)).results;
   }

@@ -1,0 +1,59 @@
+/** The response of `POST /v1/calls`: one JSON document with each result on its own line, so that it can be read as it arrives. */
+
+/** A finished call waits this many ms for the others. The response then becomes a stream, which costs both sides more. */
+const WAIT_MS = 20;
+
+const [HEAD, SEPARATOR, TAIL] = ['{"results":[\n', ",", "]}\n"];
+
+export class CallResults {
+  readonly response: Promise<Response>;
+  readonly #headers: Readonly<Record<string, string>>;
+  readonly #expected: number;
+  #added = 0;
+  #unsent = HEAD;
+  #respond: (response: Response) => void = () => undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #stream: ReadableStreamDefaultController<Uint8Array> | "cancelled" | undefined;
+
+  constructor(expected: number, requestId: string) {
+    this.#expected = expected;
+    this.#headers = { "Content-Type": "application/json", "X-Request-Id": requestId };
+    this.response = new Promise((resolve) => {
+      this.#respond = resolve;
+    });
+    if (expected === 0) this.#finish();
+  }
+
+  add(result: string): void {
+    if (this.#unsent === "") setImmediate(() => this.#send());
+    this.#unsent += `${this.#added++ === 0 ? "" : SEPARATOR}${result}\n`;
+    if (this.#added === this.#expected) this.#finish();
+    else this.#timer ??= setTimeout(() => this.#beginStream(), WAIT_MS);
+  }
+
+  #finish(): void {
+    clearTimeout(this.#timer);
+    this.#unsent += TAIL;
+    if (this.#stream === undefined) this.#respond(new Response(this.#unsent, { headers: this.#headers }));
+  }
+
+  #beginStream(): void {
+    const body = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        this.#stream = controller;
+        this.#send();
+      },
+      cancel: () => {
+        this.#stream = "cancelled";
+      },
+    });
+    this.#respond(new Response(body, { headers: { ...this.#headers, "X-Accel-Buffering": "no" } }));
+  }
+
+  #send(): void {
+    if (typeof this.#stream !== "object") return;
+    this.#stream.enqueue(Buffer.from(this.#unsent));
+    this.#unsent = "";
+    if (this.#added === this.#expected) this.#stream.close();
+  }
+}

@@ -1,0 +1,177 @@
+/** Sends several attempts in one request to `POST /v1/calls`, and gives each the result that its own request would have had. */
+
+import { TIMER_MS_MAX } from "../../base/index.ts";
+import { type Json, tryParse } from "../encoding/json.ts";
+import { lenient, object, pick } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import {
+  type AttemptOptions,
+  type AttemptResult,
+  attempt,
+  describeSilence,
+  type HttpRequest,
+  type HttpResponse,
+} from "./attempt.ts";
+import { normalizeBaseUrl } from "./base-url.ts";
+
+/** An attempt that ends at its own timeout or abort signal, whatever happens to the request that carries it. */
+export class SharedAttempt {
+  readonly request: HttpRequest;
+  readonly options: AttemptOptions;
+  /** Set once the attempt is sent. */
+  onSettled: (() => void) | undefined;
+  readonly #beganMs = performance.now();
+  readonly #timer: ReturnType<typeof setTimeout>;
+  #resolve: ((result: AttemptResult | Promise<AttemptResult>) => void) | undefined;
+
+  constructor(
+    request: HttpRequest,
+    options: AttemptOptions,
+    resolve: (result: AttemptResult | Promise<AttemptResult>) => void,
+  ) {
+    this.request = request;
+    this.options = options;
+    this.#resolve = resolve;
+    this.#timer = setTimeout(this.#giveUp, options.timeoutMs);
+    options.signal?.addEventListener("abort", this.#giveUp);
+  }
+
+  get isSettled(): boolean {
+    return this.#resolve === undefined;
+  }
+
+  settle(result: AttemptResult | Promise<AttemptResult>): void {
+    if (this.#resolve === undefined) return;
+    clearTimeout(this.#timer);
+    this.options.signal?.removeEventListener("abort", this.#giveUp);
+    this.#resolve(result);
+    this.#resolve = undefined;
+    this.onSettled?.();
+  }
+
+  /** Sends the attempt on its usual route, in the time that it has left. */
+  sendAlone(base: string): Promise<AttemptResult> {
+    const timeoutMs = Math.max(1, Math.ceil(this.#beganMs + this.options.timeoutMs - performance.now()));
+    const result = attempt(base, this.request, { ...this.options, timeoutMs });
+    this.settle(result);
+    return result;
+  }
+
+  readonly #giveUp = (): void => {
+    const { signal, silentSinceMs = this.#beganMs } = this.options;
+    const reason = describeSilence(signal, silentSinceMs);
+    this.settle({ kind: this.onSettled === undefined ? "notSent" : "lost", reason, cause: undefined });
+  };
+}
+
+export function callsRequest(requests: readonly HttpRequest[]): HttpRequest {
+  const headers = { accept: "application/json", "content-type": "application/json" };
+  return {
+    method: "POST",
+    path: "/v1/calls",
+    headers,
+    body: `{"calls":[${requests.map(formatCall).join(",")}]}`,
+  };
+}
+
+const CALL_HEADERS = ["idempotency-key", "raftally-session", "raftally-retry"];
+
+/** A path is percent-encoded, so it needs no escapes. */
+function formatCall({ path, headers, body }: HttpRequest): string {
+  let own = "";
+  for (const name of CALL_HEADERS)
+    if (headers[name] !== undefined) own += `${own && ","}"${name}":${JSON.stringify(headers[name])}`;
+  return `{"path":"${path}","headers":{${own}},"body":${body}}`;
+}
+
+export function listResults(json: Json | undefined): readonly Json[] | undefined {
+  const { results } = (json ?? {}) as { readonly results?: unknown };
+  return Array.isArray(results) ? results : undefined;
+}
+
+/** Whether a status means that the route is unknown or forbidden, so that no call was run. */
+export function isRejection(status: number): boolean {
+  return status === 501 || (status >= 300 && status < 500 && status !== 408 && status !== 429);
+}
+
+/**
+ * Returns what the request has shown about the route. Never rejects.
+ * @param onResponse - called when the response begins, or the request fails.
+ */
+export async function sendShared(
+  base: string,
+  attempts: readonly SharedAttempt[],
+  options: Pick<AttemptOptions, "fetch" | "forward">,
+  onResponse: () => void,
+): Promise<"works" | "unanswered" | "failed" | "rejected"> {
+  const controller = new AbortController();
+  let [open, answered] = [attempts.length, 0];
+  const onSettled = (): void => {
+    if (--open === 0 && answered < attempts.length) controller.abort();
+  };
+  for (const one of attempts) one.onSettled = onSettled;
+  const request = { ...callsRequest(attempts.map((one) => one.request)), streamed: true } as const;
+  const result = await attempt(base, request, {
+    ...options,
+    timeoutMs: TIMER_MS_MAX,
+    signal: controller.signal,
+  });
+  onResponse();
+  if (open === 0) return "unanswered";
+  if (result.kind === "redirect" || (result.kind === "response" && isRejection(result.status))) {
+    for (const one of attempts) if (!one.isSettled) void one.sendAlone(base);
+    return "rejected";
+  }
+  let failure: AttemptResult = result;
+  if (result.kind === "response" && result.stream !== undefined) {
+    const cause: unknown = await readResults(result.stream, (item) => {
+      const { call, status } = (item ?? {}) as Partial<CallResult>;
+      if (typeof call !== "number" || typeof status !== "number") return;
+      answered++;
+      attempts[call]?.settle(toAttemptResult(item as CallResult, result.base));
+    }).catch((error: unknown) => error);
+    if (open === 0) return answered > 0 ? "works" : "unanswered";
+    failure = { kind: "lost", reason: "the response ended before this call's result", cause };
+  }
+  for (const one of attempts) one.settle(failure);
+  return "failed";
+}
+
+type CallResult = {
+  readonly call: number;
+  readonly status: number;
+  readonly replayed?: true;
+  readonly body: Json;
+};
+
+async function readResults(
+  stream: ReadableStream<Uint8Array>,
+  onResult: (item: Json | undefined) => void,
+): Promise<void> {
+  const [reader, decoder] = [stream.getReader(), new TextDecoder()];
+  let [text, start, hasLines] = ["", 0, false];
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    text += decoder.decode(chunk.value, { stream: true });
+    for (let end = text.indexOf("\n", start); end >= 0; start = end + 1, end = text.indexOf("\n", start)) {
+      if (text[start] === ",") start++;
+      if (!text.startsWith('{"call":', start)) continue;
+      hasLines = true;
+      onResult(tryParse(text.slice(start, end)));
+    }
+  }
+  // A proxy may have formatted the document in its own way.
+  if (!hasLines) listResults(tryParse(text))?.forEach(onResult);
+}
+
+const NO_HEADERS: HttpResponse["headers"] = { get: () => null };
+const REPLAYED: HttpResponse["headers"] = {
+  get: (name) => (name === "idempotency-replayed" ? "true" : null),
+};
+
+const readLeader = lenient(object({ leader: object(pick(wire.Leader, "url")) }));
+
+function toAttemptResult({ status, replayed, body }: CallResult, base: string): AttemptResult {
+  const to = status === 307 ? normalizeBaseUrl(readLeader(body, "problem")?.leader.url ?? "") : undefined;
+  if (to !== undefined) return { kind: "redirect", to, isBare: false };
+  return { kind: "response", status, headers: replayed ? REPLAYED : NO_HEADERS, json: body, base };
+}

@@ -1,0 +1,125 @@
+/**
+ * Decides which attempts at one node share a request. Until a probe has found `POST /v1/calls` there, every attempt is sent
+ * at once on its usual route, as an older server, a proxy or a mocked `fetch` expects.
+ */
+
+import { CALLS_MAX } from "../../base/index.ts";
+import { type AttemptOptions, type AttemptResult, attempt, type HttpRequest } from "./attempt.ts";
+import { callsRequest, isRejection, listResults, SharedAttempt, sendShared } from "./shared-request.ts";
+
+/** Further attempts wait for a response. With a lower limit, they would wait for a large part of a distant node's round trip. */
+const IN_FLIGHT_MAX = 32;
+/** A longer call is sent alone. */
+const CALL_CHARACTERS_MAX = 4_096;
+/** A request takes no further call beyond this length, which stays below the usual limits of proxies. */
+const REQUEST_CHARACTERS_MAX = 32_768;
+/** The time until the next probe, after a failure and after a rejection of the route. */
+const REPROBE_MS = { failed: 1_000, rejected: 60_000 };
+
+/** Read once, so that the fake timers of a test do not stop its calls. Browsers have no `setImmediate`. */
+const afterThisTurn: (callback: () => void) => void =
+  Reflect.get(globalThis, "setImmediate") ?? queueMicrotask;
+
+type ProbeOptions = Pick<AttemptOptions, "fetch" | "timeoutMs">;
+
+export class Sharing {
+  readonly #base: string;
+  readonly #options: ProbeOptions;
+  #hasRoute = false;
+  #probe: Promise<void> | undefined;
+  #probeAtMs = 0;
+  /** The attempts in flight that were sent without the route. They do not count against `IN_FLIGHT_MAX`. */
+  #unshared = 0;
+  #inFlight = 0;
+  readonly #waiting: SharedAttempt[] = [];
+  #isScheduled = false;
+
+  constructor(base: string, options: ProbeOptions) {
+    this.#base = base;
+    this.#options = options;
+  }
+
+  /** Like `attempt`. */
+  attempt(request: HttpRequest, options: AttemptOptions): Promise<AttemptResult> {
+    if (characters(request) > CALL_CHARACTERS_MAX) return attempt(this.#base, request, options);
+    if (!this.#hasRoute) return this.#sendUnshared(request, options);
+    return new Promise((resolve) => {
+      this.#waiting.push(new SharedAttempt(request, options, resolve));
+      this.#schedule();
+    });
+  }
+
+  /** Probes the node if a probe is due. Nodes have the route from release 0.5 on. */
+  async hasRoute(): Promise<boolean> {
+    if (!this.#hasRoute) await this.#probeIfDue();
+    return this.#hasRoute;
+  }
+
+  async #sendUnshared(request: HttpRequest, options: AttemptOptions): Promise<AttemptResult> {
+    this.#unshared++;
+    const result = await attempt(this.#base, request, options);
+    // Every response of a node has a request ID. A mock that counts its calls usually sends none.
+    const isNode = result.kind === "response" && result.headers.get("x-request-id") !== null;
+    if (--this.#unshared > 0 && isNode) void this.hasRoute();
+    return result;
+  }
+
+  #probeIfDue(): Promise<void> | undefined {
+    if (performance.now() < this.#probeAtMs) return undefined;
+    this.#probe ??= attempt(this.#base, callsRequest([]), { ...this.#options, signal: undefined }).then(
+      (result) => {
+        this.#probe = undefined;
+        if (result.kind !== "response") this.#stopSharing("failed");
+        else if (result.status === 200 && listResults(result.json)?.length === 0) this.#hasRoute = true;
+        else this.#stopSharing(result.status < 300 || isRejection(result.status) ? "rejected" : "failed");
+      },
+    );
+    return this.#probe;
+  }
+
+  #stopSharing(cause: keyof typeof REPROBE_MS): void {
+    this.#hasRoute = false;
+    this.#probeAtMs = performance.now() + REPROBE_MS[cause];
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.length === 0) return;
+    this.#isScheduled = true;
+    afterThisTurn(() => {
+      this.#isScheduled = false;
+      while (this.#waiting.length > 0 && this.#inFlight < IN_FLIGHT_MAX) void this.#send(this.#take());
+    });
+  }
+
+  #take(): SharedAttempt[] {
+    const forward = this.#waiting[0]?.options.forward;
+    const most = this.#hasRoute ? CALLS_MAX : 1;
+    let [count, length] = [0, 0];
+    for (const { request, options } of this.#waiting) {
+      if (count === most || length > REQUEST_CHARACTERS_MAX || options.forward !== forward) break;
+      count++;
+      length += characters(request);
+    }
+    return this.#waiting.splice(0, count).filter(({ isSettled }) => !isSettled);
+  }
+
+  async #send(attempts: readonly SharedAttempt[]): Promise<void> {
+    const [first] = attempts;
+    if (first === undefined) return;
+    this.#inFlight++;
+    const onResponse = (): void => {
+      this.#inFlight--;
+      this.#schedule();
+    };
+    if (attempts.length === 1) return await first.sendAlone(this.#base).then(onResponse);
+    const options = { fetch: this.#options.fetch, forward: first.options.forward === true };
+    const outcome = await sendShared(this.#base, attempts, options, onResponse);
+    // Timeouts usually come from overload, which single requests would make worse.
+    if (outcome === "unanswered") await this.#probeIfDue();
+    else if (outcome !== "works") this.#stopSharing(outcome);
+  }
+}
+
+function characters({ path, body = "" }: HttpRequest): number {
+  return path.length + body.length;
+}

@@ -1,0 +1,97 @@
+import { expect, it } from "vitest";
+import { hashOfToken } from "../../src/access/index.ts";
+import { CALLS_MAX } from "../../src/base/index.ts";
+import { get, type Headers, INCREMENT, post } from "./kit.ts";
+import { type Fields, LimitBench } from "./limit-kit.ts";
+
+const CHECK = { path: "/v1/limit", body: { policy: "api", subject: "acme" } };
+
+async function run(bench: LimitBench, calls: readonly unknown[], headers: Headers = {}) {
+  const { results } = await bench.ok("POST", "/v1/calls", { calls }, headers);
+  return (results as { call: number; status: number; body: Fields }[]).sort((a, b) => a.call - b.call);
+}
+
+it("gives each call the response of its own route, whatever the others are", async () => {
+  const calls = [
+    CHECK,
+    { path: "/v1/limit", body: { policy: "none", subject: "acme" } },
+    { path: "/v1/limit" },
+    { path: "/v1/usage", body: { policy: "api", subject: "b\n", event: "e", by: 7 } },
+    { path: "/v1/counters/a%2Fb/increment" },
+    { path: "/v1/counters/%zz/increment" },
+    { path: INCREMENT, body: { by: 1.5 } },
+    { path: INCREMENT, body: { by: 2, max: 1 } },
+    { path: INCREMENT, headers: { "raftally-session": "id=9" } },
+  ];
+  const [shared, single] = [new LimitBench(), new LimitBench()];
+  for (const bench of [shared, single]) await bench.put("api", { max: 5, per: "month" });
+  const comparable = (body: unknown) => ({ ...(body as Fields), instance: 0, index: 0, revision: 0 });
+  for (const { call, status, body } of await run(shared, calls)) {
+    const given: { path?: string; body?: object; headers?: Headers } = calls[call] ?? {};
+    const response = await single.send("POST", `${given.path}`, given.body, given.headers);
+    expect([status, comparable(body)]).toEqual([response.status, comparable(await response.json())]);
+  }
+  expect(await shared.counters()).toEqual(await single.counters());
+});
+
+it("refuses malformed calls and other routes alone", async () => {
+  const calls = [
+    null,
+    { path: INCREMENT, headers: { authorization: "x" } },
+    { path: "/v1/calls" },
+    { path: INCREMENT },
+  ];
+  expect((await run(new LimitBench(), calls)).map(({ status }) => status)).toEqual([400, 400, 404, 200]);
+});
+
+it("keeps 64-bit amounts exact", async () => {
+  const { bench } = new LimitBench();
+  const body = `{"calls":[{"path":"${INCREMENT}","body":{"by":9007199254740993}}]}`;
+  expect(await (await post(bench, "/v1/calls", { body })).text()).toContain('"value":9007199254740993');
+});
+
+it.each([CHECK, { path: INCREMENT, body: { by: 2 } }])(
+  "replays a call to $path from its own route",
+  async (call) => {
+    const bench = new LimitBench();
+    await bench.put("api", { max: 5, window: "1m" });
+    const headers = { "idempotency-key": "k" };
+    const { index: _, ...body } = await bench.ok("POST", call.path, call.body, headers);
+    expect(await run(bench, [{ ...call, headers }])).toMatchObject([{ replayed: true, body }]);
+  },
+);
+
+it("checks the permissions of each call", async () => {
+  const bench = new LimitBench();
+  await bench.put("api", { max: 5, per: "day" });
+  const settings = {
+    access: { may: {} },
+    "token:t": { hash: hashOfToken("t"), may: { limit: ["api:acme:"] } },
+  };
+  for (const [name, value] of Object.entries(settings))
+    await bench.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
+  const others = [
+    { ...CHECK, body: { policy: "api", subject: "other" } },
+    { path: "/v1/usage", body: { ...CHECK.body, event: "e" } },
+    { path: INCREMENT },
+  ];
+  const results = await run(bench, [CHECK, ...others], { Authorization: "Bearer t" });
+  expect(results.map(({ status }) => status)).toEqual([200, 403, 403, 403]);
+});
+
+it("counts calls in the node's rate limit", async () => {
+  const bench = new LimitBench({ rateLimit: { requests: 3, seconds: 600 } });
+  const results = await run(bench, Array(5).fill({ path: INCREMENT }));
+  expect(results.map(({ status }) => status)).toEqual([200, 200, 200, 429, 429]);
+});
+
+it("takes the most calls, counts them in the metrics, and refuses more", async () => {
+  const bench = new LimitBench();
+  const calls = Array(CALLS_MAX + 1).fill({ path: INCREMENT });
+  expect((await bench.send("POST", "/v1/calls", { calls })).status).toBe(400);
+  await run(bench, calls.slice(1));
+  expect(await bench.counters()).toEqual({ hits: CALLS_MAX });
+  expect(await (await get(bench.bench, "/metrics")).text()).toMatch(
+    /_count\{[^}]*:key\/increment[^}]*\} 256\n/,
+  );
+});

@@ -1,0 +1,196 @@
+import { expect, it, onTestFinished, vi } from "vitest";
+import { serveApi } from "../../src/api/index.ts";
+import { type ClientOptions, OutcomeUnknown, RaftallyClient } from "../../src/client/index.ts";
+import { nodeId } from "../../src/raft/index.ts";
+import { makeBench } from "../api/kit.ts";
+import { type MemoryService, OWN } from "../api/memory-service.ts";
+import { failure } from "./kit.ts";
+import { memoryCluster } from "./memory-cluster.ts";
+
+const [CALLS, LIMIT] = ["POST /v1/calls", "POST /v1/limit"];
+
+function check(client: RaftallyClient, count: number, subject = "acme") {
+  return Promise.all(Array.from({ length: count }, () => client.limit({ policy: "api", subject })));
+}
+
+async function start(options: Partial<ClientOptions> = {}) {
+  const cluster = memoryCluster();
+  await cluster.client.policies.put("api", { max: 1_000, per: "day" });
+  const client = cluster.connect(options);
+  const takeLines = () => cluster.sent.splice(0).map(({ line }) => line);
+  const used = () => cluster.service.counter("api:acme:2030-03-10")?.value;
+  return { cluster, client, takeLines, used };
+}
+
+async function startSharing(options: Partial<ClientOptions> = {}) {
+  const started = await start(options);
+  const { client, takeLines } = started;
+  await expect.poll(() => check(client, 2, "warm-up").then(takeLines), { interval: 1 }).toEqual([CALLS]);
+  return started;
+}
+
+/** Delays the writes whose command contains "slow", until the returned function is called. */
+function delaySlowWrites(service: MemoryService): () => void {
+  const write = service.write.bind(service);
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  service.write = async (command) => {
+    if (JSON.stringify(command, ["operation", "key", "limits", "subject"]).includes("slow")) await released;
+    return write(command);
+  };
+  return release;
+}
+
+it("sends the calls of one turn together, and a lone call on its own route", async () => {
+  const { client, takeLines } = await startSharing();
+  const [checks, usage, refusal] = await Promise.all([
+    check(client, 3),
+    client.usage.record({ policy: "api", subject: "b", event: "e", by: 2n ** 60n }),
+    failure(client.limit({ policy: "none", subject: "acme" })),
+  ]);
+  expect(checks.map(({ used }) => used).sort()).toEqual([1n, 2n, 3n]);
+  expect([usage, refusal]).toMatchObject([{ used: 2n ** 60n }, { code: "POLICY_NOT_FOUND" }]);
+  await check(client, 1);
+  expect(takeLines()).toEqual([CALLS, LIMIT]);
+});
+
+it("splits calls that exceed the route's limits", async () => {
+  const { client, takeLines, used } = await startSharing({ exactlyOnce: "keys" });
+  await check(client, 600);
+  expect([takeLines(), used()]).toEqual([[CALLS, CALLS, CALLS], 600n]);
+  await check(client, 2, "x".repeat(5_000));
+  expect(takeLines()).toEqual([LIMIT, LIMIT]);
+});
+
+it("sends no probe for calls in sequence, or with shareRequests: false", async () => {
+  const { cluster, client, takeLines } = await start({ shareRequests: false });
+  for (let round = 0; round < 3; round++) await Promise.all([check(client, 5), check(cluster.client, 1)]);
+  expect(takeLines()).not.toContain(CALLS);
+});
+
+it("sends a mocked fetch only the program's calls", async () => {
+  const mock = vi.fn(async () => Response.json({ status: "counted" }));
+  const client = new RaftallyClient({ urls: ["http://localhost"], fetch: mock, discoverMs: 0 });
+  for (let round = 0; round < 3; round++)
+    await Promise.all(["a", "b"].map((event) => client.usage.record({ policy: "p", subject: "s", event })));
+  expect(mock).toHaveBeenCalledTimes(6);
+});
+
+it.each([200, 404])("probes once if a proxy answers the route with %d", async (status) => {
+  const { cluster, client, takeLines, used } = await start();
+  cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
+  for (let round = 0; round < 5; round++) await check(client, 3);
+  expect([takeLines().filter((line) => line === CALLS), used()]).toEqual([[CALLS], 15n]);
+});
+
+it.each([200, 302, 403, 404, 413, 502])("resends singly if the route later gets %d", async (status) => {
+  const { cluster, client, takeLines, used } = await startSharing();
+  cluster.intercept = async (line, send) => (line === CALLS ? new Response("<html>", { status }) : send());
+  await check(client, 2);
+  expect([takeLines().slice(0, 3), used()]).toEqual([[CALLS, LIMIT, LIMIT], 2n]);
+});
+
+it("reads a response that a proxy has reformatted", async () => {
+  const { cluster, client, takeLines } = await startSharing();
+  cluster.intercept = async (_, send) => new Response(JSON.stringify(await (await send()).json(), null, 2));
+  await check(client, 2);
+  expect(takeLines()).toEqual([CALLS]);
+});
+
+it("retries only the calls whose results are cut off, marks the retries, and counts each call once", async () => {
+  const { cluster, client, used } = await startSharing();
+  cluster.intercept = async (line, send) =>
+    line === CALLS ? new Response((await (await send()).text()).slice(0, -20)) : send();
+  await check(client, 3);
+  expect(cluster.sent.map(({ headers }) => headers.get("raftally-retry"))).toEqual([null, "true"]);
+  expect(used()).toBe(3n);
+});
+
+it("marks a program's repeat of a call with an unknown outcome", async () => {
+  const { cluster, client, takeLines } = await start();
+  cluster.intercept = async () => Response.json({ code: "INTERNAL" }, { status: 500 });
+  expect(await failure(client.increment("k", 1, { idempotencyKey: "a" }))).toBeInstanceOf(OutcomeUnknown);
+  cluster.intercept = undefined;
+  takeLines();
+  for (const idempotencyKey of ["a", "b"]) await client.increment("k", 1, { idempotencyKey });
+  expect(cluster.sent.map(({ headers }) => headers.get("raftally-retry"))).toEqual(["true", null]);
+});
+
+it("follows the redirects of shared calls", async () => {
+  const { cluster, client, used } = await startSharing({ urls: ["http://localhost", "http://leader"] });
+  cluster.service.instead = { kind: "redirect", leader: nodeId("n2"), url: "http://leader" };
+  cluster.intercept = async (_, send) => {
+    const response = await send();
+    cluster.service.instead = undefined;
+    return response;
+  };
+  await check(client, 2);
+  expect([used(), cluster.sent.some(({ headers }) => headers.has("raftally-retry"))]).toEqual([2n, false]);
+});
+
+it("shares increments by default only with a member", async () => {
+  const increment = (client: RaftallyClient) => Promise.all([client.increment("a"), client.increment("b")]);
+  const [proxied, direct] = [
+    await start({ discoverMs: 1 }),
+    await start({ discoverMs: 1, urls: ["http://localhost:4000"] }),
+  ];
+  for (const { service } of [proxied.cluster, direct.cluster])
+    service.about = { configuration: { ...service.status().configuration, members: [OWN] } };
+  const round = async () => {
+    for (const { client } of [proxied, direct]) await increment(client);
+    return direct.takeLines().filter((line) => line.startsWith("POST"));
+  };
+  await expect.poll(round, { interval: 2 }).toEqual([CALLS]);
+  expect(proxied.takeLines()).not.toContain(CALLS);
+});
+
+it("does not send a call that is aborted in its turn", async () => {
+  const { client, used } = await startSharing({ exactlyOnce: "keys" });
+  const controller = new AbortController();
+  const aborted = failure(client.limit({ policy: "api", subject: "acme" }, { signal: controller.signal }));
+  controller.abort("gone");
+  await check(client, 2);
+  expect([await aborted, used()]).toEqual(["gone", 2n]);
+});
+
+it("continues past a slow check that holds up its session", async () => {
+  const { cluster, client, used } = await startSharing({ attemptTimeoutMs: 60_000 });
+  const release = delaySlowWrites(cluster.service);
+  const slow = check(client, 1, "slow");
+  for (let round = 0; round < 30; round++) await check(client, 10);
+  release();
+  expect([used(), await slow]).toMatchObject([300n, [{ used: 1n }]]);
+});
+
+it("answers a call while others of its request are slow, time out or are aborted", async () => {
+  const { api, service } = makeBench();
+  const server = await serveApi(api, { host: "127.0.0.1", port: 0 });
+  onTestFinished(() => server.close(0));
+  const spy = vi.fn(fetch);
+  const patient = { attemptTimeoutMs: 60_000, timeoutMs: 60_000, discoverMs: 0 };
+  const client = new RaftallyClient({
+    urls: [`http://127.0.0.1:${server.port}`],
+    fetch: spy,
+    shareRequests: true,
+    ...patient,
+  });
+  const countRequests = async () => {
+    spy.mockClear();
+    await Promise.all([client.increment("a"), client.increment("b")]);
+    return spy.mock.calls.length;
+  };
+  await expect.poll(countRequests, { interval: 1 }).toBe(1);
+  spy.mockClear();
+  const [release, controller] = [delaySlowWrites(service), new AbortController()];
+  const slow = client.increment("slow");
+  const aborted = failure(client.increment("slow-2", 1, { signal: controller.signal }));
+  const late = failure(client.increment("slow-3", 1, { timeoutMs: 300 }));
+  expect(await client.increment("fast")).toMatchObject({ value: 1n });
+  controller.abort();
+  for (const error of [await aborted, await late]) expect(error).toBeInstanceOf(OutcomeUnknown);
+  release();
+  expect(await slow).toMatchObject({ value: 1n, replayed: false });
+  expect(spy).toHaveBeenCalledTimes(1);
+});
