@@ -136,8 +136,11 @@ it("shares increments by default only with a member", async () => {
     await start({ discoverMs: 1 }),
     await start({ discoverMs: 1, urls: ["http://localhost:4000"] }),
   ];
+  const { id, incarnation, peer, api } = OWN;
   for (const { service } of [proxied.cluster, direct.cluster])
-    service.about = { configuration: { ...service.status().configuration, members: [OWN] } };
+    service.about = {
+      configuration: { ...service.status().configuration, members: [{ id, incarnation, peer, api }] },
+    };
   const round = async () => {
     for (const { client } of [proxied, direct]) await increment(client);
     return direct.takeLines().filter((line) => line.startsWith("POST"));
