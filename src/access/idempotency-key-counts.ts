@@ -21,7 +21,8 @@ export class IdempotencyKeyCounts {
 
   /** Counts the command if the state machine has remembered a new idempotency key for it. */
   count(token: string | undefined, { idempotency, operation }: Command, outcome: Outcome): void {
-    if (idempotency?.kind !== "key" || outcome.replayed || !isRemembered(outcome, operation)) return;
+    if (idempotency?.kind !== "key" || outcome.replayed || !isRemembered(outcome, operation, idempotency))
+      return;
     if (outcome.kind === "refused" && outcome.code.startsWith("IDEMPOTENCY_")) return;
     // The member that forwards a Redis command over HTTP counts that command for its client's token.
     if (token === MEMBER_NAME) return;

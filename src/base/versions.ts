@@ -49,6 +49,8 @@ export const EVENTS_VERSION = 5;
 export const SMALL_VALUES_VERSION = 5;
 /** The first cluster version in which the periods of policies are stored, and rules can be patched. */
 export const STORED_PERIODS_VERSION = 6;
+/** The first cluster version in which a command can be marked as a retry. */
+export const FINAL_REFUSALS_VERSION = 6;
 export const NEWEST_VERSION = 6;
 
 /** The formats that the nodes of a cluster version write. */

@@ -4,7 +4,15 @@ import type { Operation } from "./operations/all.ts";
 import type { PayloadHead } from "./types.ts";
 
 /** Makes retries safe: the outcome of the command is remembered for `Limits.windowMs`, and a retry gets that outcome again. */
-export type IdempotencyToken =
+export type IdempotencyToken = RequestIdentity & {
+  /**
+   * Marks a retry whose earlier attempts may still arrive. Its refusal is final: later attempts get that refusal, even if
+   * they would fit. Needs cluster version 6.
+   */
+  readonly isRetry?: true;
+};
+
+type RequestIdentity =
   /** An idempotency key, chosen by the client: 1 to 255 characters. */
   | { readonly kind: "key"; readonly key: string }
   /**

@@ -60,6 +60,7 @@ const FORWARDED_HEADERS = [
   "idempotency-key",
   "if-match",
   "if-none-match",
+  "raftally-retry",
   "raftally-session",
   "user-agent",
 ] as const;

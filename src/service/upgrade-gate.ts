@@ -14,7 +14,7 @@ const UPGRADE_MS = 1_000;
 /**
  * Wraps `write` so that a command is refused until the cluster has the version that the command needs. An older node
  * could not decode the command's log entry, and would stop. The version is checked before commands are batched, so a
- * refusal never affects other commands.
+ * refusal never affects other commands. A marked retry loses its mark instead, because clients add the mark by themselves.
  */
 export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write"]): NodeService["write"] {
   /** The highest cluster version that this node has seen committed. A cluster's version is never lowered. */
@@ -25,16 +25,23 @@ export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write
     access: AccessVersion,
   ): Promise<WriteResult> => {
     const refusal = await checkClusterVersion(cluster, required, LEADER_WAIT_MS);
-    if (refusal !== undefined) return refusal;
-    version = Math.max(version, required);
-    return write(command, access);
+    if (refusal === undefined) {
+      version = Math.max(version, required);
+      return write(command, access);
+    }
+    // A node without a leader may not know the cluster's version yet.
+    if (!command.idempotency?.isRetry || (refusal.kind === "failed" && refusal.code === "NO_LEADER"))
+      return refusal;
+    const { isRetry: _, ...idempotency } = command.idempotency;
+    return gatedWrite({ ...command, idempotency }, access);
   };
   // The returned function is deliberately not `async`, because an extra promise for each increment measurably slows
   // writes.
-  return (command, access) => {
+  const gatedWrite: NodeService["write"] = (command, access) => {
     const required = commandVersion(command);
     return required <= version ? write(command, access) : checkAndWrite(command, required, access);
   };
+  return gatedWrite;
 }
 
 /**

@@ -95,6 +95,18 @@ export function command(operation: Operation, once?: IdempotencyToken): Command 
   return once === undefined ? { operation } : { operation, idempotency: once };
 }
 
+export function asRetry<T extends Command>(first: T): T {
+  return first.idempotency ? { ...first, idempotency: { ...first.idempotency, isRetry: true } } : first;
+}
+
+/** Marks every third item of a history as a retry. */
+export function withRetries(history: readonly Payload[]): Payload[] {
+  let count = 0;
+  const mark = (one: Item): Item =>
+    one.kind === "command" && ++count % 3 === 0 ? { ...one, command: asRetry(one.command) } : one;
+  return history.map((payload) => ({ ...payload, items: payload.items.map(mark) }));
+}
+
 export function item(operation: Operation, once?: IdempotencyToken): Item {
   return { kind: "command", command: command(operation, once) };
 }

@@ -12,7 +12,7 @@ import {
   WorkingSet,
 } from "../../src/counter/index.ts";
 import { cases } from "../support/cases.ts";
-import { SMALL, WIDE } from "./commands.ts";
+import { SMALL, WIDE, withRetries } from "./commands.ts";
 import { addressHistory, limiterHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { LIMITER_CASES } from "./naive-limiter.ts";
@@ -72,8 +72,10 @@ function expectAgreement(
   const model = new NaiveModel(limits, undefined, reached);
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   let flushes = flushForever(table, disk);
+  const drawn = makeHistory(seed, 50, upgradeAt);
+  const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
   // The empty entry removes the overrides of a policy that the last entry has deleted.
-  for (const [at, payload] of [...makeHistory(seed, 50, upgradeAt), { elapsed: 0, items: [] }].entries()) {
+  for (const [at, payload] of [...history, { elapsed: 0, items: [] }].entries()) {
     const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
     const where = `seed ${seed}, entry ${at}`;
     expect(bareOutcomes(payload.items, outcomes), where).toEqual(model.applyPayload(payload));

@@ -13,7 +13,7 @@ import { storedKey } from "../../src/counter/retries/tenants.ts";
 import { cases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
 import { anyBillingHistory } from "./billing-commands.ts";
-import { anyHistory, SMALL, WIDE } from "./commands.ts";
+import { anyHistory, SMALL, WIDE, withRetries } from "./commands.ts";
 import { storedOrder } from "./expiry-order.ts";
 import { MemoryTable } from "./memory-table.ts";
 import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
@@ -86,6 +86,21 @@ describe("applying payloads", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees(WIDE, history)),
       { numRuns: cases(250) },
+    );
+  });
+
+  it("does what the naive model does with marked retries", () => {
+    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    // Each command is sent twice, and once more with the next entry.
+    const repeated = anyBillingHistory.map((history) =>
+      history.map((payload, at) => ({
+        ...payload,
+        items: [...(history[at - 1]?.items ?? []), ...payload.items, ...payload.items],
+      })),
+    );
+    fc.assert(
+      fc.property(limits, repeated, (some, history) => agrees(some, withRetries(history))),
+      { numRuns: cases(300) },
     );
   });
 

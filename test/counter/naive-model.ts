@@ -102,6 +102,8 @@ interface Memory {
   readonly outcome: Outcome;
   /** The number of clock resets before the command. */
   readonly resets: number;
+  /** Whether a marked retry got this outcome. */
+  isFinal: boolean;
 }
 
 /**
@@ -220,7 +222,8 @@ export class NaiveModel {
     this.#tenant = tenant;
     if (once === undefined) return this.#perform(operation);
     const text = asText(operation);
-    if (once.kind === "key") return this.#keyed(once.key, text, operation);
+    const isFinal = once.isRetry === true;
+    if (once.kind === "key") return this.#keyed(once.key, text, operation, isFinal);
     const session = this.sessions.find((one) => one.id === once.session);
     if (session === undefined) return refusal("SESSION_EXPIRED");
     const isOwner = session.tenant === tenant;
@@ -235,14 +238,17 @@ export class NaiveModel {
     session.usedAt = this.now;
     session.first = first;
     for (const seq of [...session.seqs.keys()]) if (seq < first) session.seqs.delete(seq);
-    if (memory !== undefined && !this.#isOver(memory)) return this.#again(memory);
+    if (memory !== undefined && !this.#isOver(memory)) {
+      memory.isFinal ||= isFinal;
+      return this.#again(memory);
+    }
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome, operation) && !this.#awaitsHolds(operation, outcome))
-      session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets });
+    if (isRemembered(outcome, operation, isFinal) && (isFinal || !this.#awaitsHolds(operation, outcome)))
+      session.seqs.set(once.seq, { operation: text, outcome, resets: this.#resets, isFinal });
     return outcome;
   }
 
-  #keyed(key: string, text: string, operation: Operation): Outcome {
+  #keyed(key: string, text: string, operation: Operation, isFinal: boolean): Outcome {
     const tenant = this.#tenant;
     const uses = this.keys.filter((one) => one.key === key);
     const known = uses.find((one) => one.tenant === tenant);
@@ -252,19 +258,27 @@ export class NaiveModel {
       tenant !== undefined && known?.memory.operation === text,
     );
     if (known !== undefined && known.memory.operation !== text) return refusal("IDEMPOTENCY_KEY_REUSED");
-    if (known !== undefined && !this.#isOver(known.memory)) return this.#again(known.memory);
+    if (known !== undefined && !this.#isOver(known.memory)) {
+      const { memory } = known;
+      // A refusal that becomes final is remembered for a whole window from now.
+      if (isFinal && !memory.isFinal && memory.outcome.kind === "refused" && memory.outcome.limit?.expiry) {
+        drop(this.keys, (one) => one === known);
+        this.keys.push({ ...known, at: this.now, memory: { ...memory, isFinal } });
+      }
+      return this.#again(memory);
+    }
     drop(this.keys, (one) => one === known);
     if (this.keys.length === this.#limits.capacity) {
       if (this.now - (this.keys[0]?.at ?? 0) <= this.#limits.floorMs) return refusal("IDEMPOTENCY_CAPACITY");
       this.keys.shift();
     }
     const outcome = this.#perform(operation);
-    if (isRemembered(outcome, operation) && !this.#awaitsHolds(operation, outcome))
+    if (isRemembered(outcome, operation, isFinal) && (isFinal || !this.#awaitsHolds(operation, outcome)))
       this.keys.push({
         key,
         tenant,
         at: this.now,
-        memory: { operation: text, outcome, resets: this.#resets },
+        memory: { operation: text, outcome, resets: this.#resets, isFinal },
       });
     return outcome;
   }
@@ -292,8 +306,8 @@ export class NaiveModel {
   }
 
   /** Whether the counter that refused the first attempt has expired. */
-  #isOver({ outcome, resets }: Memory): boolean {
-    if (outcome.kind === "done" || outcome.limit?.expiry === undefined) return false;
+  #isOver({ outcome, resets, isFinal }: Memory): boolean {
+    if (isFinal || outcome.kind === "done" || outcome.limit?.expiry === undefined) return false;
     return outcome.limit.expiry.at <= this.time || resets < this.#resets;
   }
 
@@ -923,9 +937,9 @@ function asText(operation: Operation): string {
   });
 }
 
-function isRemembered(outcome: Outcome, operation: Operation): boolean {
+function isRemembered(outcome: Outcome, operation: Operation, isFinal: boolean): boolean {
   if (operation.kind === "limit" && operation.isUsage) return false;
-  if (operation.kind === "limit")
+  if (operation.kind === "limit" && !isFinal)
     return outcome.kind === "done" && !outcome.verdicts?.some((one) => one.isExceeded && one.isEnforced);
   return (
     outcome.kind === "done" ||

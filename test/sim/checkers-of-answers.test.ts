@@ -1,11 +1,14 @@
 import { describe, expect, it } from "vitest";
+import { LIMITS } from "../../src/counter/index.ts";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
+import { asRetry, keyed } from "../counter/commands.ts";
 import { answersAreTrue } from "./checkers/answers-are-true.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { converged } from "./checkers/converges.ts";
 import { type Trial, tryDeafNode, tryLostLeader } from "./checkers/leaders-come-and-stay.ts";
 import { linearizable } from "./checkers/linearizable.ts";
+import { refusalsAreFinal } from "./checkers/refusals-are-final.ts";
 import { refusalsAreHonest } from "./checkers/refusals-are-honest.ts";
 import { requestsEndOnce } from "./checkers/requests-end-once.ts";
 import { snapshotsAreWorthIt } from "./checkers/snapshots-are-worth-it.ts";
@@ -64,6 +67,23 @@ describe("the checkers of what clients are told", () => {
     expect(() => answered(fake(1), attempt(PLAIN), applied(1n, 1))).toThrow("answers are true");
     answered(fake(1), attempt("read"), readAnswer(1n, 1));
     expect(() => answered(fake(1), attempt("read"), readAnswer(undefined, 1))).toThrow("answers are true");
+  });
+
+  it("sees a first attempt that counts although its retry was refused", () => {
+    const first = { ...PLAIN, idempotency: keyed("k") };
+    const checker = refusalsAreFinal(history(payload([command(first)])).reference, LIMITS);
+    const outcome = {
+      kind: "refused",
+      code: "LIMIT_REACHED",
+      detail: "",
+      position: 0,
+      replayed: false,
+    } as const;
+    const refusal: Answer = { kind: "write", id: 1, result: { kind: "applied", outcome, index: 0, term: 1 } };
+    hook(checker, "answered")(fake(1), attempt(first), refusal);
+    hook(checker, "ended")([]);
+    hook(checker, "answered")(fake(1), attempt(asRetry(first)), refusal);
+    expect(() => hook(checker, "ended")([])).toThrow("a refusal is final");
   });
 
   it("sees settings that never were", () => {

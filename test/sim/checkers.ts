@@ -30,6 +30,7 @@ import { promotedKeepUp } from "./checkers/promoted-keep-up.ts";
 import { queuesAreBounded } from "./checkers/queues-are-bounded.ts";
 import { readsAreFresh } from "./checkers/reads-are-fresh.ts";
 import type { Reference } from "./checkers/reference.ts";
+import { refusalsAreFinal } from "./checkers/refusals-are-final.ts";
 import { refusalsAreHonest } from "./checkers/refusals-are-honest.ts";
 import { removedStayRemoved } from "./checkers/removed-stay-removed.ts";
 import { requestsEndOnce } from "./checkers/requests-end-once.ts";
@@ -110,6 +111,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     timersRunOut(profile.raft, views),
     snapshotsAreWorthIt(),
     refusalsAreHonest(reference),
+    refusalsAreFinal(reference, profile.limits, (event) => coverage.count(event)),
     // If outcomes are forgotten within seconds, a late retry is applied again.
     ...(profile.limits.windowMs === LIMITS.windowMs ? [historyIsLinearizable()] : []),
     ...(seed % MODEL_EVERY === 0 || profile.billing > 0 || profile.smallValues > 0 || profile.resetEveryMs > 0

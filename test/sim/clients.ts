@@ -14,6 +14,7 @@ import {
 } from "../../src/counter/index.ts";
 import type { Effects } from "../../src/node/index.ts";
 import type { ReadResult, WriteResult } from "../../src/service/index.ts";
+import { asRetry } from "../counter/commands.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Forwarding, Request } from "./hooks.ts";
@@ -238,11 +239,14 @@ export class Clients {
     const command = withTenant(request, client.tenant);
     const until = this.#queue.now + PERSISTENCE_MS;
     let ended = false;
+    let isRetry = false;
     const attempt = (node: SimNode): void => {
       if (ended) return;
+      const sent = isRetry ? asRetry(command) : command;
+      isRetry = true;
       this.#ask<WriteResult>(
         node,
-        (id) => ({ kind: "write", id, command, forwarding: this.#forwarding() }),
+        (id) => ({ kind: "write", id, command: sent, forwarding: this.#forwarding() }),
         (result) => {
           if (ended) return;
           if (result?.kind === "applied") {
@@ -271,7 +275,7 @@ export class Clients {
     if (this.#prng.chance(0.1)) this.#duplicateLate(command);
   }
 
-  /** The network repeats a request, perhaps long after it was answered. */
+  /** The network delivers the first attempt late, perhaps long after a retry was answered. */
   #duplicateLate(command: Command): void {
     this.#queue.after(this.#prng.real() * this.#prng.pick([50, 1_000, 5_000]), () => {
       const leader = this.#prng.chance(0.8) ? this.#standing.leader : undefined;

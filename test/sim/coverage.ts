@@ -105,6 +105,7 @@ const CLUSTER_EVENTS = [
   "writes that reached a deposed leader",
   "requests to a paused process",
   "requests that came again later",
+  "first attempts that came after a final refusal",
   "keyed writes replayed",
   "session writes replayed",
   "sessions that had expired",

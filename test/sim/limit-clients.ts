@@ -16,6 +16,7 @@ import type {
 } from "../../src/counter/index.ts";
 import { withNetwork } from "../../src/counter/index.ts";
 import { Limiter, type ReadResult, type WriteResult } from "../../src/service/index.ts";
+import { asRetry } from "../counter/commands.ts";
 import {
   check,
   putOverride,
@@ -50,6 +51,8 @@ const ANCHORS = [
 const PAUSE_MS = 30;
 const OPERATOR_PAUSE_MS = 120;
 const TIMEOUT_MS = 300;
+/** A delayed attempt can outlast the window of each policy. */
+const DELAY_MS = 1_500;
 
 interface LimitClientsOptions {
   readonly queue: EventQueue;
@@ -209,14 +212,19 @@ export class LimitClients {
     const isDryRun = prng.chance(0.15);
     const idempotency = isDryRun ? undefined : this.#token(client);
     const request = { operation: this.#operation(), ...(idempotency && { idempotency }) };
-    const attempt = (): void =>
-      this.#attempt(client, request, isDryRun, (outcome) => {
+    const marksRetries = idempotency !== undefined && prng.chance(0.4);
+    const retry = (): void => attempt(marksRetries ? asRetry(request) : request);
+    const attempt = (sent: LimitCommand): void =>
+      this.#attempt(client, sent, isDryRun, (outcome) => {
         if (outcome?.kind === "refused" && outcome.code === "SESSION_EXPIRED") client.session = undefined;
         // Some responses are lost, so that counted calls are retried too.
         const retries = idempotency !== undefined && prng.chance(outcome === undefined ? 0.9 : 0.25);
-        this.#later(PAUSE_MS, retries ? attempt : () => this.#next(client));
+        this.#later(PAUSE_MS, retries ? retry : () => this.#next(client));
       });
-    attempt();
+    if (!marksRetries || prng.chance(0.7)) return attempt(request);
+    // The retry overtakes the first attempt.
+    this.#later(DELAY_MS, () => this.#attempt(client, request, false, () => undefined));
+    retry();
   }
 
   /** Runs a check at one node. `done` gets undefined after a failure or a timeout, while the check may still be running. */

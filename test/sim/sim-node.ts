@@ -3,7 +3,7 @@
  * It can be killed (even between two effects), paused, stopped and restarted at any moment.
  */
 
-import { defined, type Prng } from "../../src/base/index.ts";
+import { defined, FINAL_REFUSALS_VERSION, type Prng } from "../../src/base/index.ts";
 import {
   type Bundle,
   Combiner,
@@ -322,8 +322,16 @@ export class SimNode {
   request(ask: Ask, respond: (result: unknown) => void): void {
     const id = ++this.#requests;
     this.#when(this.boot, () => {
-      const event = ask(id);
+      let event = ask(id);
       // As the API does: older nodes would stop at such an entry.
+      if (
+        event.kind === "write" &&
+        event.command.idempotency &&
+        this.#clusterVersion < FINAL_REFUSALS_VERSION
+      ) {
+        const { isRetry: _, ...idempotency } = event.command.idempotency;
+        event = { ...event, command: { ...event.command, idempotency } };
+      }
       if (event.kind === "write" && commandVersion(event.command) > this.#clusterVersion)
         return respond({ kind: "failed", code: "UPGRADE_PENDING", detail: "", retryAfterMs: 0 });
       const attempt: Attempt = { event, askedMs: this.clock.ms, pausedMs: this.#pausedMs };

@@ -83,6 +83,7 @@ const REQUEST_HEADERS = [
   "If-None-Match",
   "Last-Event-ID",
   "Prefer",
+  "Raftally-Retry",
   "Raftally-Session",
   "X-Request-Id",
 ].join(", ");

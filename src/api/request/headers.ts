@@ -5,7 +5,7 @@ import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 
 /**
- * Parses the `Idempotency-Key` or `Raftally-Session` header of a write.
+ * Parses the `Idempotency-Key` or `Raftally-Session` header of a write, and the `Raftally-Retry` beside it.
  * @param sessions - whether this route accepts `Raftally-Session`.
  * @throws {ProblemError} INVALID_HEADER.
  */
@@ -16,10 +16,17 @@ export function parseIdempotencyToken(call: Call, sessions: boolean): Idempotenc
   if (key !== undefined && session !== undefined) {
     throw new ProblemError("INVALID_HEADER", "specify either Idempotency-Key or Raftally-Session, not both");
   }
-  if (key !== undefined) return { kind: "key", key: parseIdempotencyKey(key) };
+  if (key !== undefined) return withRetryMark(call, { kind: "key", key: parseIdempotencyKey(key) });
   if (!sessions)
     throw new ProblemError("INVALID_HEADER", "Raftally-Session does not apply to opening a session");
-  return parseSession(session ?? "");
+  return withRetryMark(call, parseSession(session ?? ""));
+}
+
+function withRetryMark(call: Call, token: IdempotencyToken): IdempotencyToken {
+  const mark = call.header("raftally-retry");
+  if (mark === undefined || mark === "false") return token;
+  if (mark !== "true") throw new ProblemError("INVALID_HEADER", "Raftally-Retry must be true or false");
+  return { ...token, isRetry: true };
 }
 
 /**

@@ -35,7 +35,7 @@ const IDEMPOTENCY_KEY: Parameter = {
     "idempotency key. A retry gets the response to the first attempt, with the header " +
     "`Idempotency-Replayed: true`. The cluster remembers each idempotency key for at least 10 minutes, or " +
     "for at least 1 minute if the storage for these keys is full. A request that was refused with " +
-    "`LIMIT_REACHED` runs again if the counter has reset since, or had holds.",
+    "`LIMIT_REACHED` runs again if the counter has reset since, or had holds, unless it had `Raftally-Retry`.",
 };
 
 const SESSION: Parameter = {
@@ -47,6 +47,18 @@ const SESSION: Parameter = {
     "An alternative to `Idempotency-Key` for clients with a high write rate. Example: `id=12, seq=3, first=3`. " +
     "`id` is the session's ID from `POST /v1/sessions`, and `seq` is the sequence number of this request. " +
     "`first` is the lowest sequence number for which the client has not received a response.",
+};
+
+const RETRY: Parameter = {
+  name: "Raftally-Retry",
+  in: "header",
+  schema: z.enum(["true", "false"]),
+  example: "true",
+  description:
+    "Send `true` when you repeat a request after a timeout, a lost connection or `OUTCOME_UNKNOWN`. If a limit " +
+    "refuses this attempt, the refusal is final: it is written to disk and remembered like any other response, so " +
+    "a delayed earlier attempt cannot count. To try again later, use a new idempotency key or sequence number. " +
+    "The header is ignored without `Idempotency-Key` or `Raftally-Session`, and until every member runs 0.5.0.",
 };
 
 const IF_MATCH: Parameter = {
@@ -73,7 +85,7 @@ const TOKEN_ERRORS: readonly ErrorCode[] = [...KEY_ERRORS, "SESSION_EXPIRED"];
 
 /** Accepts `Idempotency-Key` or `Raftally-Session`, and refuses `If-Match` and `If-None-Match`. */
 export const IDEMPOTENT: Input<IdempotencyToken | undefined> = {
-  parameters: [IDEMPOTENCY_KEY, SESSION],
+  parameters: [IDEMPOTENCY_KEY, SESSION, RETRY],
   errors: TOKEN_ERRORS,
   parse(call) {
     refuseConditions(call);
@@ -83,7 +95,7 @@ export const IDEMPOTENT: Input<IdempotencyToken | undefined> = {
 
 /** Accepts `Idempotency-Key`, and refuses `Raftally-Session`, `If-Match` and `If-None-Match`. */
 export const IDEMPOTENT_BY_KEY: Input<IdempotencyToken | undefined> = {
-  parameters: [IDEMPOTENCY_KEY],
+  parameters: [IDEMPOTENCY_KEY, RETRY],
   errors: KEY_ERRORS,
   parse(call) {
     refuseConditions(call);
@@ -107,7 +119,7 @@ export interface ConditionalHeaders {
 /** Accepts `If-Match`, and an idempotency key or a session. With `creates` it also accepts `If-None-Match: *`. */
 export function conditional({ creates }: { readonly creates: boolean }): Input<ConditionalHeaders> {
   return {
-    parameters: [IF_MATCH, ...(creates ? [IF_NONE_MATCH_ANY] : []), IDEMPOTENCY_KEY, SESSION],
+    parameters: [IF_MATCH, ...(creates ? [IF_NONE_MATCH_ANY] : []), IDEMPOTENCY_KEY, SESSION, RETRY],
     errors: TOKEN_ERRORS,
     parse: (call) => ({
       ifRevision: expectedRevision(call, creates),

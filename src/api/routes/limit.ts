@@ -132,8 +132,9 @@ export const checkLimit = route({
     "A rule with neither never resets.\n\n" +
     "A period or a fixed window is an ordinary counter. For a policy, its key is `POLICY:SUBJECT:PERIOD` or " +
     "`POLICY:SUBJECT:window`. For a rule in the request, it is `KEY:PERIOD` or `KEY`.\n\n" +
-    "A retry with the same idempotency key gets the response of the attempt that was counted. A refusal is not " +
-    "remembered, so its retry is checked again. Once a node has refused a subject, it answers further refusals " +
+    "A retry with the same idempotency key gets the response of the attempt that was counted. A refusal is " +
+    "remembered only if the request has `Raftally-Retry: true`; otherwise its retry is checked again. " +
+    "Once a node has refused a subject, it answers further refusals " +
     "with a linearizable read, and writes nothing to disk.\n\n" +
     "With `event`, the call counts only once, and appears in the counter's statement. With `event` and `hold`, it " +
     "reserves `cost`; record the amount that was used with `POST /v1/usage`. A repeat is allowed, counts nothing, " +

@@ -9,7 +9,6 @@ import { loadPlainBatch } from "../operations/batch.ts";
 import { resetClock } from "../operations/reset-clock.ts";
 import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from "../retries/idempotency.ts";
 import { expireSessions, storeSessions } from "../retries/sessions.ts";
-import { storedKey } from "../retries/tenants.ts";
 import { refuseType } from "../small-value.ts";
 import type { ItemOutcome, Limits, Outcome } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
@@ -64,8 +63,7 @@ function applyCommand(transaction: Transaction, { operation, idempotency, tenant
     if (operation.kind === "batch") loadPlainBatch(transaction, operation);
     return perform(transaction, operation, tenant);
   }
-  if (idempotency.kind === "key")
-    return performKeyed(transaction, { key: storedKey(idempotency.key, tenant), tenant, operation });
+  if (idempotency.kind === "key") return performKeyed(transaction, { token: idempotency, tenant, operation });
   return performInSession(transaction, { token: idempotency, tenant, operation });
 }
 

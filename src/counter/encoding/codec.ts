@@ -8,6 +8,7 @@
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
  *               [2, operation, token?, tenant]                        command of a tenant
+ *               [3, operation, token, tenant?]                        command whose token has `isRetry`
  *     operation [tag, field ...]                                      see its file in operations/
  *     token     an idempotency key, or [session, seq, firstUnanswered]
  *
@@ -39,6 +40,7 @@ const RUN = 0;
 const COMMAND = 1;
 /** A separate kind of item, because an older decoder would ignore a tenant that is appended to a COMMAND. */
 const TENANT_COMMAND = 2;
+const RETRY = 3;
 
 /** The buffer for all encoding in this file. Each use starts by clearing it, because the previous use may have thrown. */
 const scratch = new WireWriter();
@@ -133,7 +135,7 @@ function decodeLoggedItem(value: unknown, periods: Payload["periods"]): Item | I
 
 function assertKnownItem(value: unknown): void {
   const [tag, operation] = wire.decodeArray(value);
-  if (tag === COMMAND || tag === TENANT_COMMAND) OPERATION_DECODER.assertKnown(operation);
+  if (tag === COMMAND || tag === TENANT_COMMAND || tag === RETRY) OPERATION_DECODER.assertKnown(operation);
   else if (tag !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
 }
 
@@ -181,7 +183,7 @@ function writeRun(out: WireWriter, key: string, by: bigint, count: number): void
 
 function writeCommand(out: WireWriter, { operation, idempotency, tenant }: Command): void {
   out.array(tenant !== undefined ? 4 : idempotency !== undefined ? 3 : 2);
-  out.number(tenant === undefined ? COMMAND : TENANT_COMMAND);
+  out.number(idempotency?.isRetry ? RETRY : tenant === undefined ? COMMAND : TENANT_COMMAND);
   definitionOf(operation).write(out, operation);
   if (idempotency?.kind === "key") out.string(idempotency.key);
   else if (idempotency !== undefined) out.value(encodeSessionToken(idempotency));
@@ -197,6 +199,7 @@ function decodeItem(value: unknown): Item {
     command.tenant = wire.decodeString(fields[3]);
     return { kind: "command", command };
   }
+  if (fields[0] === RETRY) return { kind: "command", command: decodeRetry(fields) };
   if (fields[0] !== RUN) throw new MalformedBytes("an item is neither a run nor a command");
   const by = wire.decodeInt64(fields[2]);
   const count = wire.decodeCount(fields[3]);
@@ -208,6 +211,14 @@ function decodeCommand(operation: unknown, idempotency: unknown): Command {
   const decoded = OPERATION_DECODER.decode(operation);
   if (!isSet(idempotency)) return { operation: decoded };
   return { operation: decoded, idempotency: decodeIdempotency(idempotency) };
+}
+
+function decodeRetry([, operation, token, tenant]: readonly unknown[]): Command {
+  return {
+    operation: OPERATION_DECODER.decode(operation),
+    idempotency: { ...decodeIdempotency(token), isRetry: true },
+    ...(isSet(tenant) && { tenant: wire.decodeString(tenant) }),
+  };
 }
 
 /** Encodes an operation that a follower forwards to the leader. */

@@ -3,7 +3,7 @@
  *
  *     outcome   [format, 0, [value, revision, changed, value, ...], session?, [applied, ...]?, [expiry, ...]?, [key, ...]?, [hold, ...]?,
  *                [extra ...]?]
- *               [format, 1, code, detail, position, value?, expiry?, clockResets?]   refused
+ *               [format, 1, code, detail, position, value?, expiry?, validity?]   refused
  *               [format, 2, [outcome ...], time]                       list
  *               [format, 3, [verdict ...], [[key, value, revision, expiry?] ...], time]   limit check
  *               [format, 4, operation kind, bytes]                     a result that its operation has encoded
@@ -63,17 +63,26 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
   Object.entries(CODE_NUMBERS).map(([code, number]) => [number, code as RefusalCode]),
 );
 
+/**
+ * How long a refusal with an expiry is replayed. A "final" refusal outlasts its expiry. Any other refusal has the
+ * `clockResets` of the totals, and ends with its expiry or with the next clock reset.
+ */
+type Validity = "final" | number;
+
 const scratch = new WireWriter();
 
 /**
  * Encodes an outcome so that it can be remembered for retries.
  * @param operation - the operation that produced the outcome.
- * @param clockResets - from the totals. It is stored with a refusal that expires (see {@link isBeforeReset}).
  */
-export function encodeOutcome(outcome: Outcome, operation: Operation, clockResets?: number): Uint8Array {
+export function encodeOutcome(outcome: Outcome, operation: Operation, validity?: Validity): Uint8Array {
   scratch.clear();
-  writeOutcome(scratch, outcome, operation, clockResets);
+  writeOutcome(scratch, outcome, operation, validity);
   return scratch.take();
+}
+
+export function isFinal(refusal: Uint8Array): boolean {
+  return wire.unpackArray(refusal)[7] === "final";
 }
 
 /** Whether an encoded refusal with an expiry was remembered before the latest clock reset. */
@@ -81,18 +90,17 @@ export function isBeforeReset(refusal: Uint8Array, clockResets: number | undefin
   return clockResets !== undefined && wire.unpackArray(refusal)[7] !== clockResets;
 }
 
-function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation, clockResets?: number): void {
+function writeOutcome(out: WireWriter, outcome: Outcome, operation: Operation, validity?: Validity): void {
   if (outcome.kind === "refused") {
     const { code, detail, position, limit } = outcome;
-    const length =
-      limit === undefined ? 5 : limit.expiry === undefined ? 6 : clockResets === undefined ? 7 : 8;
+    const length = limit === undefined ? 5 : limit.expiry === undefined ? 6 : validity === undefined ? 7 : 8;
     writeHead(out, REFUSED, length);
     out.number(CODE_NUMBERS[code]);
     out.value(detail);
     out.number(position);
     if (limit !== undefined) out.int64(limit.value);
     if (limit?.expiry !== undefined) out.number(limit.expiry.at);
-    if (length > 7) out.value(clockResets);
+    if (length > 7) out.value(validity);
   } else if (operation.kind === "list") {
     writeHead(out, DONE_LIST, 4);
     out.array(operation.operations.length);

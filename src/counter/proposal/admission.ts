@@ -3,7 +3,7 @@
  * can change without a new cluster version.
  */
 
-import { TENANTS_VERSION } from "../../base/index.ts";
+import { FINAL_REFUSALS_VERSION, TENANTS_VERSION } from "../../base/index.ts";
 import type { Command } from "../commands.ts";
 import { encodingProblem } from "../encoding/codec.ts";
 import { definitionOf, distinctChanges, type Operation } from "../operations/all.ts";
@@ -36,8 +36,9 @@ export function addsData(operation: Operation): boolean {
 }
 
 /** The oldest cluster version whose nodes all understand the command. */
-export function commandVersion({ operation, tenant }: Command): number {
+export function commandVersion({ operation, idempotency, tenant }: Command): number {
   const version = requiredVersion(operation);
+  if (idempotency?.isRetry) return Math.max(version, FINAL_REFUSALS_VERSION);
   return tenant === undefined ? version : Math.max(version, TENANTS_VERSION);
 }
 

@@ -6,44 +6,59 @@
 import { digestAdd, digestRemove, type Hash52 } from "../../base/index.ts";
 import { type OpenSessionRow, refused, type Transaction } from "../apply/transaction.ts";
 import type { Command, IdempotencyToken } from "../commands.ts";
-import { decodeOutcome, encodeOutcome, isBeforeReset, OutcomeMismatch } from "../encoding/outcome-codec.ts";
+import {
+  decodeOutcome,
+  encodeOutcome,
+  isBeforeReset,
+  isFinal,
+  OutcomeMismatch,
+} from "../encoding/outcome-codec.ts";
 import { isRefusal } from "../limiter/verdict.ts";
 import { fingerprintOf, type Operation, perform } from "../operations/all.ts";
-import type { Limits, Outcome, RememberedOutcome, Totals } from "../types.ts";
+import type { Limits, Outcome, RefusalCode, RememberedOutcome, Totals } from "../types.ts";
 import { outcomeRowHash } from "../working-set/outcome-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { sessionBytes, sessionResponse } from "./session-responses.ts";
 import { liveSession } from "./sessions.ts";
 import { storedKey } from "./tenants.ts";
 
+interface Attempt<Kind = IdempotencyToken["kind"]> {
+  readonly token: IdempotencyToken & { readonly kind: Kind };
+  readonly tenant: string | undefined;
+  readonly operation: Operation;
+}
+
 /**
  * Returns the outcome that is remembered for the idempotency key. If there is none, performs the operation and
  * remembers its outcome.
  */
-export function performKeyed(
-  transaction: Transaction,
-  request: { readonly key: string; readonly tenant: string | undefined; readonly operation: Operation },
-): Outcome {
-  const { key, tenant, operation } = request;
+export function performKeyed(transaction: Transaction, request: Attempt<"key">): Outcome {
+  const { token, tenant, operation } = request;
+  const key = storedKey(token.key, tenant);
   const fingerprint = fingerprintOf(operation);
   const known = remembered(transaction, key);
   if (known !== undefined) {
     const outcome = replay(transaction, { known, fingerprint, operation });
-    if (!mayDiffer(transaction, known, outcome)) return outcome;
+    const isValid = !mayDiffer(transaction, known, outcome);
+    if (isValid && !becomesFinal(token, known, outcome)) return outcome;
     forget(transaction, known);
+    if (isValid) {
+      remember(transaction, { key, fingerprint, outcome: encode(transaction, request, outcome) });
+      return outcome;
+    }
   }
   if (!hasRoom(transaction)) {
     const detail = "The memory for idempotency keys is full of keys that are too young to be forgotten.";
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
   const outcome = perform(transaction, operation, tenant);
-  if (isRemembered(outcome, operation))
-    remember(transaction, {
-      key,
-      fingerprint,
-      outcome: encodeOutcome(outcome, operation, transaction.totals.clockResets),
-    });
+  if (isRemembered(outcome, operation, token))
+    remember(transaction, { key, fingerprint, outcome: encode(transaction, request, outcome) });
   return outcome;
+}
+
+function encode({ totals }: Transaction, { token, operation }: Attempt, outcome: Outcome): Uint8Array {
+  return encodeOutcome(outcome, operation, token.isRetry ? "final" : totals.clockResets);
 }
 
 /** The outcome that is remembered for this idempotency key. An expired outcome is removed instead of returned. */
@@ -119,26 +134,14 @@ export function effectiveWindow(workingSet: WorkingSet, totals: Totals, limits: 
 }
 
 /**
- * Identifies a command within a client session.
+ * Like {@link performKeyed}, for a request in a client session. Refusals that concern the session itself, such as
+ * SESSION_EXPIRED, are not remembered. The session of another tenant is treated as if it did not exist.
  *
  * The client numbers its requests. Each request also carries `firstUnanswered`, the lowest number that still awaits a
  * response. Outcomes below `firstUnanswered` are forgotten and all others are kept, so a later request without an
  * outcome was never executed. A late retry in an expired session is refused, since session ids are never reused.
  */
-type SessionToken = Extract<IdempotencyToken, { readonly kind: "session" }>;
-
-/**
- * Like {@link performKeyed}, for a request in a client session. Refusals that concern the session itself, such as
- * SESSION_EXPIRED, are not remembered. The session of another tenant is treated as if it did not exist.
- */
-export function performInSession(
-  transaction: Transaction,
-  request: {
-    readonly token: SessionToken;
-    readonly tenant: string | undefined;
-    readonly operation: Operation;
-  },
-): Outcome {
+export function performInSession(transaction: Transaction, request: Attempt<"session">): Outcome {
   const { token, tenant, operation } = request;
   const found = liveSession(transaction, token.session);
   const session = found?.tenant === tenant ? found : undefined;
@@ -156,7 +159,11 @@ export function performInSession(
   if (!reused) use(transaction, session, first);
   if (known !== undefined) {
     const outcome = replay(transaction, { known, fingerprint, operation });
-    if (!mayDiffer(transaction, known, outcome)) return outcome;
+    if (!mayDiffer(transaction, known, outcome)) {
+      if (becomesFinal(token, known, outcome))
+        session.outcomes.set(token.seq, sessionResponse(fingerprint, encode(transaction, request, outcome)));
+      return outcome;
+    }
   }
   // The session's oldest unanswered request (`first`) runs even if the session is full. The client needs that response
   // before it can acknowledge later responses, which is what frees up room.
@@ -166,11 +173,8 @@ export function performInSession(
     return refused({ code: "IDEMPOTENCY_CAPACITY", detail });
   }
   const outcome = perform(transaction, operation, tenant);
-  if (isRemembered(outcome, operation)) {
-    session.outcomes.set(
-      token.seq,
-      sessionResponse(fingerprint, encodeOutcome(outcome, operation, transaction.totals.clockResets)),
-    );
+  if (isRemembered(outcome, operation, token)) {
+    session.outcomes.set(token.seq, sessionResponse(fingerprint, encode(transaction, request, outcome)));
     // Mark the session as changed again, because `openSession` may have stored it while the operation ran.
     session.changed = true;
   }
@@ -220,29 +224,48 @@ function replay({ totals }: Transaction, { known, fingerprint, operation }: Retr
  * counter has expired, or the period that it counts has ended. After a clock reset, either may have happened.
  */
 function mayDiffer({ totals }: Transaction, known: Retry["known"], outcome: Outcome): boolean {
-  if (outcome.kind !== "refused" || outcome.limit?.expiry === undefined) return false;
+  if (outcome.kind !== "refused" || outcome.limit?.expiry === undefined || isFinal(known.outcome))
+    return false;
   return outcome.limit.expiry.inMs <= 0 || isBeforeReset(known.outcome, totals.clockResets);
 }
 
-/**
- * Whether to remember this outcome for retries. IDEMPOTENCY_CAPACITY is not remembered, because a retry may find room.
- * Neither is CLOCK_SKEW, because a retry at another node may succeed. A limit check is remembered only if it was
- * allowed, because a read can refuse it too. Usage is not, because its events make a retry safe.
- * LIMIT_REACHED is not remembered if a counter with a limit has holds, because
- * a retry must run again when they have expired.
- */
-export function isRemembered(outcome: Outcome, operation: Operation): boolean {
-  if (operation.kind === "limit")
-    return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) === false;
-  if (outcome.kind !== "refused") return true;
-  if (outcome.code === "POLICY_CHANGED") return false;
-  if (outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds) === true) return false;
-  return outcome.code !== "IDEMPOTENCY_CAPACITY" && outcome.code !== "CLOCK_SKEW";
+/** Whether a marked retry replays a refusal that would expire. A third attempt could otherwise count after that expiry. */
+function becomesFinal({ isRetry }: IdempotencyToken, known: Retry["known"], outcome: Outcome): boolean {
+  if (!isRetry || outcome.kind !== "refused") return false;
+  return outcome.limit?.expiry !== undefined && !isFinal(known.outcome);
 }
 
-/** Returns false only if the log would run the command now, instead of replaying an outcome or refusing its session. */
+/** These refusals ask for another attempt, which may find room, a better clock or the current policy. */
+const TRANSIENT: ReadonlySet<RefusalCode> = new Set<RefusalCode>([
+  "IDEMPOTENCY_CAPACITY",
+  "CLOCK_SKEW",
+  "POLICY_CHANGED",
+]);
+
+/**
+ * Whether to remember this outcome for retries. Usage is not remembered, because its events make a retry safe. Two
+ * refusals are remembered only for a marked retry: that of a limit check, which a read can refuse too, and LIMIT_REACHED
+ * if a counter with a limit has holds, so that the request can run again when they have expired.
+ */
+export function isRemembered(outcome: Outcome, operation: Operation, token: IdempotencyToken): boolean {
+  const isRetry = token.isRetry === true;
+  if (outcome.kind === "refused" && TRANSIENT.has(outcome.code)) return false;
+  if (operation.kind === "limit") {
+    if (operation.isUsage) return false;
+    if (outcome.kind === "refused") return isRetry;
+    return isRetry || outcome.verdicts?.some(isRefusal) === false;
+  }
+  if (outcome.kind !== "refused" || isRetry) return true;
+  return outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds) !== true;
+}
+
+/**
+ * Returns false only if a read may refuse the command: the log would not replay an outcome, refuse the session, or make
+ * the refusal final.
+ */
 export function mayBeRetry(workingSet: WorkingSet, { idempotency, tenant }: Command): boolean {
   if (idempotency === undefined) return false;
+  if (idempotency.isRetry) return true;
   if (idempotency.kind === "key")
     return workingSet.outcomeRows.get(storedKey(idempotency.key, tenant)) !== undefined;
   const { session: id, seq, firstUnanswered } = idempotency;

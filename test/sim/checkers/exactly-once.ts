@@ -24,11 +24,12 @@ export function exactlyOnce(limits: Limits): Watcher {
   return (payload, executions) => {
     time = Math.max(time, payload.time ?? 0);
     for (const { command, outcome, logTime } of executions) {
-      if (command.idempotency === undefined || isNeverRemembered(outcome)) continue;
+      if (command.idempotency === undefined || isNeverRemembered(command, outcome)) continue;
       const name = nameOf(command.idempotency, command.tenant);
       const operation = words(command.operation);
       const said = words({ ...outcome, replayed: false });
-      const until = outcome.kind === "refused" ? (outcome.limit?.expiry?.at ?? FOREVER) : FOREVER;
+      const { isRetry } = command.idempotency;
+      const until = outcome.kind === "refused" && !isRetry ? (outcome.limit?.expiry?.at ?? FOREVER) : FOREVER;
       const known = told.get(name);
       // After its window a record may be gone, but need not be.
       const mayBeGone =
@@ -42,6 +43,7 @@ export function exactlyOnce(limits: Limits): Watcher {
       if (known.operation !== operation) fail(`${name} was used for two operations`);
       if (!outcome.replayed) fail(`${name} was carried out twice`);
       if (known.outcome !== said) fail(`${name} had the outcome ${known.outcome} and then ${said}`);
+      if (isRetry && known.until !== FOREVER) told.set(name, { ...known, logTime, until });
     }
     const reset = timeAfterReset(executions);
     if (reset === undefined) return;
@@ -52,14 +54,15 @@ export function exactlyOnce(limits: Limits): Watcher {
 }
 
 /** Refusals that concern the idempotency key, the session or the front end's clock or cache, and not the operation. Also limits that holds may free. */
-function isNeverRemembered(outcome: Outcome): boolean {
+function isNeverRemembered({ idempotency }: Command, outcome: Outcome): boolean {
   if (outcome.kind === "refused" && outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds))
-    return true;
+    return !idempotency?.isRetry;
   return outcome.kind === "refused" && /^(?:IDEMPOTENCY|SESSION|CLOCK)_|^POLICY_CHANGED$/.test(outcome.code);
 }
 
-/** The retry of a refused limit check is checked again. */
-function isRefusedCheck({ operation }: Command, outcome: Outcome): boolean {
+/** The retry of a refused limit check is checked again, unless the refusal was final. */
+function isRefusedCheck({ operation, idempotency }: Command, outcome: Outcome): boolean {
+  if (idempotency?.isRetry) return false;
   return (
     operation.kind === "limit" && (outcome.kind === "refused" || outcome.verdicts?.some(isRefusal) === true)
   );
@@ -74,7 +77,7 @@ function isPastWindow(once: NonNullable<Command["idempotency"]>, age: number, li
   return age > (limits.capacity < 1_000 ? limits.floorMs : limits.windowMs);
 }
 
-function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | undefined): string {
+export function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | undefined): string {
   if (once.kind === "session") return `number ${once.seq} of session ${once.session}`;
   return tenant === undefined ? `key ${once.key}` : `key ${once.key} of ${tenant}`;
 }

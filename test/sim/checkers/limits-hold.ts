@@ -196,7 +196,8 @@ export class LimitsHold {
     if (idempotency === undefined || (idempotency.kind === "key" && this.#options.limits.capacity < 1_000))
       return false;
     const isCounted = ({ command, outcome }: Execution): boolean =>
-      isAllowed(outcome) && isDeepStrictEqual(command.idempotency, idempotency);
+      isAllowed(outcome) &&
+      isDeepStrictEqual({ ...command.idempotency, isRetry: true }, { ...idempotency, isRetry: true });
     return this.#entries.some((entry) => entry.index <= index && entry.executions.some(isCounted));
   }
 }
