@@ -29,6 +29,7 @@ const verdict = z.object({
     .boolean()
     .describe("True if the call was allowed only because a limit is not enforced; otherwise absent")
     .optional(),
+  enforce: z.boolean().describe("False if the limit is not enforced; otherwise absent").optional(),
   ...usage.shape,
   retryAfterMs: whole
     .nullable()

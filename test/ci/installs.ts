@@ -79,6 +79,7 @@ export function listInstalls(jobs: readonly Job[], isLongRun: boolean): readonly
   return [
     apt(has(CONTAINERS) ? [...PROGRAMS, ...CONTAINER_PROGRAMS] : PROGRAMS),
     has("test/e2e/oldest-node.") ? npm("test/e2e/oldest-node") : [],
+    has("test/client/runtimes.") ? npm("test/client/runtimes") : [],
     has("test/examples/gateways.") ? conda("traefik", "-c conda-forge traefik=3.7") : [],
     hasLimiters ? npm("test/resp/limiters") : [],
     hasLimiters && isLongRun ? conda("conda", "-f test/resp/limiters/environment.yml") : [],

@@ -370,3 +370,32 @@ it("passes on a response of Hono that cannot be copied", async () => {
   const app = new Hono().use(honoRateLimit((await start()).client, { ...API, subject: () => "a" }));
   expect(await app.get("/", () => response).request("/")).toBe(response);
 });
+
+it("fails locally only for the policies that are enforced", async () => {
+  const cluster = await start(3);
+  await cluster.client.policies.put("trial", { max: 1, window: "1h", enforce: false });
+  const options = {
+    ...API,
+    policy: ["trial", "api"],
+    fail: "local",
+    subject: () => "a",
+    onError: vi.fn(),
+  } as const;
+  vi.useFakeTimers({ toFake: ["performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const handle = fetchRateLimit(cluster.client, options, () => new Response("ok"));
+  await handle(new Request(URL));
+  cluster.intercept = noLeader;
+  for (let call = 0; call < 2; call++) expect((await handle(new Request(URL))).status).toBe(200);
+  vi.advanceTimersByTime(20_000);
+  const headers = ['"trial";q=1;w=3600, "api";q=3;w=60', '"trial";r=0;t=3580, "api";r=0;t=40', "40"];
+  expect(await summary(handle(new Request(URL)))).toEqual([429, false, ...headers]);
+});
+
+it("gives callbacks the result of a list for a single policy", async () => {
+  const onResult = vi.fn();
+  const options = { ...API, subject: async () => "a", skip: async () => false, onResult };
+  await fetchRateLimit((await start()).client, options, () => new Response("ok"))(new Request(URL));
+  const listed = await (await start()).client.limit([{ policy: "api", subject: "a" }]);
+  expect(onResult.mock.calls[0]?.[0]).toStrictEqual(listed);
+});

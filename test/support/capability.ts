@@ -59,6 +59,7 @@ export type Capability =
   | "litellm"
   | "rack-attack"
   | "oldest-node"
+  | "runtimes"
   | "npm-limiters"
   | "conda-limiters"
   | "redis-rb"
@@ -188,6 +189,12 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     lack: "the Node.js that `npm ci --prefix test/e2e/oldest-node` installs",
     package: undefined,
     probe: () => (existsSync(OLDEST_NODE) ? "present" : "refused"),
+  },
+  runtimes: {
+    lack: "workerd and Deno, which `npm ci --prefix test/client/runtimes` installs",
+    package: undefined,
+    probe: () =>
+      existsSync(join(import.meta.dirname, "../client/runtimes/node_modules")) ? "present" : "refused",
   },
   "npm-limiters": {
     lack: "the rate limiters that `npm ci --prefix test/resp/limiters` installs",

@@ -73,7 +73,8 @@ export function usageFields(verdict: Verdict, time: number): string {
 function verdictFields(verdict: Verdict, time: number, isExceeded: boolean): string {
   const usage = usageFields(verdict, time) + eventFields(verdict.event);
   if (isRefusal(verdict)) return `"allowed":false,${usage},"retryAfterMs":${verdict.retryAfterMs ?? null}`;
-  return `"allowed":true,${isExceeded ? '"exceeded":true,' : ""}${usage},"retryAfterMs":0`;
+  const enforce = verdict.isEnforced ? "" : '"enforce":false,';
+  return `"allowed":true,${isExceeded ? '"exceeded":true,' : ""}${enforce}${usage},"retryAfterMs":0`;
 }
 
 /** The response to `POST /v1/limit`. @param isList - whether the request had `limits`. */

@@ -245,10 +245,20 @@ export function distrust(error: unknown): CertificateProblem | undefined {
   return certificateProblem(findErrorCode(error));
 }
 
+/** Deno's errors have no codes. Their messages quote the TLS library, rustls. The first match applies. */
+const DENO_ERRORS: readonly (readonly [RegExp, string])[] = [
+  [/invalid peer certificate: (?:certificate )?expired/i, "CERT_HAS_EXPIRED"],
+  [/invalid peer certificate: (?:certificate )?not ?valid ?yet/i, "CERT_NOT_YET_VALID"],
+  [/invalid peer certificate: (?:certificate )?not ?valid ?for ?name/i, "ERR_TLS_CERT_ALTNAME_INVALID"],
+  [/invalid peer certificate: /, "UNABLE_TO_VERIFY_LEAF_SIGNATURE"],
+  [/\(Connect\): received corrupt message/, "ERR_SSL_WRONG_VERSION_NUMBER"],
+];
+
 function findErrorCode(error: unknown): string | undefined {
   if (typeof error !== "object" || error === null) return undefined;
   if ("code" in error && typeof error.code === "string") return error.code;
-  return "cause" in error ? findErrorCode(error.cause) : undefined;
+  if ("cause" in error && error.cause !== undefined) return findErrorCode(error.cause);
+  return error instanceof Error ? DENO_ERRORS.find(([text]) => text.test(error.message))?.[1] : undefined;
 }
 
 const REASONS: Readonly<Record<string, string>> = {

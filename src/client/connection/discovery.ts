@@ -10,6 +10,7 @@
 import { decodeMembers } from "../encoding/decode.ts";
 import { type AttemptResult, attempt, type HttpRequest, type Redirect } from "./attempt.ts";
 import type { Members, Nodes } from "./nodes.ts";
+import { ISOLATES_REQUESTS } from "./runtime.ts";
 import { sleep } from "./sleep.ts";
 
 export interface DiscoveryOptions {
@@ -57,7 +58,7 @@ export class Discovery {
   #forwardUntilMs = 0;
   /** The latest refresh that a redirect to an unknown URL caused. Concurrent calls share it. */
   #lookup: { readonly startedMs: number; readonly done: Promise<void> } | undefined;
-  readonly #probes = new Map<string, Promise<void>>();
+  readonly #probes = new Map<string, { readonly startedMs: number; readonly done: Promise<void> }>();
   readonly #failures = new Map<string, ProbeFailure & { readonly atMs: number }>();
 
   constructor(nodes: Nodes, options: DiscoveryOptions) {
@@ -128,7 +129,11 @@ export class Discovery {
     if (isBare || nodes.isConfigured(to)) return this.#probe(to, intervalMs);
     // A failed probe can also mean that the member list is out of date.
     if (!nodes.knows(to) || this.#failures.has(to)) {
-      if (this.#lookup === undefined || performance.now() - this.#lookup.startedMs >= RETRY_MS) {
+      if (
+        ISOLATES_REQUESTS ||
+        this.#lookup === undefined ||
+        performance.now() - this.#lookup.startedMs >= RETRY_MS
+      ) {
         this.#lookup = { startedMs: performance.now(), done: this.#refresh(from) };
       }
       await this.#lookup.done;
@@ -145,7 +150,8 @@ export class Discovery {
 
   #probe(url: string, intervalMs: number): Promise<void> {
     const running = this.#probes.get(url);
-    if (running !== undefined) return running;
+    if (running !== undefined && !ISOLATES_REQUESTS) return running.done;
+    if (running !== undefined && performance.now() - running.startedMs < intervalMs) return Promise.resolve();
     const failure = this.#failures.get(url);
     if (failure !== undefined && performance.now() - failure.atMs < intervalMs) return Promise.resolve();
     const probe = this.#requestStatus(url).then((result) => {
@@ -163,7 +169,7 @@ export class Discovery {
       });
       this.#nodes.failed(url, true);
     });
-    this.#probes.set(url, probe);
+    this.#probes.set(url, { startedMs: performance.now(), done: probe });
     return probe;
   }
 

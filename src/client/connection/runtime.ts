@@ -1,12 +1,11 @@
 /** What the client must know about the runtime that it runs in. */
 
-const { navigator } = globalThis as { readonly navigator?: { readonly userAgent?: string } };
-
 /**
  * Cloudflare Workers cancel the I/O and the timers of a request together with the request. No call may wait for another
- * call there, because the other call may never finish.
+ * call there, because the other call may never finish. A compatibility flag can remove
+ * `navigator`, so it does not identify Workers.
  */
-export const ISOLATES_REQUESTS: boolean = navigator?.userAgent === "Cloudflare-Workers";
+export const ISOLATES_REQUESTS: boolean = "WebSocketPair" in globalThis;
 
 /** Whether this is a web page of another origin than the node at `base`. The node's CORS policy then restricts the headers. */
 export function isCrossOrigin(base: string): boolean {

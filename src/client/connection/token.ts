@@ -1,6 +1,7 @@
 import { BEARER_TOKEN } from "../../base/index.ts";
 import type { ClientOptions } from "../types.ts";
 import { NotSent } from "./attempt.ts";
+import { ISOLATES_REQUESTS } from "./runtime.ts";
 
 /**
  * Whether to ask followers to redirect requests to the leader. By default a follower proxies authenticated requests
@@ -57,8 +58,11 @@ class TokenSource {
   latest(): Promise<string> {
     if (this.#latest !== undefined) return this.#latest;
     const pending = Promise.resolve().then(this.#provider).then(checkToken);
-    this.#latest = pending;
-    pending.catch(() => this.drop(pending));
+    const share = (): void => {
+      this.#latest = pending;
+    };
+    if (!ISOLATES_REQUESTS) share();
+    pending.then(share, () => this.drop(pending));
     return pending;
   }
 

@@ -540,6 +540,8 @@ export interface LimitVerdict {
   readonly allowed: boolean;
   /** True if the call was allowed only because a limit is not enforced; otherwise absent */
   readonly exceeded?: boolean;
+  /** False if the limit is not enforced; otherwise absent */
+  readonly enforce?: boolean;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
   /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
@@ -570,6 +572,7 @@ export interface LimitVerdict {
 export const LimitVerdict: Readers<LimitVerdict> = {
   allowed: boolean,
   exceeded: optional(boolean),
+  enforce: optional(boolean),
   limit: int64,
   used: int64,
   held: optional(int64),
@@ -590,6 +593,8 @@ export interface LimitResult {
   readonly allowed: boolean;
   /** True if the call was allowed only because a limit is not enforced; otherwise absent */
   readonly exceeded?: boolean;
+  /** False if the limit is not enforced; otherwise absent */
+  readonly enforce?: boolean;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
   /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
@@ -624,6 +629,7 @@ export interface LimitResult {
 export const LimitResult: Readers<LimitResult> = {
   allowed: boolean,
   exceeded: optional(boolean),
+  enforce: optional(boolean),
   limit: int64,
   used: int64,
   held: optional(int64),

@@ -1,46 +1,66 @@
 /** Stops callers from waiting for a cluster that is down. */
 
+import { CannotSend, distrust } from "../connection/attempt.ts";
+import { TokenFailure } from "../connection/token.ts";
+import { Malformed } from "../encoding/readers.ts";
+import { RaftallyError, Refused } from "../errors.ts";
+
 /** The number of consecutive failures that opens the breaker. */
-const FAILURES_MAX = 3;
+export const FAILURES_MAX = 3;
 
 export class CircuitBreaker {
   readonly #pauseMs: number;
-  readonly #isOutage: (error: unknown) => boolean;
+  readonly #timeoutMs: number;
   #failures = 0;
   /** The number of failures ever counted. Calls that overlap a counted failure belong to the same stall. */
   #counted = 0;
   #probeAtMs = 0;
-  #isProbing = false;
 
   /**
    * @param pauseMs - the time from a failure to the next probe.
-   * @param isOutage - whether an error is a failure. Any other error proves that the cluster responds.
+   * @param timeoutMs - the timeout of a call.
    */
-  constructor(pauseMs: number, isOutage: (error: unknown) => boolean) {
+  constructor(pauseMs: number, timeoutMs: number) {
     this.#pauseMs = pauseMs;
-    this.#isOutage = isOutage;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  get isOpen(): boolean {
+    return this.#failures >= FAILURES_MAX;
   }
 
   /** While the breaker is open, only one call at a time runs, as a probe. The others return undefined at once. */
   async run<T>(call: () => Promise<T>): Promise<T | undefined> {
-    const isProbe = this.#failures >= FAILURES_MAX;
-    if (isProbe && (this.#isProbing || performance.now() < this.#probeAtMs)) return undefined;
-    if (isProbe) this.#isProbing = true;
+    if (this.isOpen) {
+      if (performance.now() < this.#probeAtMs) return undefined;
+      // The next probe must not depend on the end of this one, which Cloudflare Workers may cancel.
+      this.#probeAtMs = performance.now() + this.#timeoutMs + this.#pauseMs;
+    }
     const countedAtStart = this.#counted;
     try {
       const result = await call();
       this.#failures = 0;
       return result;
     } catch (error) {
-      if (!this.#isOutage(error)) this.#failures = 0;
+      if (!isOutage(error)) this.#failures = 0;
       else if (countedAtStart === this.#counted) {
         this.#failures += 1;
         this.#counted += 1;
       }
       this.#probeAtMs = performance.now() + this.#pauseMs;
       throw error;
-    } finally {
-      if (isProbe) this.#isProbing = false;
     }
   }
+}
+
+/** Any other error proves that the cluster responds, or that the client is misconfigured. */
+export function isOutage(error: unknown): boolean {
+  if (error instanceof Refused) return error.code === "DISK_FULL" || error.code === "SESSION_EXPIRED";
+  return error instanceof RaftallyError && !isMisconfiguration(error);
+}
+
+function isMisconfiguration({ cause }: Error): boolean {
+  if (cause instanceof RaftallyError) return isMisconfiguration(cause);
+  const isKnown = cause instanceof TokenFailure || cause instanceof CannotSend || cause instanceof Malformed;
+  return isKnown || distrust(cause) !== undefined;
 }

@@ -2,14 +2,11 @@
 
 import { rateLimitHeaders } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
-import { CannotSend, distrust } from "../connection/attempt.ts";
-import { TokenFailure } from "../connection/token.ts";
 import { describeType, type Int64, int64, milliseconds } from "../encoding/checks.ts";
-import { Malformed } from "../encoding/readers.ts";
 import { CALLBACK, CHECKED_LATER, type Fields, Shape } from "../encoding/shape.ts";
-import { RaftallyError, Refused } from "../errors.ts";
-import { CircuitBreaker } from "./circuit-breaker.ts";
-import type { LimitResult, LimitVerdict, PolicyLimit } from "./limit.ts";
+import { RaftallyError } from "../errors.ts";
+import { type CheckOutcome, CheckQueue } from "./check-queue.ts";
+import type { LimitResult, LimitVerdict } from "./limit.ts";
 
 type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
 type Subject = string | number | bigint | readonly string[] | null | undefined;
@@ -24,9 +21,12 @@ export interface RateLimitOptions<Args extends unknown[], Reply> {
   readonly cost?: Int64 | FromRequest<Args, Int64>;
   /** A request for which this returns true is served without a check. */
   readonly skip?: FromRequest<Args, boolean>;
-  /** While the cluster is unavailable, `open` (the default) serves requests, and `closed` responds with 503. */
-  readonly fail?: "open" | "closed";
-  /** The longest that a request waits for its check, in ms. 250 by default. */
+  /**
+   * While the cluster is unavailable, `open` (the default) serves requests, and `closed` responds with 503. `local` gives
+   * each subject its last known `remaining` until its reset, and serves unknown subjects.
+   */
+  readonly fail?: "open" | "closed" | "local";
+  /** The timeout of a check, in ms. 250 by default. During a flood, a request can wait for several timeouts. */
   readonly timeoutMs?: number;
   /** After three failed checks in a row, requests do not wait for the cluster for this many ms. 1,000 by default. */
   readonly pauseMs?: number;
@@ -49,7 +49,10 @@ const FIELDS: Fields<RateLimitOptions<[], unknown>> = {
   subject: CHECKED_LATER,
   cost: CHECKED_LATER,
   skip: CALLBACK,
-  fail: { expected: '"open" or "closed"', accepts: (value) => value === "open" || value === "closed" },
+  fail: {
+    expected: '"open", "closed" or "local"',
+    accepts: (value) => value === "open" || value === "closed" || value === "local",
+  },
   timeoutMs: CHECKED_LATER,
   pauseMs: CHECKED_LATER,
   onError: CALLBACK,
@@ -76,44 +79,49 @@ export function requestLimiter<Args extends unknown[]>(
   if (typeof client?.limit !== "function")
     throw new RangeError("the first argument must be a RaftallyClient");
   OPTIONS.check(options);
-  if (typeof options.policy !== "function") policyNames(options.policy);
-  if (typeof options.subject !== "function")
-    throw new RangeError("subject must be a function of the request");
+  const { policy, subject, cost = 1n, fail = "open" } = options;
+  if (typeof policy !== "function") policyNames(policy);
+  if (typeof subject !== "function") throw new RangeError("subject must be a function of the request");
   const timeoutMs = milliseconds("timeoutMs", options.timeoutMs ?? 250);
   const pauseMs = milliseconds("pauseMs", options.pauseMs ?? 1_000);
-  const breaker = new CircuitBreaker(pauseMs, isOutage);
-  const refusal = { status: 503, text: "Service unavailable\n" };
-  const unchecked: Decision =
-    options.fail === "closed"
-      ? { headers: { "Retry-After": `${Math.ceil(pauseMs / 1_000)}` }, refusal }
-      : SERVE;
+  const queue = new CheckQueue(client, { fail, timeoutMs, pauseMs });
+  const unavailable: Decision = {
+    headers: { "Retry-After": `${Math.ceil(pauseMs / 1_000)}` },
+    refusal: { status: 503, text: "Service unavailable\n" },
+  };
+  const decide = (outcome: CheckOutcome, names: readonly string[], args: Args): Decision => {
+    const { kind, error } = outcome;
+    if (error instanceof RaftallyError) detach((options.onError ?? logError)(error, ...args));
+    if (kind === "misconfigured") throw error;
+    if (!("result" in outcome)) return kind === "unchecked" ? SERVE : unavailable;
+    const { result } = outcome;
+    if (kind === "checked" && options.onResult) detach(options.onResult(asList(result), ...args));
+    const headers = resultHeaders(names, result);
+    if (result.allowed) return { headers };
+    return { headers, refusal: { status: 429, text: "Too many requests\n", result: asList(result) } };
+  };
   return async (...args) => {
-    if (await options.skip?.(...args)) return SERVE;
-    const limits = await requestLimits(options, args);
-    const result = await breaker
-      .run(() => client.limit(limits, { timeoutMs }))
-      .catch((error: unknown) => {
-        if (error instanceof RaftallyError) detach((options.onError ?? logError)(error, ...args));
-        if (!isOutage(error)) throw error;
-      });
-    if (result === undefined) return unchecked;
-    detach(options.onResult?.(result, ...args));
-    const headers = resultHeaders(limits, result);
-    return result.allowed
-      ? { headers }
-      : { headers, refusal: { status: 429, text: "Too many requests\n", result } };
+    const skips = options.skip?.(...args);
+    if (isPromise(skips) ? await skips : skips) return SERVE;
+    const names = policyNames(typeof policy === "function" ? await policy(...args) : policy);
+    const amount = int64("cost", typeof cost === "function" ? await cost(...args) : cost);
+    // A cost often comes from the request, and a visitor must not be able to refund earlier requests.
+    if (amount < 0n) throw new RangeError("cost must not be negative");
+    const returned = subject(...args);
+    const who = formatSubject(isPromise(returned) ? await returned : returned) || "-";
+    return decide(await queue.check(names, who, amount), names, args);
   };
 }
 
-function isOutage(error: unknown): boolean {
-  if (error instanceof Refused) return error.code === "DISK_FULL" || error.code === "SESSION_EXPIRED";
-  return error instanceof RaftallyError && !isMisconfiguration(error);
+/** Awaiting only promises saves a microtask for each synchronous callback. */
+function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
+  return typeof (value as Partial<Promise<T>> | undefined)?.then === "function";
 }
 
-function isMisconfiguration({ cause }: Error): boolean {
-  if (cause instanceof RaftallyError) return isMisconfiguration(cause);
-  const isKnown = cause instanceof TokenFailure || cause instanceof CannotSend || cause instanceof Malformed;
-  return isKnown || distrust(cause) !== undefined;
+/** Callbacks get the result of a list, even though a single policy is sent without one. */
+function asList(result: LimitResult): LimitResult {
+  const { position: _, limits, ...verdict } = result;
+  return limits === undefined ? { ...result, limits: [verdict] } : result;
 }
 
 /** Requests do not wait for an async listener. Its rejection would end the process if it stayed unhandled. */
@@ -128,21 +136,10 @@ function logError({ code, message }: RaftallyError, ..._: unknown[]): void {
 }
 
 function policyNames(policy: unknown): readonly string[] {
+  if (typeof policy === "string") return [policy];
   const names: unknown[] = [policy].flat();
   if (names.length > 0 && names.every((name) => typeof name === "string")) return names;
   throw new RangeError(`policy must be a name or a list of names, not ${describeType(policy)}`);
-}
-
-async function requestLimits<Args extends unknown[]>(
-  { policy, subject, cost = 1 }: RateLimitOptions<Args, unknown>,
-  args: Args,
-): Promise<readonly PolicyLimit[]> {
-  const names = policyNames(typeof policy === "function" ? await policy(...args) : policy);
-  const amount = int64("cost", typeof cost === "function" ? await cost(...args) : cost);
-  // A cost often comes from the request, and a visitor must not be able to refund earlier requests.
-  if (amount < 0n) throw new RangeError("cost must not be negative");
-  const who = formatSubject(await subject(...args)) || "-";
-  return names.map((name) => ({ policy: name, subject: who, cost: amount }));
 }
 
 /** Escapes the commas in the parts of a list, so that different lists get different counters. */
@@ -156,8 +153,9 @@ function formatSubject(subject: Subject): string {
 }
 
 /** `RateLimit` and `RateLimit-Policy` list every policy, and `Retry-After` is the longest wait. */
-function resultHeaders(limits: readonly PolicyLimit[], result: LimitResult): Record<string, string> {
-  const each = limits.map(({ policy }, at) => verdictHeaders(policy, result.limits?.[at] ?? result));
+function resultHeaders(policies: readonly string[], result: LimitResult): Record<string, string> {
+  const each = policies.map((policy, at) => verdictHeaders(policy, result.limits?.[at] ?? result));
+  if (each.length === 1 && each[0]) return each[0];
   const join = (name: string): string => each.map((headers) => headers[name]).join(", ");
   return {
     ...each[result.position],
@@ -167,7 +165,7 @@ function resultHeaders(limits: readonly PolicyLimit[], result: LimitResult): Rec
 }
 
 function verdictHeaders(policy: string, verdict: LimitVerdict): Record<string, string> {
-  const { windowMs = null, resetAfterMs = null } = verdict;
+  const { allowed, limit, remaining, windowMs = null, resetAfterMs = null } = verdict;
   const retryAfterMs = verdict.retryAfterMs === Infinity ? null : verdict.retryAfterMs;
-  return rateLimitHeaders(policy, { ...verdict, windowMs, resetAfterMs, retryAfterMs });
+  return rateLimitHeaders(policy, { allowed, limit, remaining, windowMs, resetAfterMs, retryAfterMs });
 }

@@ -1,0 +1,197 @@
+/**
+ * Sends the middleware's checks, so that a flood cannot pass for an outage. Each subject has a limited number of checks
+ * in flight. Its other requests wait in its own queue, and are never served merely because they have waited too long.
+ */
+
+import type { RaftallyClient } from "../client.ts";
+import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
+import { OutcomeUnknown } from "../errors.ts";
+import { Allowance, Allowances } from "./allowance.ts";
+import { CircuitBreaker, FAILURES_MAX, isOutage } from "./circuit-breaker.ts";
+import type { LimitOptions, LimitResult } from "./limit.ts";
+import { StallClock } from "./stall-clock.ts";
+
+/** The most checks in flight for a subject, by its last result. A session has room for 256 checks. */
+const IN_FLIGHT_MAX = { allowed: 128, unknown: 32, exhausted: 4 };
+/** A check that failed during a stall is repeated this often. */
+const STALL_REPEATS_MAX = 2;
+/** A repeated check gets a longer timeout, up to this one. */
+const EXTENDED_TIMEOUT_MS_MAX = 2_500;
+/** Before its first result, a lane waits this many timeouts, in which the breaker can tell a flood from an outage. */
+const COLD_TIMEOUTS = 8;
+
+interface Settings {
+  readonly fail: "open" | "closed" | "local";
+  readonly timeoutMs: number;
+  readonly pauseMs: number;
+}
+
+export type CheckOutcome = { readonly error?: unknown } & (
+  | { readonly kind: "checked" | "estimated"; readonly result: LimitResult }
+  | { readonly kind: "unchecked" | "unavailable" | "misconfigured" }
+);
+
+interface Waiter {
+  readonly cost: bigint;
+  /** By the {@link StallClock}. */
+  readonly sinceMs: number;
+  readonly resolve: (outcome: Promise<CheckOutcome> | CheckOutcome) => void;
+}
+
+/** The requests of one subject. A lane exists while it has checks in flight. */
+interface Lane {
+  readonly key: string;
+  readonly policies: readonly string[];
+  readonly subject: string;
+  inFlight: number;
+  inFlightCost: bigint;
+  last: Allowance | undefined;
+}
+
+export class CheckQueue {
+  readonly #client: RaftallyClient;
+  readonly #settings: Settings;
+  readonly #breaker: CircuitBreaker;
+  readonly #remembered: Allowances | undefined;
+  readonly #clock = new StallClock();
+  readonly #lanes = new Map<string, Lane>();
+  /** The lanes in which a request has had to wait, with the requests that still do. */
+  readonly #flooded = new Map<Lane, Waiter[]>();
+
+  constructor(client: RaftallyClient, settings: Settings) {
+    this.#client = client;
+    this.#settings = settings;
+    this.#breaker = new CircuitBreaker(settings.pauseMs, settings.timeoutMs);
+    this.#remembered = settings.fail === "local" ? new Allowances() : undefined;
+  }
+
+  /** Never rejects. */
+  check(policies: readonly string[], subject: string, cost: bigint): Promise<CheckOutcome> {
+    const lane = this.#lane(policies, subject);
+    if (this.#hasSlot(lane)) return this.#send(lane, cost);
+    const waiters = this.#flooded.get(lane) ?? [];
+    this.#flooded.set(lane, waiters);
+    return new Promise((resolve) => waiters.push({ cost, sinceMs: this.#clock.nowMs, resolve }));
+  }
+
+  #lane(policies: readonly string[], subject: string): Lane {
+    const names = policies.join("\n");
+    const key = `${policies.length} ${names.length} ${names}${subject}`;
+    const known = this.#lanes.get(key);
+    if (known !== undefined) return known;
+    const lane = { key, policies, subject, inFlight: 0, inFlightCost: 0n, last: undefined };
+    // A cancelled request would never free its slot, so each request gets its own lane.
+    if (ISOLATES_REQUESTS) return lane;
+    if (this.#lanes.size === 0) this.#clock.start(() => this.#expireWaiters());
+    this.#lanes.set(key, lane);
+    return lane;
+  }
+
+  #hasSlot({ inFlight, last }: Lane): boolean {
+    if (this.#breaker.isOpen) return true;
+    if (last?.result.allowed) return inFlight < IN_FLIGHT_MAX.allowed;
+    const isExhausted = last !== undefined && last.result.retryAfterMs > this.#settings.timeoutMs;
+    return inFlight < (isExhausted ? IN_FLIGHT_MAX.exhausted : IN_FLIGHT_MAX.unknown);
+  }
+
+  async #send(lane: Lane, cost: bigint): Promise<CheckOutcome> {
+    lane.inFlight += 1;
+    lane.inFlightCost += cost;
+    const errors: unknown[] = [];
+    try {
+      // During a flood, failed checks are repeated until the breaker has had enough failures to confirm an outage.
+      for (let round = 0; round < (this.#flooded.size > 0 ? FAILURES_MAX : 1); round++) {
+        try {
+          const result = await this.#breaker.run(() => this.#limit(lane, cost, errors));
+          if (result === undefined) break;
+          lane.last = new Allowance(result);
+          this.#remembered?.set(lane.key, lane.last);
+          return { kind: "checked", result };
+        } catch (error) {
+          if (!isOutage(error)) return { kind: "misconfigured", error };
+        }
+      }
+      return { ...this.#decideLocally(lane, cost), error: errors.at(-1) };
+    } finally {
+      this.#release(lane, cost);
+    }
+  }
+
+  /** @param errors - the failures of this check so far, to which further failures are added. */
+  async #limit({ policies, subject }: Lane, cost: bigint, errors: unknown[]): Promise<LimitResult> {
+    const limits = policies.map((policy) => ({ policy, subject, cost }));
+    const target = (limits.length === 1 && limits[0]) || limits;
+    const usualMs = this.#settings.timeoutMs;
+    for (let stalledMs = 0; ; ) {
+      const extendedMs = usualMs * (1 + errors.length) + 4 * stalledMs;
+      const timeoutMs = Math.max(usualMs, Math.min(extendedMs, EXTENDED_TIMEOUT_MS_MAX));
+      const before = this.#clock.stalledMs;
+      try {
+        return await this.#client.limit(target, { timeoutMs, ...repeating(errors) });
+      } catch (error) {
+        errors.push(error);
+        stalledMs = this.#clock.stalledMs - before;
+        const wasStalled = stalledMs > timeoutMs / 4;
+        if (!wasStalled || !isOutage(error) || errors.length > STALL_REPEATS_MAX) throw error;
+      }
+    }
+  }
+
+  #decideLocally(lane: Lane, cost: bigint): CheckOutcome {
+    const isFlood = this.#flooded.has(lane) && !this.#breaker.isOpen;
+    const allowance = this.#remembered?.get(lane.key) ?? (isFlood ? lane.last : undefined);
+    if (this.#settings.fail === "closed" || (isFlood && allowance === undefined))
+      return { kind: "unavailable" };
+    const result = allowance?.spend(cost);
+    return result === undefined ? { kind: "unchecked" } : { kind: "estimated", result };
+  }
+
+  #release(lane: Lane, cost: bigint): void {
+    lane.inFlight -= 1;
+    lane.inFlightCost -= cost;
+    const waiters = this.#flooded.get(lane);
+    while (waiters?.length && this.#hasSlot(lane)) {
+      const next = waiters.shift();
+      next?.resolve(this.#send(lane, next.cost));
+    }
+    if (lane.inFlight > 0) return;
+    this.#lanes.delete(lane.key);
+    this.#flooded.delete(lane);
+    if (this.#lanes.size === 0) this.#clock.stop();
+  }
+
+  #expireWaiters(): void {
+    for (const [lane, waiters] of this.#flooded) {
+      const waitMs = this.#settings.timeoutMs * (lane.last === undefined ? COLD_TIMEOUTS : 1);
+      const dueMs = this.#clock.nowMs - waitMs;
+      const kept = waiters.findIndex(({ sinceMs }) => sinceMs > dueMs);
+      const overdue = waiters.splice(0, kept === -1 ? waiters.length : kept);
+      if (lane.last !== undefined) this.#checkTogether(lane, lane.last, overdue);
+      else for (const { resolve, cost } of overdue) resolve(this.#decideLocally(lane, cost));
+    }
+  }
+
+  /** Refuses the requests for which `last` has no room. The others share one check, so that they are still counted. */
+  #checkTogether(lane: Lane, last: Allowance, overdue: readonly Waiter[]): void {
+    const fitting: Waiter[] = [];
+    let total = 0n;
+    for (const waiter of overdue) {
+      const result = last.refusal(waiter.cost, lane.inFlightCost + total);
+      if (result !== undefined) waiter.resolve({ kind: "estimated", result });
+      else {
+        fitting.push(waiter);
+        total += waiter.cost;
+      }
+    }
+    if (fitting.length === 0) return;
+    const outcome = this.#send(lane, total);
+    for (const { resolve } of fitting) resolve(outcome);
+  }
+}
+
+/** The options with which a repeated check counts only once. */
+function repeating(errors: readonly unknown[]): LimitOptions | undefined {
+  const lost = errors.find((error) => error instanceof OutcomeUnknown);
+  if (lost?.place !== undefined) return { place: lost.place };
+  return lost?.idempotencyKey === undefined ? undefined : { idempotencyKey: lost.idempotencyKey };
+}

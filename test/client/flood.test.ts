@@ -1,0 +1,168 @@
+/** The middleware during floods, stalls and outages, in virtual time. */
+
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import {
+  type LimitOptions,
+  type LimitResult,
+  OutcomeUnknown,
+  type RaftallyClient,
+  type RateLimitOptions,
+} from "../../src/client/index.ts";
+import { Allowance, Allowances } from "../../src/client/limiter/allowance.ts";
+import { requestLimiter } from "../../src/client/limiter/request-limiter.ts";
+
+const HOUR_MS = 3_600_000;
+
+/** Raising this moves the clock without running timers, as a blocked event loop does. */
+let stalledMs = 0;
+beforeEach(() => {
+  vi.useFakeTimers({ now: 0, toFake: ["Date", "setTimeout", "setInterval", "clearInterval"] });
+  vi.spyOn(performance, "now").mockImplementation(() => Date.now() + stalledMs);
+});
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.useRealTimers();
+});
+
+/** Counts each check on arrival, once for each key, and responds after `latencyMs` unless the check times out. */
+class SlowCluster {
+  latencyMs = 100;
+  isEnforced = true;
+  readonly used = new Map<string, bigint>();
+  readonly results: LimitResult[] = [];
+  readonly #max: bigint;
+
+  constructor(max: bigint) {
+    this.#max = max;
+  }
+
+  async limit({ subject, cost }: { subject: string; cost: bigint }, options: LimitOptions): Promise<unknown> {
+    const { timeoutMs = 0, idempotencyKey = `${this.results.push(this.count(subject, cost)) - 1}` } = options;
+    const deadline = performance.now() + timeoutMs;
+    await new Promise((resolve) => setTimeout(resolve, Math.min(this.latencyMs, timeoutMs)));
+    if (performance.now() >= deadline) throw new OutcomeUnknown(idempotencyKey, "timeout", []);
+    return this.results[Number(idempotencyKey)];
+  }
+
+  count(subject: string, cost: bigint): LimitResult {
+    const [limit, before] = [this.#max, this.used.get(subject) ?? 0n];
+    const allowed = !this.isEnforced || before + cost <= limit;
+    const used = allowed ? before + cost : before;
+    this.used.set(subject, used);
+    const amounts = { limit, used, remaining: used > limit ? 0n : limit - used, exceeded: used > limit };
+    const times = { resetAfterMs: HOUR_MS, retryAfterMs: allowed ? 0 : HOUR_MS };
+    return { allowed, position: 0, ...amounts, ...times, ...(!this.isEnforced && { enforce: false }) };
+  }
+}
+
+function start(max: bigint, options: Partial<RateLimitOptions<[string], unknown>> = {}) {
+  const cluster = new SlowCluster(max);
+  const onError = vi.fn();
+  const decide = requestLimiter<[string]>(cluster as unknown as RaftallyClient, {
+    policy: "api",
+    subject: (name) => name,
+    onError,
+    ...options,
+  });
+  /** Starts concurrent requests. The returned object counts their statuses as they end. */
+  const send = (subject: string, count: number): Record<number, number> => {
+    const statuses: Record<number, number> = {};
+    for (let left = count; left > 0; left--)
+      void decide(subject).then(({ refusal: { status } = { status: 200 } }) => {
+        statuses[status] = (statuses[status] ?? 0) + 1;
+      });
+    return statuses;
+  };
+  const run = async (subject: string, count: number, ms = 1_000): Promise<Record<number, number>> => {
+    const statuses = send(subject, count);
+    await vi.advanceTimersByTimeAsync(ms);
+    return statuses;
+  };
+  return { cluster, onError, send, run };
+}
+
+describe("a flood", () => {
+  it("gets its limit with few checks, and does not delay another subject", async () => {
+    const { cluster, onError, send, run } = start(100n);
+    const flood = send("flood", 2_000);
+    expect(await run("other", 1, 100)).toEqual({ 200: 1 });
+    await vi.advanceTimersByTimeAsync(200);
+    expect(flood).toEqual({ 200: 100, 429: 1_900 });
+    expect(cluster.results.length).toBeLessThan(300);
+    expect(onError).not.toHaveBeenCalled();
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it.each([
+    [5_000n, true, { 200: 2_000 }],
+    [1_500n, true, { 200: 1_500, 429: 500 }],
+    [1_500n, false, { 200: 2_000 }],
+  ])("is served and counted as far as it has room: %s, enforced: %s", async (max, isEnforced, expected) => {
+    const { cluster, run } = start(max);
+    cluster.isEnforced = isEnforced;
+    expect(await run("a", 2_000, 350)).toEqual(expected);
+    expect(cluster.used.get("a")).toBe(BigInt(expected[200]));
+  });
+
+  it("gets exactly its limit although the first checks time out", async () => {
+    const { cluster, run, send } = start(10n);
+    cluster.latencyMs = Infinity;
+    const other = send("b", 11);
+    const flood = await run("a", 500, 400);
+    cluster.latencyMs = 100;
+    await vi.runAllTimersAsync();
+    expect(flood).toEqual({ 200: 10, 429: 490 });
+    expect(other).toEqual({ 200: 10, 429: 1 });
+  });
+
+  it.each([
+    ["open", 200],
+    ["local", 200],
+    ["closed", 503],
+  ] as const)("fails %s once the breaker confirms an outage", async (fail, status) => {
+    const { cluster, run } = start(10n, { fail });
+    cluster.latencyMs = Infinity;
+    expect(await run("a", 500, 1_500)).toEqual({ [status]: 500 });
+  });
+});
+
+it("repeats a check that timed out during a stall, and counts it once", async () => {
+  const { send, onError } = start(2n);
+  const statuses = send("a", 3);
+  stalledMs += 1_000;
+  await vi.runAllTimersAsync();
+  expect(statuses).toEqual({ 200: 2, 429: 1 });
+  expect(onError).not.toHaveBeenCalled();
+});
+
+it("probes again after a probe that never ends, as in a cancelled Worker", async () => {
+  const { cluster, run } = start(5n, { fail: "closed" });
+  cluster.latencyMs = Infinity;
+  for (let round = 0; round < 3; round++) await run("a", 1, 2_000);
+  vi.spyOn(cluster, "limit").mockReturnValueOnce(new Promise(() => undefined));
+  expect(await run("a", 2, 2_000)).toEqual({ 503: 1 });
+  cluster.latencyMs = 100;
+  expect(await run("a", 1)).toEqual({ 200: 1 });
+});
+
+it("fails locally with the last remaining amount until the reset, and serves unknown subjects", async () => {
+  const { cluster, run } = start(5n, { fail: "local" });
+  await run("a", 2);
+  cluster.latencyMs = Infinity;
+  expect(await run("a", 10)).toEqual({ 200: 3, 429: 7 });
+  expect(await run("b", 10)).toEqual({ 200: 10 });
+  for (let round = 0; round < 3; round++) expect(await run("a", 10)).toEqual({ 429: 10 });
+  await vi.advanceTimersByTimeAsync(HOUR_MS);
+  expect(await run("a", 10)).toEqual({ 200: 10 });
+});
+
+it.each([
+  [9_999, 8, true],
+  [20_000, 8, false],
+  [500, 10_240, false],
+])("after %i other subjects of %i characters, remembers a subject: %s", (count, length, isKept) => {
+  const [memory, allowance] = [new Allowances(), new Allowance(new SlowCluster(1n).count("a", 1n))];
+  memory.set("a", allowance);
+  for (let at = 0; at < count; at++) memory.set(`${at}`.padEnd(length), allowance);
+  expect(memory.get("a") !== undefined).toBe(isKept);
+});
