@@ -10,6 +10,7 @@ import { LINK_SCENARIOS, NAMESPACE_SCENARIO } from "./link-scenarios.ts";
 import { LocalCluster } from "./local-cluster.ts";
 import { MIXED_SCENARIO } from "./mixed.ts";
 import { type Act, type Scenario, served } from "./scenario.ts";
+import { SHARED_REQUESTS_SCENARIO } from "./shared-requests.ts";
 import { type Hurt, onNodes } from "./stages.ts";
 
 /** Long enough that the other nodes react while the fault lasts. */
@@ -65,6 +66,7 @@ export const SCENARIOS: readonly Scenario[] = [
     needs: { kill: 5 },
     ...onNodes(killLeaders),
   },
+  SHARED_REQUESTS_SCENARIO,
   {
     name: "kill-all",
     about: "kills all nodes at once with SIGKILL under load, three times, and starts them again",

@@ -50,7 +50,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
       "e2e/limits",
       ...UPGRADES,
     ],
-    commands: [EXAMPLE],
+    commands: [EXAMPLE, ...chaos("shared-requests")],
   },
   "src/client-threads": { tests: [...PACKAGES, "api/*", "resp/*", "server/*", "e2e/breakdown"] },
   "src/counter": {

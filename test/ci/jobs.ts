@@ -30,6 +30,7 @@ export const MORE_SEEDS: readonly Job[] = [301, 351, 401, 451].map(
 export const MORE_CHAOS: readonly Job[] = chaos(
   "isolate-leader",
   "kill-all",
+  "shared-requests",
   "rolling-restart",
   "change-members",
   "back-up",
