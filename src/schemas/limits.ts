@@ -30,6 +30,10 @@ const verdict = z.object({
     .describe("True if the call was allowed only because a limit is not enforced; otherwise absent")
     .optional(),
   enforce: z.boolean().describe("False if the limit is not enforced; otherwise absent").optional(),
+  network: z
+    .string()
+    .describe('The subject that was counted, if `"subjects":"ip"` has replaced the address')
+    .optional(),
   ...usage.shape,
   retryAfterMs: whole
     .nullable()

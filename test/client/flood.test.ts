@@ -7,6 +7,7 @@ import {
   OutcomeUnknown,
   type RaftallyClient,
   type RateLimitOptions,
+  Unavailable,
 } from "../../src/client/index.ts";
 import { Allowance, Allowances } from "../../src/client/limiter/allowance.ts";
 import { requestLimiter } from "../../src/client/limiter/request-limiter.ts";
@@ -165,4 +166,27 @@ it.each([
   memory.set("a", allowance);
   for (let at = 0; at < count; at++) memory.set(`${at}`.padEnd(length), allowance);
   expect(memory.get("a") !== undefined).toBe(isKept);
+});
+
+it("keeps refusing a subject while its flood has the client throttled", async () => {
+  const { cluster, send } = start(5n);
+  send("flood", 10);
+  await vi.advanceTimersByTimeAsync(1_000);
+  cluster.limit = () => Promise.reject(new Unavailable("TOO_MANY_REQUESTS", "throttled", []));
+  for (let round = 0; round < 6; round++) {
+    const statuses = [send("flood", 10), send("other", 1)];
+    await vi.advanceTimersByTimeAsync(300);
+    expect(statuses).toEqual([{ 429: 10 }, { 200: 1 }]);
+  }
+});
+
+it("gives the addresses of a network one queue if the policy counts them together", async () => {
+  const { cluster, send } = start(5n);
+  const count = cluster.count.bind(cluster);
+  cluster.count = (_, cost) => ({ ...count("network", cost), network: "2001:db8:0:0::/64" });
+  send("2001:db8::1", 1);
+  await vi.advanceTimersByTimeAsync(1_000);
+  for (let host = 0; host < 500; host++) send(`2001:db8::${host}`, 1);
+  await vi.advanceTimersByTimeAsync(1);
+  expect(cluster.results).toHaveLength(1 + 32);
 });

@@ -19,7 +19,7 @@ export const sharedCall = z.strictObject({
   body: z.unknown().meta({ type: "object", description: "The body that the call's route takes" }).optional(),
 });
 
-export const CALL_HEADERS: readonly string[] = Object.keys(callHeaders.shape);
+const CALL_HEADERS: readonly string[] = Object.keys(callHeaders.shape);
 
 export class SharedCall extends Call {
   override readonly target: string;

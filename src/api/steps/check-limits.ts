@@ -19,6 +19,7 @@ import type {
   Redirect,
   WriteResult,
 } from "../../service/index.ts";
+import { unescapeSubject } from "../../service/index.ts";
 import type { RouteServices } from "../route.ts";
 import { requireClusterVersion } from "./cluster-version.ts";
 import type { RefusedAt } from "./hold-reader.ts";
@@ -35,7 +36,10 @@ export interface LimitRequest {
 }
 
 /** `time` is the cluster time of the check. Usage has no `verdicts`, but an outcome for each event in `parts`. */
-export type Checked = DoneOutcome & { readonly verdicts: readonly Verdict[]; readonly time: number };
+export type Checked = DoneOutcome & { readonly verdicts: readonly CheckVerdict[]; readonly time: number };
+
+/** `network` is the subject that has replaced an address. */
+export type CheckVerdict = Verdict & { readonly network?: string };
 
 /** @throws {ProblemError} UPGRADE_PENDING. Without this check, a read would report that no policy exists. */
 export function requireLimiter(service: NodeService): Promise<void> {
@@ -68,7 +72,7 @@ export async function checkLimits(
   const { outcome, index } = result;
   node.authenticator.idempotencyKeys.count(caller.token, command, outcome);
   if (outcome.kind === "refused") return outcome;
-  const checked = toChecked(outcome);
+  const checked = withNetworks(toChecked(outcome), result.limits);
   const { verdicts, time, replayed } = checked;
   if (!isDryRun && !replayed && operation.resets !== true)
     node.metrics.limits.count(result.limits ?? operation.limits, verdicts);
@@ -80,8 +84,18 @@ export async function checkLimits(
 }
 
 export function toChecked(outcome: DoneOutcome): Checked {
+  if (outcome.verdicts !== undefined && outcome.time !== undefined) return outcome as Checked;
   const { verdicts = [], time } = outcome;
   return { ...outcome, verdicts, time: defined(time, "limit: a check has a time") };
+}
+
+function withNetworks(checked: Checked, limits: CheckResult["limits"]): Checked {
+  if (limits === undefined) return checked;
+  const verdicts = checked.verdicts.map((verdict, at) => {
+    const limit = limits[at];
+    return limit && "address" in limit ? { network: unescapeSubject(limit.subject), ...verdict } : verdict;
+  });
+  return { ...checked, verdicts };
 }
 
 function waitsForHolds(verdict: Verdict): boolean {

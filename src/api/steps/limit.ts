@@ -7,7 +7,13 @@ import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
 import { textResponse } from "../http/text-response.ts";
 import type { RouteServices } from "../route.ts";
-import { type Checked, checkLimits, type LimitRequest, requireLimiter } from "./check-limits.ts";
+import {
+  type Checked,
+  type CheckVerdict,
+  checkLimits,
+  type LimitRequest,
+  requireLimiter,
+} from "./check-limits.ts";
 import { eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
 import { authorizeWrite, type RefusedOutcome, refusalDetails, toCommand, writeHeaders } from "./write.ts";
 
@@ -70,8 +76,9 @@ export function usageFields(verdict: Verdict, time: number): string {
   return `${amounts},${reset},"windowMs":${windowMs}${counter === undefined ? "" : `,"key":${JSON.stringify(counter)}`}`;
 }
 
-function verdictFields(verdict: Verdict, time: number, isExceeded: boolean): string {
-  const usage = usageFields(verdict, time) + eventFields(verdict.event);
+function verdictFields(verdict: CheckVerdict, time: number, isExceeded: boolean): string {
+  const network = verdict.network === undefined ? "" : `,"network":"${verdict.network}"`;
+  const usage = usageFields(verdict, time) + network + eventFields(verdict.event);
   if (isRefusal(verdict)) return `"allowed":false,${usage},"retryAfterMs":${verdict.retryAfterMs ?? null}`;
   const enforce = verdict.isEnforced ? "" : '"enforce":false,';
   return `"allowed":true,${isExceeded ? '"exceeded":true,' : ""}${enforce}${usage},"retryAfterMs":0`;

@@ -542,6 +542,8 @@ export interface LimitVerdict {
   readonly exceeded?: boolean;
   /** False if the limit is not enforced; otherwise absent */
   readonly enforce?: boolean;
+  /** The subject that was counted, if `"subjects":"ip"` has replaced the address */
+  readonly network?: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
   /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
@@ -573,6 +575,7 @@ export const LimitVerdict: Readers<LimitVerdict> = {
   allowed: boolean,
   exceeded: optional(boolean),
   enforce: optional(boolean),
+  network: optional(string),
   limit: int64,
   used: int64,
   held: optional(int64),
@@ -595,6 +598,8 @@ export interface LimitResult {
   readonly exceeded?: boolean;
   /** False if the limit is not enforced; otherwise absent */
   readonly enforce?: boolean;
+  /** The subject that was counted, if `"subjects":"ip"` has replaced the address */
+  readonly network?: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
   /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
@@ -630,6 +635,7 @@ export const LimitResult: Readers<LimitResult> = {
   allowed: boolean,
   exceeded: optional(boolean),
   enforce: optional(boolean),
+  network: optional(string),
   limit: int64,
   used: int64,
   held: optional(int64),

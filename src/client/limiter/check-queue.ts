@@ -3,9 +3,10 @@
  * in flight. Its other requests wait in its own queue, and are never served merely because they have waited too long.
  */
 
+import { networkOf } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
 import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
-import { OutcomeUnknown } from "../errors.ts";
+import { OutcomeUnknown, RaftallyError } from "../errors.ts";
 import { Allowance, Allowances } from "./allowance.ts";
 import { CircuitBreaker, FAILURES_MAX, isOutage } from "./circuit-breaker.ts";
 import type { LimitOptions, LimitResult } from "./limit.ts";
@@ -52,7 +53,11 @@ export class CheckQueue {
   readonly #client: RaftallyClient;
   readonly #settings: Settings;
   readonly #breaker: CircuitBreaker;
-  readonly #remembered: Allowances | undefined;
+  readonly #remembered = new Allowances();
+  /** Whether the latest failure came from the nodes' own rate limit. A visitor can cause that, so it is treated as by `local`. */
+  #isThrottled = false;
+  /** The policies that count addresses by their network. A visitor could otherwise open a lane for each of its addresses. */
+  readonly #ipPolicies = new Set<string>();
   readonly #clock = new StallClock();
   readonly #lanes = new Map<string, Lane>();
   /** The lanes in which a request has had to wait, with the requests that still do. */
@@ -62,7 +67,6 @@ export class CheckQueue {
     this.#client = client;
     this.#settings = settings;
     this.#breaker = new CircuitBreaker(settings.pauseMs, settings.timeoutMs);
-    this.#remembered = settings.fail === "local" ? new Allowances() : undefined;
   }
 
   /** Never rejects. */
@@ -76,7 +80,8 @@ export class CheckQueue {
 
   #lane(policies: readonly string[], subject: string): Lane {
     const names = policies.join("\n");
-    const key = `${policies.length} ${names.length} ${names}${subject}`;
+    const counted = policies.every((policy) => this.#ipPolicies.has(policy)) ? networkOf(subject) : subject;
+    const key = `${policies.length} ${names.length} ${names}${counted}`;
     const known = this.#lanes.get(key);
     if (known !== undefined) return known;
     const lane = { key, policies, subject, inFlight: 0, inFlightCost: 0n, last: undefined };
@@ -104,16 +109,27 @@ export class CheckQueue {
         try {
           const result = await this.#breaker.run(() => this.#limit(lane, cost, errors));
           if (result === undefined) break;
-          lane.last = new Allowance(result);
-          this.#remembered?.set(lane.key, lane.last);
+          this.#remember(lane, result);
           return { kind: "checked", result };
         } catch (error) {
           if (!isOutage(error)) return { kind: "misconfigured", error };
+          this.#isThrottled = error instanceof RaftallyError && error.code === "TOO_MANY_REQUESTS";
         }
       }
       return { ...this.#decideLocally(lane, cost), error: errors.at(-1) };
     } finally {
       this.#release(lane, cost);
+    }
+  }
+
+  #remember(lane: Lane, result: LimitResult): void {
+    lane.last = new Allowance(result);
+    if (this.#settings.fail === "local" || this.#isThrottled || !result.allowed || lane.inFlight > 1)
+      this.#remembered.set(lane.key, lane.last);
+    for (const [at, policy] of lane.policies.entries()) {
+      if ((result.limits?.[at] ?? result).network !== undefined) this.#ipPolicies.add(policy);
+      else if (this.#ipPolicies.has(policy) && networkOf(lane.subject) !== lane.subject)
+        this.#ipPolicies.delete(policy);
     }
   }
 
@@ -139,7 +155,9 @@ export class CheckQueue {
 
   #decideLocally(lane: Lane, cost: bigint): CheckOutcome {
     const isFlood = this.#flooded.has(lane) && !this.#breaker.isOpen;
-    const allowance = this.#remembered?.get(lane.key) ?? (isFlood ? lane.last : undefined);
+    const isLocal = this.#settings.fail === "local" || this.#isThrottled;
+    const allowance =
+      (isLocal ? this.#remembered.get(lane.key) : undefined) ?? (isFlood ? lane.last : undefined);
     if (this.#settings.fail === "closed" || (isFlood && allowance === undefined))
       return { kind: "unavailable" };
     const result = allowance?.spend(cost);
