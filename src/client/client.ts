@@ -709,7 +709,7 @@ export class RaftallyClient {
 }
 
 function jsonHeaders({ headers, body }: HttpRequest): Record<string, string> {
-  const all: Record<string, string> = { ...headers, accept: "application/json" };
+  const all: Record<string, string> = { accept: "application/json", ...headers };
   if (body !== undefined) all["content-type"] = "application/json";
   return all;
 }

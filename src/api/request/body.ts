@@ -87,7 +87,9 @@ const WITH_KNOWN_FIELDS: z.core.ParseContext<Issue> = {
  * @throws {ProblemError} INVALID_BODY or INVALID_KEY, with a sentence about the first issue.
  */
 export function check<T>(schema: z.ZodType<T>, input: unknown): T {
-  const result = schema.safeParse(input, WITH_KNOWN_FIELDS);
+  // Zod copies its options for each call, which takes longer than checking a small body.
+  const first = schema.safeParse(input);
+  const result = first.success ? first : schema.safeParse(input, WITH_KNOWN_FIELDS);
   if (result.success) return result.data;
   const issues = result.error.issues.flatMap(unwrapUnion);
   // A misspelt field name usually causes two issues: an unknown field and a missing field. Report the unknown field,

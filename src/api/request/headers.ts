@@ -120,6 +120,7 @@ export function parseIdempotencyKey(text: string): string {
 }
 
 const SESSION_FORM = "Raftally-Session must be of the form: id=12, seq=3, first=3";
+const USUAL_SESSION = /^id=([0-9]{1,15}), seq=([0-9]{1,15}), first=([0-9]{1,15})$/;
 const SESSION_FIELDS = ["id", "seq", "first"] as const;
 
 /**
@@ -127,6 +128,8 @@ const SESSION_FIELDS = ["id", "seq", "first"] as const;
  * @throws {ProblemError} INVALID_HEADER.
  */
 export function parseSession(text: string): IdempotencyToken {
+  const usual = USUAL_SESSION.exec(text);
+  if (usual !== null) return toSessionToken(Number(usual[1]), Number(usual[2]), Number(usual[3]));
   const found = new Map<string, number>();
   for (const part of text.split(",")) {
     const match = /^[ \t]*([a-z]+)=([0-9]{1,15})[ \t]*$/.exec(part);
@@ -140,9 +143,10 @@ export function parseSession(text: string): IdempotencyToken {
     }
     found.set(name, Number(digits));
   }
-  const session = found.get("id");
-  const seq = found.get("seq");
-  const firstUnanswered = found.get("first");
+  return toSessionToken(found.get("id"), found.get("seq"), found.get("first"));
+}
+
+function toSessionToken(session?: number, seq?: number, firstUnanswered?: number): IdempotencyToken {
   if (session === undefined || seq === undefined || firstUnanswered === undefined) {
     throw new ProblemError("INVALID_HEADER", SESSION_FORM);
   }

@@ -23,6 +23,8 @@ const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 /** The reverse of {@link parseJson}. @throws {ProblemError} INVALID_JSON. */
 export function printJson(value: unknown): string {
   try {
+    // A replacer makes `JSON.stringify` several times slower.
+    if (isFlat(value)) return JSON.stringify(value);
     return JSON.stringify(value, (_, field: unknown) =>
       typeof field === "bigint" ? rawJSON(`${field}`) : field,
     );
@@ -31,13 +33,21 @@ export function printJson(value: unknown): string {
   }
 }
 
+function isFlat(value: unknown): boolean {
+  const isPlain = (field: unknown): boolean => typeof field !== "object" && typeof field !== "bigint";
+  return typeof value === "object" && value !== null && Object.values(value).every(isPlain);
+}
+
 /**
  * Matches 16 consecutive digits, which may be a number that a double cannot hold exactly. Shorter integers are always
  * exact.
  */
 const LONG = /[0-9]{16}/;
-/** Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits. */
-const NO_INTEGER = /(?:^|[:,[])\s*-?(?:[0-9]{20}|[0-9]+[.eE])/;
+/**
+ * Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits.
+ * Its colon follows a name, unlike those in a timestamp.
+ */
+const NO_INTEGER = /(?:^|"\s*:|[,[])\s*-?(?:[0-9]{20}|[0-9]+[.eE])/;
 const INTEGER = /^-?[0-9]+$/;
 /** The maximum number of characters in a signed 64-bit integer, including the sign. */
 const INTEGER_CHARACTERS_MAX = 20;

@@ -55,6 +55,7 @@ interface CallSpec<T> {
   readonly attemptTimeoutMs?: number;
   /** Whether an earlier call has sent this write, and got no response. */
   readonly isRepeat?: boolean;
+  readonly sessionHeader?: () => string;
 }
 
 /**
@@ -256,7 +257,10 @@ export class Caller {
     const { timeoutMs, leftMs, forward } = options;
     const settings = { timeoutMs, leftMs, forward, fetch: fetchFn, signal: call.signal, silentSinceMs };
     const isRetry = call.isRepeat === true || progress.unknownSinceMs !== undefined;
-    const request = isRetry && hasToken(call) ? await this.#markRetry(base, call, timeoutMs) : call.request;
+    const request = toRequest(
+      call,
+      isRetry && hasToken(call) && (await this.#mayMarkRetry(base, call, timeoutMs)),
+    );
     const { shareable } = request;
     const isShared =
       shareable !== undefined && (shareRequests ?? (shareable === "always" || this.#nodes.isMember(base)));
@@ -280,16 +284,14 @@ export class Caller {
     return verdict;
   }
 
-  /** Asks the cluster to remember a refusal, so that an earlier attempt cannot count after it. */
-  async #markRetry(base: string, call: CallSpec<unknown>, timeoutMs: number): Promise<HttpRequest> {
-    // The CORS policy of nodes before release 0.5 would block a request with this header.
+  /** The CORS policy of nodes before release 0.5 would block a request with `Raftally-Retry`. */
+  async #mayMarkRetry(base: string, call: CallSpec<unknown>, timeoutMs: number): Promise<boolean> {
     let isAllowed = !isCrossOrigin(base);
     const probe = async (): Promise<void> => {
       isAllowed = await this.#findSharing(base).hasRoute();
     };
     if (!isAllowed) await sleep(timeoutMs / 2, call.signal, probe());
-    const { request } = call;
-    return isAllowed ? { ...request, headers: { ...request.headers, "raftally-retry": "true" } } : request;
+    return isAllowed;
   }
 
   #findSharing(base: string): Sharing {
@@ -447,6 +449,14 @@ function readProblem(json: Json | undefined): ProblemFields | undefined {
 function retryAfterHeaderMs(headers: HttpResponse["headers"]): number {
   const text = headers.get("retry-after") ?? "";
   return /^[0-9]{1,5}$/.test(text) ? Number(text) * 1000 : 0;
+}
+
+/** @param isRetry - asks the cluster to remember a refusal, so that an earlier attempt cannot count after it. */
+function toRequest({ request, sessionHeader }: CallSpec<unknown>, isRetry: boolean): HttpRequest {
+  let { headers } = request;
+  if (sessionHeader !== undefined) headers = { "raftally-session": sessionHeader(), ...headers };
+  if (isRetry) headers = { "raftally-retry": "true", ...headers };
+  return { ...request, headers };
 }
 
 function hasToken({ effect }: CallSpec<unknown>): boolean {

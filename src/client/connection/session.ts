@@ -93,12 +93,10 @@ export class Sessions {
     let isUnknown = write.place !== undefined;
     try {
       const value = await this.#caller.run({
-        // `request` is a getter so that each attempt sends the current `session.first`, the oldest unanswered sequence
-        // number. The cluster can then forget the responses to earlier writes, which frees space in a full session.
-        get request(): HttpRequest {
-          const header = `id=${session.id}, seq=${seq}, first=${session.first}`;
-          return { ...request, headers: { ...request.headers, "raftally-session": header } };
-        },
+        request,
+        // Each attempt sends the current `session.first`, the oldest unanswered sequence number. The cluster can then
+        // forget the responses to earlier writes, which frees space in a full session.
+        sessionHeader: () => `id=${session.id}, seq=${seq}, first=${session.first}`,
         effect: { kind: "once", idempotencyKey: undefined, place },
         isRepeat: isUnknown,
         decode,

@@ -157,34 +157,38 @@ export function isDryRun(limits: readonly Limit[], options: LimitOptions): boole
 export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: boolean): HttpRequest {
   const items = limits.map(limitBody);
   const shared = (name: "event" | "hold"): string | undefined => {
-    const [first, ...others] = limits.map((limit) => formatTime(limit[name], name));
-    if (others.every((other) => other === first)) return first;
+    const first = formatTime(limits[0]?.[name], name);
+    if (limits.every((limit) => formatTime(limit[name], name) === first)) return first;
     throw invalid(`${name} applies to the whole list, so pass it in the options, the second argument`);
   };
-  const event = { event: shared("event"), hold: shared("hold") };
-  const body = printExact({
-    ...(isList ? { limits: items } : items[0]),
-    ...event,
-    dryRun: dryRun || undefined,
-  });
+  const fields: Record<string, Json | undefined> = (!isList && items[0]) || { limits: items };
+  fields["event"] = shared("event");
+  fields["hold"] = shared("hold");
+  fields["dryRun"] = dryRun || undefined;
+  const body = printExact(fields);
   return { method: "POST", path: "/v1/limit", headers: {}, body, shareable: "always" };
 }
 
 function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
-  const shared = { cost: optionalInt64("cost", limit.cost), at: formatTime(limit.at, "at") };
-  if (isPolicyLimit(limit)) return { policy: limit.policy, subject: limit.subject, ...shared };
+  const cost = optionalInt64("cost", limit.cost);
+  const at = formatTime(limit.at, "at");
+  if (isPolicyLimit(limit)) return { policy: limit.policy, subject: limit.subject, cost, at };
   if (limit.once !== undefined)
     throw invalid("once cannot be combined with algorithm, burst, event, hold, dryRun or a policy");
-  return { key: limit.key, ...encodeFields("rule", limit), ...shared };
+  return { key: limit.key, ...encodeFields("rule", limit), cost, at };
 }
 
 const readResult = object(wire.LimitResult);
 
 export function decodeLimitResult({ json }: HttpResponse): LimitResult {
-  const { position = 0, limits, ...verdict } = readResult(json, BODY);
-  return { ...toVerdict(verdict), position, ...(limits && { limits: limits.map(toVerdict) }) };
+  const result: wire.LimitResult & { position?: number } = readResult(json, BODY);
+  fillVerdict(result);
+  result.limits?.forEach(fillVerdict);
+  result.position ??= 0;
+  return result as LimitResult;
 }
 
-function toVerdict({ exceeded = false, retryAfterMs = Infinity, ...rest }: wire.LimitVerdict): LimitVerdict {
-  return { ...rest, exceeded, retryAfterMs };
+function fillVerdict(verdict: { exceeded?: boolean; retryAfterMs?: number }): void {
+  verdict.exceeded ??= false;
+  verdict.retryAfterMs ??= Infinity;
 }

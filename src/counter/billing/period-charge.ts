@@ -135,12 +135,14 @@ export class PeriodCharge {
   #store(writer: LimitWriter, own: Located, { key, period }: Choice["target"]): void {
     const counter = this.#view.counter(key);
     if (counter === undefined) return;
-    this.#update(writer, period, () => ({
-      hadCounter: true,
-      hasExpired: false,
-      expiresAt: counter.expiresAt,
-    }));
     const { at, event: id } = this.#limit;
+    const isUpToDate = period.hadCounter && !period.hasExpired && period.expiresAt === counter.expiresAt;
+    if (!isUpToDate || (at ?? 0) > this.#view.time)
+      this.#update(writer, period, () => ({
+        hadCounter: true,
+        hasExpired: false,
+        expiresAt: counter.expiresAt,
+      }));
     if (id === undefined || at === undefined || own.covering.includes(period)) return;
     this.#update(writer, own.period, (before) => ({
       hasReferrals: true,

@@ -69,6 +69,9 @@ const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(
  */
 type Validity = "final" | number;
 
+/** V8 allocates a buffer of more than 64 bytes outside its heap. An idle session keeps a whole slab alive. */
+const SLAB_BYTES = 1_536;
+
 const scratch = new WireWriter();
 
 /**
@@ -78,7 +81,7 @@ const scratch = new WireWriter();
 export function encodeOutcome(outcome: Outcome, operation: Operation, validity?: Validity): Uint8Array {
   scratch.clear();
   writeOutcome(scratch, outcome, operation, validity);
-  return scratch.take();
+  return operation.kind === "limit" ? scratch.takeShared(SLAB_BYTES) : scratch.take();
 }
 
 export function isFinal(refusal: Uint8Array): boolean {

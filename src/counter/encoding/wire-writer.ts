@@ -12,6 +12,8 @@ export class WireWriter {
   #bytes: Uint8Array<ArrayBuffer> = new Uint8Array(INITIAL_BYTES);
   #view: DataView = new DataView(this.#bytes.buffer);
   #length = 0;
+  #slab = new Uint8Array(0);
+  #slabUsed = 0;
 
   get length(): number {
     return this.#length;
@@ -21,6 +23,19 @@ export class WireWriter {
   take(): Uint8Array<ArrayBuffer> {
     const bytes = this.#bytes.slice(0, this.#length);
     this.clear();
+    return bytes;
+  }
+
+  /** Like {@link take}, but short results share buffers of `slabBytes`, because allocating and cloning a buffer is slow. */
+  takeShared(slabBytes: number): Uint8Array {
+    const length = this.#length;
+    if (length > slabBytes / 8) return this.take();
+    if (this.#slabUsed + length > this.#slab.length)
+      [this.#slab, this.#slabUsed] = [new Uint8Array(slabBytes), 0];
+    const bytes = this.#slab.subarray(this.#slabUsed, this.#slabUsed + length);
+    for (let at = 0; at < length; at++) bytes[at] = this.#bytes[at] as number;
+    this.#slabUsed += length;
+    this.#length = 0;
     return bytes;
   }
 

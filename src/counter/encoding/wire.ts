@@ -63,7 +63,9 @@ export function wireString(value: string): Wire {
 export function wireTuple(values: readonly Wire[]): readonly Wire[] {
   let length = values.length;
   while (length > 0 && values[length - 1] === undefined) length--;
-  return values.slice(0, length).map((value) => (value === undefined ? null : value));
+  const tuple: Wire[] = new Array(length);
+  for (let at = 0; at < length; at++) tuple[at] = values[at] ?? null;
+  return tuple;
 }
 
 export function decodeArray(value: unknown): readonly unknown[] {

@@ -41,7 +41,7 @@ export interface Charge extends PeriodWrites {
 }
 
 interface ChosenCounter extends Pick<Charge, "event" | "lateness">, PeriodWrites {
-  readonly target: Omit<CounterTarget, "mayHaveOffset">;
+  readonly target: CounterTarget;
 }
 
 interface FoundRule {
@@ -163,11 +163,7 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
   if (wrongType !== undefined) return wrongType;
   const { rule, isEnforced } = found;
   const max = findMaxBefore(view, found, target.period?.until ?? Number.POSITIVE_INFINITY);
-  const meter = new CounterMeter(
-    view,
-    { ...target, mayHaveOffset: "policy" in limit },
-    max === rule.max ? rule : { ...rule, max },
-  );
+  const meter = new CounterMeter(view, target, max === rule.max ? rule : { ...rule, max }, "policy" in limit);
   return { limit, meter, isEnforced, event, lateness, adopt, store, needsReferral };
 }
 

@@ -2,6 +2,7 @@
 
 import { EXPIRY_PASSED, overflow } from "../apply/results.ts";
 import type { CommandRefusal } from "../apply/transaction.ts";
+import type { Draft } from "../encoding/wire.ts";
 import type { EventResult } from "../events/event-result.ts";
 import { repeatedEvent } from "../events/events.ts";
 import { CLOCK_SKEW } from "../periods/period-choice.ts";
@@ -84,7 +85,7 @@ function count(
       const windowEnd = holdsForWindow ? meter.windowEnd : undefined;
       const heldUntil = check.hold && (windowEnd ?? holdExpiry(time, check.hold, event));
       const by = meter.addEvent(
-        { ...event, requested: limit.cost, heldUntil },
+        { id: event.id, at: event.at, hold: event.hold, requested: limit.cost, heldUntil },
         check.isUsage === true && event.hasPeriod,
       );
       events[position] = { isHeld: heldUntil !== undefined, isDuplicate: false, by, at: event.at };
@@ -135,7 +136,7 @@ function toVerdict(
   event: EventResult | undefined,
 ): Verdict {
   const counter = meter instanceof CounterMeter ? meter : undefined;
-  return {
+  const verdict: Draft<Verdict> = {
     isExceeded: retryAfterMs !== 0,
     isEnforced,
     capacity: meter.capacity,
@@ -144,9 +145,10 @@ function toVerdict(
     resetAt: meter.resetAt,
     retryAfterMs,
     counter: counter?.key,
-    ...(counter !== undefined && counter.held !== 0n && { held: clampToInt64(counter.held) }),
-    ...(event !== undefined && { event }),
   };
+  if (counter !== undefined && counter.held !== 0n) verdict.held = clampToInt64(counter.held);
+  if (event !== undefined) verdict.event = event;
+  return verdict;
 }
 
 /** A repeat of a recorded event reports the usage right after the original. */

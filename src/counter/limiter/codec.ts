@@ -172,11 +172,19 @@ export function decodePatch(list: unknown, scope: FieldScope): RulePatch {
 
 export function encodeVerdict(verdict: Verdict): Wire {
   const { isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter } = verdict;
-  const amounts = [wire.wireInt64(capacity), wire.wireInt64(used)];
-  const key = counter && wire.wireString(counter);
   const { held, event } = verdict;
-  const tail = [key, held && wire.wireInt64(held), event && encodeEventResult(event)];
-  return wire.wireTuple([isExceeded, isEnforced, ...amounts, windowMs, resetAt, retryAfterMs, ...tail]);
+  return wire.wireTuple([
+    isExceeded,
+    isEnforced,
+    wire.wireInt64(capacity),
+    wire.wireInt64(used),
+    windowMs,
+    resetAt,
+    retryAfterMs,
+    counter && wire.wireString(counter),
+    held && wire.wireInt64(held),
+    event && encodeEventResult(event),
+  ]);
 }
 
 export function decodeVerdict(value: unknown): Verdict {
@@ -198,5 +206,12 @@ export function decodeVerdict(value: unknown): Verdict {
 
 /** The values of an encoding as parts of a fingerprint. */
 export function wireParts(value: Wire): string[] {
-  return Array.isArray(value) ? [`[${value.length}`, ...value.flatMap(wireParts)] : [`${value ?? ""}`];
+  const parts: string[] = [];
+  appendParts(parts, value);
+  return parts;
+}
+
+export function appendParts(parts: string[], value: Wire): void {
+  parts.push(Array.isArray(value) ? `[${value.length}` : `${value ?? ""}`);
+  if (Array.isArray(value)) for (const element of value) appendParts(parts, element);
 }

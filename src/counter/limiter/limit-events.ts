@@ -35,7 +35,11 @@ export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
     const isHeld = known.hold !== undefined && Math.min(known.hold.at, closing) > view.time;
     const state = isHeld ? "held" : known.isPresent && known.hold === undefined ? "recorded" : "free";
     const at = eventTime(view.time, { given, reserved: isHeld ? known.event?.at : undefined }, period?.until);
-    return { target, event: { ...known, id, state, at, closesAt: closing, hasPeriod: period !== undefined } };
+    const { isPresent, hold, event } = known;
+    return {
+      target,
+      event: { isPresent, hold, event, id, state, at, closesAt: closing, hasPeriod: period !== undefined },
+    };
   };
   const first = open(chosen);
   if (first.event.state !== "free") return first;

@@ -21,6 +21,10 @@ interface NewEvent extends Pick<KnownId, "hold"> {
   readonly heldUntil: number | undefined;
 }
 
+export interface CountedEvent extends NewEvent {
+  readonly by: bigint;
+}
+
 /** The state at one cluster time, without the rows that have expired by then. */
 export interface LimitView {
   readonly time: number;
@@ -28,7 +32,9 @@ export interface LimitView {
   readonly isLegacy: boolean;
   readonly clockResets: number;
   readonly periods: PeriodRows;
-  counter(key: string): Pick<CounterRow, "value" | "expiresAt" | "held"> | undefined;
+  counter(
+    key: string,
+  ): (Pick<CounterRow, "value" | "held"> & { readonly expiresAt?: number | undefined }) | undefined;
   /** A key that holds a small value has no counter. */
   small(key: string): SmallValue | undefined;
   id(key: string, id: string): KnownId;
@@ -38,7 +44,7 @@ export interface LimitView {
 export interface LimitWriter {
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
   /** Follows `putCounter`. */
-  putEvent(key: string, event: NewEvent & { readonly by: bigint }): void;
+  putEvent(key: string, event: CountedEvent): void;
   /** A row that is already due deletes the state. */
   putState(row: LimitState): void;
   putPeriod(owner: PolicySubject, period: StoredPeriod): void;
@@ -147,8 +153,6 @@ export interface CounterTarget {
   readonly period?: Period & { readonly from: number; readonly nominalUntil?: number };
   /** A row to store with the counter. */
   readonly claim?: LimitState;
-  /** Whether the counter can have been reset, which only a policy's can. */
-  readonly mayHaveOffset: boolean;
 }
 
 /** An ordinary counter. A reset leaves the value alone, and stores it as an offset in `used` of a row. */
@@ -168,12 +172,18 @@ export class CounterMeter implements Meter {
   #value: bigint;
   #offset: bigint;
   #held: bigint;
-  #event: (NewEvent & { readonly by: bigint }) | undefined;
+  #event: CountedEvent | undefined;
 
-  constructor(view: LimitView, target: CounterTarget, { max, windowMs, keepMs }: Rule) {
+  /** @param mayHaveOffset - whether the counter can have been reset, which only a policy's can. */
+  constructor(
+    view: LimitView,
+    target: CounterTarget,
+    { max, windowMs, keepMs }: Rule,
+    mayHaveOffset: boolean,
+  ) {
     const { key, period } = target;
     const row = view.counter(key);
-    const offset = (target.mayHaveOffset ? view.state(stateKey(key, "offset"))?.used : undefined) ?? 0n;
+    const offset = (mayHaveOffset ? view.state(stateKey(key, "offset"))?.used : undefined) ?? 0n;
     const ttlMs = period === undefined ? windowMs : keepMs;
     this.key = key;
     this.capacity = max;
@@ -245,7 +255,7 @@ export class CounterMeter implements Meter {
     if (event.heldUntil !== undefined) this.#held += by;
     this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
     this.#expiry ??= this.#newExpiry;
-    this.#event = { ...event, by };
+    this.#event = { by, ...event };
     return by;
   }
 

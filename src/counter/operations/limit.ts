@@ -3,6 +3,7 @@
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
  *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?] ...]]   see billing/proposal-codec.ts
+ *               A proposal of `true` repeats that of the previous limit.
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
  */
@@ -15,26 +16,15 @@ import {
   STORED_PERIODS_VERSION,
   USAGE_MAX,
 } from "../../base/index.ts";
-import { NEVER } from "../apply/expiry.ts";
-import { changedTo, expiryField, nextRevision } from "../apply/results.ts";
 import { refused, type Transaction } from "../apply/transaction.ts";
-import { putPeriod } from "../billing/period-writes.ts";
 import { decodeProposal, encodeProposal, proposalBytes } from "../billing/proposal-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
-import { recordEvent } from "../events/events.ts";
 import { counterKeys, usageRefusal } from "../limiter/charges.ts";
+import { EntryState } from "../limiter/entry-state.ts";
 import { decide } from "../limiter/check.ts";
-import { decodeBoolean, decodeLabel, decodeRule, encodeRule, wireParts } from "../limiter/codec.ts";
-import type { LimitView, LimitWriter } from "../limiter/meters.ts";
-import {
-  CALENDARS_MAX,
-  hasLegacyRules,
-  POLICY_NAME,
-  ruleProblem,
-  SUBJECT_BYTES_MAX,
-} from "../limiter/rules.ts";
-import { liveState, putState } from "../limiter/states.ts";
+import { decodeBoolean, decodeLabel, decodeRule, encodeRule, appendParts } from "../limiter/codec.ts";
+import { CALENDARS_MAX, POLICY_NAME, ruleProblem, SUBJECT_BYTES_MAX } from "../limiter/rules.ts";
 import {
   type CandidatePeriod,
   type Check,
@@ -43,8 +33,7 @@ import {
   type ResolvedPeriods,
 } from "../limiter/types.ts";
 import { utf8Bytes } from "../proposal/validate.ts";
-import type { Changed, Outcome } from "../types.ts";
-import { PERIODS } from "../working-set/period-rows.ts";
+import type { Outcome } from "../types.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { type Access, type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, ITEM_BYTES } from "./fields.ts";
@@ -60,6 +49,8 @@ const PROPOSING_TAG = 32;
 /** An upper bound for the encoded size of a rule, and of a period apart from its name. */
 const RULE_BYTES = 160;
 const PERIOD_BYTES = 32;
+/** Where the rule begins in the encoding of a limit. */
+const RULE_POSITION = 5;
 
 export const LIMIT: Definition<CheckLimits> = {
   tags: [TAG, PROPOSING_TAG],
@@ -78,12 +69,14 @@ export const LIMIT: Definition<CheckLimits> = {
         badId(limit.event),
     ),
   ...tupleCodec(encodeCheck, decodeCheck),
-  fingerprint: (check) => [
-    check.resets === true ? "reset limits" : "limits",
-    ...check.limits.flatMap((limit) => wireParts(encodeLimit(asRequested(limit)))),
-    ...encodeEvents(check).flatMap(wireParts),
-    ...check.limits.flatMap(({ ifClosed }, at) => (ifClosed === undefined ? [] : `ifClosed ${at}`)),
-  ],
+  fingerprint(check) {
+    const parts = [check.resets === true ? "reset limits" : "limits"];
+    for (const limit of check.limits) appendParts(parts, encodeLimit(asRequested(limit)));
+    for (const field of encodeEvents(check)) appendParts(parts, field);
+    for (const [at, { ifClosed }] of check.limits.entries())
+      if (ifClosed !== undefined) parts.push(`ifClosed ${at}`);
+    return parts;
+  },
   ...NO_KEYS,
   keysRead: ({ limits }) => limits.flatMap(counterKeys),
   writesKeysRead: true,
@@ -99,6 +92,7 @@ function findAddress(limit: Limit): string | undefined {
 /** Undoes what the front end has resolved, which may differ in a retry. */
 function asRequested(limit: Limit): Limit {
   const subject = findAddress(limit);
+  if (subject === undefined && limit.periods === undefined) return limit;
   return subject === undefined ? { ...limit, periods: undefined } : { ...limit, periods: undefined, subject };
 }
 
@@ -133,9 +127,10 @@ function encodeCheck(check: Check): readonly Wire[] {
   const [events, hold, isUsage] = encodeEvents(check);
   const fields = [check.limits.map(encodeLimit), check.resets, events, hold, isUsage];
   if (!hasProposals(check)) return [TAG, ...fields];
-  const proposals = check.limits.map((limit) =>
+  const proposals = check.limits.map((limit, at) =>
     wire.wireTuple([
-      limit.proposal && encodeProposal(limit.proposal),
+      limit.proposal &&
+        ((at > 0 && limit.proposal === check.limits[at - 1]?.proposal) || encodeProposal(limit.proposal)),
       limit.ifClosed && true,
       limit.running && encodeProposal(limit.running),
       findAddress(limit),
@@ -144,13 +139,13 @@ function encodeCheck(check: Check): readonly Wire[] {
   return [PROPOSING_TAG, ...fields, proposals];
 }
 
-function withProposals(limit: wire.Draft<Limit>, value: unknown): Limit {
+function withProposals(limit: wire.Draft<Limit>, value: unknown, previous: Limit | undefined): Limit {
   const [proposal, ifClosed, running, address] = wire.decodeArray(value);
   if (wire.isSet(address) && "policy" in limit) limit.address = decodeSubject(address);
   if (ifClosed === true) limit.ifClosed = "current";
   if (!wire.isSet(proposal)) return limit;
   if (!("policy" in limit)) throw new MalformedBytes("only a policy has stored periods");
-  limit.proposal = decodeProposal(proposal);
+  limit.proposal = (proposal === true && previous?.proposal) || decodeProposal(proposal);
   if (ifClosed === true) limit.running = decodeProposal(running);
   return limit;
 }
@@ -195,9 +190,13 @@ function decodeCheck([tag, list, resets, ids, expiry, isUsage, proposals]: reado
   const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
   if (fields.length === 0 || fields.length > most)
     throw new MalformedBytes(`a check has 1 to ${most} limits`);
-  const limits = fields.map((value, at) =>
-    tag === TAG ? decodeLimit(value) : withProposals(decodeLimit(value), wire.decodeArray(proposals)[at]),
-  );
+  const limits: wire.Draft<Limit>[] = [];
+  for (const value of fields) {
+    const limit = decodeLimit(value);
+    limits.push(
+      tag === TAG ? limit : withProposals(limit, wire.decodeArray(proposals)[limits.length], limits.at(-1)),
+    );
+  }
   if (resets === true) {
     if (wire.isSet(ids) || limits.some((limit) => !("policy" in limit) || limit.cost !== 0n))
       throw new MalformedBytes("a reset needs a policy, and has no cost");
@@ -205,25 +204,24 @@ function decodeCheck([tag, list, resets, ids, expiry, isUsage, proposals]: reado
   }
   if (!wire.isSet(ids) && !wire.isSet(expiry) && isUsage !== true) return { kind: "limit", limits };
   const events = wire.decodeArray(ids);
-  const check = {
-    kind: "limit",
-    limits: limits.map((limit, at) => ({ ...limit, event: wire.decodeString(events[at]) })),
-  } as const;
-  if (!wire.isSet(expiry)) return isUsage === true ? { ...check, isUsage } : check;
+  for (const [at, limit] of limits.entries()) limit.event = wire.decodeString(events[at]);
+  if (!wire.isSet(expiry))
+    return isUsage === true ? { kind: "limit", limits, isUsage } : { kind: "limit", limits };
   if (isUsage === true || limits.some(({ cost }) => cost < 0n))
     throw new MalformedBytes("usage and refunds cannot be held");
-  return { ...check, hold: decodeExpiry(expiry) };
+  return { kind: "limit", limits, hold: decodeExpiry(expiry) };
 }
 
 function decodeLimit(value: unknown): Limit {
-  const [amount, time, resolved, name, second, ...rest] = wire.decodeArray(value);
+  const fields = wire.decodeArray(value);
+  const [amount, time, resolved, name, second] = fields;
   const cost = wire.decodeInt64(amount);
   const at = decodeOptional(time, decodeMs);
   const periods = decodeOptional(resolved, decodePeriods);
-  if (rest.length === 0)
+  if (fields.length <= RULE_POSITION)
     return { cost, at, periods, policy: decodePolicyName(name), subject: decodeSubject(second) };
   const per = decodeOptional(second, decodeLabel);
-  const rule = decodeRule(rest);
+  const rule = decodeRule(fields.slice(RULE_POSITION));
   const problem = ruleProblem(rule, per !== undefined);
   if (problem !== undefined) throw new MalformedBytes(problem);
   if ((per === undefined) !== (periods === undefined)) throw new MalformedBytes("a limit lacks its periods");
@@ -275,58 +273,16 @@ function decodeCandidate(value: unknown): CandidatePeriod {
 function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
   if (check.isUsage !== true) return applyCheck(transaction, check);
   const { time } = transaction.totals;
-  const found = usageRefusal(openView(transaction), transaction.workingSet.rows(RULES), check.limits);
+  const found = usageRefusal(new EntryState(transaction), transaction.workingSet.rows(RULES), check.limits);
   if (found !== undefined) return refused(found.refusal, found.position);
   const parts = check.limits.map((limit) => applyCheck(transaction, { limits: [limit], isUsage: true }));
   return { kind: "done", results: [], parts, time, replayed: false };
 }
 
-function openView({ workingSet, writeSet, totals, format }: Transaction): LimitView {
-  const { time, clockResets = 0 } = totals;
-  return {
-    time,
-    clockResets,
-    isLegacy: hasLegacyRules(format),
-    periods: workingSet.rows(PERIODS),
-    counter(key) {
-      const counter = writeSet.at(key);
-      if (!counter.exists || counter.small !== undefined) return undefined;
-      return { value: counter.value, held: writeSet.held(counter), ...expiryField(counter) };
-    },
-    small: (key) => writeSet.at(key).small,
-    id: (key, id) => writeSet.id(writeSet.at(key), id),
-    state: (key) => liveState(workingSet, key, time),
-  };
-}
-
 function applyCheck(transaction: Transaction, operation: Check): Outcome {
-  const { workingSet, writeSet, totals } = transaction;
-  const { time } = totals;
-  const decision = decide(openView(transaction), workingSet.rows(RULES), operation);
+  const state = new EntryState(transaction);
+  const decision = decide(state, transaction.workingSet.rows(RULES), operation);
   if ("refusal" in decision) return refused(decision.refusal, decision.position);
-  const base = totals.revision;
-  const results: Changed[] = [];
-  const writer: LimitWriter = {
-    putCounter(key, value, expiresAt) {
-      const counter = writeSet.at(key);
-      writeSet.write(counter, value, nextRevision(transaction, counter, base));
-      if (counter.expiry !== expiresAt) writeSet.setExpiry(counter, expiresAt);
-      results.push(changedTo(transaction, counter));
-    },
-    putEvent(key, { id, at, by, requested, heldUntil }) {
-      const counter = writeSet.at(key);
-      if (!counter.exists) return;
-      // An expired hold that is not undone yet is replaced, and not settled.
-      if ((writeSet.id(counter, id).hold?.at ?? NEVER) <= time)
-        writeSet.putId(counter, id, { isPresent: false, hold: undefined });
-      if (heldUntil === undefined) return recordEvent(transaction, counter, id, { at, by, requested });
-      const hold = { key, at: heldUntil, hold: { id, by } };
-      writeSet.putId(counter, id, { isPresent: true, hold, event: { at } });
-    },
-    putState: (row) => putState(transaction, row),
-    putPeriod: (owner, period) => putPeriod(transaction, owner, period),
-    putReferral: (owner, referral) => workingSet.rows(PERIODS).putReferral(totals, owner, referral),
-  };
-  for (const meter of decision.changed) meter.store(writer);
-  return { kind: "done", results, verdicts: decision.verdicts, time, replayed: false };
+  const results = state.store(decision.changed);
+  return { kind: "done", results, verdicts: decision.verdicts, time: state.time, replayed: false };
 }

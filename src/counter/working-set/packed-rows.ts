@@ -41,17 +41,6 @@ export function packedTable<Rows extends PackedRows>(
 const scratch = new WireWriter();
 
 const SLAB_BYTES = 16_384;
-let slab = new Uint8Array(0);
-let slabUsed = 0;
-
-/** Lets many rows share a buffer. A buffer for each row would be the largest cost of sending them to the flush thread. */
-function toSlab(bytes: Uint8Array): Uint8Array {
-  if (bytes.length > SLAB_BYTES / 8) return bytes;
-  if (slabUsed + bytes.length > slab.length) [slab, slabUsed] = [new Uint8Array(SLAB_BYTES), 0];
-  slab.set(bytes, slabUsed);
-  slabUsed += bytes.length;
-  return slab.subarray(slabUsed - bytes.length, slabUsed);
-}
 
 export class PackedRows extends KeyedRows<Values> {
   fields(set: string, id: string): readonly unknown[] | undefined {
@@ -80,7 +69,7 @@ export class PackedRows extends KeyedRows<Values> {
   insert(totals: Digest, set: string, id: string, fields: wire.Wire): void {
     scratch.clear();
     scratch.value(fields);
-    const bytes = toSlab(scratch.take());
+    const bytes = scratch.takeShared(SLAB_BYTES);
     this.add(set, id, bytes);
     totals.digest = digestAdd(totals.digest, this.table.hash({ set, id, values: [bytes] }));
   }

@@ -199,7 +199,8 @@ export class Limiter {
     const time = limit.at ?? now;
     if (!this.#isLegacy && "policy" in limit) {
       const proposal = propose(cached, cached.schedule, limit.at === undefined ? "running" : "dated", time);
-      if (limit.ifClosed === undefined) return { ...limit, proposal };
+      // V8 copies an object many times faster if no new field follows the spread.
+      if (limit.ifClosed === undefined) return { proposal, ...limit };
       return { ...limit, proposal, running: propose(cached, cached.schedule, "running", now) };
     }
     if (limit.event !== undefined)
@@ -308,7 +309,7 @@ const NO_SCHEDULE: CachedSchedule = { schedule: undefined };
 
 /** The key has the serial of the policy's calendar, so that one reload outdates the schedules of all subjects. */
 function scheduleKey(policy: Policy, limit: Limit): string {
-  return `${calendarSerial(policy, undefined)} ${policy.hasSubjectCalendars ? limitKey(limit) : policy.name}`;
+  return policy.hasSubjectCalendars ? `${calendarSerial(policy, undefined)} ${limitKey(limit)}` : policy.name;
 }
 
 /** One key can have several rules, such as one for each minute and one for each day. */

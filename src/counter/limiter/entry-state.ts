@@ -1,0 +1,106 @@
+/** The state as one check of a log entry reads and changes it. */
+
+import { NEVER } from "../apply/expiry.ts";
+import type { OpenCounter } from "../apply/open-counters.ts";
+import { changedTo, nextRevision } from "../apply/results.ts";
+import type { Transaction } from "../apply/transaction.ts";
+import { putPeriod } from "../billing/period-writes.ts";
+import type { Referral, StoredPeriod } from "../billing/types.ts";
+import { recordEvent } from "../events/events.ts";
+import type { Changed, SmallValue } from "../types.ts";
+import { PERIODS, type PeriodRows, type PolicySubject } from "../working-set/period-rows.ts";
+import type { CountedEvent, KnownId, LimitView, LimitWriter, Meter } from "./meters.ts";
+import { hasLegacyRules } from "./rules.ts";
+import { liveState, putState } from "./states.ts";
+import type { LimitState } from "./types.ts";
+
+export class EntryState implements LimitView, LimitWriter {
+  readonly time: number;
+  readonly isLegacy: boolean;
+  readonly clockResets: number;
+  readonly periods: PeriodRows;
+  readonly #transaction: Transaction;
+  readonly #results: Changed[] = [];
+  /** The latest revision before the check's changes. */
+  #base = 0;
+  /** A check asks for its counter several times, and each lookup would hash the key. */
+  #latestKey: string | undefined;
+  #latest: OpenCounter | undefined;
+
+  constructor(transaction: Transaction) {
+    const { workingSet, totals, format } = transaction;
+    this.time = totals.time;
+    this.isLegacy = hasLegacyRules(format);
+    this.clockResets = totals.clockResets ?? 0;
+    this.periods = workingSet.rows(PERIODS);
+    this.#transaction = transaction;
+  }
+
+  /** Returns the counters that have changed. */
+  store(changed: readonly Pick<Meter, "store">[]): readonly Changed[] {
+    this.#base = this.#transaction.totals.revision;
+    for (const meter of changed) meter.store(this);
+    return this.#results;
+  }
+
+  counter(key: string): ReturnType<LimitView["counter"]> {
+    const counter = this.#open(key);
+    if (!counter.exists || counter.small !== undefined) return undefined;
+    return {
+      value: counter.value,
+      held: this.#transaction.writeSet.held(counter),
+      expiresAt: counter.expiry,
+    };
+  }
+
+  small(key: string): SmallValue | undefined {
+    return this.#open(key).small;
+  }
+
+  id(key: string, id: string): KnownId {
+    return this.#transaction.writeSet.id(this.#open(key), id);
+  }
+
+  state(key: string): LimitState | undefined {
+    return liveState(this.#transaction.workingSet, key, this.time);
+  }
+
+  putCounter(key: string, value: bigint, expiresAt: number | undefined): void {
+    const { writeSet } = this.#transaction;
+    const counter = this.#open(key);
+    writeSet.write(counter, value, nextRevision(this.#transaction, counter, this.#base));
+    if (counter.expiry !== expiresAt) writeSet.setExpiry(counter, expiresAt);
+    this.#results.push(changedTo(this.#transaction, counter));
+  }
+
+  putEvent(key: string, { id, at, by, requested, heldUntil }: CountedEvent): void {
+    const { writeSet } = this.#transaction;
+    const counter = this.#open(key);
+    if (!counter.exists) return;
+    // An expired hold that is not undone yet is replaced, and not settled.
+    if ((writeSet.id(counter, id).hold?.at ?? NEVER) <= this.time)
+      writeSet.putId(counter, id, { isPresent: false, hold: undefined });
+    if (heldUntil === undefined) return recordEvent(this.#transaction, counter, id, { at, by, requested });
+    const hold = { key, at: heldUntil, hold: { id, by } };
+    writeSet.putId(counter, id, { isPresent: true, hold, event: { at } });
+  }
+
+  putState(row: LimitState): void {
+    putState(this.#transaction, row);
+  }
+
+  putPeriod(owner: PolicySubject, period: StoredPeriod): void {
+    putPeriod(this.#transaction, owner, period);
+  }
+
+  putReferral(owner: PolicySubject, referral: Referral): void {
+    this.periods.putReferral(this.#transaction.totals, owner, referral);
+  }
+
+  #open(key: string): OpenCounter {
+    if (this.#latest === undefined || key !== this.#latestKey)
+      this.#latest = this.#transaction.writeSet.at(key);
+    this.#latestKey = key;
+    return this.#latest;
+  }
+}
