@@ -125,6 +125,12 @@ it("invoices no period again after a policy with another per has had the name", 
   expect(account.record("a", "01-10")).toBe("duplicate 2030-01");
 });
 
+it("refuses an adoption that would count addresses under other keys", () => {
+  const account = new Account();
+  account.changePolicy({});
+  expect(account.changePolicy({ settings: { ...MONTHLY, subjects: "ip" }, adopts: true })).toBe(false);
+});
+
 it("forgets the periods of a deleted policy without adopt", () => {
   const account = new Account({ anchor: "2030-01-05" });
   account.on("01-10").record("a");

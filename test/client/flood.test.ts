@@ -190,3 +190,27 @@ it("gives the addresses of a network one queue if the policy counts them togethe
   await vi.advanceTimersByTimeAsync(1);
   expect(cluster.results).toHaveLength(1 + 32);
 });
+
+it("serves a single connection only its limit while the client is throttled", async () => {
+  const { cluster, send } = start(5n);
+  send("flood", 1);
+  await vi.advanceTimersByTimeAsync(1_000);
+  cluster.limit = () => Promise.reject(new Unavailable("TOO_MANY_REQUESTS", "throttled", []));
+  const statuses = send("flood", 10);
+  await vi.advanceTimersByTimeAsync(300);
+  expect(statuses).toEqual({ 200: 4, 429: 6 });
+});
+
+it("does not take repeats that the session has forgotten for an outage", async () => {
+  const { cluster, send } = start(5n);
+  const limit = cluster.limit.bind(cluster);
+  const forgotten = new OutcomeUnknown(undefined, "forgotten", [], undefined, { session: 1, seq: 1 });
+  cluster.limit = (check, options) =>
+    check.subject === "lost" ? Promise.reject(forgotten) : limit(check, options);
+  send("flood", 100);
+  send("lost", 1);
+  await vi.advanceTimersByTimeAsync(1);
+  const statuses = send("flood", 100);
+  await vi.advanceTimersByTimeAsync(5_000);
+  expect(statuses).toEqual({ 429: 100 });
+});

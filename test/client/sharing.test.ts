@@ -162,9 +162,23 @@ it("continues past a slow check that holds up its session", async () => {
   const { cluster, client, used } = await startSharing({ attemptTimeoutMs: 60_000 });
   const release = delaySlowWrites(cluster.service);
   const slow = check(client, 1, "slow");
-  for (let round = 0; round < 30; round++) await check(client, 10);
+  await check(client, 290);
+  await check(client, 10);
   release();
   expect([used(), await slow]).toMatchObject([300n, [{ used: 1n }]]);
+});
+
+it("sends a call while many slow ones are in flight", async () => {
+  const { cluster, client } = await startSharing({ attemptTimeoutMs: 60_000 });
+  const release = delaySlowWrites(cluster.service);
+  const slow = [];
+  for (let count = 1; count <= 10; count++) {
+    slow.push(check(client, 1, "slow"));
+    await expect.poll(() => cluster.sent.length, { interval: 1 }).toBe(count);
+  }
+  expect(await check(client, 1)).toMatchObject([{ used: 1n }]);
+  release();
+  await Promise.all(slow);
 });
 
 it("answers a call while others of its request are slow, time out or are aborted", async () => {

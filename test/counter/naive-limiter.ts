@@ -274,6 +274,13 @@ export class NaiveLimiter {
       `${unit} ${windowMs} ${algorithm} ${subjects}`;
     if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
       return "POLICY_CONFLICT";
+    const deleted = this.deleted.get(`${name} ${settings.unit}`);
+    if (
+      deleted &&
+      (operation.adopts || deleted.periods.hasExpiredCounters) &&
+      shape(deleted.settings) !== shape(settings)
+    )
+      return "POLICY_CONFLICT";
     const policy: Policy = before ?? this.#create(operation, settings);
     const { unit = "day", keepMs = NEVER, lateMs = NEVER } = policy.settings;
     const last = { keepMs, until: this.#now + LONGEST_PERIOD_MS[unit] + keepMs };

@@ -62,12 +62,14 @@ function listParameters({ param, query, headers }: RouteDeclaration): readonly P
 function listErrors(route: RouteDeclaration): readonly ErrorCode[] {
   if (route.forwardAuth) return route.errors ?? [];
   const { method, permission, param, query, headers, body } = route;
+  // The calls of a shared request report the errors of their writes in its body.
+  const writes = method !== "GET" && permission !== "calls";
   const groups: readonly (readonly ErrorCode[] | undefined)[] = [
     query === undefined ? ["INVALID_QUERY"] : query.errors,
     route.unlimited ? ["INTERNAL"] : ["TOO_MANY_REQUESTS", "INTERNAL"],
     body?.errors,
-    method === "GET" ? [] : CHANGE_ERRORS,
-    method === "GET" || route.path.startsWith("/v1/cluster") ? [] : ["DISK_FULL"],
+    writes ? CHANGE_ERRORS : [],
+    !writes || route.path.startsWith("/v1/cluster") ? [] : ["DISK_FULL"],
     headers?.errors,
     param?.errors,
     route.errors,

@@ -116,6 +116,7 @@ export const runCalls = route({
       }),
     },
   },
+  errors: ["INVALID_HEADER", "FOREIGN_ORIGIN"],
   curl: { options: `--json '${JSON.stringify(EXAMPLE)}'`, target: "/v1/calls" },
   handle({ context, call: outer, body: { calls } }, node) {
     const results = new CallResults(calls.length, outer.requestId());

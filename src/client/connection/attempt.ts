@@ -16,6 +16,7 @@ export interface HttpRequest {
   readonly streamed?: true;
   /** Whether an attempt may outlast its timeout while the node is ready. */
   readonly isSlow?: true;
+  readonly isNeverRedirected?: true;
   /** Set if `POST /v1/calls` can carry the request. A proxy may choose the cluster by the path of a `keyed` request. */
   readonly shareable?: "always" | "keyed";
 }
@@ -157,9 +158,16 @@ async function send(
   fetchFn: typeof fetch,
   signal: AbortSignal,
 ): Promise<AttemptResult> {
-  const init: RequestInit = { method: request.method, headers: { ...request.headers }, signal };
+  const init: RequestInit = {
+    method: request.method,
+    headers: { ...request.headers },
+    signal,
+    redirect: "manual",
+  };
+  // With these two options, `fetch` does not copy the request and its body (Fetch, "HTTP-network-or-cache fetch").
+  if (request.isNeverRedirected) Object.assign(init, { redirect: "error", window: null });
   if (request.body !== undefined) init.body = request.body;
-  const response = await fetchFn(base + request.path, { ...init, redirect: "manual" });
+  const response = await fetchFn(base + request.path, init);
   // Browsers hide the target of a redirect, so ask the node for the leader. Letting the browser follow the redirect
   // would not work: a cross-origin redirect sets Origin to "null", which no node allows.
   if (response.type === "opaqueredirect") return findLeader(base, fetchFn, signal);

@@ -34,6 +34,8 @@ export class Nodes {
   /** The URLs that did not respond to their latest request. */
   readonly #failing = new Set<string>();
   #preferred: string | undefined;
+  /** Cached until any of the fields above changes. */
+  #candidates: readonly string[] | undefined;
 
   /** @param usesDiscovered - if false, calls go to a member only after a redirect to it. */
   constructor(configured: readonly string[], usesDiscovered = true) {
@@ -92,6 +94,11 @@ export class Nodes {
    * last.
    */
   candidates(): string[] {
+    this.#candidates ??= this.#orderCandidates();
+    return this.#candidates.slice();
+  }
+
+  #orderCandidates(): string[] {
     const all = this.#all();
     const at = this.#preferred === undefined ? -1 : all.indexOf(this.#preferred);
     const others = [...all.slice(at + 1), ...all.slice(0, Math.max(at, 0))];
@@ -111,17 +118,19 @@ export class Nodes {
 
   /** Makes `url` the first choice, because it was named as the leader or has just served a request. */
   prefer(url: string): void {
+    if (url !== this.#preferred) this.#candidates = undefined;
     this.#preferred = url;
   }
 
   /** Records that `url` responded, even if with a refusal. */
   responded(url: string): void {
-    this.#failing.delete(url);
+    if (this.#failing.delete(url) || this.#preferred === undefined) this.#candidates = undefined;
     if (this.isUsable(url)) this.#preferred ??= url;
   }
 
   /** Records that `url` could not serve a request. @param silent - true if it sent no response at all. */
   failed(url: string, silent: boolean): void {
+    this.#candidates = undefined;
     if (silent) this.#failing.add(url);
     else this.#failing.delete(url);
     // Another server may take over the address of a node that is down.
@@ -134,6 +143,7 @@ export class Nodes {
    * the response does not come from that member.
    */
   identify(url: string, status: Members | undefined): boolean {
+    this.#candidates = undefined;
     const expected = this.isConfigured(url) ? undefined : this.#members.get(url);
     if (expected !== undefined) {
       if (status === undefined || status.clusterId !== this.#latest?.clusterId) return false;

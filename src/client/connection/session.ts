@@ -71,10 +71,9 @@ export class Sessions {
         this.#deniedUntilMs = performance.now() + DENIED_MS;
         return fallback(Math.max(1, wait.deadline - performance.now()));
       }
-      if (fallback !== undefined && session.isStalled)
-        return fallback(Math.max(1, wait.deadline - performance.now()));
       const repeated = write.place === undefined ? undefined : session.retake(write.place);
-      const seq = repeated ?? session.takeNow() ?? (await session.take(wait));
+      const seq = repeated ?? session.takeNow() ?? (await session.take(wait, fallback !== undefined));
+      if (seq === undefined) return fallback?.(Math.max(1, wait.deadline - performance.now())) as Promise<T>;
       try {
         return await this.#send(write, session, seq, wait);
       } catch (error) {
@@ -236,13 +235,19 @@ function sessionExpired(place: Place, cause: RaftallyError): OutcomeUnknown {
   return new OutcomeUnknown(undefined, detail, cause.attempts, cause, place);
 }
 
+interface Waiter {
+  readonly resolve: (seq: number | undefined) => void;
+  readonly hasFallback: boolean;
+}
+
 /** An open session, which allocates the sequence numbers of its writes. */
 class Session {
   readonly id: number;
   #next = 1;
   /** The unanswered sequence numbers, in order. Each is still in flight, or its call ended with an unknown outcome. */
   readonly #pending = new Map<number, "inFlight" | "unknown">();
-  readonly #waiting: ((seq: number) => void)[] = [];
+  readonly #waiting: Waiter[] = [];
+  #stallTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(id: number) {
     this.id = id;
@@ -255,7 +260,7 @@ class Session {
   }
 
   /** Whether a few slow writes keep all others waiting. */
-  get isStalled(): boolean {
+  get #isStalled(): boolean {
     return !this.#hasRoom() && this.#pending.size < SESSION_PENDING_MAX / 2;
   }
 
@@ -264,15 +269,16 @@ class Session {
     return this.#waiting.length === 0 && this.#hasRoom() ? this.#allocate() : undefined;
   }
 
-  /** Waits for a sequence number, after {@link takeNow} has found none. */
-  take({ deadline, signal }: Wait): Promise<number> {
-    let waiter: ((seq: number) => void) | undefined;
-    return withDeadline<number>(
+  /** Waits for a sequence number, after {@link takeNow} has found none. A write with a fallback gets none if the session stalls. */
+  take({ deadline, signal }: Wait, hasFallback: boolean): Promise<number | undefined> {
+    let waiter: Waiter | undefined;
+    return withDeadline<number | undefined>(
       { deadline, signal },
       "too many writes of this session are still waiting for a response",
       (resolve) => {
-        waiter = resolve;
-        this.#waiting.push(resolve);
+        waiter = { resolve, hasFallback };
+        this.#waiting.push(waiter);
+        if (hasFallback) this.#wakeWaiters();
       },
       () => {
         const at = waiter === undefined ? -1 : this.#waiting.indexOf(waiter);
@@ -311,7 +317,16 @@ class Session {
   }
 
   #wakeWaiters(): void {
-    while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()?.(this.#allocate());
+    while (this.#waiting.length > 0 && this.#hasRoom()) this.#waiting.shift()?.resolve(this.#allocate());
+    if (!this.#waiting[0]?.hasFallback || !this.#isStalled) return;
+    // The results of a shared request arrive together, but in any order, so the oldest write may be about to end.
+    const { first } = this;
+    this.#stallTimer ??= setTimeout(() => {
+      this.#stallTimer = undefined;
+      if (first === this.first)
+        while (this.#waiting[0]?.hasFallback) this.#waiting.shift()?.resolve(undefined);
+      else this.#wakeWaiters();
+    }, 0);
   }
 
   #allocate(): number {

@@ -102,7 +102,7 @@ export async function sendShared(
   base: string,
   attempts: readonly SharedAttempt[],
   options: Pick<AttemptOptions, "fetch" | "forward">,
-  onResponse: () => void,
+  onResponse: (result: AttemptResult) => void,
 ): Promise<"works" | "unanswered" | "failed" | "rejected"> {
   const controller = new AbortController();
   let [open, answered] = [attempts.length, 0];
@@ -110,13 +110,17 @@ export async function sendShared(
     if (--open === 0 && answered < attempts.length) controller.abort();
   };
   for (const one of attempts) one.onSettled = onSettled;
-  const request = { ...callsRequest(attempts.map((one) => one.request)), streamed: true } as const;
+  const request = {
+    streamed: true,
+    isNeverRedirected: true,
+    ...callsRequest(attempts.map((one) => one.request)),
+  } as const;
   const result = await attempt(base, request, {
-    ...options,
     timeoutMs: TIMER_MS_MAX,
     signal: controller.signal,
+    ...options,
   });
-  onResponse();
+  onResponse(result);
   if (open === 0) return "unanswered";
   if (result.kind === "redirect" || (result.kind === "response" && isRejection(result.status))) {
     for (const one of attempts) if (!one.isSettled) void one.sendAlone(base);

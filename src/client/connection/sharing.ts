@@ -7,8 +7,10 @@ import { CALLS_MAX } from "../../base/index.ts";
 import { type AttemptOptions, type AttemptResult, attempt, type HttpRequest } from "./attempt.ts";
 import { callsRequest, isRejection, listResults, SharedAttempt, sendShared } from "./shared-request.ts";
 
-/** Further attempts wait for a response. With a lower limit, they would wait for a large part of a distant node's round trip. */
-const IN_FLIGHT_MAX = 32;
+/** At a nearby node, further attempts wait for a response, which makes the requests fewer and larger. */
+const IN_FLIGHT_MAX = 4;
+/** A node is nearby if it has ever responded within this time. No attempt waits longer for a slow request. */
+const NEARBY_MS = 10;
 /** A longer call is sent alone. */
 const CALL_CHARACTERS_MAX = 4_096;
 /** A request takes no further call beyond this length, which stays below the usual limits of proxies. */
@@ -30,7 +32,10 @@ export class Sharing {
   #probeAtMs = 0;
   /** The attempts in flight that were sent without the route. They do not count against `IN_FLIGHT_MAX`. */
   #unshared = 0;
-  #inFlight = 0;
+  /** The requests in flight, without those that have proved to be slow. */
+  readonly #inFlight = new Set<object>();
+  #isNearby = false;
+  #timer: ReturnType<typeof setTimeout> | undefined;
   readonly #waiting: SharedAttempt[] = [];
   #isScheduled = false;
 
@@ -87,8 +92,18 @@ export class Sharing {
     this.#isScheduled = true;
     afterThisTurn(() => {
       this.#isScheduled = false;
-      while (this.#waiting.length > 0 && this.#inFlight < IN_FLIGHT_MAX) void this.#send(this.#take());
+      if (!this.#isNearby || this.#inFlight.size < IN_FLIGHT_MAX) return this.#sendWaiting();
+      this.#timer ??= setTimeout(() => {
+        this.#inFlight.clear();
+        this.#sendWaiting();
+      }, NEARBY_MS);
     });
+  }
+
+  #sendWaiting(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    while (this.#waiting.length > 0) void this.#send(this.#take());
   }
 
   #take(): SharedAttempt[] {
@@ -106,9 +121,11 @@ export class Sharing {
   async #send(attempts: readonly SharedAttempt[]): Promise<void> {
     const [first] = attempts;
     if (first === undefined) return;
-    this.#inFlight++;
-    const onResponse = (): void => {
-      this.#inFlight--;
+    this.#inFlight.add(attempts);
+    const sentMs = performance.now();
+    const onResponse = ({ kind }: AttemptResult): void => {
+      this.#inFlight.delete(attempts);
+      this.#isNearby ||= kind === "response" && performance.now() - sentMs < NEARBY_MS;
       this.#schedule();
     };
     if (attempts.length === 1) return await first.sendAlone(this.#base).then(onResponse);

@@ -78,10 +78,14 @@ export class CheckQueue {
     return new Promise((resolve) => waiters.push({ cost, sinceMs: this.#clock.nowMs, resolve }));
   }
 
-  #lane(policies: readonly string[], subject: string): Lane {
+  #key(policies: readonly string[], subject: string): string {
     const names = policies.join("\n");
     const counted = policies.every((policy) => this.#ipPolicies.has(policy)) ? networkOf(subject) : subject;
-    const key = `${policies.length} ${names.length} ${names}${counted}`;
+    return `${policies.length} ${names.length} ${names}${counted}`;
+  }
+
+  #lane(policies: readonly string[], subject: string): Lane {
+    const key = this.#key(policies, subject);
     const known = this.#lanes.get(key);
     if (known !== undefined) return known;
     const lane = { key, policies, subject, inFlight: 0, inFlightCost: 0n, last: undefined };
@@ -124,13 +128,14 @@ export class CheckQueue {
 
   #remember(lane: Lane, result: LimitResult): void {
     lane.last = new Allowance(result);
-    if (this.#settings.fail === "local" || this.#isThrottled || !result.allowed || lane.inFlight > 1)
-      this.#remembered.set(lane.key, lane.last);
+    const known = this.#ipPolicies.size;
     for (const [at, policy] of lane.policies.entries()) {
       if ((result.limits?.[at] ?? result).network !== undefined) this.#ipPolicies.add(policy);
       else if (this.#ipPolicies.has(policy) && networkOf(lane.subject) !== lane.subject)
         this.#ipPolicies.delete(policy);
     }
+    const key = known === this.#ipPolicies.size ? lane.key : this.#key(lane.policies, lane.subject);
+    if (this.#settings.fail !== "closed") this.#remembered.set(key, lane.last);
   }
 
   /** @param errors - the failures of this check so far, to which further failures are added. */

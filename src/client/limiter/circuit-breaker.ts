@@ -3,7 +3,7 @@
 import { CannotSend, distrust } from "../connection/attempt.ts";
 import { TokenFailure } from "../connection/token.ts";
 import { Malformed } from "../encoding/readers.ts";
-import { RaftallyError, Refused } from "../errors.ts";
+import { OutcomeUnknown, RaftallyError, Refused } from "../errors.ts";
 
 /** The number of consecutive failures that opens the breaker. */
 export const FAILURES_MAX = 3;
@@ -43,7 +43,7 @@ export class CircuitBreaker {
       return result;
     } catch (error) {
       if (!isOutage(error)) this.#failures = 0;
-      else if (countedAtStart === this.#counted) {
+      else if (countedAtStart === this.#counted && !isForgottenRepeat(error)) {
         this.#failures += 1;
         this.#counted += 1;
       }
@@ -51,6 +51,11 @@ export class CircuitBreaker {
       throw error;
     }
   }
+}
+
+/** A repeat whose session has dropped its number fails without a request, and so says nothing about the cluster. */
+function isForgottenRepeat(error: unknown): boolean {
+  return error instanceof OutcomeUnknown && error.place !== undefined && error.attempts.length === 0;
 }
 
 /** Any other error proves that the cluster responds, or that the client is misconfigured. */

@@ -20,6 +20,7 @@ import {
   CALENDARS_MAX,
   hasLegacyRules,
   NO_POLICY,
+  OTHER_SUBJECTS,
   overrideConflict,
   POLICY_CHANGED,
   policyConflict,
@@ -115,6 +116,7 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
   // Once its counters have expired, nothing asks for `adopt`, but their events may still be redelivered.
   const adopts = operation.adopts ?? Boolean(deleted?.past?.lastExpired);
   const adopted = adopts ? deleted : undefined;
+  if (adopted !== undefined && adopted.settings.subjects !== settings.subjects) return OTHER_SUBJECTS;
   const conflict = policyConflict(
     { before, policies: rules.policyCount, time: stamp.since },
     { settings, mayCreate },

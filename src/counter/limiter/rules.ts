@@ -72,6 +72,10 @@ function conflict(detail: string): RuleRefusal {
   return { code: "POLICY_CONFLICT", detail };
 }
 
+export const OTHER_SUBJECTS: RuleRefusal = conflict(
+  "The field subjects cannot be added or removed. Keep it as it is, or create a policy with another name.",
+);
+
 /**
  * Why a policy cannot get these settings.
  * @param mayCreate - false if counters have the policy's prefix, and the client has not asked to adopt them.
@@ -90,10 +94,7 @@ export function policyConflict(
       ? undefined
       : conflict('Counters already have the prefix of this policy. Send "adopt":true to use them.');
   }
-  if (before.settings.subjects !== settings.subjects)
-    return conflict(
-      "The field subjects cannot be added or removed. Keep it as it is, or create a policy with another name.",
-    );
+  if (before.settings.subjects !== settings.subjects) return OTHER_SUBJECTS;
   const { unit, windowMs, algorithm } = before.settings;
   if (unit === settings.unit && windowMs === settings.windowMs && algorithm === settings.algorithm) {
     const problem = closingProblem(before.closings, settings, time);
