@@ -149,7 +149,7 @@ export class RaftallyClient {
   /** The policies for {@link limit}, their overrides, and the usage of their subjects. */
   readonly policies: Policies = new Policies({
     read: (request, options, decode) => this.#ask(request, options, decode),
-    write: (request, options, decode) => this.#write(request, options, decode),
+    write: async (request, options, decode) => this.#write(request, options, decode),
   });
   /** Records the usage of a policy's subjects, and lists it for invoices. */
   readonly usage: Usage = new Usage({
@@ -196,7 +196,7 @@ export class RaftallyClient {
     options: WriteOptions = {},
   ): Promise<Incremented> {
     OPTIONS.increment.check(options);
-    return this.#write(incrementRequest(key, change), options, decodeIncremented);
+    return await this.#write(incrementRequest(key, change), options, decodeIncremented);
   }
 
   /**
@@ -224,7 +224,12 @@ export class RaftallyClient {
       return this.#ask(limitRequest(limits, isList, true), given, decodeLimitResult);
     }
     if (!limits.every(isPlainQuota))
-      return this.#write(limitRequest(limits, isList, false), given, decodeLimitResult, this.#checkSessions);
+      return await this.#write(
+        limitRequest(limits, isList, false),
+        given,
+        decodeLimitResult,
+        this.#checkSessions,
+      );
     return limitByIncrement(limits, async (charges) => {
       if (isList) return (await this.#write(batchRequest(charges), given, decodeBatchDone)).results;
       const requests = charges.map(({ key, ...change }) => incrementRequest(key, change));
@@ -322,7 +327,7 @@ export class RaftallyClient {
    */
   combining(options: CombiningOptions = {}): Combining {
     OPTIONS.combining.check(options);
-    const send: SendBatch = (request, operations, limits) =>
+    const send: SendBatch = async (request, operations, limits) =>
       this.#write(request, limits, batchDecoder(operations));
     return new Combining(send, options, this.#options.timeoutMs);
   }
@@ -652,7 +657,7 @@ export class RaftallyClient {
     return this.#write(request, options, decodeForwarded);
   }
 
-  async #write<T>(
+  #write<T>(
     request: HttpRequest,
     options: WriteOptions,
     decode: (response: HttpResponse) => T,

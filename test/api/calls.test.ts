@@ -1,5 +1,7 @@
+import fc from "fast-check";
 import { expect, it } from "vitest";
 import { hashOfToken } from "../../src/access/index.ts";
+import { splitUsualCalls } from "../../src/api/request/shared-call.ts";
 import { CALLS_MAX } from "../../src/base/index.ts";
 import { get, type Headers, INCREMENT, post } from "./kit.ts";
 import { type Fields, LimitBench } from "./limit-kit.ts";
@@ -94,4 +96,27 @@ it("takes the most calls, counts them in the metrics, and refuses more", async (
   expect(await (await get(bench.bench, "/metrics")).text()).toMatch(
     /_count\{[^}]*:key\/increment[^}]*\} 256\n/,
   );
+});
+
+it("splits a request without the JSON parser only where both agree", () => {
+  const text = JSON.stringify({
+    calls: [
+      { path: INCREMENT, headers: {}, body: { by: -12 } },
+      { path: "/v1/limit", headers: { "raftally-session": "id=1" }, body: { policy: "a", subject: "}},{" } },
+    ],
+  });
+  expect(splitUsualCalls(text)).toHaveLength(2);
+  const edit = fc.tuple(fc.nat(text.length), fc.nat(3), fc.constantFrom("", ...'"\\{}[],:0a \n', "]}"));
+  const property = fc.property(fc.array(edit, { maxLength: 2 }), (edits) => {
+    const edited = edits.reduce(
+      (all, [at, cut, added]) => all.slice(0, at) + added + all.slice(at + cut),
+      text,
+    );
+    const calls = splitUsualCalls(edited) as { body: string }[] | undefined;
+    if (calls !== undefined)
+      expect({ calls: calls.map((call) => ({ ...call, body: JSON.parse(call.body) })) }).toEqual(
+        JSON.parse(edited),
+      );
+  });
+  fc.assert(property, { seed: 1, numRuns: 5_000 });
 });

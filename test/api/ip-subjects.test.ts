@@ -61,7 +61,8 @@ it("refuses an override of a wider network, and a change of the field", async ()
 
 it("follows a re-created policy, and still replays retries", async () => {
   const keyed = async () => [
-    await api.limit(call(FIRST), { "Idempotency-Key": "check" }),
+    // `network` follows the current policy, and is not part of the remembered outcome.
+    { ...(await api.limit(call(FIRST), { "Idempotency-Key": "check" })), network: undefined },
     (await api.ok("PUT", url(FIRST), { max: 7 }, { "Idempotency-Key": "override" }))["changed"],
   ];
   const original = await keyed();

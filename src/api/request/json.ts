@@ -23,19 +23,12 @@ const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
 /** The reverse of {@link parseJson}. @throws {ProblemError} INVALID_JSON. */
 export function printJson(value: unknown): string {
   try {
-    // A replacer makes `JSON.stringify` several times slower.
-    if (isFlat(value)) return JSON.stringify(value);
     return JSON.stringify(value, (_, field: unknown) =>
       typeof field === "bigint" ? rawJSON(`${field}`) : field,
     );
   } catch {
     throw new ProblemError("INVALID_JSON", "the body is nested too deeply");
   }
-}
-
-function isFlat(value: unknown): boolean {
-  const isPlain = (field: unknown): boolean => typeof field !== "object" && typeof field !== "bigint";
-  return typeof value === "object" && value !== null && Object.values(value).every(isPlain);
 }
 
 /**

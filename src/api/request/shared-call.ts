@@ -1,6 +1,7 @@
 /** One call of `POST /v1/calls`, which a route reads as if it were a request of its own. */
 
 import { z } from "zod";
+import { CALLS_MAX } from "../../base/index.ts";
 import { type ApiContext, Call } from "../http/call.ts";
 import { check } from "./body.ts";
 import { printJson } from "./json.ts";
@@ -21,6 +22,42 @@ export const sharedCall = z.strictObject({
 
 const CALL_HEADERS: readonly string[] = Object.keys(callHeaders.shape);
 
+class ParsedCall {
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string | undefined>> | undefined;
+  readonly body: string | undefined;
+
+  constructor(path: string, headers: ParsedCall["headers"], body: string | undefined) {
+    this.path = path;
+    this.headers = headers;
+    this.body = body;
+  }
+}
+
+const [HEAD, TAIL] = ['{"calls":[', "]}"];
+/** Matches a call as the client writes it, with a flat body in printable ASCII, and the comma or the end that follows. */
+const USUAL_CALL =
+  /\{"path":"([!#-[\]-~]*)","headers":\{(?:"raftally-session":"([\w=, ]*)")?\},"body":(\{(?:"\w+":(?:"[ !#-[\]-~]*"|-?[1-9]\d*)(?:,(?=")|(?=\}))){0,16}\})\}(?:,(?=\{)|(?=\]\}$))/y;
+
+/** Splits a request without parsing the bodies, which their routes parse anyway. Returns undefined if any call is unusual. */
+export function splitUsualCalls(text: string): unknown[] | undefined {
+  if (!text.startsWith(HEAD)) return undefined;
+  const calls: ParsedCall[] = [];
+  USUAL_CALL.lastIndex = HEAD.length;
+  do {
+    const match = USUAL_CALL.exec(text);
+    if (match === null || calls.length === CALLS_MAX) return undefined;
+    calls.push(new ParsedCall(match[1] ?? "", { "raftally-session": match[2] }, match[3]));
+  } while (!text.startsWith(TAIL, USUAL_CALL.lastIndex));
+  return calls;
+}
+
+function parseCall(item: unknown): ParsedCall {
+  if (item instanceof ParsedCall) return item;
+  const { path, headers, body } = check(sharedCall, item);
+  return new ParsedCall(path, headers, body === undefined ? undefined : printJson(body));
+}
+
 export class SharedCall extends Call {
   override readonly target: string;
   override readonly bodyText: string | undefined;
@@ -30,9 +67,9 @@ export class SharedCall extends Call {
   /** @throws {ProblemError} INVALID_BODY. */
   constructor(context: ApiContext, outer: Call, item: unknown) {
     super(context);
-    const { path, headers, body } = check(sharedCall, item);
+    const { path, headers, body } = parseCall(item);
     this.target = path;
-    this.bodyText = body === undefined ? undefined : printJson(body);
+    this.bodyText = body;
     this.#outer = outer;
     this.#headers = headers;
   }

@@ -8,7 +8,7 @@ import type { TextResponse } from "../http/text-response.ts";
 import { check, customBody } from "../request/body.ts";
 import { parseJson } from "../request/json.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
-import { SharedCall, sharedCall } from "../request/shared-call.ts";
+import { SharedCall, sharedCall, splitUsualCalls } from "../request/shared-call.ts";
 import { callHandler, perNode, type RouteServices, route } from "../route.ts";
 import { checkRoutePermission } from "../steps/access.ts";
 import { CallResults } from "../streams/call-results.ts";
@@ -106,7 +106,7 @@ export const runCalls = route({
       missing: 'this route needs a body such as {"calls":[{"path":"/v1/counters/visits/increment"}]}',
       examples: { two: EXAMPLE, probe: { calls: [] } },
     },
-    (text) => check(uncheckedList, parseJson(text)),
+    (text) => splitUsualCalls(text) ?? check(uncheckedList, parseJson(text)).calls,
   ),
   responses: {
     200: {
@@ -118,7 +118,7 @@ export const runCalls = route({
   },
   errors: ["INVALID_HEADER", "FOREIGN_ORIGIN"],
   curl: { options: `--json '${JSON.stringify(EXAMPLE)}'`, target: "/v1/calls" },
-  handle({ context, call: outer, body: { calls } }, node) {
+  handle({ context, call: outer, body: calls }, node) {
     const results = new CallResults(calls.length, outer.requestId());
     const request = { context, outer, node, results, beganMs: performance.now() };
     for (const [position, item] of calls.entries()) void runCall(request, item, position);

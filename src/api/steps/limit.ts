@@ -18,18 +18,28 @@ import { eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
 import { authorizeWrite, type RefusedOutcome, refusalDetails, toCommand, writeHeaders } from "./write.ts";
 
 /** Like `performWrite`. @param format - returns the response, or its JSON body. */
-export async function performLimit(
+export function performLimit(
+  call: Call,
+  check: LimitRequest,
+  node: RouteServices,
+  format: (checked: Checked) => string | Response,
+): Promise<Response> {
+  if (node.service.cluster.view.clusterVersion >= LIMITER_VERSION)
+    return submitLimit(call, check, node, format);
+  // If `toLeader` cannot identify the caller, it skips `checkLimits`, whose errors take precedence over that failure.
+  return requireLimiter(node.service).then(() => submitLimit(call, check, node, format));
+}
+
+function submitLimit(
   call: Call,
   check: LimitRequest,
   node: RouteServices,
   format: (checked: Checked) => string | Response,
 ): Promise<Response> {
   const { operation, idempotency, isDryRun, isList = false } = check;
-  // If `toLeader` cannot identify the caller, it skips `checkLimits`, whose errors take precedence over that failure.
-  if (node.service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(node.service);
   const command = toCommand(operation, isDryRun ? undefined : idempotency);
   let caller = call.authorization?.caller;
-  return await node.toLeader<Checked | RefusedOutcome | NodeRefusal>({
+  return node.toLeader<Checked | RefusedOutcome | NodeRefusal>({
     call,
     authorize(current) {
       caller = current;

@@ -16,7 +16,8 @@ export interface HttpRequest {
   readonly streamed?: true;
   /** Whether an attempt may outlast its timeout while the node is ready. */
   readonly isSlow?: true;
-  readonly isNeverRedirected?: true;
+  /** A node never redirects a shared request. Its response is returned as a stream if the length is unknown. */
+  readonly isShared?: true;
   /** Set if `POST /v1/calls` can carry the request. A proxy may choose the cluster by the path of a `keyed` request. */
   readonly shareable?: "always" | "keyed";
 }
@@ -165,7 +166,7 @@ async function send(
     redirect: "manual",
   };
   // With these two options, `fetch` does not copy the request and its body (Fetch, "HTTP-network-or-cache fetch").
-  if (request.isNeverRedirected) Object.assign(init, { redirect: "error", window: null });
+  if (request.isShared) Object.assign(init, { redirect: "error", window: null });
   if (request.body !== undefined) init.body = request.body;
   const response = await fetchFn(base + request.path, init);
   // Browsers hide the target of a redirect, so ask the node for the leader. Letting the browser follow the redirect
@@ -175,7 +176,8 @@ async function send(
     ? (redirectBase(response.url, base, request.path) ?? base)
     : base;
   const { status, headers, body } = response;
-  if (request.streamed === true && response.ok && body !== null) {
+  const isStream = request.streamed ?? (request.isShared && !headers.has("content-length"));
+  if (isStream && response.ok && body !== null) {
     return { kind: "response", status, headers, json: undefined, base: respondingBase, stream: body };
   }
   const text = await response.text();

@@ -122,7 +122,7 @@ interface CallProgress {
    * The time of the first unanswered attempt at each node, by URL. Error messages use it to report how long a node has
    * not responded.
    */
-  readonly silentSinceMs: Map<string, number>;
+  silentSinceMs: Map<string, number> | undefined;
   /** When the first attempt that may have been applied was sent. Undefined if there is no such attempt. */
   unknownSinceMs: number | undefined;
   last: Retry | undefined;
@@ -170,7 +170,7 @@ export class Caller {
       deadline,
       lastAttemptMsMin: Math.min(LAST_ATTEMPT_MS_MIN, timeoutMs / 4),
       attempts: [],
-      silentSinceMs: new Map(),
+      silentSinceMs: undefined,
       unknownSinceMs: undefined,
       last: undefined,
     };
@@ -198,13 +198,13 @@ export class Caller {
   /** Tries each node once, starting with the likely leader, until one gives a definite response. */
   async #round<T>(call: CallSpec<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
     const queue = this.#nodes.candidates();
-    const failed = new Set<string>();
-    const redirectedBy = new Set<string>();
+    const failed: string[] = [];
+    const redirectedBy: string[] = [];
     let redirects = 0;
     let retryAfterMs = 0;
     let retryable = false;
     for (let base = queue.shift(); base !== undefined; base = queue.shift()) {
-      if (failed.has(base)) continue;
+      if (failed.includes(base)) continue;
       const left = Math.ceil(progress.deadline - performance.now());
       if (!mayAttempt(call, progress, left)) break;
       const forward = this.#discovery.prefersForwarding;
@@ -221,19 +221,19 @@ export class Caller {
       }
       if (verdict.kind === "refused") throw refusal(call, progress, verdict);
       if (verdict.kind === "retry") {
-        failed.add(base);
+        failed.push(base);
         retryable ||= verdict.retryable;
         retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
         continue;
       }
       retryable = true;
-      redirectedBy.add(base);
+      redirectedBy.push(base);
       if (++redirects > REDIRECTS_MAX) continue;
       const route = await this.#discovery.route({
         ...verdict,
         from: base,
         askedToForward: forward,
-        isLoop: redirectedBy.has(verdict.to),
+        isLoop: redirectedBy.includes(verdict.to),
         leftMs: progress.deadline - performance.now(),
         signal: call.signal,
       });
@@ -252,7 +252,7 @@ export class Caller {
     options: { readonly timeoutMs: number; readonly leftMs: number; readonly forward: boolean },
   ): Promise<NextStep<T>> {
     const sentMs = performance.now();
-    const silentSinceMs = progress.silentSinceMs.get(base) ?? sentMs;
+    const silentSinceMs = progress.silentSinceMs?.get(base) ?? sentMs;
     const { fetch: fetchFn, shareRequests } = this.#options;
     const { timeoutMs, leftMs, forward } = options;
     const settings = { timeoutMs, leftMs, forward, fetch: fetchFn, signal: call.signal, silentSinceMs };
@@ -267,8 +267,9 @@ export class Caller {
     const result = await (isShared
       ? this.#findSharing(base).attempt(request, settings)
       : attempt(base, request, settings));
-    if (result.kind === "lost") progress.silentSinceMs.set(base, silentSinceMs);
-    else progress.silentSinceMs.delete(base);
+    if (result.kind === "lost")
+      progress.silentSinceMs = new Map(progress.silentSinceMs).set(base, silentSinceMs);
+    else progress.silentSinceMs?.delete(base);
     const verdict = classify(result, call.decode);
     record(progress, base, verdict);
     if (verdict.kind !== "retry") {

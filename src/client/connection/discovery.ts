@@ -67,7 +67,7 @@ export class Discovery {
   }
 
   get prefersForwarding(): boolean {
-    return performance.now() < this.#forwardUntilMs;
+    return this.#forwardUntilMs > 0 && performance.now() < this.#forwardUntilMs;
   }
 
   /** Brings the next refresh of the member list forward. */

@@ -111,8 +111,7 @@ export async function sendShared(
   };
   for (const one of attempts) one.onSettled = onSettled;
   const request = {
-    streamed: true,
-    isNeverRedirected: true,
+    isShared: true,
     ...callsRequest(attempts.map((one) => one.request)),
   } as const;
   const result = await attempt(base, request, {
@@ -127,13 +126,16 @@ export async function sendShared(
     return "rejected";
   }
   let failure: AttemptResult = result;
-  if (result.kind === "response" && result.stream !== undefined) {
-    const cause: unknown = await readResults(result.stream, (item) => {
+  if (result.kind === "response" && result.status < 300) {
+    const onResult = (item: Json | undefined): void => {
       const { call, status } = (item ?? {}) as Partial<CallResult>;
       if (typeof call !== "number" || typeof status !== "number") return;
       answered++;
       attempts[call]?.settle(toAttemptResult(item as CallResult, result.base));
-    }).catch((error: unknown) => error);
+    };
+    listResults(result.json)?.forEach(onResult);
+    const cause =
+      result.stream && (await readResults(result.stream, onResult).catch((error: unknown) => error));
     if (open === 0) return answered > 0 ? "works" : "unanswered";
     failure = { kind: "lost", reason: "the response ended before this call's result", cause };
   }

@@ -21,9 +21,9 @@ import { decodeProposal, encodeProposal, proposalBytes } from "../billing/propos
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { counterKeys, usageRefusal } from "../limiter/charges.ts";
-import { EntryState } from "../limiter/entry-state.ts";
 import { decide } from "../limiter/check.ts";
-import { decodeBoolean, decodeLabel, decodeRule, encodeRule, appendParts } from "../limiter/codec.ts";
+import { appendParts, decodeBoolean, decodeLabel, decodeRule, encodeRule } from "../limiter/codec.ts";
+import { EntryState } from "../limiter/entry-state.ts";
 import { CALENDARS_MAX, POLICY_NAME, ruleProblem, SUBJECT_BYTES_MAX } from "../limiter/rules.ts";
 import {
   type CandidatePeriod,
