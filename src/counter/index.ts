@@ -53,6 +53,7 @@ export {
   unpackOutcomes,
 } from "./encoding/outcome-columns.ts";
 export { MalformedBytes } from "./encoding/wire.ts";
+export { CHAINS } from "./event-log/chains.ts";
 export type { EventResult } from "./events/event-result.ts";
 export { idSetName } from "./events/id-sets.ts";
 export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./events/statement.ts";

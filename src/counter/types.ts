@@ -379,6 +379,13 @@ export interface Totals {
   readonly closingPolicies?: number;
   /** The number of small values; absent before the first. */
   readonly smallValues?: number;
+  /** The serial of the next event in the event log; absent before the first. */
+  readonly eventSerial?: number;
+  /* The numbers of rows in the tables of the event log. While there are dead chains, the leader keeps writing entries. */
+  readonly eventRows?: number;
+  readonly eventChains?: number;
+  readonly deadChains?: number;
+  readonly runParts?: number;
 }
 
 export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };

@@ -118,6 +118,10 @@ export class MemoryDisk implements StoredRows {
     return this.#read(table).map((columns) => decode(table, columns));
   }
 
+  damaged({ name }: Table): never {
+    throw new Error(`disk: ${name} is damaged`);
+  }
+
   hasRows(table: Table): boolean {
     return this.#read(table).length > 0;
   }
@@ -141,7 +145,7 @@ export class MemoryDisk implements StoredRows {
 
   /** Must equal the digest in the totals of the last flush. */
   digestOfRows(): Hash52 {
-    return TABLES.flatMap((table) => this.#read(table)).reduce(
+    return TABLES.flatMap((table) => (table.isIndex ? [] : this.#read(table))).reduce(
       (sum, row) => digestAdd(sum, Number(row.at(-1))),
       0,
     );

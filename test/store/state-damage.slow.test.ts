@@ -6,7 +6,7 @@ import { Prng } from "../../src/base/index.ts";
 import { STATE_ADVICE, stateFailure } from "../../src/store/errors.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
-import { item } from "../counter/commands.ts";
+import { add, item } from "../counter/commands.ts";
 import { check, putOverride, putPolicy } from "../counter/limiter-commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
@@ -33,6 +33,7 @@ function fill(): void {
     putOverride("p", "s", { max: 6n }),
     check({ policy: "p", subject: "s", cost: 1n }),
     ...[5n, 6n].map((max) => putPolicy("monthly", { max, unit: "month" })),
+    ...Array.from({ length: 20 }, (_, at) => add("metered", 1n, { once: `${at}`, event: {} })),
   ];
   state.apply(
     [...log.many(80), log.upgrade(6), log.commands(limiter.map((operation) => item(operation)))],
@@ -82,6 +83,11 @@ describe("a damaged state", () => {
     ["a lost sliding window", "DELETE FROM limit_states"],
     ["an earlier limit", "UPDATE periods SET period = x'c0'"],
     ["a lost history of limits", "DELETE FROM periods"],
+    ["an event", "UPDATE event_log SET event = x'c0' WHERE serial = 3"],
+    ["a lost event", "DELETE FROM event_log WHERE serial = 3"],
+    ["the links of a chain", "UPDATE event_chains SET links = links || '.5'"],
+    ["a filter of event IDs", "UPDATE event_runs SET part = zeroblob(16) WHERE number = 8"],
+    ["a lost bucket of event IDs", "DELETE FROM event_runs WHERE number = 9"],
     ["a session's outcomes", "UPDATE sessions SET outcomes = x'c1'"],
     // Numbers are kept as doubles, and the hashes of 24 and 24.000001 are the same.
     ["a fraction in the number of a session's outcome", `UPDATE sessions SET outcomes = ${withByte(8)}`],

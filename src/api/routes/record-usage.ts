@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { defined, USAGE_MAX } from "../../base/index.ts";
 import { isExpiredPeriod, type Limit, type Outcome } from "../../counter/index.ts";
-import type { ResponseBody } from "../../schemas/index.ts";
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
@@ -13,7 +12,7 @@ import { policyName } from "../request/rules.ts";
 import { route } from "../route.ts";
 import { performLimit, remainingAmount } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
-import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
+import { formatTimestamp } from "../steps/response-bodies.ts";
 import { jsonContent } from "./content.ts";
 
 const usageEvent = z.strictObject({
@@ -47,36 +46,30 @@ function parseUsage(text: string): UsageBody {
 }
 
 function toLimit({ policy, subject, by = 1n, event, at, ifClosed }: z.output<typeof usageEvent>): Limit {
-  return { policy, subject: escapeSubject(subject), cost: by, event, at, ...(ifClosed && { ifClosed }) };
+  return { policy, subject: escapeSubject(subject), cost: by, event, at, ifClosed };
 }
 
-function describeResult(outcome: Outcome): ResponseBody<"UsageResult"> {
+function formatResult(outcome: Outcome): string {
   if (outcome.kind === "refused") {
     const { code, detail } = outcome;
-    return {
+    return JSON.stringify({
       status: code === "EVENT_TOO_LATE" ? "tooLate" : "conflict",
       code,
       detail,
       expired: isExpiredPeriod(outcome) || undefined,
-    };
+    });
   }
   const verdict = defined(outcome.verdicts?.[0], "usage: an event has a verdict");
   if (verdict.event === undefined)
-    return {
+    return JSON.stringify({
       status: "ignored",
       detail: "The policy has a fixed window, in which this ID has no hold to replace.",
-    };
+    });
   const { isDuplicate, at } = verdict.event;
   const { counter: key, capacity: limit, used, held = 0n } = verdict;
-  return {
-    status: isDuplicate ? "duplicate" : "counted",
-    key,
-    at: at === undefined ? undefined : formatTimestamp(at),
-    used: used - held,
-    held,
-    limit,
-    remaining: remainingAmount(verdict),
-  };
+  const timestamp = at === undefined ? "" : `"at":"${formatTimestamp(at)}",`;
+  const amounts = `"used":${used - held},"held":${held},"limit":${limit},"remaining":${remainingAmount(verdict)}`;
+  return `{"status":"${isDuplicate ? "duplicate" : "counted"}","key":${JSON.stringify(key)},${timestamp}${amounts}}`;
 }
 
 const EVENT = { policy: "tokens", subject: "acme", by: 1_234, event: "req-17" };
@@ -136,8 +129,8 @@ export const recordUsage = route({
     const limits = (isList ? body.events : [body]).map(toLimit);
     const operation = { kind: "limit", limits, isUsage: true } as const;
     return performLimit(call, { operation, isList }, node, ({ parts }) => {
-      const results = defined(parts, "usage: each event has an outcome").map(describeResult);
-      return exactJson(isList ? { results } : { ...results[0] });
+      const results = defined(parts, "usage: each event has an outcome").map(formatResult);
+      return isList ? `{"results":[${results.join(",")}]}` : results.join();
     });
   },
 });

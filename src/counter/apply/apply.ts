@@ -36,8 +36,19 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
   let outcomes = payload.items.map((item) => applyItem(transaction, item));
   transaction.writeSet.finish();
   if (payload.resetTo !== undefined) outcomes = resetClock(transaction, payload.resetTo, outcomes);
+  if (transaction.totals.deadChains) removeDeadEvents(transaction, payload.elapsed);
   finish(transaction);
   return outcomes;
+}
+
+/** This rate takes about a tenth of the thread, however many entries there are. It must be the same on all nodes. */
+const EVENTS_REMOVED_PER_MS = 10;
+
+/** Removal keeps up with any rate of new events. */
+function removeDeadEvents({ workingSet, totals, limits }: Transaction, elapsedMs: number): void {
+  const appended = (totals.eventSerial ?? 0) - (workingSet.totals().eventSerial ?? 0);
+  const paced = Math.min(limits.expiredRemoved, EVENTS_REMOVED_PER_MS * Math.max(1, elapsedMs));
+  workingSet.eventLog.removeDead(totals, Math.max(paced, 2 * appended));
 }
 
 /** Each limit of an entry can add a row of limiter state. */

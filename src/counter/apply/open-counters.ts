@@ -18,11 +18,18 @@ export interface IdState {
   readonly storedEvent?: EventState | undefined;
 }
 
-type Sums = Partial<Readonly<Record<SumKind, Sum>>>;
+type Sums = Partial<Readonly<Record<SumKind, Sum | undefined>>>;
 
 const NO_SUMS: Sums = { holds: NO_AMOUNTS, events: NO_AMOUNTS };
 
-const ABSENT: IdState = { isPresent: false, hold: undefined, isStored: false, storedHold: undefined };
+export const ABSENT: IdState = {
+  isPresent: false,
+  hold: undefined,
+  event: undefined,
+  isStored: false,
+  storedHold: undefined,
+  storedEvent: undefined,
+};
 
 /** A counter as changed by the commands of the current log entry so far. Only {@link OpenCounters} changes it. */
 export interface OpenCounter {
@@ -50,6 +57,8 @@ export interface OpenCounter {
   expiry: number | undefined;
   /** The name of the counter's stored ID set, cached after the first lookup. */
   set: string | undefined;
+  /** The latest ID that was not stored. Recording an event asks for its ID several times. */
+  absentId?: string | undefined;
   /** The sums that this log entry has changed. */
   sums: Sums | undefined;
 }
@@ -175,10 +184,10 @@ export abstract class OpenCounters {
   #addToSum(counter: OpenCounter, kind: SumKind, count: number, amount: bigint): void {
     const before = this.sum(counter, kind);
     this.#undoLog?.push({ kind: "row", counter, before: { ...counter } });
-    counter.sums = {
-      ...counter.sums,
-      [kind]: { count: before.count + count, amount: before.amount + amount },
-    };
+    const sum = { count: before.count + count, amount: before.amount + amount };
+    const { sums } = counter;
+    counter.sums =
+      kind === "holds" ? { holds: sum, events: sums?.events } : { holds: sums?.holds, events: sum };
   }
 
   /** Runs `act`, and undoes all its changes if it returns false. */

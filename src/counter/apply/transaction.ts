@@ -44,12 +44,7 @@ export function beginTransaction(
   const before = workingSet.totals();
   const now = before.logTime + elapsed;
   const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
-  const writeSet = new WriteSet(
-    workingSet,
-    totals,
-    format === 1 ? Number.POSITIVE_INFINITY : limits.idsRemoved,
-    format >= 4 || before.heldCounters !== undefined,
-  );
+  const writeSet = new WriteSet(workingSet, totals, limits.idsRemoved, format);
   return { workingSet, limits, format, periods, now, totals, writeSet, sessions: new Map() };
 }
 

@@ -1,6 +1,7 @@
 /** The counters that one log entry uses, and how its commands have changed them so far. */
 
-import { assert, digestAdd, digestRemove } from "../../base/index.ts";
+import { assert, digestAdd, digestRemove, type PayloadFormat } from "../../base/index.ts";
+import type { RecordedEvent } from "../event-log/event-log.ts";
 import { idSetName, NOTHING_LEFT } from "../events/id-sets.ts";
 import { valueType } from "../small-value.ts";
 import { type ExpiryRow, NO_AMOUNTS, type OpenTotals, type Sum } from "../types.ts";
@@ -9,13 +10,14 @@ import { expiryRowHash } from "../working-set/expiry-rows.ts";
 import { idRowHash } from "../working-set/id-rows.ts";
 import type { SumKind } from "../working-set/sum-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
-import { type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
+import { ABSENT, type IdState, type OpenCounter, OpenCounters } from "./open-counters.ts";
 
 const NO_CHANGES: NonNullable<OpenCounter["sums"]> = {};
 
 /** A log entry looks each counter up once per command, and updates the counter's row once, however many commands change it. */
 export class WriteSet extends OpenCounters {
   protected readonly sumsHolds: boolean;
+  readonly #logsEvents: boolean;
   readonly #workingSet: WorkingSet;
   readonly #rows: CounterRows;
   readonly #totals: OpenTotals;
@@ -30,15 +32,16 @@ export class WriteSet extends OpenCounters {
 
   /**
    * @param totals - the totals of the log entry. `totals.time` decides which counters have expired.
-   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove; infinity in payload format 1.
+   * @param idsRemovable - how many `once` IDs of deleted counters the entry may remove. Payload format 1 removes all.
    */
-  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number, sumsHolds: boolean) {
+  constructor(workingSet: WorkingSet, totals: OpenTotals, idsRemovable: number, format: PayloadFormat) {
     super();
-    this.sumsHolds = sumsHolds;
+    this.sumsHolds = format >= 4 || totals.heldCounters !== undefined;
+    this.#logsEvents = format >= 5 || totals.eventSerial !== undefined;
     this.#workingSet = workingSet;
     this.#rows = workingSet.counterRows;
     this.#totals = totals;
-    this.#idsRemovable = idsRemovable;
+    this.#idsRemovable = format === 1 ? Number.POSITIVE_INFINITY : idsRemovable;
   }
 
   /**
@@ -67,6 +70,7 @@ export class WriteSet extends OpenCounters {
       expired: false,
       expiry,
       set: undefined,
+      absentId: undefined,
       sums: undefined,
     };
     rows.setJournalPosition(slot, this.#journal.length);
@@ -80,21 +84,28 @@ export class WriteSet extends OpenCounters {
   }
 
   protected storedId(counter: OpenCounter, name: string): IdState {
-    const { idRows, expiryRows, eventRows } = this.#workingSet;
-    const isStored = idRows.has(this.#setOf(counter), name);
-    const storedHold =
-      isStored && this.#totals.ends > 0 ? expiryRows.hold(this.#setOf(counter), name) : undefined;
-    const storedEvent = isStored ? eventRows.event(this.#setOf(counter), name) : undefined;
-    return { isPresent: isStored, hold: storedHold, event: storedEvent, isStored, storedHold, storedEvent };
+    const found =
+      name === counter.absentId
+        ? undefined
+        : this.#workingSet.findId(counter.key, name, this.#setOf(counter));
+    if (found === undefined) {
+      counter.absentId = name;
+      return ABSENT;
+    }
+    const { hold, event } = found;
+    return { isPresent: true, hold, event, isStored: true, storedHold: hold, storedEvent: event };
   }
 
   protected hasMoreIdsThan(counter: OpenCounter, count: number): boolean {
+    // `count` is a number of ended holds, and no logged event is one.
+    if (this.#workingSet.eventLog.chain(counter.key) !== undefined) return true;
     return this.#workingSet.idRows.page(this.#setOf(counter), "", count + 1).length > count;
   }
 
   protected storedSum(counter: OpenCounter, kind: SumKind): Sum {
-    const { sumRows } = this.#workingSet;
-    return kind === "holds" && !this.#totals.heldCounters ? NO_AMOUNTS : sumRows.sum(kind, counter.key);
+    const { sumRows, eventLog } = this.#workingSet;
+    if (kind === "events") return eventLog.sum(counter.key);
+    return this.#totals.heldCounters ? sumRows.sum(kind, counter.key) : NO_AMOUNTS;
   }
 
   /**
@@ -141,12 +152,11 @@ export class WriteSet extends OpenCounters {
     let latest = 0;
     for (const counter of this.#journal) {
       if (counter.cleared && counter.existed) this.#clear(counter);
-      if (counter.ids !== undefined)
-        for (const [name, state] of counter.ids) this.#storeId(this.#setOf(counter), name, state);
-      if (counter.ids !== undefined) this.#rows.setLacksIds(counter.slot, false);
       const { holds, events } = counter.sums ?? NO_CHANGES;
       if (holds !== undefined) sumRows.put(this.#totals, "holds", counter.key, holds);
-      if (events !== undefined) sumRows.put(this.#totals, "events", counter.key, events);
+      if (events !== undefined && (counter.cleared || !this.#logsEvents))
+        sumRows.put(this.#totals, "events", counter.key, this.#logsEvents ? NO_AMOUNTS : events);
+      if (counter.ids !== undefined) this.#storeIds(counter, counter.ids);
       if (!this.#storeRow(counter)) continue;
       changed.push(counter);
       isSorted &&= counter.revision > latest;
@@ -163,6 +173,7 @@ export class WriteSet extends OpenCounters {
    */
   #clear(counter: OpenCounter): void {
     const { key } = counter;
+    this.#workingSet.eventLog.clear(this.#totals, key);
     const generation = this.#generationOf(key);
     const set = idSetName(key, generation);
     const limit = this.#removable();
@@ -209,6 +220,22 @@ export class WriteSet extends OpenCounters {
   #setOf(counter: OpenCounter): string {
     counter.set ??= idSetName(counter.key, this.#generationOf(counter.key));
     return counter.set;
+  }
+
+  #storeIds(counter: OpenCounter, ids: ReadonlyMap<string, IdState>): void {
+    const recorded: RecordedEvent[] = [];
+    for (const [id, state] of ids) {
+      const { event, storedEvent, isStored } = state;
+      if (this.#logsEvents && event?.record !== undefined && event !== storedEvent) {
+        recorded.push({ id, at: event.at, record: event.record });
+        // A settlement removes the rows of its reservation.
+        if (isStored)
+          this.#storeId(this.#setOf(counter), id, { ...state, isPresent: false, event: undefined });
+      } else this.#storeId(this.#setOf(counter), id, state);
+    }
+    this.#rows.setLacksIds(counter.slot, false);
+    if (recorded.length > 1) recorded.sort((a, b) => a.record.position - b.record.position);
+    if (recorded.length > 0) this.#workingSet.eventLog.append(this.#totals, counter.key, recorded);
   }
 
   #storeId(set: string, name: string, state: IdState): void {

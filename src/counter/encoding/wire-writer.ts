@@ -39,6 +39,11 @@ export class WireWriter {
     return bytes;
   }
 
+  /** Returns a part of the bytes written so far, without copying it. */
+  view(from: number = 0, to: number = this.#length): Uint8Array {
+    return this.#bytes.subarray(from, to);
+  }
+
   clear(): void {
     this.#length = 0;
     if (this.#bytes.length > RETAINED_BYTES_MAX) this.#resize(INITIAL_BYTES);

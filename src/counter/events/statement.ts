@@ -1,7 +1,7 @@
-/** Reads the statement of a counter. The time that a page takes does not depend on the number of events. */
+/** Reads the statement of a counter. The time that a page takes grows only with the logarithm of the number of events. */
 
 import { defined } from "../../base/index.ts";
-import { type CounterRow, type EventRecord, NO_AMOUNTS, type Sum } from "../types.ts";
+import { type CounterRow, type EventRecord, type EventState, NO_AMOUNTS, type Sum } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { idSetName } from "./id-sets.ts";
 
@@ -34,25 +34,43 @@ export interface Statement {
 
 export function readStatement(workingSet: WorkingSet, query: StatementQuery): Statement {
   const { kind, key, id, isNewestFirst, limit } = query;
-  const { eventRows, expiryRows, idRows, sumRows } = workingSet;
   const row = workingSet.read(key);
-  const set = idSetName(key, expiryRows.generation(key));
-  const recorded = row === undefined ? NO_AMOUNTS : sumRows.sum("events", key);
-  const find = (name: string): ListedEvent | undefined => {
-    const event = eventRows.event(set, name);
-    return event?.record && { id: name, at: event.at, ...event.record };
-  };
+  const { count, amount } = row === undefined ? NO_AMOUNTS : workingSet.eventLog.sum(key);
+  const recorded = { count, amount };
   if (id !== undefined) {
-    const isFree = row === undefined || !idRows.has(set, id);
-    const event = isFree ? undefined : find(id);
-    const state = isFree ? "free" : expiryRows.hold(set, id) === undefined ? "recorded" : "held";
-    return { kind, row, recorded, events: event === undefined ? [] : [event], more: false, state };
+    const found = row && workingSet.findId(key, id);
+    const events = found?.event?.record === undefined ? [] : [toListed(id, found.event)];
+    const state = found === undefined ? "free" : found.hold === undefined ? "recorded" : "held";
+    return { kind, row, recorded, events, more: false, state };
   }
-  const step = isNewestFirst ? -1 : 1;
-  const exists = (position: number): boolean => position >= 1 && position <= recorded.count;
-  const events: ListedEvent[] = [];
-  let position = (query.after ?? (isNewestFirst ? recorded.count + 1 : 0)) + step;
-  for (; exists(position) && events.length < limit; position += step)
-    events.push(defined(find(eventRows.idAt(set, position)), "statement: each position has an event"));
-  return { kind, row, recorded, events, more: exists(position) };
+  const first = isNewestFirst ? (query.after ?? count + 1) - 1 : (query.after ?? 0) + 1;
+  if (first < 1 || first > count) return { kind, row, recorded, events: [], more: false };
+  const [high, low] = isNewestFirst
+    ? [first, Math.max(1, first - limit + 1)]
+    : [Math.min(count, first + limit - 1), first];
+  const events = readDownwards(workingSet, key, high, low);
+  return isNewestFirst
+    ? { kind, row, recorded, events, more: low > 1 }
+    : { kind, row, recorded, events: events.reverse(), more: high < count };
+}
+
+function readDownwards(
+  { eventLog, eventRows, expiryRows }: WorkingSet,
+  key: string,
+  high: number,
+  low: number,
+): ListedEvent[] {
+  const chain = eventLog.chain(key);
+  const events =
+    chain === undefined ? [] : eventLog.read(chain, high, low).map((event) => toListed(event.id, event));
+  const set = idSetName(key, expiryRows.generation(key));
+  for (let position = high - events.length; position >= low; position--) {
+    const id = eventRows.idAt(set, position);
+    events.push(toListed(id, defined(eventRows.event(set, id), "statement: each position has an event")));
+  }
+  return events;
+}
+
+function toListed(id: string, { at, record }: EventState): ListedEvent {
+  return { id, at, ...defined(record, "statement: a listed event is recorded") };
 }

@@ -201,10 +201,9 @@ function preview(
 
 const FREE: KnownId = { isPresent: false, hold: undefined };
 
-function storedId({ idRows, expiryRows, eventRows }: WorkingSet, key: string, id: string): KnownId {
-  const set = idSetName(key, expiryRows.generation(key));
-  if (!idRows.has(set, id)) return FREE;
-  return { isPresent: true, hold: expiryRows.hold(set, id), event: eventRows.event(set, id) };
+function storedId(workingSet: WorkingSet, key: string, id: string): KnownId {
+  const found = workingSet.findId(key, id);
+  return found === undefined ? FREE : { isPresent: true, ...found };
 }
 
 /** A log entry would undo an expired hold before it checks the limit. */

@@ -1,5 +1,6 @@
 /**
- * The events of counters. An event belongs to an ID in the table `members`, and is removed with it. A recorded event has a
+ * Reservations, and the events that were recorded before cluster version 6 (see event-log.ts for later ones).
+ * An event belongs to an ID in the table `members`, and is removed with it. A recorded event has a
  * second row, which finds it by its position in the statement.
  *
  *     :ID         [at] for a reservation, or [at, position, by, requested, time, value, held, revision, reserved?]

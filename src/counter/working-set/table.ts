@@ -31,6 +31,8 @@ export interface Table<
   readonly isPaged?: true;
   /** Whether rows are never replaced. A flush that writes an existing key then fails. */
   readonly isInsertOnly?: true;
+  /** Whether the rows can differ between nodes, and are left out of the digest. This needs `count`. */
+  readonly isIndex?: true;
   /** The number of rows, if the totals count them. */
   count?(totals: Totals): number;
   /** Returns undefined if a column has the wrong type. */
@@ -65,6 +67,11 @@ export interface TableRows<Changes = unknown> {
   beginFlush(): Changes;
   endFlush(): void;
 }
+
+/** Returns the rows that a table has opened. */
+export type OpenRows = <Changes, Rows extends TableRows<Changes>>(
+  table: Table<unknown, Changes, Rows>,
+) => Rows;
 
 /** The changes of each table since the previous flush, by the table's name. */
 export type Flush = ReadonlyMap<string, unknown>;
@@ -110,6 +117,8 @@ export interface StoredRows {
   /** Call this only before the table's first change, because it compares the number of rows with the totals. */
   all<Row>(table: Table<Row>): Iterable<Row>;
   hasRows(table: Table): boolean;
+  /** Throws the error for a table that has missing or extra rows. */
+  damaged(table: Table): never;
   /** A counter joined with its expiry, even if that has passed. */
   counter(key: string): CounterRow | undefined;
   /**

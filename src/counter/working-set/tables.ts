@@ -1,3 +1,7 @@
+import { CHAINS } from "../event-log/chains.ts";
+import { DEAD_CHAINS } from "../event-log/dead-chains.ts";
+import { RUNS, SEGMENTS } from "../event-log/id-index.ts";
+import { EVENT_LOG } from "../event-log/log-rows.ts";
 import { COUNTERS } from "./counter-rows.ts";
 import { EVENTS } from "./event-rows.ts";
 import { EXPIRIES } from "./expiry-rows.ts";
@@ -26,4 +30,9 @@ export const TABLES: readonly Table[] = [
   SUMS,
   SMALL_VALUES,
   PERIODS,
+  EVENT_LOG,
+  CHAINS,
+  DEAD_CHAINS,
+  SEGMENTS,
+  RUNS,
 ];

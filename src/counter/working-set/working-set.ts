@@ -7,9 +7,10 @@
  */
 
 import { assert, defined } from "../../base/index.ts";
+import { EventLog } from "../event-log/event-log.ts";
 import { idSetName } from "../events/id-sets.ts";
 import { compareKeys } from "../key-order.ts";
-import type { CounterRow, Totals } from "../types.ts";
+import type { CounterRow, EventState, ExpiryRow, Totals } from "../types.ts";
 import { ChangeHistory, type ChangesPage } from "./change-history.ts";
 import { COUNTERS, type CounterRows } from "./counter-rows.ts";
 import { EVENTS, type EventRows } from "./event-rows.ts";
@@ -39,6 +40,7 @@ export class WorkingSet {
   readonly outcomeRows: OutcomeRows;
   readonly sessionRows: SessionRows;
   readonly settingRows: SettingRows;
+  readonly eventLog: EventLog;
   /** The changes of counters since this working set was created. */
   readonly history: ChangeHistory;
   /** In the order of `TABLES`. */
@@ -63,6 +65,7 @@ export class WorkingSet {
     this.outcomeRows = this.rows(OUTCOMES);
     this.sessionRows = this.rows(SESSIONS);
     this.settingRows = this.rows(SETTINGS);
+    this.eventLog = new EventLog((table) => this.rows(table), stored, totals, options.bytesMax);
     this.history = new ChangeHistory(this.counterRows, totals.revision);
   }
 
@@ -86,7 +89,7 @@ export class WorkingSet {
 
   /** The estimated memory of all rows. */
   get bytes(): number {
-    return this.#rows.reduce((sum, rows) => sum + rows.bytes, 0);
+    return this.#rows.reduce((sum, rows) => sum + rows.bytes, this.eventLog.bytes);
   }
 
   /** Whether unflushed rows take so much memory that a flush should begin as soon as possible. */
@@ -136,8 +139,21 @@ export class WorkingSet {
     return row.type === undefined ? this.withHeld(row) : { ...row, small: this.smallRows.value(key) };
   }
 
+  /** Returns undefined if the ID is free. @param set - the name of the counter's set of IDs. */
+  findId(
+    key: string,
+    id: string,
+    set: string = idSetName(key, this.expiryRows.generation(key)),
+  ): { readonly hold: ExpiryRow | undefined; readonly event: EventState | undefined } | undefined {
+    if (this.idRows.has(set, id))
+      return { hold: this.expiryRows.hold(set, id), event: this.eventRows.event(set, id) };
+    const event = this.eventLog.find(key, id);
+    return event && { hold: undefined, event };
+  }
+
   /** Only for a counter that exists. */
   hasIds(key: string): boolean {
+    if (this.eventLog.chain(key) !== undefined) return true;
     const { counterRows, idRows, expiryRows } = this;
     const slot = idRows.mayHaveRows ? counterRows.load(key) : -1;
     if (slot < 0 || counterRows.lacksIds(slot)) return false;

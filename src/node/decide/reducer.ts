@@ -722,9 +722,10 @@ export class NodeReducer {
   }
 
   #applied(applied: PackedApplied, nowMs: number): void {
-    const { ends, nextEnd, time, closingPolicies } = applied.totals;
+    const { ends, nextEnd, time, closingPolicies, deadChains } = applied.totals;
     this.#clock.applied(applied.totals, nowMs);
     this.#nextExpiry = ends === 0 ? undefined : nextEnd;
+    if (deadChains) this.#nextExpiry = time;
     if (closingPolicies)
       this.#nextExpiry = Math.min(this.#nextExpiry ?? Number.POSITIVE_INFINITY, time + CLOSING_TICK_MS);
     const indexes = this.#applies.applyDone();

@@ -1,7 +1,7 @@
 /** Finds out whether a stored counter has holds or `once` IDs. */
 
 import type { Database } from "better-sqlite3";
-import { EXPIRIES, GENERATION, idSetName } from "../../counter/index.ts";
+import { CHAINS, EXPIRIES, GENERATION, idSetName } from "../../counter/index.ts";
 import { type RowReader, selectRows } from "./sqlite-rows.ts";
 import { hasTable } from "./sqlite-schema.ts";
 
@@ -18,6 +18,18 @@ const NOT_HELD = "NOT EXISTS (SELECT 1 FROM ends e WHERE e.key = m.key AND e.mem
 
 /** Returns a function that looks up a counter by its key. The database must not change while the function is in use. */
 export function idUsageReader(database: Database, reader: RowReader): (key: string) => IdUsage {
+  const readMembers = memberUsageReader(database, reader);
+  if (
+    !hasTable(database, CHAINS) ||
+    database.prepare("SELECT 1 FROM event_chains LIMIT 1").get() === undefined
+  )
+    return readMembers;
+  const chain = database.prepare("SELECT 1 FROM event_chains WHERE key = ?");
+  return (key) =>
+    chain.get(key) === undefined ? readMembers(key) : { ...readMembers(key), hasOnceIds: true };
+}
+
+function memberUsageReader(database: Database, reader: RowReader): (key: string) => IdUsage {
   if (database.prepare("SELECT 1 FROM members LIMIT 1").get() === undefined) return () => UNUSED;
   if (!hasTable(database, EXPIRIES)) {
     const anyId = database.prepare(`${ANY_ID} LIMIT 1`);

@@ -213,6 +213,20 @@ function parseMeta(file: string, columns: Columns): StateMeta {
   };
 }
 
+const OPTIONAL_TOTALS: readonly (keyof Totals)[] = [
+  "clockResets",
+  "ruleChanges",
+  "limitStates",
+  "heldCounters",
+  "closingPolicies",
+  "smallValues",
+  "eventSerial",
+  "eventRows",
+  "eventChains",
+  "deadChains",
+  "runParts",
+];
+
 function parseTotals(text: string): Totals {
   const fields = parseObject(parseJsonText(text), "totals");
   const count = (name: keyof Totals): number => countField(fields, name);
@@ -234,12 +248,9 @@ function parseTotals(text: string): Totals {
     holdsEnded: later("holdsEnded"),
     settings: later("settings"),
     settingsChanged: later("settingsChanged"),
-    ...(fields.has("clockResets") && { clockResets: count("clockResets") }),
-    ...(fields.has("ruleChanges") && { ruleChanges: count("ruleChanges") }),
-    ...(fields.has("limitStates") && { limitStates: count("limitStates") }),
-    ...(fields.has("heldCounters") && { heldCounters: count("heldCounters") }),
-    ...(fields.has("closingPolicies") && { closingPolicies: count("closingPolicies") }),
-    ...(fields.has("smallValues") && { smallValues: count("smallValues") }),
+    ...Object.fromEntries(
+      OPTIONAL_TOTALS.filter((name) => fields.has(name)).map((name) => [name, count(name)]),
+    ),
   };
 }
 
@@ -308,7 +319,7 @@ export function verifyRows(database: Database, totals: Totals, file: string = da
     let count = 0;
     for (const columns of hasTable(database, table) ? readTable(database, table, expected) : []) {
       rows.row(table, columns);
-      digest = digestAdd(digest, Number(columns.at(-1)));
+      if (!table.isIndex) digest = digestAdd(digest, Number(columns.at(-1)));
       count++;
     }
     areCountsRight &&= count === (expected ?? count);

@@ -95,8 +95,11 @@ export class StoredState implements StoredRows {
       yield this.#rows.row(table, columns);
       count++;
     }
-    if (count !== (expected ?? count))
-      throw stateDamage(this.#database.name, `its table ${table.name} has missing or extra rows`);
+    if (count !== (expected ?? count)) this.damaged(table);
+  }
+
+  damaged(table: Table): never {
+    throw stateDamage(this.#database.name, `its table ${table.name} has missing or extra rows`);
   }
 
   hasRows(table: Table): boolean {

@@ -1,0 +1,76 @@
+/**
+ * The logged events of one counter form a *chain*: a skip list that runs backwards. Link number `level` is the serial of the
+ * latest earlier event whose ordinal in the chain is a multiple of 16 ** `level`. An event has the links of the levels of which its
+ * own ordinal is such a multiple, so an append changes no other event, and a search reads at most 15 events on each level.
+ */
+
+import { hash52 } from "../../base/index.ts";
+import type { Sum } from "../types.ts";
+import { type MapTable, mapTable } from "../working-set/map-rows.ts";
+import { decodeInteger } from "../working-set/table.ts";
+
+/** The sum includes the counter's events from before cluster version 6, which come first in its statement. */
+export interface Chain extends Sum {
+  readonly key: string;
+  /** The serial of the first event. It tells the chain from that of a deleted counter with the same key. */
+  readonly first: number;
+  readonly length: number;
+  /** The links of all levels, as seen from the next event. */
+  readonly links: readonly number[];
+}
+
+const FAN_OUT = 16;
+const CHAIN_BYTES = 180;
+
+export const CHAINS: MapTable<Chain> = mapTable<Chain>({
+  name: "event_chains",
+  format: 5,
+  // The amount is text, because it can exceed 64 bits.
+  schema: `CREATE TABLE event_chains (
+    key TEXT PRIMARY KEY, first INTEGER NOT NULL, length INTEGER NOT NULL, number INTEGER NOT NULL, amount TEXT NOT NULL,
+    links TEXT NOT NULL, hash INTEGER NOT NULL
+  ) STRICT, WITHOUT ROWID;`,
+  columns: ["key", "first", "length", "number", "amount", "links"],
+  count: ({ eventChains = 0 }) => eventChains,
+  cacheShare: 1 / 8,
+  encode: ({ key, first, length, count, amount, links }) => [
+    key,
+    first,
+    length,
+    count,
+    `${amount}`,
+    links.join(" "),
+  ],
+  decode(columns) {
+    const [key, , , , amount, links] = columns;
+    const [first, length, count] = columns.slice(1, 4).map(decodeInteger);
+    if (first === undefined || length === undefined || count === undefined) return undefined;
+    if (typeof key !== "string" || typeof amount !== "string" || typeof links !== "string") return undefined;
+    if (!/^-?\d+$/.test(amount) || !/^[\d ]+$/.test(links)) return undefined;
+    return { key, first, length, count, amount: BigInt(amount), links: links.split(" ").map(Number) };
+  },
+  bytes: () => CHAIN_BYTES,
+  hash: ({ key, first, length, count, amount, links }) =>
+    hash52(["event_chains", key, first, length, count, `${amount}`, ...links]),
+});
+
+/** The number of levels on which an event lies. @param ordinal - 1 for the first event of a chain. */
+export function countLevels(ordinal: number): number {
+  return ordinal % FAN_OUT === 0 ? 1 + countLevels(ordinal / FAN_OUT) : 1;
+}
+
+/** Returns the serial of the earliest event that matches. Every event after a matching one must match too. */
+export function searchChain(
+  chain: Chain,
+  readLinks: (serial: number) => readonly number[],
+  matches: (serial: number, ordinal: number) => boolean,
+): number | undefined {
+  let [links, ordinal] = [chain.links, chain.length + 1];
+  const ordinalAt = (level: number): number => ordinal - 1 - ((ordinal - 1) % FAN_OUT ** level);
+  for (let found: number | undefined; ; ) {
+    const level = links.findLastIndex((serial, at) => matches(serial, ordinalAt(at)));
+    if (level < 0) return found;
+    found = links[level] as number;
+    [links, ordinal] = [readLinks(found), ordinalAt(level)];
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * The events that are recorded from cluster version 6 on. Each is one appended row, so that a flush writes few pages. Chains
+ * find events by their position in a statement, and the index finds them by ID.
+ */
+
+import { assert, defined, digestAdd, digestRemove } from "../../base/index.ts";
+import type { OpenTotals, Sum, Totals } from "../types.ts";
+import type { MapRows } from "../working-set/map-rows.ts";
+import { SUMS, type SumRows } from "../working-set/sum-rows.ts";
+import type { OpenRows, StoredRows } from "../working-set/table.ts";
+import { CHAINS, type Chain, countLevels, searchChain } from "./chains.ts";
+import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
+import { IdIndex } from "./id-index.ts";
+import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
+
+export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "record">;
+
+export class EventLog {
+  readonly #log: LogRows;
+  readonly #chains: MapRows<Chain>;
+  readonly #dead: DeadChainRows["queue"];
+  readonly #sums: SumRows;
+  readonly #index: IdIndex;
+  readonly #stored: StoredRows;
+  /** False in a cluster without events, which saves a lookup for each deleted counter. */
+  #mayHaveChains: boolean;
+
+  constructor(rows: OpenRows, stored: StoredRows, totals: Totals, bytesMax: number) {
+    this.#log = rows(EVENT_LOG);
+    this.#chains = rows(CHAINS);
+    this.#dead = rows(DEAD_CHAINS).queue;
+    this.#sums = rows(SUMS);
+    this.#index = new IdIndex(rows, stored, totals, bytesMax);
+    this.#stored = stored;
+    this.#mayHaveChains = Boolean(totals.eventChains);
+  }
+
+  /** The memory beyond that of the tables' rows. */
+  get bytes(): number {
+    return this.#index.bytes;
+  }
+
+  chain(key: string): Chain | undefined {
+    return this.#mayHaveChains ? this.#chains.get(key) : undefined;
+  }
+
+  /** Includes the events from before cluster version 6. */
+  sum(key: string): Sum {
+    return this.chain(key) ?? this.#sums.sum("events", key);
+  }
+
+  find(key: string, id: string): RecordedEvent | undefined {
+    const chain = this.chain(key);
+    if (chain === undefined) return undefined;
+    for (const serial of this.#index.findCandidates(chain, id)) {
+      const row = this.#log.get(serial);
+      const event = row && decodeEvent(row);
+      if (event?.chain === chain.first && event.id === id) return event;
+      // A missing row should belong to a deleted counter. If it belongs to this chain, the search reports the damage.
+      if (row === undefined) this.#search(chain, (other) => other >= serial);
+    }
+    return undefined;
+  }
+
+  /** Returns the chain's events from position `high` of the statement down to `low`, or to the start of the chain. */
+  read(chain: Chain, high: number, low: number): RecordedEvent[] {
+    const last = high - (chain.count - chain.length);
+    const events: RecordedEvent[] = [];
+    let serial = last < 1 ? undefined : this.#search(chain, (_, ordinal) => ordinal >= last);
+    while (serial !== undefined && events.length <= high - low) {
+      const event = decodeEvent(this.#log.existing(serial));
+      events.push(event);
+      [serial] = event.links;
+    }
+    return events;
+  }
+
+  /** @param events - continue the counter's statement. */
+  append(totals: OpenTotals, key: string, events: readonly RecordedEvent[]): void {
+    const before = this.chain(key);
+    let serial = totals.eventSerial ?? 0;
+    let { count, amount } = before ?? this.#sums.sum("events", key);
+    let length = before?.length ?? 0;
+    const first = before?.first ?? serial;
+    const links = before?.links.slice() ?? [];
+    for (const { id, at, record } of events) {
+      assert(record.position === ++count, "events: a statement has no gaps");
+      const levels = countLevels(++length);
+      const hash = this.#log.append({ chain: first, id, at, record, links: links.slice(0, levels) });
+      totals.digest = digestAdd(totals.digest, hash);
+      for (let level = 0; level < levels; level++) links[level] = serial;
+      this.#index.add(totals, serial++, first, id);
+      amount += record.by;
+    }
+    totals.eventSerial = serial;
+    this.#mayHaveChains = true;
+    this.#replaceChain(totals, key, before, { key, first, length, count, amount, links });
+  }
+
+  /** Frees the IDs of a deleted counter at once. Its rows stay until {@link removeDead} reaches them. */
+  clear(totals: OpenTotals, key: string): void {
+    const chain = this.chain(key);
+    if (chain === undefined) return;
+    this.#replaceChain(totals, key, chain, undefined);
+    this.#addDead(totals, {
+      first: chain.first,
+      last: defined(chain.links[0], "events: a chain has an event"),
+    });
+  }
+
+  /**
+   * Removes at most `budget` events of deleted counters, newest first. Counters that expire together then free whole pages,
+   * whereas one counter after the other would rewrite a page for each event.
+   */
+  removeDead(totals: OpenTotals, budget: number): void {
+    for (let left = budget; left > 0 && totals.deadChains; left--) {
+      const dead = this.#dead.first() ?? this.#stored.damaged(DEAD_CHAINS);
+      const row = this.#log.existing(dead.last);
+      const [last] = decodeEvent(row).links;
+      this.#log.delete(row.serial);
+      this.#index.remove(totals, row.serial);
+      totals.digest = digestRemove(digestRemove(totals.digest, EVENT_LOG.hash(row)), DEAD_CHAINS.hash(dead));
+      totals.deadChains--;
+      if (last === undefined) this.#dead.delete(dead);
+      else this.#addDead(totals, { first: dead.first, last });
+    }
+  }
+
+  #addDead(totals: OpenTotals, dead: DeadChain): void {
+    this.#dead.put(dead);
+    totals.digest = digestAdd(totals.digest, DEAD_CHAINS.hash(dead));
+    totals.deadChains = (totals.deadChains ?? 0) + 1;
+  }
+
+  #replaceChain(totals: OpenTotals, key: string, before: Chain | undefined, after: Chain | undefined): void {
+    if (before !== undefined) totals.digest = digestRemove(totals.digest, CHAINS.hash(before));
+    if (after !== undefined) totals.digest = digestAdd(totals.digest, CHAINS.hash(after));
+    totals.eventChains =
+      (totals.eventChains ?? 0) + Number(after !== undefined) - Number(before !== undefined);
+    this.#chains.put(key, after);
+  }
+
+  #search(chain: Chain, matches: (serial: number, ordinal: number) => boolean): number | undefined {
+    return searchChain(chain, (serial) => decodeEvent(this.#log.existing(serial)).links, matches);
+  }
+}
