@@ -22,11 +22,11 @@ const USER = "postgres";
 
 /** pgbench takes whole seconds, and spends some of them on connecting. */
 const SECONDS_MIN = 2;
-const SCHEMA = "CREATE TABLE counters (key text PRIMARY KEY, value bigint NOT NULL)";
+const SCHEMA = "CREATE TABLE IF NOT EXISTS counters (key text PRIMARY KEY, value bigint NOT NULL)";
 const UPSERT =
   "INSERT INTO counters VALUES ('key:' || :key, 1) ON CONFLICT (key) DO UPDATE SET value = counters.value + 1 RETURNING value;";
 
-interface Postgres {
+export interface Postgres {
   readonly child: Child;
   readonly port: number;
   readonly programs: string;
@@ -68,14 +68,43 @@ async function probe(): Promise<Availability> {
   return { available: true, version: version.replace(/^postgres \(PostgreSQL\) /, "PostgreSQL ") };
 }
 
-async function start({ directory, signal }: StartContext): Promise<Postgres> {
+async function createDataDirectory(data: string, as: ChildOptions): Promise<void> {
+  await mkdir(data, { mode: 0o700 });
+  if (as.uid !== undefined && as.gid !== undefined) await chown(data, as.uid, as.gid);
+}
+
+export async function startPostgres({ directory, signal }: StartContext): Promise<Postgres> {
   const programs = (await programsOf()) ?? "";
   const as = { ...(await unprivileged()), cwd: directory };
   const data = join(directory, "data");
-  await mkdir(data, { mode: 0o700 });
-  if (as.uid !== undefined && as.gid !== undefined) await chown(data, as.uid, as.gid);
+  await createDataDirectory(data, as);
   const auth = ["--auth=trust", `--username=${USER}`, "--encoding=UTF8", "--locale=C"];
   await output(join(programs, "initdb"), ["-D", data, ...auth], { ...as, signal });
+  return await serve({ programs, directory, as }, data, signal);
+}
+
+/** Starts a streaming standby from a base backup. */
+export async function startStandby(primary: Postgres, name: string, signal: AbortSignal): Promise<Postgres> {
+  const data = join(primary.directory, name);
+  await createDataDirectory(data, primary.as);
+  const args = [
+    ...way(primary),
+    "-D",
+    data,
+    "--write-recovery-conf",
+    "--checkpoint=fast",
+    "--create-slot",
+    `--slot=${name}`,
+  ];
+  await output(join(primary.programs, "pg_basebackup"), args, { ...primary.as, signal });
+  return await serve(primary, data, signal);
+}
+
+async function serve(
+  { programs, directory, as }: Omit<Postgres, "child" | "port">,
+  data: string,
+  signal: AbortSignal,
+): Promise<Postgres> {
   const [port = 0] = await freePorts(1);
   const settings = {
     listen_addresses: "127.0.0.1",
@@ -96,7 +125,6 @@ async function start({ directory, signal }: StartContext): Promise<Postgres> {
       async () => (await versionOf(join(programs, "pg_isready"), ...ready)) !== undefined,
       signal,
     );
-    await query(postgres, SCHEMA);
     return postgres;
   } catch (error) {
     await child.stop("SIGINT");
@@ -108,8 +136,13 @@ function way({ port }: Postgres): readonly string[] {
   return ["-h", "127.0.0.1", "-p", String(port), "-U", USER];
 }
 
-async function query(postgres: Postgres, sql: string): Promise<string> {
-  const args = [...way(postgres), "-d", USER, "-X", "-A", "-t", "-q", "-c", sql];
+/** With these arguments, psql prints only the rows. */
+export function psqlArgs(postgres: Postgres): readonly string[] {
+  return [...way(postgres), "-d", USER, "-X", "-A", "-t", "-q"];
+}
+
+export async function query(postgres: Postgres, sql: string): Promise<string> {
+  const args = [...psqlArgs(postgres), "-c", sql];
   return (await output(join(postgres.programs, "psql"), args, postgres.as)).trim();
 }
 
@@ -149,7 +182,7 @@ async function bench(
 async function upserts(postgres: Postgres, keys: number, timing: Timing): Promise<Sample> {
   const script = join(postgres.directory, `upserts-${keys}.sql`);
   await writeFile(script, `\\set key random(1, ${keys})\n${UPSERT}\n`);
-  await query(postgres, "TRUNCATE counters");
+  await query(postgres, `${SCHEMA}; TRUNCATE counters`);
   const { signal } = timing;
   const warm =
     timing.warmupSeconds < 1
@@ -174,7 +207,7 @@ export const postgres: Contender = contender<Postgres>({
   about: "one node, synchronous commit, everything at its default; asked by pgbench, prepared, over TCP",
   packages: ["postgresql"],
   probe,
-  start,
+  start: startPostgres,
   // SIGINT is the fast shutdown; with SIGTERM it would wait for clients that are gone.
   stop: ({ child }) => child.stop("SIGINT"),
   workloads: [
