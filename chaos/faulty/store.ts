@@ -16,6 +16,7 @@ export function faultyStore(store: NodeStore, fuse: Fuse): NodeStore {
   };
   return {
     recovered: store.recovered,
+    load: store.load,
     releaseRecovered: () => store.releaseRecovered(),
     write: async (write) => {
       fuse.reach("beforeWrite");

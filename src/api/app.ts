@@ -21,6 +21,7 @@ import { ROUTES } from "./routes/all.ts";
 import { READ_ROUTES } from "./routes/reads.ts";
 import { AccessGate, type OperatorRequest } from "./steps/access.ts";
 import { AuditLog } from "./steps/audit.ts";
+import { BulkQueue } from "./steps/bulk-queue.ts";
 import { type ForwardOptions, LeaderRouter } from "./steps/forward.ts";
 import { type BackupWriter, writeBackupFile } from "./streams/backup.ts";
 import type { WatchLimits } from "./streams/watch.ts";
@@ -83,6 +84,8 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
   const { rateLimit, throttling = new OwnThrottling(rateLimit) } = options;
   const authenticator = options.access ?? new Authenticator(service, []);
   metrics.includeKeyCounts(authenticator.idempotencyKeys);
+  const bulk = new BulkQueue(() => service.cluster.view.load);
+  metrics.includeBulkQueue(bulk);
   const throttle = new Throttle(rateLimit, throttling, new MemberAddresses(service), authenticator);
   const access = new AccessGate(authenticator, throttle, options.onOperated);
   const { toLeader, forward } = new LeaderRouter(service, authenticator, options);
@@ -92,6 +95,7 @@ export function createApi(service: NodeService, options: ApiOptions): Api {
     forward,
     throttling,
     throttle,
+    bulk,
     respondToError(error, call) {
       access.count(error);
       return respondToError(error, call.requestId(), options);

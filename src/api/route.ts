@@ -4,16 +4,17 @@
  */
 
 import type { z } from "zod";
-import type { Authenticator } from "../access/index.ts";
+import { type Authenticator, fairnessKey } from "../access/index.ts";
 import type { ErrorCode } from "../base/index.ts";
 import type { Limiter, NodeService, Throttling } from "../service/index.ts";
-import { type ApiContext, Call, type Route } from "./http/call.ts";
+import { type ApiContext, andThen, Call, type Route } from "./http/call.ts";
 import { type ErrorFormat, withErrorFormat } from "./http/error-format.ts";
 import { refuseParameters } from "./http/target.ts";
 import type { Throttle } from "./http/throttle.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import type { PageOptions } from "./pages/page.ts";
 import type { AuditLog } from "./steps/audit.ts";
+import { BULK_BYTES_MIN, type BulkQueue } from "./steps/bulk-queue.ts";
 import type { ToLeader } from "./steps/forward.ts";
 import type { BackupWriter } from "./streams/backup.ts";
 import { refuseHead } from "./streams/sse.ts";
@@ -78,6 +79,11 @@ export interface BodyDescription {
 export interface BodyInput<T> extends Input<T | Promise<T>> {
   /** Absent if the route takes no body. */
   readonly description?: BodyDescription;
+  /** The two stages of `parse`, between which a bulk request waits. */
+  readonly stages?: {
+    read(call: Call): string | undefined | Promise<string | undefined>;
+    parseText(text: string | undefined): T;
+  };
 }
 
 /** A response body of one media type. */
@@ -111,6 +117,7 @@ export interface RouteServices {
   readonly throttle: Throttle;
   readonly respondToError: (error: Error, call: Call) => Response;
   readonly limiter: Limiter;
+  readonly bulk: BulkQueue;
   readonly authenticator: Authenticator;
   readonly audit: AuditLog;
   readonly metrics: Metrics;
@@ -150,6 +157,8 @@ export interface RouteDeclaration<Param = unknown, Query = unknown, Headers = un
   readonly query?: Input<Query>;
   readonly headers?: Input<Headers>;
   readonly body?: BodyInput<Body>;
+  /** Set if a request with a large body waits in the `BulkQueue`. */
+  readonly bulk?: true;
   /** The responses other than errors, by status. */
   readonly responses: Readonly<Record<number, ResponseDescription>>;
   /**
@@ -193,6 +202,7 @@ export function callHandler(
   node: RouteServices,
 ): (context: ApiContext, call: Call) => Response | Promise<Response> {
   const { param: path, stream, errorFormat } = declaration;
+  const stages = declaration.bulk && declaration.body?.stages;
   // This function is not `async`, because an extra promise per request would measurably slow down increments.
   const serve = (context: ApiContext, call: Call): Response | Promise<Response> => {
     const refusal = stream ? refuseHead(call) : undefined;
@@ -202,6 +212,12 @@ export function callHandler(
     const query = declaration.query?.parse(call);
     const headers = declaration.headers?.parse(call);
     if (path?.afterHeaders) param = path.parse(call);
+    if (stages !== undefined && call.announcesBody())
+      return andThen(stages.read(call), (text) =>
+        runInTurn(node.bulk, call, text?.length ?? 0, () =>
+          declaration.handle({ context, call, param, query, headers, body: stages.parseText(text) }, node),
+        ),
+      );
     const body = declaration.body?.parse(call);
     if (!(body instanceof Promise))
       return declaration.handle({ context, call, param, query, headers, body }, node);
@@ -210,6 +226,17 @@ export function callHandler(
     );
   };
   return errorFormat === undefined ? serve : withErrorFormat(errorFormat, serve);
+}
+
+function runInTurn<T>(
+  queue: BulkQueue,
+  call: Call,
+  bytes: number,
+  work: () => T | Promise<T>,
+): T | Promise<T> {
+  if (bytes < BULK_BYTES_MIN) return work();
+  const caller = fairnessKey(call.authorization?.caller, call.address);
+  return queue.run({ bytes, caller, socket: call.socket }, work);
 }
 
 /**

@@ -52,6 +52,19 @@ export class FairQueue<Item> {
     return longest.pop();
   }
 
+  /** Removes and returns the items that satisfy `condition`. */
+  remove(condition: (item: Item) => boolean): Item[] {
+    const removed: Item[] = [];
+    for (const [caller, list] of this.#lists) {
+      const kept: Item[] = [];
+      for (const item of list) (condition(item) ? removed : kept).push(item);
+      if (kept.length === 0) this.#lists.delete(caller);
+      else this.#lists.set(caller, kept);
+    }
+    this.#size -= removed.length;
+    return removed;
+  }
+
   drain(): Item[] {
     const items = [...this.#lists.values()].flat();
     this.#lists.clear();

@@ -91,7 +91,7 @@ export {
 } from "./output.ts";
 export { orRefuse, readAuthorities, readText } from "./pem-files.ts";
 export { BACKUP_OPTIONS, CLUSTER_OPTIONS, IMPORT_FILE_OPTIONS, IMPORT_OPTIONS } from "./program-options.ts";
-export { createClient, explainingErrors, omitUndefined } from "./request.ts";
+export { createClient, createScanClient, explainingErrors, omitUndefined } from "./request.ts";
 export { reservePort } from "./reserve-port.ts";
 export { COMPOSE_SECRET, type ReadFile, resolveNextSecret, resolveSecret } from "./secret.ts";
 export { DEV_OPTIONS, type JoinAs, SERVE_OPTIONS, type ServeValues } from "./serve-options.ts";

@@ -184,7 +184,7 @@ export const SHARED = {
     env: "RAFTALLY_TIMEOUT",
     placeholder: "TIME",
     fallbackLabel: "5s",
-    help: "The timeout for the whole command, including retries.",
+    help: "The timeout for the whole command, including retries. A scan gets 16s by default.",
     read: duration(10, 86_400_000),
   }),
   json: toggle("json", "Print the output as JSON."),

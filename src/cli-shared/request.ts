@@ -1,5 +1,6 @@
 /** Helpers for the commands that send requests to a running cluster. */
 
+import { SCAN_WAIT_MS } from "../base/index.ts";
 import {
   type Json,
   OutcomeUnknown,
@@ -24,6 +25,12 @@ export function createClient(
   // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
   const urls = consistency === "stale" ? url : withLocalNodes(url, data);
   return new RaftallyClient({ urls, timeoutMs: timeout, exactlyOnce, ...omitUndefined({ token }) });
+}
+
+/** Unless the user has set a timeout, this client lets a scan use the node's default time limit. */
+export function createScanClient(parsed: Parsed<ClientValues>, isScan: boolean = true): RaftallyClient {
+  const isExtended = isScan && parsed.source("timeout") === "default";
+  return createClient(isExtended ? { ...parsed.values, timeout: SCAN_WAIT_MS } : parsed.values);
 }
 
 /** If `action` throws, prints an explanation (as JSON with --json) and returns the error's exit code. */

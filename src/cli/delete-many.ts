@@ -3,7 +3,7 @@
 import { countOf } from "../base/index.ts";
 import {
   commandFailure,
-  createClient,
+  createScanClient,
   displayKey,
   EXIT,
   explainingErrors,
@@ -36,7 +36,7 @@ export async function deleteMany(
   if (periodOptions(parsed.values, "delete").per !== undefined)
     throw new UsageError("--per can be used only with a single KEY", "delete");
   return explainingErrors(parsed, terminal, "delete these counters", async () => {
-    const client = createClient(parsed.values);
+    const client = createScanClient(parsed);
     const wanted = { ...(prefix === "" ? {} : { prefix }), ...omitUndefined({ match }), limit: BATCH_SIZE };
     const keys: string[] = [];
     for await (const { key } of client.counters(wanted)) keys.push(key);

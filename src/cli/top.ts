@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { countOf, PAGE_MAX } from "../base/index.ts";
 import {
   type Column,
-  createClient,
+  createScanClient,
   displayKey,
   EXIT,
   explain,
@@ -38,7 +38,7 @@ export async function top(parsed: ParsedBy<typeof TOP_OPTIONS>, terminal: Termin
   const { justOnce, json, interval } = parsed.values;
   const screen = justOnce || json ? undefined : terminal.screen;
   return explainingErrors(parsed, terminal, "read the highest counters", async () => {
-    const client = createClient(parsed.values);
+    const client = createScanClient(parsed);
     if (screen !== undefined) return refresh(parsed, client, screen);
     const before = await read(parsed, client);
     await sleep(interval);

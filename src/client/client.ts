@@ -1,5 +1,6 @@
 /** The client for a cluster, with one method for each operation. */
 
+import { SCAN_WAIT_MS } from "../base/index.ts";
 import { createToken, listTokens, revokeToken, setAccess } from "./admin/access.ts";
 import { resetClock } from "./admin/clock.ts";
 import { enableDatabases } from "./admin/databases.ts";
@@ -158,6 +159,7 @@ export class RaftallyClient {
       this.#ask(request, options, decode, { kind: "once", idempotencyKey: undefined }),
   });
   readonly #options: CallerOptions;
+  readonly #scanTimeoutMs: number;
   readonly #caller: Caller;
   readonly #sessions: Sessions | undefined;
   /** For `POST /v1/limit`. Checks are so frequent that their idempotency keys would displace those of other writes. */
@@ -169,6 +171,7 @@ export class RaftallyClient {
     if (!Array.isArray(options.urls)) throw new RangeError("urls must be a list of the nodes' URLs");
     if (options.urls.length === 0) throw new RangeError("urls must name at least one node");
     const { discoverMs = 1_000 } = options;
+    this.#scanTimeoutMs = options.timeoutMs ?? SCAN_WAIT_MS;
     this.#options = {
       urls: [...new Set(options.urls.map(parseBaseUrl))],
       fetch: withToken(selectFetch(options), options.token),
@@ -414,7 +417,7 @@ export class RaftallyClient {
       cursor,
       ...readParameters(options),
     };
-    return this.#read(`${counterPath(key)}/holds${formatQuery(parameters)}`, options, decodeHolds);
+    return this.#scan(`${counterPath(key)}/holds${formatQuery(parameters)}`, options, decodeHolds);
   }
 
   /**
@@ -694,7 +697,8 @@ export class RaftallyClient {
 
   /** A read of many counters, which may take a node many seconds. */
   #scan<T>(path: string, options: CallOptions, decode: (response: HttpResponse) => T): Promise<T> {
-    return this.#ask({ method: "GET", path, headers: {}, isSlow: true }, options, decode);
+    const { timeoutMs = this.#scanTimeoutMs } = options;
+    return this.#ask({ method: "GET", path, headers: {}, isSlow: true }, { ...options, timeoutMs }, decode);
   }
 
   /** Sends a request without an idempotency token: by default, a read or a dry run. */

@@ -30,7 +30,7 @@ export interface ClientOptions {
    * first request, and again whenever a node rejects the token.
    */
   readonly token?: string | (() => string | Promise<string>);
-  /** The timeout of a call including all retries, in ms. 10,000 by default. */
+  /** The timeout of a call including all retries, in ms. 10,000 by default, and 16,000 for a scan. */
   readonly timeoutMs?: number;
   /**
    * The timeout of the first attempt at each node, in ms; 1,500 by default. It doubles each time all nodes have been

@@ -44,7 +44,7 @@ import type {
   WritesResult,
 } from "../service/index.ts";
 import { ClusterWatch, createWriters } from "../service/index.ts";
-import type { Query } from "../store/index.ts";
+import type { NodeStore, Query } from "../store/index.ts";
 import type { Transport } from "../transport/index.ts";
 import type { Forward, NodeEvent, RequestId, Response } from "./decide/events.ts";
 import type { Lag, NodeReducer } from "./decide/reducer.ts";
@@ -66,6 +66,7 @@ interface StartingState {
 }
 
 interface Running extends TelemetryParts {
+  readonly store: NodeStore;
   readonly driver: NodeDriver;
   readonly reducer: NodeReducer;
   readonly transport: Transport;
@@ -350,6 +351,7 @@ export class LocalService implements NodeService, NodeView {
       settingsChanged: driver.totals.settingsChanged,
       clockResets: driver.totals.clockResets,
       scriptFlushes: this.scriptCache.flushes,
+      load: this.#running.store.load,
     };
   }
 

@@ -22,7 +22,7 @@ const PAGE_DEFAULT = 10;
  */
 const CURSORS_MAX = 10_000;
 
-type Reader = Pick<Runner, "read">;
+type Reader = Pick<Runner, "read" | "watchDisconnect">;
 
 interface Pattern {
   readonly database: number;
@@ -144,11 +144,20 @@ export class Keyspace {
 
 async function* readAll(runner: Reader, pattern: Pattern): AsyncGenerator<string, void, void> {
   let after: string | undefined;
-  do {
-    const { keys, last } = await readPage(runner, pattern, after, PAGE_MAX);
-    yield* keys;
-    after = last;
-  } while (after !== undefined);
+  let isGone = false;
+  const unwatch = runner.watchDisconnect(() => {
+    isGone = true;
+  });
+  try {
+    do {
+      if (isGone) throw new CommandError("ERR the command was cancelled, because its connection was closed");
+      const { keys, last } = await readPage(runner, pattern, after, PAGE_MAX);
+      yield* keys;
+      after = last;
+    } while (after !== undefined);
+  } finally {
+    unwatch?.();
+  }
 }
 
 interface Page {

@@ -36,13 +36,16 @@ import {
 } from "../counter/index.ts";
 import {
   type AccessVersion,
+  type ClientSocket,
   checkClusterVersion,
   isAccessChanged,
   type NodeRefusal,
   type NodeService,
   type ReadResult,
+  readWhileConnected,
   type ScriptJob,
   type WritesResult,
+  watchDisconnect,
 } from "../service/index.ts";
 import type { Identity, Restricted, Restrictions } from "./identity.ts";
 import type { Leadership } from "./leadership.ts";
@@ -107,7 +110,7 @@ export interface RunnerParts {
 export class Runner {
   readonly #service: NodeService;
   readonly #forwardOverHttp: ForwardOverHttp;
-  readonly #isGone: () => boolean;
+  readonly #socket: ClientSocket | undefined;
   readonly #leadership: Leadership;
   readonly #identity: Pick<
     Identity,
@@ -117,13 +120,21 @@ export class Runner {
   constructor(
     { service, forwardOverHttp, leadership }: RunnerParts,
     identity: Pick<Identity, "restrictions" | "caller" | "countKey" | "fairnessKey" | "latestRestrictions">,
-    isGone: () => boolean = () => false,
+    socket?: ClientSocket,
   ) {
     this.#service = service;
     this.#identity = identity;
     this.#forwardOverHttp = forwardOverHttp;
     this.#leadership = leadership;
-    this.#isGone = isGone;
+    this.#socket = socket;
+  }
+
+  watchDisconnect(onGone: () => void): (() => void) | undefined {
+    return this.#socket && watchDisconnect(this.#socket, onGone);
+  }
+
+  #isGone(): boolean {
+    return this.#socket !== undefined && (this.#socket.destroyed || this.#socket.readableEnded);
   }
 
   get waitsForLeader(): boolean {
@@ -459,7 +470,7 @@ export class Runner {
       () => needsOfQuery(query),
       () => {
         const named = { ...query, caller: this.#identity.fairnessKey };
-        return this.#query(named);
+        return readWhileConnected(this.#socket, named, (sent) => this.#query(sent));
       },
     );
   }

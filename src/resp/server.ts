@@ -67,7 +67,7 @@ export async function serveRedis(service: NodeService, options: RedisOptions): P
     accepted += 1;
     const address = socket.remoteAddress ?? "";
     const identity = new Identity(options.access, socket.remoteAddress);
-    const runner = new Runner(parts, identity, () => socket.destroyed || socket.readableEnded);
+    const runner = new Runner(parts, identity, socket);
     const info = async (sections: readonly string[]): Promise<string> => {
       if (!(await identity.mayReadStatus())) return publicInfoText(sections);
       errors.report();

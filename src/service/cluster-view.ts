@@ -5,6 +5,7 @@
  */
 
 import type { Configuration, NodeId } from "../raft/index.ts";
+import type { StateLoad } from "../store/index.ts";
 
 /** Fields without a comment, except `isLeader`, have the same meaning as in `NodeStatus`. */
 export interface ClusterView {
@@ -26,6 +27,8 @@ export interface ClusterView {
   readonly scriptFlushes?: number | undefined;
   /** How often the cluster time has been set back, if ever. Front-end threads then drop their copies of the time. */
   readonly clockResets?: number | undefined;
+  /** Set while the node is running. */
+  readonly load?: StateLoad;
 }
 
 export class ClusterWatch {

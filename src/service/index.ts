@@ -10,6 +10,7 @@ export { formatAnchor, type PeriodAt, periodAt, periodsAround } from "./calendar
 export { describeClockReset } from "./clock-reset.ts";
 export { type ClusterView, ClusterWatch } from "./cluster-view.ts";
 export { DATABASES_SETTING, readDatabasesEnabled } from "./databases.ts";
+export { type ClientSocket, readWhileConnected, watchDisconnect } from "./disconnect.ts";
 export { type CheckResult, type LimitCheck, Limiter } from "./limiter/limiter.ts";
 export { anchorTime } from "./limiter/schedule.ts";
 export { escapeSubject, isShortened, shortenedStart, unescapeSubject } from "./limiter/subjects.ts";

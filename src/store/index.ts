@@ -57,5 +57,6 @@ export type {
   Restored,
   SnapshotManifest,
   StateDigest,
+  StateLoad,
   StoreSpace,
 } from "./types.ts";

@@ -132,6 +132,8 @@ export type Query =
 export type ScanQuery = Scan & {
   /** The client's `fairnessKey`. Scans without a caller, which the node runs for itself, share one turn. */
   readonly caller?: string;
+  /** A flag in shared memory, which the front end sets to 1 when the client has gone. */
+  readonly cancelled?: Int32Array;
 };
 
 type Scan =
@@ -364,6 +366,14 @@ export interface Applied {
   readonly totals: Totals;
 }
 
+/** Hints that the state machine's thread writes to shared memory. Each array has one element. */
+export interface StateLoad {
+  /** The Unix time of the latest limit check or single increment. */
+  readonly checkedAtMs: Float64Array;
+  /** 1 while applies are close to waiting for the running flush. */
+  readonly isFlushBehind: Int32Array;
+}
+
 /** An {@link Applied} as it leaves the state machine's thread. */
 export interface PackedApplied extends Omit<Applied, "outcomes"> {
   readonly outcomes: readonly PackedOutcomes[];
@@ -469,6 +479,7 @@ export interface NodeStore {
    * for speed. Never rejects: the result is undefined if the measurement fails, and the next write detects a failing disk.
    */
   measureSpace(needsSpace: boolean): Promise<StoreSpace | undefined>;
+  readonly load: StateLoad;
   logWritten(): LogWritten;
   close(): Promise<void>;
 }

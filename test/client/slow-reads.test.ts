@@ -48,3 +48,20 @@ it.each([0, 2_200])(
     expect(await sum(pausedMs)).toEqual(["a", "b"]);
   },
 );
+
+it.each([
+  [{}, false],
+  [{ timeoutMs: 10_000 }, true],
+])("outwaits the node's limit for a scan, unless a timeout is set: %o", async (options, givesUp) => {
+  const fetchFn: typeof fetch = (input, init) =>
+    new Promise((resolve, reject) => {
+      init?.signal?.addEventListener("abort", () => reject(init.signal?.reason));
+      if (!String(input).includes("/v1/sum")) resolve(Response.json({}));
+    });
+  const onFailure = vi.fn();
+  new RaftallyClient({ urls: ["http://a"], fetch: fetchFn, discoverMs: 0, ...options })
+    .sum()
+    .catch(onFailure);
+  await vi.advanceTimersByTimeAsync(15_000);
+  expect(onFailure).toHaveBeenCalledTimes(givesUp ? 1 : 0);
+});

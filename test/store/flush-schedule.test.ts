@@ -8,7 +8,13 @@ import { LogMaker } from "./state-log.ts";
 
 /** Fakes both the state and the flush thread. */
 class Fake {
-  readonly schedule: FlushSchedule = new FlushSchedule(this, this, (error) => this.failures.push(error));
+  readonly isBehind: Int32Array = new Int32Array(1);
+  readonly schedule: FlushSchedule = new FlushSchedule(
+    this,
+    this,
+    (error) => this.failures.push(error),
+    this.isBehind,
+  );
   readonly failures: unknown[] = [];
   /** When each flush began, in ms since the start of the test. */
   readonly beganMs: number[] = [];
@@ -16,6 +22,7 @@ class Fake {
   flushed: Index = index(0);
   dirtyRows = 0;
   needsFlush = false;
+  isNearlyFull = false;
   /** How long a flush takes. */
   flushMs = 50;
   /** How often the apply thread was blocked. */
@@ -241,3 +248,19 @@ describe("a stopped schedule", () => {
     expect([fake.beganMs, fake.flushed]).toEqual([[0], 1]);
   });
 });
+
+it.each(["replay time", "memory"])(
+  "reports a lag in %s before applies block, until the flush ends",
+  async (cause) => {
+    fake.apply(1, 1_000);
+    await vi.advanceTimersByTimeAsync(1);
+    fake.apply(1, 1_000);
+    expect(fake.isBehind[0]).toBe(0);
+    fake.isNearlyFull = cause === "memory";
+    fake.apply(1, cause === "memory" ? 0 : 1_000);
+    expect([fake.isBehind[0], fake.blocks]).toEqual([1, 0]);
+    fake.isNearlyFull = false;
+    await vi.advanceTimersByTimeAsync(fake.flushMs);
+    expect(fake.isBehind[0]).toBe(0);
+  },
+);

@@ -84,6 +84,11 @@ export class Call {
     return this.#request.method;
   }
 
+  /** Undefined for an in-process call. */
+  get socket(): IncomingMessage["socket"] | undefined {
+    return this.#incoming?.socket;
+  }
+
   /** The client's IP address. Undefined for an in-process call. */
   get address(): string | undefined {
     return this.#incoming?.socket.remoteAddress;
@@ -176,7 +181,7 @@ export class Call {
 /* Reading request bodies. */
 
 /** Calls `next` with the value: immediately if it is not a promise, and otherwise when it resolves. */
-export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U): U | Promise<U> {
+export function andThen<T, U>(value: T | Promise<T>, next: (value: T) => U | Promise<U>): U | Promise<U> {
   return value instanceof Promise ? value.then(next) : next(value);
 }
 

@@ -53,6 +53,7 @@ export class Metrics {
   readonly #memoryLimitBytes: number | undefined;
   #onLeftOut: MetricsOptions["onLeftOut"];
   #redis: (() => RedisUse) | undefined;
+  #bulk: { readonly size: number } | undefined;
   #keyCounts: IdempotencyKeyCounts | undefined;
 
   constructor(
@@ -99,12 +100,17 @@ export class Metrics {
     this.#keyCounts = counts;
   }
 
+  includeBulkQueue(queue: { readonly size: number }): void {
+    this.#bulk = queue;
+  }
+
   use(): HttpUse {
     const redis = this.#redis?.();
     const use = {
       thread: threadUse(),
       requests: [...this.#http.series()],
       recentKeys: this.#keyCounts?.recent(),
+      bulkWaiting: this.#bulk?.size,
       limits: this.limits.activity(),
     };
     return redis === undefined ? use : { ...use, redis };

@@ -26,6 +26,7 @@ export interface Scrape extends NodeMeasures {
 }
 
 export interface HttpUse {
+  readonly bulkWaiting?: number | undefined;
   readonly recentKeys?: KeysByToken | undefined;
   readonly limits: LimitActivity;
   readonly thread: ThreadUse;
@@ -99,6 +100,11 @@ const AS_IN_ETCD: readonly NodeMetric[] = [
     "proposals_pending",
     "The number of uncommitted log entries that this node has proposed as leader.",
     ({ proposalsPending }) => proposalsPending,
+  ),
+  gauge(
+    "bulk_requests_waiting",
+    "The number of large requests that wait for their turn, so that limit checks stay fast.",
+    ({ http }) => http.reduce((sum, { bulkWaiting = 0 }) => sum + bulkWaiting, 0),
   ),
 ];
 

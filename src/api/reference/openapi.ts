@@ -70,7 +70,7 @@ the first attempt, except that \`index\` and \`term\` refer to the retry's own l
 has sent the response to the previous request. Pipelined writes therefore do not share a disk sync. For higher
 throughput, use a batch or several connections. A client that closes only its sending side of the connection (a
 half-close) still gets the responses to all requests that it has sent in full. However, a half-close ends an event
-stream.
+stream. It also cancels a scan or a queued bulk request that is more than 300 ms old.
 
 **Integers.** Counter values are plain JSON integers in the signed 64-bit range, and sums can be larger. If your JSON
 parser uses floating-point numbers, it rounds integers beyond 2^53. The TypeScript client does not round them.

@@ -40,6 +40,7 @@ export function customBody<T>(options: BodyOptions<T>, parse: (text: string) => 
   return {
     description: { name, schema, examples, required: "missing" in options },
     errors: JSON_ERRORS,
+    stages: { read, parseText },
     parse: (call) => (call.announcesBody() ? andThen(read(call), parseText) : parseText(undefined)),
   };
 }

@@ -184,6 +184,7 @@ const BATCH_RESPONDER: WriteResponder = {
 export const writeBatch = route({
   method: "POST",
   path: "/v1/batch",
+  bulk: true,
   permission: "increment",
   id: "writeBatch",
   tag: "Counting",

@@ -86,6 +86,7 @@ const COUNTED = {
 export const recordUsage = route({
   method: "POST",
   path: "/v1/usage",
+  bulk: true,
   permission: "count",
   id: "recordUsage",
   tag: "Metering",

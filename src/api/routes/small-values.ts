@@ -50,6 +50,7 @@ const smallValue = z
 const copySmallValues = route({
   method: "POST",
   path: "/v1/small-values",
+  bulk: true,
   permission: "write",
   id: "copySmallValues",
   tag: "Cluster",

@@ -1,7 +1,13 @@
 import { fairnessKey, type Need, needsOfQuery } from "../../access/index.ts";
 import { assert, type ErrorCode, KEY_BYTES_MAX } from "../../base/index.ts";
 import { SMALL_REFUSALS, valueType } from "../../counter/index.ts";
-import { type Consistency, isAccessChanged, type NodeService, type ReadResult } from "../../service/index.ts";
+import {
+  type Consistency,
+  isAccessChanged,
+  type NodeService,
+  type ReadResult,
+  readWhileConnected,
+} from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { choice, limitedText, wholeNumber } from "../request/query.ts";
@@ -83,10 +89,14 @@ export async function readAsCaller<Kind extends StateQuery["kind"]>(
 ): Promise<StateRead<Kind>> {
   requirePermissions(call, needs);
   const named = withCaller(query, call);
-  let result = await service.read(named, consistency, minIndex, call.authorization?.caller.accessVersion);
+  const read = (accessVersion?: number): Promise<ReadResult> =>
+    readWhileConnected(call.socket, named, (sent) =>
+      service.read(sent, consistency, minIndex, accessVersion),
+    );
+  let result = await read(call.authorization?.caller.accessVersion);
   if (isAccessChanged(result)) {
     requirePermissions({ caller: await confirmCaller(call) }, needs);
-    result = await service.read(named, consistency, minIndex);
+    result = await read();
   }
   return toStateRead<Kind>(result, query.kind, consistency);
 }

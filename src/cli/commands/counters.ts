@@ -8,6 +8,7 @@ import {
   choice,
   command,
   createClient,
+  createScanClient,
   defaulted,
   displayKey,
   EXIT,
@@ -258,7 +259,8 @@ const list = command({
         consistency,
       };
       const found: Counter[] = [];
-      for await (const counter of createClient(parsed.values).counters(options)) {
+      const isScan = options.match !== undefined || (options.order ?? "key") !== "key";
+      for await (const counter of createScanClient(parsed, isScan).counters(options)) {
         found.push(counter);
         if (found.length >= wanted) break;
       }
@@ -496,7 +498,7 @@ const sum = command({
     return explainingErrors(parsed, terminal, "sum up counters", async () => {
       const scope = { prefix: prefix === "" ? undefined : prefix, depth: depth === 0 ? undefined : depth };
       const options = { consistency, ...omitUndefined({ ...scope, minIndex }) };
-      const found = await createClient(parsed.values).sum(options);
+      const found = await createScanClient(parsed).sum(options);
       if (json) {
         terminal.out(printExact({ ...found, groups: found.groups.map((group) => ({ ...group })) }));
         return EXIT.done;

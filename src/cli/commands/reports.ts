@@ -7,6 +7,7 @@ import {
   type Command,
   command,
   createClient,
+  createScanClient,
   displayKey,
   EXIT,
   explainingErrors,
@@ -56,7 +57,7 @@ const holds = command({
     const period = periodOptions(parsed.values, "holds");
     const { limit = Number.POSITIVE_INFINITY, consistency, minIndex, json } = parsed.values;
     return explainingErrors(parsed, terminal, `list the holds of "${key}"`, async () => {
-      const client = createClient(parsed.values);
+      const client = createScanClient(parsed);
       const options = { consistency, ...period, ...omitUndefined({ minIndex }) };
       let page = await client.holds(key, { ...options, limit: Math.min(limit, PAGE_MAX) });
       const pages: [Holds, ...Holds[]] = [page];
@@ -183,7 +184,7 @@ export async function topOfRange(
   const options = { ...parseRange(parsed.values, "top"), prefix, consistency, ...omitUndefined({ limit }) };
   if (match !== undefined) throw new UsageError("--match does not work with --per; use --prefix", "top");
   return explainingErrors(parsed, terminal, "rank the keys", async () => {
-    const found = await createClient(parsed.values).top(options);
+    const found = await createScanClient(parsed).top(options);
     const rows = found.keys.map(({ key, total }) => [displayKey(terminal, key), String(total)]);
     if (json) terminal.out(printExact({ ...found, keys: found.keys.map((row) => ({ ...row })) }));
     else

@@ -28,6 +28,8 @@ import { TABLES } from "./tables.ts";
 /** The shares of `bytesMax` at which unflushed rows call for a flush, and at which applies must wait for one. */
 const FLUSH_SHARE = 1 / 4;
 const FULL_SHARE = 3 / 4;
+/** Above twice `FLUSH_SHARE`, which is the most that a flush that keeps up leaves unflushed. */
+const NEARLY_FULL_SHARE = 9 / 16;
 
 export class WorkingSet {
   /* Shortcuts for `rows(TABLE)`, which save a lookup in each command. Other tables need none. */
@@ -100,6 +102,10 @@ export class WorkingSet {
   /** Whether unflushed rows take so much memory that a flush must end before the next entry is applied. */
   get isFull(): boolean {
     return this.#unflushedBytes > this.#bytesMax * FULL_SHARE;
+  }
+
+  get isNearlyFull(): boolean {
+    return this.#unflushedBytes > this.#bytesMax * NEARLY_FULL_SHARE;
   }
 
   get #unflushedBytes(): number {

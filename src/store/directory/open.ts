@@ -305,6 +305,10 @@ class OpenStore implements NodeStore {
     }
   }
 
+  get load(): NodeStore["load"] {
+    return this.#parts.state.load;
+  }
+
   logWritten(): LogWritten {
     return this.#parts.wal.written;
   }

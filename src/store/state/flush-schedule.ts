@@ -16,6 +16,8 @@ const MANY_ROWS_MS = 3_000;
 const REPLAY_MS = 1_000;
 /** Applies wait for a running flush if the entries since that flush began would take this long to replay. */
 const REPLAY_MS_MAX = 3_000;
+/** From this replay time on, bulk requests wait for the running flush, so that applies need not. */
+const BEHIND_REPLAY_MS = 1_750;
 /** A replay starts with an empty cache, so it takes this much longer than the original apply for each changed row. */
 const READ_MS = 0.004;
 /** Scans cause at most this many flushes in any second. */
@@ -28,12 +30,16 @@ interface Waiter {
   readonly resolve: () => void;
 }
 
-type State = Pick<StateDatabase, "position" | "flushed" | "dirtyRows" | "needsFlush" | "beginFlush">;
+type State = Pick<
+  StateDatabase,
+  "position" | "flushed" | "dirtyRows" | "needsFlush" | "isNearlyFull" | "beginFlush"
+>;
 
 export class FlushSchedule {
   readonly #state: State;
   readonly #thread: Pick<FlushThread, "isBusy" | "idle" | "waitUntilIdle">;
   readonly #onFailure: (error: unknown) => void;
+  readonly #isBehind: Int32Array | undefined;
   #timer: NodeJS.Timeout | undefined;
   /** The time of the first apply since the last flush began, from `performance.now()`. */
   #sinceMs: number | undefined;
@@ -45,12 +51,17 @@ export class FlushSchedule {
   #isAwaitingThread = false;
   #isStopped = false;
 
-  /** @param onFailure - called if a flush cannot be started. */
+  /**
+   * @param onFailure - called if a flush cannot be started.
+   * @param isBehind - see `StateLoad.isFlushBehind`.
+   */
   constructor(
     state: State,
     thread: Pick<FlushThread, "isBusy" | "idle" | "waitUntilIdle">,
     onFailure: (error: unknown) => void,
+    isBehind?: Int32Array,
   ) {
+    this.#isBehind = isBehind;
     this.#state = state;
     this.#thread = thread;
     this.#onFailure = onFailure;
@@ -64,6 +75,7 @@ export class FlushSchedule {
     this.#sinceMs ??= performance.now();
     this.#applyMs += ms;
     if (this.#replayMs >= REPLAY_MS_MAX) this.#thread.waitUntilIdle();
+    this.#reportLag();
     if (this.#isAwaitingThread) return;
     // Begin the flush in a microtask, so that the response to the apply is sent first.
     if (this.#isOverdue) queueMicrotask(() => this.#check());
@@ -107,6 +119,11 @@ export class FlushSchedule {
 
   get #replayMs(): number {
     return this.#applyMs + this.#state.dirtyRows * READ_MS;
+  }
+
+  #reportLag(): void {
+    const isBehind = this.#thread.isBusy && (this.#replayMs >= BEHIND_REPLAY_MS || this.#state.isNearlyFull);
+    this.#isBehind?.fill(isBehind ? 1 : 0);
   }
 
   get #isOverdue(): boolean {
@@ -158,6 +175,7 @@ export class FlushSchedule {
     void this.#thread.idle().then(() => {
       this.#isAwaitingThread = false;
       this.#check();
+      this.#reportLag();
     });
   }
 }

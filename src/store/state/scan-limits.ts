@@ -2,6 +2,7 @@
 
 import { statfsSync, statSync } from "node:fs";
 import { diskBytes } from "../disk.ts";
+import type { ScanQuery } from "../types.ts";
 
 /** A scan that ends within this time holds back few flushes, and need not watch the disk. */
 export const SHORT_SCAN_MS = 2_000;
@@ -34,6 +35,10 @@ export function realEnvironment(path: string, reserveBytes: number | undefined):
       return Math.max(0, freeBytes - (reserveBytes ?? 2 * statSync(path).size + BASE_RESERVE_BYTES));
     },
   };
+}
+
+export function isCancelled({ cancelled }: ScanQuery): boolean {
+  return cancelled !== undefined && Atomics.load(cancelled, 0) !== 0;
 }
 
 export interface ScanLimit {

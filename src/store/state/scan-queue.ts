@@ -8,7 +8,7 @@ import { FairQueue, SCAN_MS } from "../../base/index.ts";
 import type { QueryAnswer, QueryAnswers, ScanQuery } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import { boundedSource, runScan } from "./scan.ts";
-import { SHORT_SCAN_MS } from "./scan-limits.ts";
+import { isCancelled, SHORT_SCAN_MS } from "./scan-limits.ts";
 import type { ScanCalls, ScanWorkerOptions } from "./scan-worker.ts";
 import type { ScanRows } from "./state-protocol.ts";
 
@@ -79,6 +79,7 @@ export class ScanQueue {
   run(query: ScanQuery, prepare: () => WaitingScan["ready"]): Promise<ScanResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const { caller = "" } = query;
+    for (const { resolve } of this.#queue.remove((scan) => isCancelled(scan.query))) resolve(CANCELLED);
     if (this.#queue.size >= WAITING_MAX) {
       const refusal = refused("Too many queries that scan all counters are waiting on this node.");
       const evicted = this.#queue.evictFor(caller);
@@ -158,6 +159,7 @@ export class ScanQueue {
     const isLate = isPostponed === true ? scanMs < SHORT_SCAN_MS : waitedMs > WAIT_MS_MAX;
     const rows = await ready;
     if (this.#failure !== undefined) throw this.#failure;
+    if (isCancelled(query)) return CANCELLED;
     if (isLate) return LATE;
     // This query has no glob and its rows are at hand, so it should not wait for a thread to start.
     if (rows !== undefined && query.kind === "select")
@@ -176,6 +178,7 @@ export class ScanQueue {
     if (result.answers[0]?.kind !== "tooMuch") return result;
     if (this.#failure !== undefined) throw this.#failure;
     if (Atomics.load(this.#stop, 0) !== 0) return refused("This node is installing a snapshot.");
+    if (isCancelled(query)) return CANCELLED;
     return mayBeLong || rows !== undefined ? result : undefined;
   }
 
@@ -211,6 +214,7 @@ export class ScanQueue {
   }
 }
 
+const CANCELLED = refused("The query was cancelled, because its connection was closed.");
 const LATE = refused("The query timed out while it waited for other scans.");
 
 function refused(detail: string): ScanResult {

@@ -8,7 +8,7 @@ import { serveCalls } from "../worker.ts";
 import { withHeldAmounts } from "./held-amounts.ts";
 import { packedCounters } from "./packed-counters.ts";
 import { boundedSource, type RowSource, runScan } from "./scan.ts";
-import { realEnvironment, type ScanLimit, watchLimits } from "./scan-limits.ts";
+import { isCancelled, realEnvironment, type ScanLimit, watchLimits } from "./scan-limits.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
 import type { ScanRows } from "./state-protocol.ts";
@@ -51,7 +51,8 @@ function open(): Opened {
 
 function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): QueryAnswers {
   const passedLimit = watchLimits(limit, realEnvironment(options.path, options.reserveBytes));
-  const whyStop = (): string | undefined => (Atomics.load(stop, 0) === 0 ? passedLimit() : "aborted");
+  const whyStop = (): string | undefined =>
+    Atomics.load(stop, 0) === 0 && !isCancelled(query) ? passedLimit() : "aborted";
   if (given !== undefined) {
     const { rows, index, term } = given;
     return { answers: [runScan(query, boundedSource(rows), whyStop)], index, term };

@@ -50,6 +50,7 @@ import {
   readMeta,
   verifyRows,
 } from "./sqlite-schema.ts";
+import { isCheck } from "./state-load.ts";
 import type { ScanRows, StateWorkerOptions } from "./state-protocol.ts";
 import { StoredState } from "./stored-state.ts";
 
@@ -147,6 +148,10 @@ export class StateDatabase {
     return this.#opened.workingSet.needsFlush;
   }
 
+  get isNearlyFull(): boolean {
+    return this.#opened.workingSet.isNearlyFull;
+  }
+
   /** The index of the last entry flushed to state.db. */
   get flushed(): Index {
     return this.#flushed;
@@ -224,13 +229,20 @@ export class StateDatabase {
     // payload itself.
     assert(crc32c(entry.data) === entry.crc, "state: a payload matches its checksum");
     try {
-      return applyPayload(this.#opened.workingSet, decodeEntry(entry, entry.data), LIMITS);
+      const payload = decodeEntry(entry, entry.data);
+      if (payload.items.some(isCheck)) this.#recordCheck();
+      return applyPayload(this.#opened.workingSet, payload, LIMITS);
     } catch (error) {
       throw blameEntry(error, entry);
     }
   }
 
+  #recordCheck(): void {
+    this.#options.load?.checkedAtMs.fill(Date.now());
+  }
+
   query(queries: readonly Query[]): QueryAnswers {
+    if (queries.some(({ kind }) => kind === "limits")) this.#recordCheck();
     const answers = queries.map((query) => this.#runQuery(query));
     this.#opened.stored.endReading();
     return { answers, index: this.#position.index, term: this.#position.term };

@@ -9,6 +9,7 @@ import type {
   ScanQuery,
   SnapshotManifest,
   StateDigest,
+  StateLoad,
   StateSpace,
 } from "../types.ts";
 
@@ -21,6 +22,7 @@ export interface StateWorkerOptions {
   readonly walBytesMax: number;
   /** The memory for cached and unflushed rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
+  readonly load?: StateLoad;
 }
 
 type CommandEntry = Extract<Entry, { kind: "command" }>;

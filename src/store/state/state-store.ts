@@ -16,11 +16,13 @@ import type {
   QueryAnswers,
   SnapshotManifest,
   StateDigest,
+  StateLoad,
   StateSpace,
 } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import { isScanQuery } from "./scan.ts";
 import { ScanQueue } from "./scan-queue.ts";
+import { createStateLoad } from "./state-load.ts";
 import { packEntries, type StateCalls, type StateWorkerOptions } from "./state-protocol.ts";
 
 export const WAL_BYTES_MAX = 16_777_216;
@@ -58,6 +60,7 @@ export interface StateStoreOptions extends StateLimits {
 export class StateStore {
   /** The last applied entry at the time state.db was opened, and the configuration at that entry. */
   readonly opened: SnapshotMeta;
+  readonly load: StateLoad;
   readonly #path: string;
   readonly #worker: WorkerClient<StateCalls>;
   #closing: Promise<void> | undefined;
@@ -76,19 +79,20 @@ export class StateStore {
    */
   static async open(options: StateStoreOptions): Promise<StateStore> {
     const { path, clusterId, initial, walBytesMax = WAL_BYTES_MAX, cacheBytes } = options;
+    const load = createStateLoad();
     let store: StateStore | undefined;
     const worker = new WorkerClient<StateCalls>({
       module: "state/state-worker",
       name: "raftally-state",
       subject: "state.db",
-      workerData: { path, clusterId, initial, walBytesMax, cacheBytes } satisfies StateWorkerOptions,
+      workerData: { path, clusterId, initial, walBytesMax, cacheBytes, load } satisfies StateWorkerOptions,
       onFailure: (failure) => {
         if (store !== undefined) void store.#scans.close(failure);
         options.onFailure?.(failure);
       },
     });
     try {
-      store = new StateStore(worker, options, await worker.call("open", []));
+      store = new StateStore(worker, options, await worker.call("open", []), load);
       return store;
     } catch (error) {
       await worker.close();
@@ -96,10 +100,16 @@ export class StateStore {
     }
   }
 
-  private constructor(worker: WorkerClient<StateCalls>, options: StateStoreOptions, opened: SnapshotMeta) {
+  private constructor(
+    worker: WorkerClient<StateCalls>,
+    options: StateStoreOptions,
+    opened: SnapshotMeta,
+    load: StateLoad,
+  ) {
     const { path, clusterId, scanMs, reserveBytes, longScanMs } = options;
     this.#worker = worker;
     this.#path = path;
+    this.load = load;
     this.opened = opened;
     this.#scans = new ScanQueue({
       path,

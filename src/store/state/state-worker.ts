@@ -30,7 +30,7 @@ serveCalls<StateCalls>(
     const writer = new FlushThread({ ...options, onFailure });
     thread = writer;
     const state = new StateDatabase(options, thread);
-    const flushes = new FlushSchedule(state, thread, onFailure);
+    const flushes = new FlushSchedule(state, thread, onFailure, options.load?.isFlushBehind);
     schedule = flushes;
     database = state;
     return {

@@ -1,0 +1,53 @@
+/** The flags that the store's threads share with the front end. */
+
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import type { ScanCalls } from "../../src/store/state/scan-worker.ts";
+import { StateStore } from "../../src/store/state/state-store.ts";
+import { WorkerClient } from "../../src/store/worker.ts";
+import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
+
+async function open() {
+  const directory = makeDirectory();
+  const path = join(directory, "state.db");
+  const state = await StateStore.open({ path, clusterId: CLUSTER, initial: INITIAL });
+  onTestFinished(() => state.close().then(() => removeDirectory(directory)));
+  return { state, path, log: new LogMaker(1) };
+}
+
+const SUM = { kind: "sum", prefix: "", depth: 0, limit: 1 } as const;
+
+it("reports an increment as a check, but not a batch", async () => {
+  const { state, log } = await open();
+  const operation = { kind: "batch", changes: [{ kind: "add", key: "a", by: 1n }] } as const;
+  await state.apply([log.commands([{ kind: "command", command: { operation } }])], false);
+  expect(state.load.checkedAtMs[0]).toBe(0);
+  await state.apply([log.adds("a", 0, 1)], false);
+  expect(state.load.checkedAtMs[0]).toBeGreaterThan(0);
+});
+
+it("skips cancelled scans, and gives their room in the queue to others", async () => {
+  const { state } = await open();
+  const cancelled = new Int32Array(new SharedArrayBuffer(4));
+  const abandoned = state.query(Array(33).fill({ ...SUM, cancelled }));
+  cancelled[0] = 1;
+  expect((await state.query([SUM])).answers).toMatchObject([{ kind: "sum" }]);
+  expect((await abandoned).answers).toMatchObject(Array(33).fill({ kind: "tooMuch", busy: true }));
+});
+
+it("stops a cancelled scan that has reached its thread", async () => {
+  const { state, path, log } = await open();
+  await state.apply([log.adds("a", 0, 100)], false);
+  await state.flush();
+  const worker = new WorkerClient<ScanCalls>({
+    module: "state/scan-worker",
+    name: "scan",
+    subject: "scans",
+    workerData: { path, clusterId: CLUSTER, stop: new SharedArrayBuffer(4) },
+    onFailure: () => undefined,
+  });
+  onTestFinished(() => worker.close());
+  const query = { ...SUM, cancelled: Int32Array.of(1) };
+  const { answers } = await worker.call("scan", [query, { ms: 600_000, isConfigured: false }, undefined]);
+  expect(answers).toMatchObject([{ kind: "tooMuch" }]);
+});
