@@ -25,7 +25,7 @@ async function expireAll({ client }: EventCluster): Promise<string> {
   for (let first = 0; first < keys.length; first += BATCH)
     await client.batch(keys.slice(first, first + BATCH).map((key) => ({ op: "expire", key, expires })));
   await sleep(Math.max(0, expires.getTime() - Date.now()));
-  return `${numberText(keys.length)} counters expire now`;
+  return `${numberText(keys.length)} counters expired`;
 }
 
 async function waitUntilShrunk(system: EventCluster, fullBytes: number): Promise<string> {
@@ -43,8 +43,11 @@ async function waitUntilShrunk(system: EventCluster, fullBytes: number): Promise
 }
 
 export async function runExpiry(system: EventCluster, phases: Phases, step: number): Promise<void> {
-  await phases.run("set the expiry", () => expireAll(system));
-  await phases.run("delete", async () => await waitUntilShrunk(system, system.size().usedBytes));
+  // One phase: between two phases, the deletion would run unmeasured.
+  await phases.run("expire", async () => {
+    const { usedBytes } = system.size();
+    return `${await expireAll(system)}; ${await waitUntilShrunk(system, usedBytes)}`;
+  });
   await phases.run("load another step", async () => {
     const [first, before] = [system.load.sent, system.size()];
     await system.load.run(step);
