@@ -339,7 +339,8 @@ class Start {
     await this.#formation.complete(signal, (detail) => onNotice({ level: "warn", event: "forming", detail }));
   }
 
-  #makeReducer({ recovered }: NodeStore): NodeReducer {
+  #makeReducer(store: NodeStore): NodeReducer {
+    const { recovered } = store;
     const { settings, autoremoveMs, wantedVoters } = this.#options;
     return new NodeReducer({
       raft: {
@@ -348,6 +349,7 @@ class Start {
         ...recovered,
         settings: { ...RAFT_SETTINGS, ...settings?.raft },
       },
+      sizes: { snapshotBytes: store.latestSnapshot()?.bytes ?? 0, grownBytes: recovered.grownBytes ?? 0 },
       isNewCluster: this.#isNewCluster,
       periodAt,
       senderId: randomBytes(6).readUIntBE(0, 6),

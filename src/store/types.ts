@@ -74,6 +74,8 @@ export interface Recovered {
   readonly unloaded?: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly applied: Index;
+  /** The approximate size of the applied entries after `snapshot`. Absent if they lie in one segment. */
+  readonly grownBytes?: number;
   /** The number of bytes of an incomplete write that were truncated from the end of the log; usually 0. */
   readonly tornBytes: number;
 }

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Combiner, type Command, encodeBundle, type Operation } from "../../src/counter/index.ts";
-import { term } from "../../src/raft/index.ts";
+import { DiskGuard } from "../../src/node/decide/disk-guard.ts";
+import { nodeId, type Raft, term } from "../../src/raft/index.ts";
 import type { StoreSpace } from "../../src/store/index.ts";
 import { add, Cluster, type Member, type Setup } from "./cluster.ts";
 
@@ -251,5 +252,29 @@ describe("a full follower", () => {
   it("receives a snapshot only if the snapshot fits twice", () => {
     const { reducer } = start(["ok", "low", "ok"]).at(2);
     expect([24, 25].map((mib) => reducer.hasRoomForSnapshot(mib * MIB))).toEqual([true, false]);
+  });
+});
+
+describe("a long log", () => {
+  it.each([
+    [300, 300],
+    [10, 64],
+    [-10, 64],
+  ])("is compacted before it reaches the reserve: %i MiB above it, after %i MiB", (above, after) => {
+    const guard = new DiskGuard({
+      raft: {} as Raft,
+      self: nodeId("n1"),
+      reserveBytes: 5_000 * MIB,
+      unstored: [],
+    });
+    guard.measured({ ...SPACE, freeBytes: (5_000 + above) * MIB });
+    expect(guard.snapshotAfterBytes).toBe(after * MIB);
+  });
+
+  it("is allowed after a large snapshot that the node did not take itself", () => {
+    const cluster = start(["ok"], { node: { snapshotEntries: 5 } });
+    measure(cluster, cluster.at(1), { snapshotBytes: 512 * MIB });
+    for (let count = 0; count < 10; count++) write(cluster, add("a"));
+    expect(cluster.at(1).snapshotsAsked).toBe(0);
   });
 });

@@ -366,6 +366,20 @@ describe("snapshots", () => {
     expect(leader.snapshotsAsked).toBe(2);
   });
 
+  it.each([
+    [1, 2],
+    [256, 10],
+    [10_000, 20],
+  ])("wait for more entries if the state is large: %i MiB, %i entries", (mib, entries) => {
+    const { cluster, leader } = led(1, { node: { snapshotEntries: 2 } });
+    grow(cluster, leader, 2);
+    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: mib * 2 ** 20 });
+    grow(cluster, leader, entries - 1);
+    expect(leader.snapshotsAsked).toBe(1);
+    grow(cluster, leader, 1);
+    expect(leader.snapshotsAsked).toBe(2);
+  });
+
   it("begin at once if a peer needs entries that the disk cannot return", () => {
     const { cluster, leader } = led(3, { raft: { cachedEntriesMax: 2 } });
     const { id } = cluster.at(3);

@@ -530,7 +530,12 @@ function drawNode(prng: Prng, diskMs: number): NodeSettings {
     pendingBytesMax: prng.pick([900, 1_048_576, 1_048_576, 1_048_576]),
     entryBytesMax: prng.pick([1, 500, 1_048_576]),
     snapshotEntries: prng.pick([3, 10, 30, 1_000]),
-    snapshotBytes: prng.pick([500, 10_000, 1_048_576]),
+    // Simulated snapshots grow to 500 bytes, which raises the threshold in entries only under a low maximum.
+    ...prng.pick([
+      { snapshotBytes: 500 },
+      { snapshotBytes: 10_000, snapshotBytesMax: 2_000 },
+      { snapshotBytes: 1_048_576 },
+    ]),
   };
 }
 

@@ -336,7 +336,11 @@ export class SimDisk {
   /** Reads the recovered log as a process does that may hold only `bytesMax` of its applied entries. */
   unload({ base, entries, applied }: Recovered, bytesMax: number): ReturnType<typeof splitUnloaded> {
     if (entries.reduce((sum, entry) => sum + entryBytes(entry), 0) <= bytesMax) return { entries };
-    return splitUnloaded(base, this.#log.read({ bytesMax, applied }).entries);
+    const read = this.#log.read({ bytesMax }).entries;
+    return splitUnloaded(base, [
+      ...read.slice(0, applied - base.index),
+      ...entries.slice(applied - base.index),
+    ]);
   }
 
   /** Makes everything that recovery found durable. A second recovery must find the same. */

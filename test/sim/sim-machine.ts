@@ -131,7 +131,11 @@ export class SimMachine {
         if (!mayWrite()) return;
         disk.addSnapshot(copy, "taken");
         // A size would only delay the next snapshot, and the tests need many.
-        step({ kind: "snapshotTaken", snapshot: copy.position, bytes: 0 });
+        step({
+          kind: "snapshotTaken",
+          snapshot: copy.position,
+          bytes: Math.min(500, 5 * copy.position.index),
+        });
       });
     };
     later(prng.real() * diskMs, () => this.#state.whenFlushed(copyFile));

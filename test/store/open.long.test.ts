@@ -146,6 +146,19 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(third.recovered.entries).toEqual(increments(applied, 60));
   });
 
+  it("replays a log beyond its memory while it opens, up to the commit index", async () => {
+    const store = await open();
+    const committed = await grow(store, store.recovered.base, 200);
+    await store.write({ seq: 1, append: increments(committed, 60) });
+    await store.close();
+    rmSync(join(data, "state.db"));
+    const again = await open(data, identity, 500);
+    expect(again.recovered).toMatchObject({ applied: 200, unloaded: { index: 200 } });
+    expect(again.recovered.entries).toEqual(increments(committed, 60));
+    expect(again.recovered.grownBytes).toBeGreaterThan(2 * SEGMENT_BYTES);
+    expect(await hits(again)).toBe(200n);
+  });
+
   it("gives up a snapshot whose file was damaged, and takes another", async () => {
     const store = await open();
     await grow(store, store.recovered.base, 20);

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
-import { entryBytes } from "../../src/raft/index.ts";
+import { type Entry, entryBytes } from "../../src/raft/index.ts";
 import { createLog, Wal } from "../../src/store/log/wal.ts";
 import { readLog } from "../../src/store/log/wal-read.ts";
-import { splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
+import { loadChunks, splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
 import { contentsAfter, EMPTY, INITIAL_BASE, OWNER, randomWrite } from "./log-model.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 
@@ -26,17 +26,18 @@ it("reads any log within a limit, and keeps the latest entries whole", async () 
     }
     await wal.close();
 
-    const applied = prng.between(log.base.index, Math.max(log.base.index, log.hardState.commit));
-    const found = await readLog(disk, DIRECTORY, OWNER, { bytesMax: BYTES_MAX, applied });
+    const found = await readLog(disk, DIRECTORY, OWNER, { bytesMax: BYTES_MAX });
     const { unloaded = log.base, entries } = splitUnloaded(log.base, found.entries);
-    expect(unloaded.index).toBeLessThanOrEqual(applied);
+    const streamed: Entry[] = [];
+    for await (const chunk of loadChunks(found.entries, (from, through) => wal.read(from, through)))
+      streamed.push(...chunk);
+    expect(streamed).toEqual(log.entries);
     expect(entries).toEqual(log.entries.slice(unloaded.index - log.base.index));
-    const appliedCommands = entries
-      .slice(1)
-      .filter(({ index, kind }) => index <= applied && kind === "command");
-    expect(appliedCommands.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
+    const commands = entries.slice(1).filter(({ kind }) => kind === "command");
+    expect(commands.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
     if (unloaded === log.base) continue;
     unloadedLogs++;
+    await expect(loadChunks(found.entries, async () => []).next()).rejects.toThrow("can no longer be read");
     const earlier = log.entries.slice(0, unloaded.index - log.base.index);
     const change = earlier.findLast(({ kind }) => kind === "configuration");
     expect(unloaded).toMatchObject({

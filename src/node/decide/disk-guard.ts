@@ -281,10 +281,14 @@ export class DiskGuard {
 
   /** The growth of the log, in bytes, after which a snapshot is due in order to free space. */
   get snapshotAfterBytes(): number {
-    if (this.#measured === undefined || !this.needsSpace) return Number.POSITIVE_INFINITY;
+    if (this.#measured === undefined) return Number.POSITIVE_INFINITY;
+    // The reserve does not cover a long log, so such a log is compacted before it causes refusals.
+    if (!this.needsSpace) return Math.max(BASE_RESERVE_BYTES, this.#headroomBytes(this.#unstoredBytes));
     const { freeBytes, databaseBytes, snapshotBytes } = this.#measured;
     // Deleted counters take up space until the snapshot that contains them is replaced.
-    return snapshotBytes > SNAPSHOT_EXCESS * databaseBytes ? 0 : freeBytes * LOG_SHARE_MAX;
+    return snapshotBytes > SNAPSHOT_EXCESS * databaseBytes
+      ? 0
+      : Math.min(BASE_RESERVE_BYTES, freeBytes * LOG_SHARE_MAX);
   }
 
   /** Limits the compacted entries that are kept for lagging peers to the space above the reserve. */

@@ -229,7 +229,7 @@ export interface NodeSettings {
    * A snapshot is always due once the log has grown by this many bytes, even if the last snapshot was larger than that.
    */
   readonly snapshotBytesMax: number;
-  /** A snapshot is also due when the log has grown by this many entries. */
+  /** A snapshot is also due when the log has grown by this many entries, or up to ten times as many for a large state. */
   readonly snapshotEntries: number;
   /** Writes that add data are refused below this many bytes of free disk space. The default is in disk-guard.ts. */
   readonly diskReserveBytes?: number | undefined;
@@ -252,6 +252,6 @@ export const NODE_SETTINGS: NodeSettings = {
   autoremoveMs: undefined,
   wantedVoters: 3,
   snapshotBytes: 16_777_216,
-  snapshotBytesMax: 67_108_864,
+  snapshotBytesMax: 536_870_912,
   snapshotEntries: 50_000,
 };

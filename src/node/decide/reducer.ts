@@ -92,6 +92,8 @@ export interface ReducerOptions {
   /** Identifies this process in the writes that it forwards. It must be a new random number at each start. */
   readonly senderId: number;
   readonly isNewCluster?: boolean;
+  /** The size of the latest snapshot, and of the entries that were applied after it. */
+  readonly sizes?: { readonly snapshotBytes: number; readonly grownBytes: number };
 }
 
 /** A period closes only when an entry has a later time. While a policy has `lateEvents`, entries are at most this far apart. */
@@ -155,7 +157,7 @@ export class NodeReducer {
       unstored: options.raft.entries.filter((entry) => entry.index > options.raft.applied),
     });
     this.#applies = new ApplyQueue(options.raft.applied);
-    this.#snapshots = new SnapshotTrigger(options.settings, options.raft.snapshot?.index ?? 0);
+    this.#snapshots = new SnapshotTrigger(options);
   }
 
   /**
@@ -196,7 +198,7 @@ export class NodeReducer {
       case "skipTime":
         return this.#logTime.skip(event.ms);
       case "diskSpace":
-        return this.#disk.measured(event.space);
+        return this.#measured(event);
       case "diskLevel":
         return this.#disk.reported(event.from, event.level);
       case "persisted":
@@ -698,6 +700,11 @@ export class NodeReducer {
     return this.clusterVersion >= TIMED_VERSION;
   }
 
+  #measured({ space }: Extract<NodeEvent, { kind: "diskSpace" }>): void {
+    this.#disk.measured(space);
+    if (space !== undefined) this.#snapshots.measured(space.snapshotBytes);
+  }
+
   #handOut(ready: Ready, nowMs: number): Effects["apply"] {
     for (const read of ready.reads) this.#reads.confirm(read);
     for (const id of ready.readsFailed) this.#reads.fail(id);
@@ -800,25 +807,35 @@ class LogTime {
   }
 }
 
+/** A snapshot of `snapshotBytesMax` or more multiplies `snapshotEntries` by this. */
+const SNAPSHOT_ENTRIES_FACTOR_MAX = 10;
+
 type SnapshotSettings = Pick<NodeSettings, "snapshotEntries" | "snapshotBytes" | "snapshotBytesMax">;
 
 /**
- * Decides when a snapshot is due, from the growth of the log in entries and in bytes. A large snapshot raises the
- * threshold in bytes (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
+ * Decides when a snapshot is due, from the growth of the log in entries and in bytes. A large snapshot raises both
+ * thresholds (Ongaro's thesis, §5.1.2), because each snapshot reads and writes the whole state.
  */
 class SnapshotTrigger {
   readonly #settings: SnapshotSettings;
   #index: number;
-  /** The size in bytes of the latest snapshot that this process has taken; 0 before the first. */
-  #size = 0;
+  /** The size in bytes of the latest snapshot; 0 if there is none. */
+  #size: number;
   /** The total size of the entries handed to the state machine since the latest snapshot began. */
-  #bytes = 0;
+  #bytes: number;
   #underWay = false;
   #taken: SnapshotMeta | undefined;
 
-  constructor(settings: SnapshotSettings, index: number) {
+  constructor({ settings, raft, sizes }: ReducerOptions) {
     this.#settings = settings;
-    this.#index = index;
+    this.#index = raft.snapshot?.index ?? 0;
+    this.#size = sizes?.snapshotBytes ?? 0;
+    this.#bytes = sizes?.grownBytes ?? 0;
+  }
+
+  /** A measurement of the disk also shows the size of a snapshot that came from the leader. */
+  measured(snapshotBytes: number): void {
+    this.#size = snapshotBytes;
   }
 
   handedOut(entries: readonly Entry[]): void {
@@ -839,7 +856,8 @@ class SnapshotTrigger {
     if (entries <= 0) return false;
     const { snapshotEntries, snapshotBytes, snapshotBytesMax } = this.#settings;
     const growth = Math.max(snapshotBytes, Math.min(this.#size, snapshotBytesMax));
-    if (entries < snapshotEntries && this.#bytes < Math.min(growth, growthMax)) return false;
+    const factor = Math.max(1, SNAPSHOT_ENTRIES_FACTOR_MAX * Math.min(1, this.#size / snapshotBytesMax));
+    if (entries < snapshotEntries * factor && this.#bytes < Math.min(growth, growthMax)) return false;
     this.#underWay = true;
     this.#bytes = 0;
     return true;

@@ -17,7 +17,9 @@ import { assert } from "../../base/index.ts";
 import { index, NO_CONFIGURATION, type SnapshotMeta } from "../../raft/index.ts";
 import { diskBytes, fileSize, realDisk } from "../disk.ts";
 import { CorruptionError, stateDamage, stateFailure } from "../errors.ts";
+import { readRange } from "../log/wal-range.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
+import { type LoadEntries, loadData, OFFLINE_LIMIT } from "../log/wal-unloaded.ts";
 import { findMismatch } from "../snapshots/snapshot-content.ts";
 import { SNAPSHOT_ADVICE, snapshotName } from "../snapshots/snapshot-manifest.ts";
 import { readSnapshots } from "../snapshots/snapshot-store.ts";
@@ -135,7 +137,10 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
   const inUse = isInUse(directory);
   const member = identity === undefined || "joining" in identity || !identity.formed ? undefined : identity;
   const log =
-    member && (await recordDamage(() => readWithRetries(inUse, () => readLog(realDisk, directory, member))));
+    member &&
+    (await recordDamage(() =>
+      readWithRetries(inUse, () => readLog(realDisk, directory, member, OFFLINE_LIMIT)),
+    ));
   const snapshots =
     member && (await recordDamage(() => readWithRetries(inUse, () => listSnapshots(directory, member))));
   for (const snapshot of snapshots ?? []) await recordDamage(() => checkSnapshot(directory, snapshot, inUse));
@@ -150,7 +155,8 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
       // Replay the log only if no damage was found, because a damaged file could make a valid entry fail.
       if (start !== undefined && damage.length === 0)
         failing.push(
-          ...((await recordDamage(() => replay(start, { directory, member, skips, scratch }))) ?? []),
+          ...((await recordDamage(() => replay(start, { directory, member, skips, scratch, files: log }))) ??
+            []),
         );
     }
   }
@@ -299,6 +305,7 @@ function planStart(
 interface ReplaySource {
   readonly directory: string;
   readonly member: Identity;
+  readonly files: LogOnDisk;
   readonly skips: readonly Skip[];
   /** Holds the copy of state.db, if the directory has that file. */
   readonly scratch: Scratch;
@@ -306,7 +313,7 @@ interface ReplaySource {
 
 /** Replays the log on a copy of the state that the next start would use. */
 async function replay({ restore, log }: StartPlan, source: ReplaySource): Promise<StoppingEntry[]> {
-  const { directory, member, skips, scratch } = source;
+  const { directory, member, skips, scratch, files } = source;
   const { base, entries, hardState } = log;
   const bytes = restore?.manifest.bytes ?? 0;
   if (restore !== undefined) await scratch.remove();
@@ -317,11 +324,24 @@ async function replay({ restore, log }: StartPlan, source: ReplaySource): Promis
   const initial = base.index === 0 ? base.configuration : NO_CONFIGURATION;
   const skip = findPendingSkip(skips, entries)?.index;
   const committed = Math.max(hardState.commit, readCommitNote(directory, entries));
-  return findFailingEntries({ path, clusterId: member.clusterId, initial, entries, skip }).map((failure) => {
+  const load: LoadEntries = (from, through) =>
+    readRange({ ...files, disk: realDisk, directory }, from, through);
+  const failures = await findFailingEntries({
+    path,
+    clusterId: member.clusterId,
+    initial,
+    entries,
+    load,
+    skip,
+  });
+  const stopping: StoppingEntry[] = [];
+  for (const failure of failures) {
     const entry = entries[failure.index - base.index - 1];
     assert(entry?.kind === "command", "inspect: only an entry with commands can fail");
-    return { ...failure, ...readContent(entry.data), isCommitted: failure.index <= committed };
-  });
+    const content = readContent(await loadData(entry, load));
+    stopping.push({ ...failure, ...content, isCommitted: failure.index <= committed });
+  }
+  return stopping;
 }
 
 /**

@@ -23,7 +23,14 @@ import { closeToOthers } from "../file-modes.ts";
 import { Wal } from "../log/wal.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { chainAt } from "../log/wal-shape.ts";
-import { isUnloaded, type LoadLimit, splitUnloaded } from "../log/wal-unloaded.ts";
+import {
+  isUnloaded,
+  type LoadEntries,
+  type LoadLimit,
+  loadChunks,
+  OFFLINE_LIMIT,
+  splitUnloaded,
+} from "../log/wal-unloaded.ts";
 import { SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { type StateLimits, StateStore } from "../state/state-store.ts";
 import type {
@@ -42,7 +49,7 @@ import type {
 } from "../types.ts";
 import { writeCommitNote } from "./commit-note.ts";
 import { type DirectoryLock, lockDirectory } from "./lock.ts";
-import { CHUNK_ENTRIES } from "./replay.ts";
+import { OFFLINE_CACHE_BYTES } from "./replay.ts";
 import { findPendingSkip, readSkips } from "./skip-list.ts";
 
 export interface StoreLimits extends StateLimits {
@@ -67,8 +74,12 @@ interface OpenStoreOptions extends StoreLimits {
 /** With less free space than this, the log does not preallocate, and SQLite's WAL is emptied after each measurement. */
 const TIGHT_BYTES = 33_554_432;
 
+/** The free space that a start needs to replay one chunk of the log, besides the space to rewrite state.db. */
+const REPLAY_ROOM_BYTES = 134_217_728;
+
 interface StoreParts {
   readonly wal: Wal;
+  readonly load: LoadEntries;
   readonly state: StateStore;
   readonly snapshots: SnapshotStore;
 }
@@ -84,10 +95,34 @@ export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
   const lock = options.lock ?? lockDirectory(options.directory);
   try {
     closeToOthers(options.directory);
-    return await OpenStore.open(options, lock);
+    return await OpenStore.open(options, lock, "node");
   } catch (error) {
     lock.release();
     throw error;
+  }
+}
+
+/** The content of a stopped node's directory. `entries` is the whole log, but only `load` returns their data. */
+export interface StoppedStore extends Recovered {
+  readonly load: LoadEntries;
+  readonly digest: number;
+}
+
+/**
+ * Opens a store and closes it again, which finishes interrupted work, including a skip. No other entry is applied,
+ * because it might fail. The caller must hold the directory's lock. Throws like {@link openStore}.
+ */
+export async function readStore(
+  options: Pick<OpenStoreOptions, "directory" | "identity" | "disk">,
+): Promise<StoppedStore> {
+  closeToOthers(options.directory);
+  const lock = { directory: options.directory, release: () => undefined };
+  const limits = { logBytesMax: OFFLINE_LIMIT.bytesMax, cacheBytes: OFFLINE_CACHE_BYTES };
+  const store = await OpenStore.open({ ...options, ...limits }, lock, "offline");
+  try {
+    return { ...store.recovered, load: store.load, digest: (await store.totals()).digest };
+  } finally {
+    await store.close();
   }
 }
 
@@ -127,7 +162,11 @@ class OpenStore implements NodeStore {
     this.#onFailure = start.options.onFailure;
   }
 
-  static async open(options: OpenStoreOptions, lock: DirectoryLock): Promise<OpenStore> {
+  static async open(
+    options: OpenStoreOptions,
+    lock: DirectoryLock,
+    use: "node" | "offline",
+  ): Promise<OpenStore> {
     const { directory, identity, disk = realDisk, segmentBytes } = options;
     const bytesMax = options.logBytesMax ?? Number.POSITIVE_INFINITY;
     // Read the log before any file is changed, so that a damaged log is left untouched for the operator to examine.
@@ -173,26 +212,21 @@ class OpenStore implements NodeStore {
       // Check the files before `Wal.open` truncates an incomplete write at the end of the log. If that write turns out
       // to hold committed entries, it can then still be salvaged.
       const repair = planRepair(found);
-      // The log was read before it was known how far the state reaches. Entries that it lacks need their data.
-      const applied = (repair.restore?.manifest.meta ?? state.opened).index;
-      if (found.entries.some((entry) => entry.index > applied && isUnloaded(entry))) {
-        log.entries.length = 0;
-        found.entries = (await readWholeLog(options, { bytesMax, applied })).entries;
-      }
       const wal = await Wal.open(
         { disk, directory, owner: identity, ...(segmentBytes && { segmentBytes }) },
         log,
       );
       opened.push(wal);
-      const parts: StoreParts = { wal, state, snapshots };
+      const parts: StoreParts = { wal, state, snapshots, load: (from, through) => wal.read(from, through) };
       const repaired = await applyRepair(repair, found, parts);
       const skip = findPendingSkip(skips, repaired.entries);
-      const recovered = skip === undefined ? repaired : await completeSkip(skip, repaired, parts);
+      const whole = skip === undefined ? repaired : await completeSkip(skip, repaired, parts);
+      const recovered = use === "node" ? await loadForNode(whole, parts, directory) : whole;
       if (early.failure !== undefined) throw early.failure;
       const lastSkipped = skips.at(-1)?.index ?? 0;
       store = new OpenStore(
         parts,
-        { ...recovered, ...splitUnloaded(recovered.base, recovered.entries), tornBytes: log.tornBytes },
+        { ...recovered, tornBytes: log.tornBytes },
         { options, lock, lastSkipped },
       );
       return store;
@@ -200,6 +234,11 @@ class OpenStore implements NodeStore {
       for (const part of opened.reverse()) await part.close().catch(() => undefined);
       throw error;
     }
+  }
+
+  /** Reads the log's files, even after the store has been closed. */
+  get load(): LoadEntries {
+    return this.#parts.load;
   }
 
   releaseRecovered(): void {
@@ -389,19 +428,50 @@ async function applyRepair(
 async function completeSkip(
   skip: Entry,
   before: Omit<Recovered, "tornBytes">,
-  { wal, state, snapshots }: StoreParts,
+  { wal, state, snapshots, load }: StoreParts,
 ): Promise<Omit<Recovered, "tornBytes">> {
   const unapplied = before.entries.filter(
     (entry) => entry.index > before.applied && entry.index <= skip.index,
   );
-  for (let at = 0; at < unapplied.length; at += CHUNK_ENTRIES) {
-    await state.apply(unapplied.slice(at, at + CHUNK_ENTRIES), false, skip.index);
-  }
+  for await (const chunk of loadChunks(unapplied, load)) await state.apply(chunk, false, skip.index);
   const { meta } = await snapshots.take(state);
   const hardState = withKnownCommit(before.hardState, meta.index, meta);
   await wal.append({ seq: 0, hardState, append: [], compact: meta });
   const entries = before.entries.filter((entry) => entry.index > meta.index);
   return { hardState, base: meta, snapshot: meta, entries, applied: meta.index };
+}
+
+/**
+ * Raft needs every unapplied entry in memory. Unloaded entries are therefore applied here, as long as they are committed
+ * and the disk has room. The others get their data back.
+ */
+async function loadForNode(
+  found: Omit<Recovered, "tornBytes">,
+  { wal, state, load }: StoreParts,
+  directory: string,
+): Promise<Omit<Recovered, "tornBytes">> {
+  const { base, hardState, snapshot } = found;
+  const entries = [...found.entries];
+  let { applied } = found;
+  const lacking = entries.slice(applied - base.index, entries.findLastIndex(isUnloaded) + 1);
+  let hasRoom = true;
+  for await (const chunk of loadChunks(lacking, load)) {
+    hasRoom &&= await hasRoomToReplay(state, directory);
+    const due = hasRoom ? chunk.filter((entry) => entry.index <= hardState.commit) : [];
+    if (due.length > 0) applied = (await state.apply(due, false)).index;
+    for (const entry of chunk.slice(due.length)) entries[entry.index - base.index - 1] = entry;
+  }
+  // The disk guard assumes that state.db contains the applied entries.
+  if (applied > found.applied) await state.flush();
+  const grownBytes = wal.bytesBetween((snapshot ?? base).index, applied);
+  return { ...found, ...splitUnloaded(base, entries), applied, ...(grownBytes > 0 && { grownBytes }) };
+}
+
+async function hasRoomToReplay(state: StateStore, directory: string): Promise<boolean> {
+  const { databaseBytes, pendingCheckpointBytes } = await state.space();
+  const disk = await statfs(directory).then(diskBytes, () => undefined);
+  if (disk === undefined || disk.totalBytes === 0) return true;
+  return disk.freeBytes >= databaseBytes + pendingCheckpointBytes + REPLAY_ROOM_BYTES;
 }
 
 /* Consistency checks between the log, state.db and the snapshots, and repair planning. No I/O. */

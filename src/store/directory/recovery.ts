@@ -23,6 +23,7 @@ import {
 import { type Disk, realDisk, writeFile } from "../disk.ts";
 import { CorruptionError, IdentityError, toStoreError } from "../errors.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
+import { type LoadEntries, loadChunks } from "../log/wal-unloaded.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
 import { readMeta } from "../state/sqlite-schema.ts";
 import { StateStore } from "../state/state-store.ts";
@@ -41,7 +42,7 @@ import {
   replaceIdentity,
   requireClusterId,
 } from "./identity.ts";
-import { type DirectoryLock, lockDirectory } from "./lock.ts";
+import { lockDirectory } from "./lock.ts";
 import {
   createStoreFromState,
   soleBase,
@@ -49,8 +50,8 @@ import {
   soleIdentity,
   withStateDatabase,
 } from "./new-cluster.ts";
-import { openStore } from "./open.ts";
-import { CHUNK_ENTRIES } from "./replay.ts";
+import { readStore } from "./open.ts";
+import { OFFLINE_CACHE_BYTES } from "./replay.ts";
 
 interface RecoverOptions {
   readonly directory: string;
@@ -96,8 +97,7 @@ export async function recoverDirectory(options: RecoverOptions, disk: Disk = rea
   const lock = lockDirectory(directory);
   try {
     const resumed = isHalfRecovered(directory);
-    if (!resumed)
-      await stageRecovery(disk, { ...options, clusterId: defined(clusterId, NEEDS_CLUSTER_ID) }, lock);
+    if (!resumed) await stageRecovery(disk, { ...options, clusterId: defined(clusterId, NEEDS_CLUSTER_ID) });
     const recovery = await installRecovery(disk, directory);
     refuseOtherRecovery(recovery, options);
     return { ...recovery, resumed };
@@ -137,7 +137,7 @@ export async function previewRecovery(
   try {
     if (isHalfRecovered(directory)) return undefined;
     const identity = await formedIdentity(directory);
-    const { last, hardState, configuration } = await readSurvivorLog(disk, directory, identity, lock);
+    const { last, hardState, configuration } = await readSurvivorLog(disk, directory, identity);
     const { index, term } = last;
     return {
       identity,
@@ -188,18 +188,18 @@ type NewRecovery = RecoverOptions & { readonly clusterId: string };
  * Builds the new cluster's complete data directory in the folder `recovered` (steps 1 to 3 of the crash table in
  * DESIGN.md).
  */
-async function stageRecovery(disk: Disk, options: NewRecovery, lock: DirectoryLock): Promise<void> {
+async function stageRecovery(disk: Disk, options: NewRecovery): Promise<void> {
   const { directory, clusterId } = options;
   const staging = join(directory, STAGING_FOLDER);
   rmSync(staging, { recursive: true, force: true });
   const old = await oldIdentity(options);
-  const survivor = await readSurvivorLog(disk, directory, old, lock);
+  const survivor = await readSurvivorLog(disk, directory, old);
   const self = recoveredMember(old, survivor.configuration, options);
   const identity = soleIdentity(clusterId, self);
   const configuration = soleConfiguration(survivor.configuration, self);
   await mkdir(staging, { mode: 0o750 });
   await copyState(join(directory, STATE_FILE), join(staging, STATE_FILE));
-  await applyRemaining(staging, old.clusterId, survivor.entries);
+  await applyRemaining(staging, old.clusterId, survivor);
   const base = soleBase(survivor.last, configuration);
   const { revision } = withStateDatabase(join(staging, STATE_FILE), readMeta).totals;
   const totals = await createStoreFromState(disk, staging, {
@@ -260,34 +260,25 @@ interface SurvivorLog {
   readonly configuration: Configuration;
   /** The entries that state.db has not applied yet. */
   readonly entries: readonly Entry[];
+  readonly load: LoadEntries;
 }
 
 /**
  * Reads the log by opening the store, as a starting node would. Opening finishes interrupted work and refuses damaged
  * data.
  */
-async function readSurvivorLog(
-  disk: Disk,
-  directory: string,
-  old: Identity,
-  lock: DirectoryLock,
-): Promise<SurvivorLog> {
-  const borrowed = { directory: lock.directory, release: () => undefined };
-  const store = await openStore({ directory, identity: old, disk, lock: borrowed });
-  try {
-    const { hardState, base, entries, applied } = store.recovered;
-    const changed = entries.findLast((entry) => entry.kind === "configuration");
-    const configuration = changed?.configuration ?? base.configuration;
-    if (isNoConfiguration(configuration)) throw receivedNothing(directory, old);
-    return {
-      hardState,
-      last: entries.at(-1) ?? base,
-      configuration,
-      entries: entries.filter((entry) => entry.index > applied),
-    };
-  } finally {
-    await store.close();
-  }
+async function readSurvivorLog(disk: Disk, directory: string, old: Identity): Promise<SurvivorLog> {
+  const { hardState, base, entries, applied, load } = await readStore({ directory, identity: old, disk });
+  const changed = entries.findLast((entry) => entry.kind === "configuration");
+  const configuration = changed?.configuration ?? base.configuration;
+  if (isNoConfiguration(configuration)) throw receivedNothing(directory, old);
+  return {
+    hardState,
+    last: entries.at(-1) ?? base,
+    configuration,
+    entries: entries.filter((entry) => entry.index > applied),
+    load,
+  };
 }
 
 function receivedNothing(directory: string, { clusterId }: Identity): IdentityError {
@@ -306,16 +297,19 @@ function recoveredMember(old: Identity, configuration: Configuration, { peer, ap
 }
 
 /** Applies the remaining log entries to the copy of state.db in the folder `staging`. */
-async function applyRemaining(staging: string, clusterId: string, entries: readonly Entry[]): Promise<void> {
+async function applyRemaining(
+  staging: string,
+  clusterId: string,
+  { entries, load }: SurvivorLog,
+): Promise<void> {
   const state = await StateStore.open({
     path: join(staging, STATE_FILE),
     clusterId,
     initial: NO_CONFIGURATION,
+    cacheBytes: OFFLINE_CACHE_BYTES,
   });
   try {
-    for (let at = 0; at < entries.length; at += CHUNK_ENTRIES) {
-      await state.apply(entries.slice(at, at + CHUNK_ENTRIES), false);
-    }
+    for await (const chunk of loadChunks(entries, load)) await state.apply(chunk, false);
     // Flush explicitly: the copy of state.db has no log from which unflushed changes could be replayed.
     await state.flush();
   } finally {

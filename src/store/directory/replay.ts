@@ -4,12 +4,13 @@ import { NEWEST_VERSION } from "../../base/index.ts";
 import { type DecodedPayload, decodePayload } from "../../counter/index.ts";
 import { type Entry, versionOf } from "../../raft/index.ts";
 import { blameEntry, EntryFailure, type EntryFailureDetails } from "../entry-failure.ts";
+import { CHUNK_ENTRIES, type LoadEntries, loadChunks } from "../log/wal-unloaded.ts";
 import { StateDatabase } from "../state/state-database.ts";
 import type { StateWorkerOptions } from "../state/state-protocol.ts";
 import { WAL_BYTES_MAX } from "../state/state-store.ts";
 
-/** The number of log entries applied at a time. It limits memory use, because applying may copy the payloads. */
-export const CHUNK_ENTRIES = 1_000;
+/** The cache of a command that replays a stopped node's log. It fits the lowest memory limit of a node. */
+export const OFFLINE_CACHE_BYTES = 33_554_432;
 /** The replay ends after this many failures: a bug that fails every entry would otherwise list the whole log. */
 const FAILURES_MAX = 10;
 
@@ -26,6 +27,7 @@ export interface FailingEntry extends EntryFailureDetails {
 export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax"> {
   /** The log entries to replay. Entries that the copy of state.db already includes are ignored. */
   readonly entries: readonly Entry[];
+  readonly load: LoadEntries;
   readonly skip: number | undefined;
 }
 
@@ -33,12 +35,18 @@ export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax"> {
  * Returns the failing entries in log order. The replay skips each of them and continues, as `raftally skip-entry` would.
  * @throws {Error} if the copy of state.db is damaged or cannot be written.
  */
-export function findFailingEntries({ entries, skip, ...file }: ReplayOptions): FailingEntry[] {
-  const open = (): StateDatabase => new StateDatabase({ ...file, walBytesMax: WAL_BYTES_MAX });
+export async function findFailingEntries({
+  entries,
+  load,
+  skip,
+  ...file
+}: ReplayOptions): Promise<FailingEntry[]> {
+  const open = (): StateDatabase =>
+    new StateDatabase({ ...file, cacheBytes: OFFLINE_CACHE_BYTES, walBytesMax: WAL_BYTES_MAX });
   const failures: FailingEntry[] = [];
   let state = open();
-  try {
-    let rest = entries.filter(({ index }) => index > state.position.index);
+  const replay = (loaded: readonly Entry[]): void => {
+    let rest = loaded;
     let size = CHUNK_ENTRIES;
     while (rest.length > 0 && failures.length < FAILURES_MAX) {
       const chunk = rest.slice(0, size);
@@ -59,6 +67,13 @@ export function findFailingEntries({ entries, skip, ...file }: ReplayOptions): F
         size = CHUNK_ENTRIES;
       }
       rest = rest.slice(chunk.length);
+    }
+  };
+  try {
+    const unapplied = entries.filter(({ index }) => index > state.position.index);
+    for await (const loaded of loadChunks(unapplied, load)) {
+      replay(loaded);
+      if (failures.length >= FAILURES_MAX) break;
     }
     return failures;
   } finally {

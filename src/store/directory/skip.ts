@@ -10,12 +10,13 @@ import { type Entry, isNoConfiguration, NO_CONFIGURATION } from "../../raft/inde
 import { type Disk, realDisk } from "../disk.ts";
 import { describeFailure, type EntryName } from "../entry-failure.ts";
 import { NoRoom, toStoreError } from "../errors.ts";
+import { loadData } from "../log/wal-unloaded.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
 import type { Identity, Recovered } from "../types.ts";
 import { refuseHalfRecovered, STAGING_FOLDER, STATE_FILE } from "./directory.ts";
 import { IDENTITY_FILE, loadIdentity } from "./identity.ts";
 import { lockDirectory } from "./lock.ts";
-import { openStore } from "./open.ts";
+import { readStore, type StoppedStore } from "./open.ts";
 import { type EntryContent, findFailingEntries, readContent } from "./replay.ts";
 import { readSkips, writeSkips } from "./skip-list.ts";
 
@@ -56,14 +57,16 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
     refuseHalfRecovered(directory);
     const identity = await loadIdentity(directory);
     if (identity?.formed !== true) throw new SkipRefused(`the node in ${directory} has no log yet.`);
-    const read = (): Promise<Position> => readPosition({ directory, identity, disk });
+    const read = (): Promise<StoppedStore> => readStore({ directory, identity, disk });
     let position = await read();
     const skips = await readSkips(disk, directory);
     const earlier = skips.find((skip) => skip.index === index && skip.chain === chain);
     const data =
-      earlier === undefined ? findEntry(position, options).data : Buffer.from(earlier.payload, "base64");
+      earlier === undefined
+        ? await loadData(findEntry(position, options), position.load)
+        : Buffer.from(earlier.payload, "base64");
     if (earlier === undefined) {
-      await dryRun(identity, position.entries, options);
+      await dryRun(identity, position, options);
       await writeSkips(disk, directory, [
         ...skips,
         { index, chain, payload: Buffer.from(data).toString("base64") },
@@ -77,26 +80,6 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
     throw toStoreError(`skip entry ${index} in ${directory}`, error);
   } finally {
     lock.release();
-  }
-}
-
-type Position = Recovered & { readonly digest: number };
-
-/**
- * Opens the store, reads its position and digest, and closes it. Opening also completes any skip recorded in
- * skipped.json. The caller keeps the directory's lock.
- */
-async function readPosition(options: {
-  readonly directory: string;
-  readonly identity: Identity;
-  readonly disk: Disk;
-}): Promise<Position> {
-  const lock = { directory: options.directory, release: () => undefined };
-  const store = await openStore({ ...options, lock });
-  try {
-    return { ...store.recovered, digest: (await store.totals()).digest };
-  } finally {
-    await store.close();
   }
 }
 
@@ -151,7 +134,11 @@ function findEntry(
  * also refused if the entry applies without an error, because this node would diverge from the others.
  * @throws {SkipRefused | NoRoom} (rejects)
  */
-async function dryRun({ clusterId }: Identity, log: readonly Entry[], options: SkipOptions): Promise<void> {
+async function dryRun(
+  { clusterId }: Identity,
+  { entries: log, load }: StoppedStore,
+  options: SkipOptions,
+): Promise<void> {
   const { directory, index, force } = options;
   const scratch = join(directory, STAGING_FOLDER);
   const path = join(scratch, STATE_FILE);
@@ -161,7 +148,14 @@ async function dryRun({ clusterId }: Identity, log: readonly Entry[], options: S
     await copyState(join(directory, STATE_FILE), path);
     const entries = log.filter((entry) => entry.index <= index);
     const skip = force ? index : undefined;
-    const [failure] = findFailingEntries({ path, clusterId, initial: NO_CONFIGURATION, entries, skip });
+    const [failure] = await findFailingEntries({
+      path,
+      clusterId,
+      initial: NO_CONFIGURATION,
+      entries,
+      load,
+      skip,
+    });
     if (failure === undefined) {
       if (force) return;
       throw new SkipRefused(

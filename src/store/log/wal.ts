@@ -4,15 +4,14 @@
  */
 
 import { join } from "node:path";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { assert, InvariantViolation } from "../../base/index.ts";
 import {
   type Entry,
   type HardState,
   type Index,
+  index,
   type LogRetention,
   type LogWrite,
-  minIndex,
   type SnapshotMeta,
 } from "../../raft/index.ts";
 import { type Disk, type DiskFile, replaceFile } from "../disk.ts";
@@ -33,8 +32,9 @@ import {
   segmentNumber,
   type WalOwner,
 } from "./wal-format.ts";
+import { readRange } from "./wal-range.ts";
 import { type LogOnDisk, readLog, type SegmentOnDisk } from "./wal-read.ts";
-import { RetainedSegments, readEntries } from "./wal-retained.ts";
+import { RetainedSegments } from "./wal-retained.ts";
 import { LogShape } from "./wal-shape.ts";
 
 /** The log starts a new segment when the current one would exceed this size. Only whole segments are deleted. */
@@ -165,37 +165,23 @@ export class Wal {
   }
 
   /**
-   * Reads committed, durable entries, starting at index `from`. Stops at `through` or at the end of the segment,
+   * Reads durable entries, starting at index `from`. Stops at `through` or at the end of the segment,
    * whichever comes first.
    * @returns an empty list if the segment was deleted or is damaged.
    * @throws {StorageFailure} (rejects) if the disk cannot be read.
    */
-  async read(from: Index, through: Index): Promise<readonly Entry[]> {
-    const found = this.#shape.locate(from);
+  read(from: Index, through: Index): Promise<readonly Entry[]> {
     const segments = [...this.#retained.all, ...this.#sealed, this.#current];
-    const bytes = segments.find(({ segment }) => segment === found?.segment)?.bytes;
-    if (found === undefined || bytes === undefined) return [];
-    const content = await this.#readSegment(found.segment);
-    if (content === undefined || content.length < bytes) return [];
-    const range = { from, through: minIndex(through, found.through) };
-    const reading = readEntries(content.subarray(0, bytes), range);
-    for (let step = reading.next(); ; step = reading.next()) {
-      if (step.done === true) return step.value;
-      await nextTurn();
-    }
+    return readRange({ ...this.#options, shape: this.#shape, segments }, from, through);
   }
 
-  async #readSegment(segment: number): Promise<Uint8Array | undefined> {
-    const { disk, directory } = this.#options;
-    const read = (name: string): Promise<Uint8Array | undefined> =>
-      disk.read(join(directory, LOG_FOLDER, name));
-    try {
-      // A segment is renamed when it is kept only for followers. Trying the original name first finds the file even if
-      // it is renamed between the two reads.
-      return (await read(segmentName(segment))) ?? (await read(retainedName(segment)));
-    } catch (cause) {
-      throw new StorageFailure(`read ${LOG_FOLDER}/${segmentName(segment)}`, cause);
-    }
+  /** Estimates the size of the entries after `after` up to `through`, to within a segment. */
+  bytesBetween(after: Index, through: Index): number {
+    const first = this.#shape.locate(index(after + 1))?.segment ?? this.#current.segment;
+    const last = this.#shape.locate(through)?.segment ?? 0;
+    return [...this.#sealed, this.#current]
+      .filter(({ segment }) => segment > first && segment <= last)
+      .reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   /** Waits for pending writes, records a clean shutdown, and closes the files. */

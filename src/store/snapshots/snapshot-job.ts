@@ -6,6 +6,7 @@ import { NoRoom } from "../errors.ts";
 import type { SnapshotManifest } from "../types.ts";
 import { WorkerClient } from "../worker.ts";
 import type { SnapshotCalls } from "./snapshot-worker.ts";
+import { syncWhileGrowing } from "./write-behind.ts";
 
 /**
  * Copies state.db from `source` to the new file `target`, fsyncs the copy, and returns the copy's manifest.
@@ -18,7 +19,9 @@ export async function copyState(
   target: string,
   spareBytes?: number,
 ): Promise<SnapshotManifest> {
-  const copied = await inThread(source, (worker) => worker.call("copy", [target, spareBytes]));
+  const copied = await inThread(source, (worker) =>
+    syncWhileGrowing(target, worker.call("copy", [target, spareBytes])),
+  );
   if ("neededBytes" in copied) throw new NoRoom(copied);
   return copied;
 }
