@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import { type Entry, entryBytes } from "../../src/raft/index.ts";
+import { CorruptionError } from "../../src/store/errors.ts";
 import { createLog, Wal } from "../../src/store/log/wal.ts";
 import { readLog } from "../../src/store/log/wal-read.ts";
 import { loadChunks, splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
@@ -37,7 +38,7 @@ it("reads any log within a limit, and keeps the latest entries whole", async () 
     expect(commands.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
     if (unloaded === log.base) continue;
     unloadedLogs++;
-    await expect(loadChunks(found.entries, async () => []).next()).rejects.toThrow("can no longer be read");
+    await expect(loadChunks(found.entries, async () => []).next()).rejects.toThrow(CorruptionError);
     const earlier = log.entries.slice(0, unloaded.index - log.base.index);
     const change = earlier.findLast(({ kind }) => kind === "configuration");
     expect(unloaded).toMatchObject({
