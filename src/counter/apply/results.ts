@@ -31,10 +31,6 @@ export function changedTo({ writeSet, totals }: CounterTransaction, counter: Ope
   return result;
 }
 
-export function expiryField({ expiry }: Pick<OpenCounter, "expiry">): Pick<Changed, "expiresAt"> {
-  return expiry === undefined ? {} : { expiresAt: expiry };
-}
-
 export function unchanged(counter: OpenCounter): Changed {
   return toResult(counter, currentRevision(counter), false);
 }

@@ -71,14 +71,12 @@ export class PeriodCharge {
   }
 
   #chooseForEvent(own: Located, id: string): Choice | undefined {
-    const referrals = (own.isExpired ? [] : own.covering).flatMap(
-      (period) => (period.hasReferrals && this.#view.periods.referral(this.#owner, period.name, id)) || [],
-    );
-    const found = this.#search(
-      own,
-      id,
-      referrals.flatMap((name) => this.#view.periods.period(this.#owner, name) ?? []),
-    );
+    const referrals: string[] = [];
+    for (const period of own.isExpired ? [] : own.covering) {
+      const name = (period.hasReferrals && this.#view.periods.referral(this.#owner, period.name, id)) || "";
+      if (name !== "") referrals.push(name);
+    }
+    const found = this.#search(own, id, referrals);
     if (found.event.state !== "free") {
       // A settlement in another period needs a referral, which an expired period cannot keep.
       const isTraceable = own.covering.includes(found.target.period) || !this.#isExpired(own);
@@ -88,18 +86,20 @@ export class PeriodCharge {
     const { running } = this.#limit;
     const lateness = this.#findLateness(own);
     if (running === undefined || lateness === undefined || this.#isExpired(own))
-      return { ...found, lateness };
+      return { target: found.target, event: found.event, lateness };
     const current = this.#periods.locate(this.#view.time, running, true);
     return current && this.#search(current, id, []);
   }
 
-  #search({ period, covering, previous }: Located, id: string, referred: readonly StoredPeriod[]) {
-    const others = [...covering.slice(1), ...referred, ...previous].map((other) => this.#target(other));
+  #search({ period, covering, previous }: Located, id: string, referrals: readonly string[]) {
+    const others = covering.slice(1);
+    for (const name of referrals) others.push(this.#view.periods.period(this.#owner, name) ?? period);
+    for (const other of previous) others.push(other);
     const closesAt = (until: number): number => closingTime(this.#owner.policy.closings, until);
     const found = findEvent(
       this.#view,
       { id, given: this.#limit.at },
-      [this.#target(period), ...others],
+      [this.#target(period), ...others.map((other) => this.#target(other))],
       closesAt,
     );
     // A settlement would give a counter from before `expires` a TTL that has passed, and so delete it.

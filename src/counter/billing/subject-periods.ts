@@ -42,16 +42,27 @@ export class SubjectPeriods {
     if (named?.isInferred === false && named.from <= time && time < named.until)
       return { period: named, covering: [named], previous: [], isExpired: this.#hasLostIds(named) };
     if (!this.adopt(proposal)) return undefined;
-    const near = [...this.#view.periods.near(this.#owner, time), ...this.unstored];
-    const [stored] = near
-      .filter(({ from, until }) => from <= time && time < until)
-      .sort((a, b) => Number(a.isInferred) - Number(b.isInferred) || b.from - a.from);
+    const near = this.#view.periods.near(this.#owner, time);
+    for (const period of this.unstored) near.push(period);
+    if (near.length > 1) near.sort((a, b) => b.from - a.from);
+    let stored: StoredPeriod | undefined;
+    for (const one of near)
+      if (
+        one.from <= time &&
+        time < one.until &&
+        (stored === undefined || (stored.isInferred && !one.isInferred))
+      )
+        stored = one;
     const period = stored ?? this.#cut(time, proposal, near);
-    const others = near.filter((other) => other !== period).sort((a, b) => b.from - a.from);
-    const covering = [period, ...others.filter((one) => one.searchFrom <= time && time < one.searchUntil)];
     // After a very short period, the one before that is searched too.
     const earliestEnd = Math.min(period.from, time - longestPeriodMs(this.#owner.policy) / 3);
-    const previous = others.filter(({ searchUntil, until }) => searchUntil <= time && until >= earliestEnd);
+    const covering = [period];
+    const previous: StoredPeriod[] = [];
+    for (const one of near) {
+      if (one === period || one.searchFrom > time) continue;
+      if (time < one.searchUntil) covering.push(one);
+      else if (one.until >= earliestEnd) previous.push(one);
+    }
     const isExpired =
       covering.some((one) => this.#hasLostIds(one)) || this.#isForgotten(time, proposal, stored);
     // Cluster version 5 can give a counter the bounds of another time zone than the one in which it has counted.
@@ -64,7 +75,8 @@ export class SubjectPeriods {
 
   /** Gives periods to the proposal's counters that have none. Returns false if the proposal lacks their bounds. */
   adopt({ name: own, nearby, inferred }: PeriodProposal): boolean {
-    for (const name of [own, ...nearby]) {
+    const isStored = this.#named(own) !== undefined;
+    for (const name of isStored ? nearby : [own, ...nearby]) {
       const counter = this.#view.counter(periodKey(this.#owner, name));
       if (counter === undefined || this.#named(name) !== undefined) continue;
       const bounds = inferred.find((one) => one.name === name);
