@@ -9,14 +9,17 @@ import type { Sum } from "../types.ts";
 import { type MapTable, mapTable } from "../working-set/map-rows.ts";
 import { decodeInteger } from "../working-set/table.ts";
 
-/** The sum includes the counter's events from before cluster version 6, which come first in its statement. */
-export interface Chain extends Sum {
+/** An append changes the chain in place, because a copy for each event would live long enough to burden the collector. */
+export interface Chain {
   readonly key: string;
   /** The serial of the first event. It tells the chain from that of a deleted counter with the same key. */
   readonly first: number;
-  readonly length: number;
+  length: number;
+  /** These two include the counter's events from before cluster version 6, which come first in its statement. */
+  count: number;
+  amount: bigint;
   /** The links of all levels, as seen from the next event. */
-  readonly links: readonly number[];
+  readonly links: number[];
 }
 
 const FAN_OUT = 16;
@@ -53,6 +56,10 @@ export const CHAINS: MapTable<Chain> = mapTable<Chain>({
   hash: ({ key, first, length, count, amount, links }) =>
     hash52(["event_chains", key, first, length, count, `${amount}`, ...links]),
 });
+
+export function startChain(key: string, first: number, { count, amount }: Sum): Chain {
+  return { key, first, length: 0, count, amount, links: [] };
+}
 
 /** The number of levels on which an event lies. @param ordinal - 1 for the first event of a chain. */
 export function countLevels(ordinal: number): number {

@@ -8,7 +8,7 @@ import type { OpenTotals, Sum, Totals } from "../types.ts";
 import type { MapRows } from "../working-set/map-rows.ts";
 import { SUMS, type SumRows } from "../working-set/sum-rows.ts";
 import type { OpenRows, StoredRows } from "../working-set/table.ts";
-import { CHAINS, type Chain, countLevels, searchChain } from "./chains.ts";
+import { CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
 import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
 import { IdIndex } from "./id-index.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
@@ -77,31 +77,32 @@ export class EventLog {
 
   /** @param events - continue the counter's statement. */
   append(totals: OpenTotals, key: string, events: readonly RecordedEvent[]): void {
-    const before = this.chain(key);
     let serial = totals.eventSerial ?? 0;
-    let { count, amount } = before ?? this.#sums.sum("events", key);
-    let length = before?.length ?? 0;
-    const first = before?.first ?? serial;
-    const links = before?.links.slice() ?? [];
+    const known = this.chain(key);
+    if (known !== undefined) countChain(totals, known, -1);
+    const chain = known ?? startChain(key, serial, this.#sums.sum("events", key));
+    const { first, links } = chain;
     for (const { id, at, record } of events) {
-      assert(record.position === ++count, "events: a statement has no gaps");
-      const levels = countLevels(++length);
-      const hash = this.#log.append({ chain: first, id, at, record, links: links.slice(0, levels) });
-      totals.digest = digestAdd(totals.digest, hash);
+      assert(record.position === ++chain.count, "events: a statement has no gaps");
+      const levels = countLevels(++chain.length);
+      const event = { chain: first, id, at, record, links: links.slice(0, levels) };
+      totals.digest = digestAdd(totals.digest, this.#log.append(event));
       for (let level = 0; level < levels; level++) links[level] = serial;
       this.#index.add(totals, serial++, first, id);
-      amount += record.by;
+      chain.amount += record.by;
     }
     totals.eventSerial = serial;
     this.#mayHaveChains = true;
-    this.#replaceChain(totals, key, before, { key, first, length, count, amount, links });
+    this.#chains.put(key, chain);
+    countChain(totals, chain, 1);
   }
 
   /** Frees the IDs of a deleted counter at once. Its rows stay until {@link removeDead} reaches them. */
   clear(totals: OpenTotals, key: string): void {
     const chain = this.chain(key);
     if (chain === undefined) return;
-    this.#replaceChain(totals, key, chain, undefined);
+    this.#chains.put(key, undefined);
+    countChain(totals, chain, -1);
     this.#addDead(totals, {
       first: chain.first,
       last: defined(chain.links[0], "events: a chain has an event"),
@@ -132,15 +133,12 @@ export class EventLog {
     totals.deadChains = (totals.deadChains ?? 0) + 1;
   }
 
-  #replaceChain(totals: OpenTotals, key: string, before: Chain | undefined, after: Chain | undefined): void {
-    if (before !== undefined) totals.digest = digestRemove(totals.digest, CHAINS.hash(before));
-    if (after !== undefined) totals.digest = digestAdd(totals.digest, CHAINS.hash(after));
-    totals.eventChains =
-      (totals.eventChains ?? 0) + Number(after !== undefined) - Number(before !== undefined);
-    this.#chains.put(key, after);
-  }
-
   #search(chain: Chain, matches: (serial: number, ordinal: number) => boolean): number | undefined {
     return searchChain(chain, (serial) => decodeEvent(this.#log.existing(serial)).links, matches);
   }
+}
+
+function countChain(totals: OpenTotals, chain: Chain, change: 1 | -1): void {
+  totals.digest = (change > 0 ? digestAdd : digestRemove)(totals.digest, CHAINS.hash(chain));
+  totals.eventChains = (totals.eventChains ?? 0) + change;
 }

@@ -34,9 +34,9 @@ export function toWords({ buffer, byteOffset, length }: Uint8Array): DataView {
 
 /** The places of one hash in any run. */
 export class Probe {
-  readonly #low: number;
-  readonly #high: number;
-  readonly #mixed: number;
+  readonly #low: number = 0;
+  readonly #high: number = 0;
+  readonly #mixed: number = 0;
 
   constructor(hash: Hash52) {
     this.#low = hash | 0;
@@ -67,10 +67,17 @@ export class Probe {
       filter.setInt32(at, filter.getInt32(at, true) | this.#mask(word), true);
   }
 
+  /** Has no branches, so that the processor can wait for the filters of several runs at once. */
   mayBeIn(filter: DataView): boolean {
-    for (let word = 0, at = this.#block(filter); word < 4; word++, at += 4)
-      if ((~filter.getInt32(at, true) & this.#mask(word)) !== 0) return false;
-    return true;
+    const at = this.#block(filter);
+    const lacking =
+      (~filter.getInt32(at, true) & this.#mask(0)) | (~filter.getInt32(at + 4, true) & this.#mask(1));
+    return (
+      (lacking |
+        (~filter.getInt32(at + 8, true) & this.#mask(2)) |
+        (~filter.getInt32(at + 12, true) & this.#mask(3))) ===
+      0
+    );
   }
 
   #block(filter: DataView): number {

@@ -8,11 +8,12 @@
  * The referrals of each period form a further set, with the row [target] for each event ID.
  */
 
-import { lineageSet, longestPeriodMs } from "../billing/past.ts";
+import { lineageSet, longestPeriodMs, readPast } from "../billing/past.ts";
 import type { Referral, StoredPeriod } from "../billing/types.ts";
 import * as wire from "../encoding/wire.ts";
 import type { Policy } from "../limiter/types.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "./packed-rows.ts";
+import { type Slot, SubjectCache } from "./subject-cache.ts";
 
 export const PERIODS: PackedTable<PeriodRows> = packedTable(
   "periods",
@@ -37,25 +38,14 @@ const HAD_COUNTER = 2;
 const HAS_REFERRALS = 4;
 const HAS_EXPIRED = 8;
 
-/** Every check reads its period, so decoded rows are cached. A full cache is emptied. */
-const CACHE_BYTES_MAX = 12_582_912;
-const CACHED_SUBJECT_BYTES = 60;
-const DECODED_ROW_BYTES = 300;
-
 type Row = StoredPeriod | Page;
-
-/** The cached rows of one period's name or page's number. Most subjects have the same row, and share its object. */
-interface CachedRows {
-  readonly bySubject: Map<string, Row | null>;
-  latest?: { readonly bytes: Uint8Array; readonly row: Row };
-}
 
 export function referralSet({ policy, subject }: PolicySubject, name: string): string {
   return `${lineageSet(policy)}:${subject}:${name}`;
 }
 
 /** @param slot - the name of a period, or the number of a page. */
-function rowId(subject: string, slot: string | number): string {
+function rowId(subject: string, slot: Slot): string {
   return `${subject}:${typeof slot === "string" ? "=" : "#"}${slot}`;
 }
 
@@ -64,9 +54,11 @@ function pageNumber(policy: Policy, time: number): number {
 }
 
 export class PeriodRows extends PackedRows {
-  /** By lineage. */
-  readonly #cache = new Map<number, Map<string | number, CachedRows>>();
-  #cacheBytes = 0;
+  readonly #cache = new SubjectCache<Row>((slot, bytes) =>
+    typeof slot === "string"
+      ? decodePeriod(slot, wire.unpackArray(bytes))
+      : decodePage(wire.unpackArray(bytes)),
+  );
 
   period(owner: PolicySubject, name: string): StoredPeriod | undefined {
     return this.#row(owner, name) as StoredPeriod | undefined;
@@ -116,53 +108,18 @@ export class PeriodRows extends PackedRows {
     this.#write(totals, owner, number, page.length === 0 ? undefined : page);
   }
 
-  #write(totals: Digest, owner: PolicySubject, slot: string | number, fields: wire.Wire): void {
+  #write(totals: Digest, owner: PolicySubject, slot: Slot, fields: wire.Wire): void {
     const [set, id] = [lineageSet(owner.policy), rowId(owner.subject, slot)];
-    const cached = this.#cachedRows(owner.policy, slot);
-    if (cached.bySubject.get(owner.subject) === null && fields !== undefined)
-      this.insert(totals, set, id, fields);
+    if (this.#row(owner, slot) === undefined && fields !== undefined) this.insert(totals, set, id, fields);
     else this.replace(totals, set, id, fields);
-    // Plain checks read a page only once in a period.
-    if (cached.bySubject.delete(owner.subject))
-      this.#cacheBytes -= CACHED_SUBJECT_BYTES + owner.subject.length;
-    if (typeof slot === "string") this.#row(owner, slot);
+    this.#cache.put(readPast(owner.policy).lineage, owner.subject, slot, this.get(set, id)?.[0]);
   }
 
-  #row({ policy, subject }: PolicySubject, slot: string | number): Row | undefined {
-    const cached = this.#cachedRows(policy, slot);
-    const known = cached.bySubject.get(subject);
-    if (known !== undefined) return known ?? undefined;
-    const [bytes] = this.get(lineageSet(policy), rowId(subject, slot)) ?? [];
-    const { latest } = cached;
-    if (
-      bytes !== undefined &&
-      !(latest?.bytes.length === bytes.length && latest.bytes.every((byte, at) => byte === bytes[at]))
-    ) {
-      const fields = wire.unpackArray(bytes);
-      cached.latest = {
-        bytes: Uint8Array.from(bytes),
-        row: typeof slot === "string" ? decodePeriod(slot, fields) : decodePage(fields),
-      };
-      this.#cacheBytes += DECODED_ROW_BYTES;
-    }
-    const row = bytes && cached.latest?.row;
-    cached.bySubject.set(subject, row ?? null);
-    this.#cacheBytes += CACHED_SUBJECT_BYTES + subject.length;
-    return row;
-  }
-
-  #cachedRows({ id, past }: Policy, slot: string | number): CachedRows {
-    if (this.#cacheBytes > CACHE_BYTES_MAX) {
-      this.#cache.clear();
-      this.#cacheBytes = 0;
-    }
-    const lineage = past?.lineage ?? id;
-    const known = this.#cache.get(lineage)?.get(slot);
-    if (known !== undefined) return known;
-    const cached: CachedRows = { bySubject: new Map() };
-    this.#cache.set(lineage, (this.#cache.get(lineage) ?? new Map()).set(slot, cached));
-    this.#cacheBytes += 2 * DECODED_ROW_BYTES;
-    return cached;
+  #row({ policy, subject }: PolicySubject, slot: Slot): Row | undefined {
+    const { lineage } = readPast(policy);
+    const known = this.#cache.find(lineage, subject, slot);
+    if (known !== undefined) return known.row;
+    return this.#cache.put(lineage, subject, slot, this.get(lineageSet(policy), rowId(subject, slot))?.[0]);
   }
 }
 
