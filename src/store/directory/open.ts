@@ -120,7 +120,7 @@ export async function readStore(
   const limits = { logBytesMax: OFFLINE_LIMIT.bytesMax, cacheBytes: OFFLINE_CACHE_BYTES };
   const store = await OpenStore.open({ ...options, ...limits }, lock, "offline");
   try {
-    return { ...store.recovered, load: store.load, digest: (await store.totals()).digest };
+    return { ...store.recovered, load: store.entryLoader, digest: (await store.totals()).digest };
   } finally {
     await store.close();
   }
@@ -237,7 +237,7 @@ class OpenStore implements NodeStore {
   }
 
   /** Reads the log's files, even after the store has been closed. */
-  get load(): LoadEntries {
+  get entryLoader(): LoadEntries {
     return this.#parts.load;
   }
 
