@@ -24,7 +24,7 @@ export interface FailingEntry extends EntryFailureDetails {
   readonly failsAtFlush: boolean;
 }
 
-export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax"> {
+export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax" | "load"> {
   /** The log entries to replay. Entries that the copy of state.db already includes are ignored. */
   readonly entries: readonly Entry[];
   readonly load: LoadEntries;
