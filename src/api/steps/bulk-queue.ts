@@ -12,7 +12,7 @@ import { ProblemError } from "../http/problem.ts";
 export const BULK_BYTES_MIN = 4_096;
 /** A request starts while fewer bytes than the window are running. The wide window fills even a slow link. */
 const WIDE_WINDOW_BYTES = 4_194_304;
-const NARROW_WINDOW_BYTES = 49_152;
+const NARROW_WINDOW_BYTES = 16_384;
 /** The window stays narrow for this long after a check, or after the flush was behind. */
 const NARROW_MS = 3_000;
 /** The minimum share: requests start at this rate even if the window is closed. */
