@@ -52,6 +52,10 @@ export type ErrorCode =
   | "CLOCK_SKEW"
   | "POLICY_NOT_FOUND"
   | "POLICY_CONFLICT"
+  | "PLAN_NOT_FOUND"
+  | "PLAN_CONFLICT"
+  | "GRANT_NOT_FOUND"
+  | "GRANT_CONFLICT"
   | "POLICY_CHANGED"
   | "GATEWAY_MISCONFIGURED"
   | "SETTINGS_LIMIT"
@@ -122,6 +126,10 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   CLOCK_SKEW: later(503, "This node's clock is too far from the cluster's time."),
   POLICY_NOT_FOUND: refused(404, "There is no such policy."),
   POLICY_CONFLICT: decided(409, "The policy cannot be changed in this way."),
+  PLAN_NOT_FOUND: refused(404, "There is no such plan."),
+  PLAN_CONFLICT: decided(409, "The plan cannot be changed or assigned in this way."),
+  GRANT_NOT_FOUND: decided(404, "There is no such grant."),
+  GRANT_CONFLICT: decided(409, "The credit cannot be granted."),
   POLICY_CHANGED: later(503, "The policy kept changing during the request."),
   GATEWAY_MISCONFIGURED: refused(500, "The gateway's request for a limit check is not valid."),
   SETTINGS_LIMIT: decided(409, "The setting is too long, or there are too many settings."),

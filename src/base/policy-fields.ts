@@ -5,7 +5,7 @@ export type FieldScope = "policy" | "rule" | "override";
 
 interface PolicyField {
   /** `per`, `zone` and `anchor` take the same values as these options of a counter. */
-  readonly kind: "amount" | "duration" | "boolean" | "choice" | "per" | "zone" | "anchor";
+  readonly kind: "amount" | "duration" | "boolean" | "choice" | "per" | "zone" | "anchor" | "percentages";
   readonly alsoIn?: readonly Exclude<FieldScope, "policy">[];
   /** The least amount; 0 by default. */
   readonly min?: bigint;
@@ -36,8 +36,8 @@ const FIELDS = {
   algorithm: {
     kind: "choice",
     alsoIn: ["rule"],
-    choices: ["fixed", "sliding", "bucket"],
-    help: "`fixed` (the default) counts in a window that starts with its first call. `sliding` estimates the cost of the calls that are less than a window ago. `bucket` allows `burst` at once, and then `max` per window at an even rate",
+    choices: ["fixed", "sliding", "bucket", "concurrent"],
+    help: "`fixed` (the default) counts in a window that starts with its first call. `sliding` estimates the cost of the calls that are less than a window ago. `bucket` allows `burst` at once, and then `max` per window at an even rate. `concurrent` limits the calls in progress, and needs a policy without `window` and `per`",
   },
   burst: {
     kind: "amount",
@@ -78,6 +78,10 @@ const FIELDS = {
     stored: "lateMs",
     help: "With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be longer",
   },
+  notifyAt: {
+    kind: "percentages",
+    help: "With `per`: up to 10 percentages of the limit, each from 1 to 1,000. Recorded usage that reaches one stores a notice",
+  },
   subjects: {
     kind: "choice",
     choices: ["ip"],
@@ -101,7 +105,10 @@ export type FieldName<Scope extends FieldScope = "policy"> = {
 /** The type of a field in a response. */
 export type FieldValue<Name extends FieldName> = Table[Name] extends { choices: readonly (infer Word)[] }
   ? Word
-  : ({ amount: bigint; boolean: boolean } & Record<string, string>)[Table[Name]["kind"]];
+  : ({ amount: bigint; boolean: boolean; percentages: readonly number[] } & Record<
+      string,
+      string
+    >)[Table[Name]["kind"]];
 
 export const POLICY_FIELDS: Readonly<Record<FieldName, PolicyField>> = FIELDS;
 

@@ -51,6 +51,8 @@ export const SMALL_VALUES_VERSION = 5;
 export const STORED_PERIODS_VERSION = 6;
 /** The first cluster version in which a command can be marked as a retry. */
 export const FINAL_REFUSALS_VERSION = 6;
+/** The first cluster version with plans, grants, slots, labels and notices. */
+export const PLANS_VERSION = 6;
 export const NEWEST_VERSION = 6;
 
 /** The formats that the nodes of a cluster version write. */

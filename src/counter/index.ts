@@ -53,6 +53,25 @@ export {
   unpackOutcomes,
 } from "./encoding/outcome-columns.ts";
 export { MalformedBytes } from "./encoding/wire.ts";
+export type { PeriodAmounts } from "./billing/queries.ts";
+export { isLive } from "./credits/account.ts";
+export type { GrantResult, PutGrant } from "./credits/grant-changes.ts";
+export { NOTICE_KEPT_MS, NOTICES_KEPT } from "./credits/notices.ts";
+export { type Grant, LIVE_GRANTS_MAX, type Notice } from "./credits/types.ts";
+export { type Grouping, LABEL_BYTES_MAX, LABELS_MAX } from "./event-log/subtotals.ts";
+export { availableAmount } from "./limiter/verdict.ts";
+export { decodeGrantResult } from "./operations/grant.ts";
+export { decodeAssignmentResult, decodePlanResult } from "./operations/plan.ts";
+export type { Assign } from "./plans/assignments.ts";
+export { listPolicies, type PutPlan } from "./plans/plan-changes.ts";
+export {
+  type Assignment,
+  type AssignmentPatch,
+  PLAN_LIMITS_MAX,
+  type Plan,
+  type PlanLimit,
+  type PlanLimits,
+} from "./plans/types.ts";
 export { CHAINS } from "./event-log/chains.ts";
 export type { EventResult } from "./events/event-result.ts";
 export { idSetName } from "./events/id-sets.ts";

@@ -105,6 +105,7 @@ export interface Changed {
 export interface EventState {
   /** When the event happened, ms since 1970. It lies in the period of its counter. */
   readonly at: number;
+  readonly label?: string | undefined;
   readonly record?: EventRecord;
 }
 
@@ -159,6 +160,10 @@ export type RefusalCode = Extract<
   | "POLICY_NOT_FOUND"
   | "POLICY_CONFLICT"
   | "POLICY_CHANGED"
+  | "PLAN_NOT_FOUND"
+  | "PLAN_CONFLICT"
+  | "GRANT_NOT_FOUND"
+  | "GRANT_CONFLICT"
   | "SETTINGS_LIMIT"
   | "IDEMPOTENCY_KEY_REUSED"
   | "IDEMPOTENCY_CAPACITY"
@@ -386,6 +391,11 @@ export interface Totals {
   readonly eventChains?: number;
   readonly deadChains?: number;
   readonly runParts?: number;
+  /** The serial of the latest notice, and of the latest that was removed. */
+  readonly notices?: number;
+  readonly noticesRemoved?: number;
+  /** When the oldest notice is removed, ms since 1970; 0 if there is none. */
+  readonly noticeExpiry?: number;
 }
 
 export type OpenTotals = { -readonly [Field in keyof Totals]: Totals[Field] };

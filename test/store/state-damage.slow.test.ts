@@ -85,7 +85,7 @@ describe("a damaged state", () => {
     ["a lost history of limits", "DELETE FROM periods"],
     ["an event", "UPDATE event_log SET event = x'c0' WHERE serial = 3"],
     ["a lost event", "DELETE FROM event_log WHERE serial = 3"],
-    ["the links of a chain", "UPDATE event_chains SET links = links || '.5'"],
+    ["the links of a chain", "UPDATE event_chains SET numbers = numbers || '.5'"],
     ["a filter of event IDs", "UPDATE event_runs SET part = zeroblob(16) WHERE number = 8"],
     ["a lost bucket of event IDs", "DELETE FROM event_runs WHERE number = 9"],
     ["a session's outcomes", "UPDATE sessions SET outcomes = x'c1'"],

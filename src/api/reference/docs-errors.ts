@@ -200,6 +200,26 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     'Create a policy with another name. To use existing counters, send `"adopt":true`.',
     'Counters already have the prefix of this policy. Send "adopt":true to use them.',
   ),
+  PLAN_NOT_FOUND: explain(
+    "No plan has this name.",
+    "Create the plan with `PUT /v1/plans/{plan}`, or correct its name.",
+    "There is no plan pro.",
+  ),
+  PLAN_CONFLICT: explain(
+    "The request would delete a plan in use, store a limit that does not fit its policy, or give an anchor to a subject without a plan. A cluster can also have at most 1,000 plans.",
+    "Correct the request as `detail` says.",
+    "Subjects have this plan, or are scheduled to. Give them another plan first.",
+  ),
+  GRANT_NOT_FOUND: explain(
+    "The subject has never had a grant with this ID in this policy.",
+    "List the subject's grants, and correct the ID.",
+    "The subject has no grant with this ID.",
+  ),
+  GRANT_CONFLICT: explain(
+    "The ID was granted with another amount, the policy has no `per`, or the subject has 100 live grants.",
+    "Use a new ID for new credit. To make room, void small grants, and grant their sum.",
+    "This ID was granted with the amount 500.",
+  ),
   POLICY_CHANGED: explain(
     "The node tried a limit check five times, and each time the anchor or zone had changed, or the period had ended.",
     "Retry the request.",

@@ -104,9 +104,16 @@ function waitsForHolds(verdict: Verdict): boolean {
 
 /** Shortens the wait of a refusal if expiring holds free enough before the limit resets. */
 async function withHoldExpiries(service: NodeService, verdict: Verdict, cost: bigint, at: RefusedAt) {
-  const { counter: key, used, capacity, retryAfterMs = Infinity } = verdict;
+  const { counter: key, used, capacity, extra = 0n, retryAfterMs = Infinity } = verdict;
   if (!waitsForHolds(verdict) || key === undefined) return verdict;
-  const range = { key, value: used, hasOffset: true, min: INT64_MIN, max: capacity - cost, hasHolds: true };
+  const range = {
+    key,
+    value: used,
+    hasOffset: true,
+    min: INT64_MIN,
+    max: capacity + extra - cost,
+    hasHolds: true,
+  };
   const waitMs = Math.max(1, (await waitForRanges(service, [range], at)) ?? Infinity);
   return waitMs < retryAfterMs ? { ...verdict, retryAfterMs: waitMs } : verdict;
 }

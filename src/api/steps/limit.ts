@@ -1,7 +1,7 @@
 /** Responds to the HTTP requests that have one limit check, and formats verdicts. */
 
 import { defined, INT64_MAX, LIMITER_VERSION } from "../../base/index.ts";
-import { isRefusal, type Verdict } from "../../counter/index.ts";
+import { availableAmount, isRefusal, type Verdict } from "../../counter/index.ts";
 import type { NodeRefusal } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { problemResponse } from "../http/problem.ts";
@@ -59,9 +59,9 @@ function submitLimit(
   });
 }
 
-export function remainingAmount({ capacity, used }: Verdict): bigint {
-  if (used > capacity) return 0n;
-  return capacity - used > INT64_MAX ? INT64_MAX : capacity - used;
+export function remainingAmount(verdict: Verdict): bigint {
+  const available = availableAmount(verdict);
+  return available < 0n ? 0n : available > INT64_MAX ? INT64_MAX : available;
 }
 
 /** The verdict that describes a whole call: the refusal with the longest wait, or else the enforced limit with the least left. */

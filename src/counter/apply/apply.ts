@@ -2,6 +2,7 @@
 
 import { assert, INT64_MAX, INT64_MIN } from "../../base/index.ts";
 import type { Command, DecodedPayload, InvalidItem, Item } from "../commands.ts";
+import { expireNotices } from "../credits/notices.ts";
 import { sumEarlierHolds } from "../events/held-sums.ts";
 import { removeExpiredStates } from "../limiter/cleanup.ts";
 import { perform } from "../operations/all.ts";
@@ -31,6 +32,7 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
   removeExpired(transaction, budget);
+  expireNotices(transaction, budget);
   if (transaction.totals.limitStates)
     removeExpiredStates(transaction, Math.max(budget, 2 * countLimits(payload)));
   let outcomes = payload.items.map((item) => applyItem(transaction, item));

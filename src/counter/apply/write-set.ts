@@ -227,7 +227,7 @@ export class WriteSet extends OpenCounters {
     for (const [id, state] of ids) {
       const { event, storedEvent, isStored } = state;
       if (this.#logsEvents && event?.record !== undefined && event !== storedEvent) {
-        recorded.push({ id, at: event.at, record: event.record });
+        recorded.push({ id, at: event.at, label: event.label, record: event.record });
         // A settlement removes the rows of its reservation.
         if (isStored)
           this.#storeId(this.#setOf(counter), id, { ...state, isPresent: false, event: undefined });

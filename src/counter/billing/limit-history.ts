@@ -1,6 +1,6 @@
 /**
- * The dated changes of `max`, for the policies that have periods or buckets. The policy, each subject, and the deletions of the
- * policy each have a *series* of numbered rows in the table `periods`.
+ * The dated changes of `max`, for the policies that have periods or buckets. The policy, its deletions, each plan and each subject
+ * have a *series* of numbered rows in the table `periods`. One more set, for all policies, has the IDs of each subject's plans.
  *
  *     SERIES         [length]
  *     SERIES NUMBER  [since, serial, before?, after?]
@@ -8,107 +8,180 @@
 
 import * as wire from "../encoding/wire.ts";
 import type { Override, Policy } from "../limiter/types.ts";
+import type { ScheduledChange } from "../plans/types.ts";
 import type { Digest } from "../working-set/packed-rows.ts";
-import type { PeriodRows } from "../working-set/period-rows.ts";
+import type { PeriodRows, PolicySubject } from "../working-set/period-rows.ts";
+import type { PlanRows } from "../working-set/plan-rows.ts";
 import { changeTime, lineageSet } from "./past.ts";
 
 export interface MaxChange {
   readonly since: number;
   readonly serial: number;
-  /** Undefined if the subject has no `max` of its own. */
+  /** Undefined if the subject or plan has no `max` of its own. */
   readonly before: bigint | undefined;
   readonly after: bigint | undefined;
 }
 
 export const POLICY_SERIES = ":policy";
 export const DELETION_SERIES = ":deletions";
+const ASSIGNMENT_SET = ":plans";
 
 export function subjectSeries(subject: string): string {
   return `${subject}:max`;
 }
 
-/** A bucket follows this many of the latest changes of each series. */
-const RATE_CHANGES_MAX = 16;
+export function planSeries(id: number | bigint): string {
+  return `:plan-${id}`;
+}
 
-export class LimitHistory {
+/** A range of time has only this many of its latest changes in each series. */
+const RANGE_CHANGES_MAX = 16;
+
+export class Series {
   readonly #rows: PeriodRows;
-  readonly #policy: Policy;
+  readonly #set: string;
+  readonly #name: string;
+  readonly #policy: Policy | undefined;
 
-  constructor(rows: PeriodRows, policy: Policy) {
+  /** @param policy - its clock resets correct the times. */
+  constructor(rows: PeriodRows, set: string, name: string, policy?: Policy) {
     this.#rows = rows;
+    this.#set = set;
+    this.#name = name;
     this.#policy = policy;
   }
 
-  append(totals: Digest, series: string, { since, serial, before, after }: MaxChange): void {
-    const [set, length] = [lineageSet(this.#policy), this.#length(series) + 1];
+  append(totals: Digest, { since, serial, before, after }: MaxChange): void {
+    const length = this.#length() + 1;
     const amounts = [before, after].map((max) => (max === undefined ? null : wire.wireInt64(max)));
-    const time = Math.max(since, this.#read(series, length - 1)?.since ?? 0);
-    this.#rows.replace(totals, set, series, [length]);
-    this.#rows.insert(totals, set, `${series} ${length}`, [time, serial, ...amounts]);
+    const time = Math.max(since, (this.#policy && this.#read(length - 1)?.since) ?? 0);
+    this.#rows.replace(totals, this.#set, this.#name, [length]);
+    this.#rows.insert(totals, this.#set, `${this.#name} ${length}`, [time, serial, ...amounts]);
   }
 
-  /** Returns the `max` that a subject had just before `time`. The first known values cover all earlier time. */
-  maxBefore(time: number, subject: string, override: Override | undefined): bigint {
+  lastBefore(time: number): MaxChange | undefined {
+    return this.#read(this.#countBefore(time));
+  }
+
+  /** @param deletion - the serial of a deletion of the policy, which has ended the earlier overrides. */
+  valueBefore(time: number, current?: bigint, deletion: number = 0): bigint | undefined {
+    const last = this.lastBefore(time);
+    if ((last?.serial ?? 0) < deletion) return undefined;
+    if (last !== undefined) return last.after;
+    const first = this.#read(1);
+    return first === undefined ? current : first.before;
+  }
+
+  timesBetween(since: number, until: number): number[] {
+    const times: number[] = [];
+    for (let number = this.#countBefore(until); times.length < RANGE_CHANGES_MAX; number--) {
+      const time = this.#read(number)?.since ?? since;
+      if (time <= since) break;
+      times.push(time);
+    }
+    return times;
+  }
+
+  #countBefore(time: number): number {
+    let [low, high] = [0, this.#length()];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if ((this.#read(middle)?.since ?? time) < time) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+
+  #length(): number {
+    return wire.decodeCount(this.#rows.fields(this.#set, this.#name)?.[0] ?? 0);
+  }
+
+  #read(number: number): MaxChange | undefined {
+    const fields = number > 0 && this.#rows.fields(this.#set, `${this.#name} ${number}`);
+    if (!fields) return undefined;
+    const [since, serial] = [wire.decodeCount(fields[0]), wire.decodeCount(fields[1])];
+    const [before, after] = fields.slice(2).map((max) => wire.decodeOptional(max, wire.decodeInt64));
+    return {
+      since: this.#policy ? changeTime(this.#policy, { since, serial }) : since,
+      serial,
+      before,
+      after,
+    };
+  }
+}
+
+/** @param change - `after` is the ID of the plan. */
+export function recordAssignment(rows: PeriodRows, totals: Digest, subject: string, change: MaxChange): void {
+  new Series(rows, ASSIGNMENT_SET, subjectSeries(subject)).append(totals, change);
+}
+
+export interface HistoryView {
+  readonly time: number;
+  readonly periods: PeriodRows;
+  readonly plans: PlanRows;
+}
+
+/** The limits that one subject has had in one policy. */
+export class LimitHistory {
+  readonly view: HistoryView;
+  readonly owner: PolicySubject;
+  readonly override: Override | undefined;
+
+  constructor(view: HistoryView, owner: PolicySubject, override: Override | undefined) {
+    this.view = view;
+    this.owner = owner;
+    this.override = override;
+  }
+
+  /** Returns the `max` just before `time`, or the current one for a later time. The first known values cover all earlier time. */
+  maxBefore(time: number): bigint {
+    const { view, override } = this;
+    const { policy, subject } = this.owner;
+    const { settings, past } = policy;
     const own = override?.settings?.max;
-    const { settings, past } = this.#policy;
-    if ((past?.maxChangedAt ?? 0) < time) return own ?? settings.max;
-    const deletion = this.#lastBefore(DELETION_SERIES, time)?.serial ?? 0;
+    if ((past?.maxChangedAt ?? 0) < time)
+      return own ?? view.plans.limit(policy, subject, Math.min(view.time, time - 1))?.max ?? settings.max;
+    const deletion = this.#series(DELETION_SERIES).lastBefore(time)?.serial ?? 0;
     return (
-      this.#valueBefore(subjectSeries(subject), time, own ?? override?.endedMax, deletion) ??
-      this.#valueBefore(POLICY_SERIES, time, settings.max, 0) ??
+      this.#series(subjectSeries(subject)).valueBefore(time, own ?? override?.endedMax, deletion) ??
+      this.#planBefore(time)?.valueBefore(time) ??
+      this.#series(POLICY_SERIES).valueBefore(time) ??
       settings.max
     );
   }
 
-  /** Returns the times after `since` at which a subject's `max` may have changed, in order. */
-  changesAfter(since: number, subject: string): number[] {
-    if ((this.#policy.past?.maxChangedAt ?? 0) <= since) return [];
-    const times: number[] = [];
-    for (const series of [POLICY_SERIES, subjectSeries(subject)]) {
-      const length = this.#length(series);
-      for (let number = length; number > length - RATE_CHANGES_MAX; number--) {
-        const time = this.#read(series, number)?.since ?? since;
-        if (time <= since) break;
-        times.push(time);
-      }
-    }
-    return times.sort((a, b) => a - b);
+  /** Returns the times after `since` and before `until` at which the `max` may have changed, in order. */
+  changesBetween(since: number, until: number): number[] {
+    const { policy, subject } = this.owner;
+    const scheduled = this.#dueChange(until)?.from ?? since;
+    const times = scheduled > since ? [scheduled] : [];
+    if ((policy.past?.maxChangedAt ?? 0) <= since) return times;
+    if (policy.plans !== undefined) times.push(...this.#assignments().timesBetween(since, until));
+    const plans = [since, ...times].flatMap((time) => this.#planBefore(time + 1) ?? []);
+    const others = [POLICY_SERIES, DELETION_SERIES, subjectSeries(subject)].map((name) => this.#series(name));
+    for (const series of [...plans, ...others]) times.push(...series.timesBetween(since, until));
+    return [...new Set(times)].sort((a, b) => a - b);
   }
 
-  /** @param deletion - the serial of a deletion of the policy, which has ended the earlier overrides. */
-  #valueBefore(
-    series: string,
-    time: number,
-    current: bigint | undefined,
-    deletion: number,
-  ): bigint | undefined {
-    const last = this.#lastBefore(series, time);
-    if ((last?.serial ?? 0) < deletion) return undefined;
-    if (last !== undefined) return last.after;
-    const first = this.#read(series, 1);
-    return first === undefined ? current : first.before;
+  /** A scheduled change that has taken effect before `time`, but whose timer has not run yet. */
+  #dueChange(time: number): ScheduledChange | undefined {
+    const next =
+      this.owner.policy.plans === undefined ? undefined : this.view.plans.scheduled(this.owner.subject);
+    return next !== undefined && next.from < time && next.from <= this.view.time ? next : undefined;
   }
 
-  #lastBefore(series: string, time: number): MaxChange | undefined {
-    let found: MaxChange | undefined;
-    for (let [low, high] = [1, this.#length(series)]; low <= high; ) {
-      const middle = Math.ceil((low + high) / 2);
-      const change = this.#read(series, middle);
-      if (change !== undefined && change.since < time) [found, low] = [change, middle + 1];
-      else high = middle - 1;
-    }
-    return found;
+  #planBefore(time: number): Series | undefined {
+    if (this.owner.policy.plans === undefined) return undefined;
+    const due = this.#dueChange(time);
+    const id = due === undefined ? this.#assignments().valueBefore(time) : this.view.plans.plan(due.plan)?.id;
+    return id === undefined ? undefined : this.#series(planSeries(id));
   }
 
-  #length(series: string): number {
-    return wire.decodeCount(this.#rows.fields(lineageSet(this.#policy), series)?.[0] ?? 0);
+  #assignments(): Series {
+    return this.#series(subjectSeries(this.owner.subject), ASSIGNMENT_SET);
   }
 
-  #read(series: string, number: number): MaxChange | undefined {
-    const fields = number > 0 && this.#rows.fields(lineageSet(this.#policy), `${series} ${number}`);
-    if (!fields) return undefined;
-    const [since, serial] = [wire.decodeCount(fields[0]), wire.decodeCount(fields[1])];
-    const [before, after] = fields.slice(2).map((max) => wire.decodeOptional(max, wire.decodeInt64));
-    return { since: changeTime(this.#policy, { since, serial }), serial, before, after };
+  #series(name: string, set: string = lineageSet(this.owner.policy)): Series {
+    return new Series(this.view.periods, set, name, this.owner.policy);
   }
 }

@@ -18,6 +18,10 @@ export function withPast(policy: Policy, time: number, changes: Partial<PolicyPa
   return { ...policy, past: { ...readPast(policy, time), ...changes } };
 }
 
+export function withMaxChange(policy: Policy, time: number, since: number): Policy {
+  return withPast(policy, time, { maxChangedAt: Math.max(readPast(policy).maxChangedAt, since) });
+}
+
 export function longestPeriodMs({ settings: { unit = "minute" } }: Policy): number {
   return LONGEST_PERIOD_MS[unit];
 }

@@ -5,10 +5,11 @@
 
 import { defined } from "../../base/index.ts";
 import type { Transaction } from "../apply/transaction.ts";
+import { OpenAccount } from "../credits/account.ts";
 import { PERIOD_CLEANUP, putState, scheduleCleanup } from "../limiter/states.ts";
 import type { LimitState, Policy } from "../limiter/types.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
-import { PERIODS, type PolicySubject, referralSet } from "../working-set/period-rows.ts";
+import { PERIODS, type PolicySubject, periodSet } from "../working-set/period-rows.ts";
 import { RULES } from "../working-set/rule-rows.ts";
 import { longestPeriodMs, readPast, withPast } from "./past.ts";
 import { periodKey } from "./subject-periods.ts";
@@ -18,7 +19,7 @@ import type { PolicyPast, StoredPeriod } from "./types.ts";
 export const PERIOD_TIMER = "\u0002";
 
 function setTimer(transaction: Transaction, owner: PolicySubject, name: string, at: number): void {
-  const key = PERIOD_TIMER + referralSet(owner, name);
+  const key = PERIOD_TIMER + periodSet(owner, name);
   putState(transaction, { key, since: 0, used: 0n, rest: 0n, at });
 }
 
@@ -67,21 +68,21 @@ export function endRunningPeriod({ workingSet, totals }: Transaction, owner: Pol
   return since;
 }
 
-/** A period takes this many referrals with it, and leaves the others to later entries. */
-const REFERRALS_REMOVED = 16;
+/** A period takes this many rows of its set with it, and leaves the others to later entries. */
+const ROWS_REMOVED = 16;
 
 /** @param timer - a timer that is due, and has been removed. */
 export function expirePeriod(transaction: Transaction, timer: LimitState): void {
   const { workingSet, totals, writeSet } = transaction;
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
-  const referrals = timer.key.slice(PERIOD_TIMER.length);
-  const [policyName = "", lineage, subject = "", name = ""] = referrals.split(":");
+  const set = timer.key.slice(PERIOD_TIMER.length);
+  const [policyName = "", lineage, subject = "", name = ""] = set.split(":");
   const policy = rules.lineage(policyName, Number(lineage));
-  const removeReferrals = (): void => {
-    if (rows.removeLowest(totals, referrals, REFERRALS_REMOVED) === REFERRALS_REMOVED)
-      scheduleCleanup(transaction, PERIOD_CLEANUP, referrals);
+  const removeSet = (): void => {
+    if (rows.removeLowest(totals, set, ROWS_REMOVED) === ROWS_REMOVED)
+      scheduleCleanup(transaction, PERIOD_CLEANUP, set);
   };
-  if (policy === undefined) return removeReferrals();
+  if (policy === undefined) return removeSet();
   const owner = { policy, subject };
   const period = defined(rows.period(owner, name), "periods: a timer has a period");
   const counter = writeSet.at(periodKey(owner, name));
@@ -103,6 +104,9 @@ export function expirePeriod(transaction: Transaction, timer: LimitState): void 
     return setTimer(transaction, owner, name, removalAt);
   }
   rows.remove(totals, owner, period);
-  if (period.hasReferrals) removeReferrals();
+  if (period.hasReferrals || period.hasLedger) removeSet();
+  const account = period.hasLedger ? new OpenAccount(rows, owner) : undefined;
+  if (account?.ledger?.name === name) account.ledger = undefined;
+  account?.store({ putRow: (...row) => rows.replace(totals, ...row) });
   if (searchUntil > removedUntil) changePast(transaction, policy, { removedUntil: searchUntil });
 }

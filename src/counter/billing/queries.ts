@@ -1,5 +1,8 @@
 /** The reads with which a usage report describes the counters that it has scanned. */
 
+import { Balance } from "../credits/balance.ts";
+import type { Grouping } from "../event-log/subtotals.ts";
+import { PLANS } from "../working-set/plan-rows.ts";
 import { hasExpiredStates } from "../limiter/states.ts";
 import type { Policy } from "../limiter/types.ts";
 import { PERIODS } from "../working-set/period-rows.ts";
@@ -19,10 +22,29 @@ export type PeriodQuery =
   | {
       readonly kind: "periodLimits";
       readonly policy: Policy;
-      readonly periods: readonly { readonly subject: string; readonly until: number }[];
+      readonly periods: readonly UsedPeriod[];
+      readonly groupBy?: Grouping | undefined;
       /** The first and the last `nominalUntil` that the report selects. */
       readonly ends: readonly [number, number];
     };
+
+interface UsedPeriod extends Pick<PeriodBounds, "from" | "until"> {
+  readonly subject: string;
+  readonly key: string;
+  /** As the scan has found them. They apply only if the counter has expired since. */
+  readonly used: bigint;
+  readonly held: bigint;
+}
+
+/** All from one state, so that the parts add up. */
+export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
+  /** The limit just before the end of the period, or now if it has not ended. */
+  readonly max: bigint;
+  readonly granted: bigint;
+  readonly overage: bigint;
+  /** With `groupBy`: by label, or by the start of the day. The rest of `used` is in no subtotal. */
+  readonly subtotals?: ReadonlyMap<string | number, bigint> | undefined;
+}
 
 export interface ListedPeriod extends PeriodBounds {
   /** The subject's next stored period, if it starts within a period of this one's end. */
@@ -31,9 +53,13 @@ export interface ListedPeriod extends PeriodBounds {
 
 export type PeriodAnswer =
   | { readonly kind: "storedPeriods"; readonly periods: readonly (ListedPeriod | undefined)[] }
-  | { readonly kind: "periodLimits"; readonly limits: readonly bigint[]; readonly mayHaveExpired: boolean };
+  | {
+      readonly kind: "periodLimits";
+      readonly amounts: readonly PeriodAmounts[];
+      readonly mayHaveExpired: boolean;
+    };
 
-export function runPeriodQuery(workingSet: WorkingSet, query: PeriodQuery): PeriodAnswer {
+export function runPeriodQuery(workingSet: WorkingSet, query: PeriodQuery, time: number): PeriodAnswer {
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
   const policy = rules.lineage(query.policy.name, readPast(query.policy).lineage) ?? query.policy;
   if (query.kind === "storedPeriods") {
@@ -45,11 +71,27 @@ export function runPeriodQuery(workingSet: WorkingSet, query: PeriodQuery): Peri
     });
     return { kind: query.kind, periods };
   }
-  const history = new LimitHistory(rows, policy);
-  const limits = query.periods.map(({ subject, until }) =>
-    history.maxBefore(until, subject, rules.override(policy, subject)),
-  );
   const totals = workingSet.totals();
+  const view = { time, periods: rows, plans: workingSet.rows(PLANS) };
+  const amounts = query.periods.map(({ subject, key, from, until, ...scanned }): PeriodAmounts => {
+    const [owner, name] = [{ policy, subject }, key.slice(key.lastIndexOf(":") + 1)];
+    const history = new LimitHistory(view, owner, rules.override(policy, subject));
+    const { value, held = 0n } = workingSet.read(key) ?? {
+      value: scanned.used + scanned.held,
+      held: scanned.held,
+    };
+    const [max, used] = [history.maxBefore(until), value - held];
+    const period = rows.period(owner, name) ?? { name, from, until, isInferred: true, hasLedger: false };
+    const { granted, overage } = new Balance(history, period, { max, recorded: used, offset: 0n });
+    return {
+      used,
+      held,
+      max,
+      granted,
+      overage,
+      subtotals: query.groupBy && workingSet.eventLog.subtotals(key, query.groupBy),
+    };
+  });
   const { firstExpired, lastExpired, legacyUntil } = readPast(policy);
   const [first, last] = query.ends;
   const hasExpired = lastExpired > 0 && Math.max(first, firstExpired) <= Math.min(last, lastExpired);
@@ -57,7 +99,7 @@ export function runPeriodQuery(workingSet: WorkingSet, query: PeriodQuery): Peri
   const unknownUntil = hasExpiredStates({ workingSet, totals }) ? totals.time : legacyUntil;
   return {
     kind: query.kind,
-    limits,
+    amounts,
     mayHaveExpired: hasExpired || mayHaveExpired(policy, query.ends, totals.time, unknownUntil),
   };
 }

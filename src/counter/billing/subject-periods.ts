@@ -142,6 +142,7 @@ export class SubjectPeriods {
       hadCounter: false,
       hasReferrals: false,
       hasExpired: false,
+      hasLedger: false,
     };
   }
 

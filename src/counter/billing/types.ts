@@ -24,6 +24,8 @@ export interface StoredPeriod extends PeriodBounds {
   readonly hadCounter: boolean;
   readonly hasReferrals: boolean;
   readonly hasExpired: boolean;
+  /** See credits/types.ts. */
+  readonly hasLedger: boolean;
 }
 
 /** The event `id`, whose timestamp lies in the period `name`, was counted in the period `target`. */

@@ -57,6 +57,10 @@ const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
   POLICY_CHANGED: 17,
   EVENT_CONFLICT: 18,
   WRONG_TYPE: 19,
+  PLAN_NOT_FOUND: 20,
+  PLAN_CONFLICT: 21,
+  GRANT_NOT_FOUND: 22,
+  GRANT_CONFLICT: 23,
 };
 
 const CODES: ReadonlyMap<unknown, RefusalCode> = new Map(

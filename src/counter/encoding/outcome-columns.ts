@@ -15,7 +15,7 @@
  *     range     key, value, held, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?, small?, held?, event?
  *     verdict   isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter   -1 or "" if absent
- *               and then flags, held?, event?
+ *               and then flags, extra?, (slot, until)?, held?, event?
  *     event     flags, at, by?
  *
  * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
@@ -188,7 +188,18 @@ class Packer {
       this.#number(verdict.resetAt ?? -1);
       this.#number(verdict.retryAfterMs ?? -1);
       this.#string(verdict.counter ?? "");
-      this.#number(flagIfSet(verdict.held, HAS_HELD) | flagIfSet(verdict.event, HAS_EVENT));
+      const { extra, slot, held, event } = verdict;
+      this.#number(
+        flagIfSet(extra, HAS_AMOUNT) |
+          flagIfSet(slot, HAS_HOLD) |
+          flagIfSet(held, HAS_HELD) |
+          flagIfSet(event, HAS_EVENT),
+      );
+      if (extra !== undefined) this.#int64(extra);
+      if (slot !== undefined) {
+        this.#string(slot.id);
+        this.#number(slot.until);
+      }
       this.#heldAndEvent(verdict);
     }
   }
@@ -352,7 +363,7 @@ class Unpacker {
   }
 
   #verdict(): Verdict {
-    const verdict = {
+    const verdict: Draft<Verdict> = {
       isExceeded: this.#number() === 1,
       isEnforced: this.#number() === 1,
       capacity: this.#int64(),
@@ -362,7 +373,10 @@ class Unpacker {
       retryAfterMs: this.#optionalNumber(),
       counter: this.#string() || undefined,
     };
-    return this.#withHeldAndEvent<Verdict>(verdict, this.#number());
+    const flags = this.#number();
+    if ((flags & HAS_AMOUNT) !== 0) verdict.extra = this.#int64();
+    if ((flags & HAS_HOLD) !== 0) verdict.slot = { id: this.#string(), until: this.#number() };
+    return this.#withHeldAndEvent<Verdict>(verdict, flags);
   }
 
   #withHeldAndEvent<Result extends HeldAndEvent>(result: Draft<Result>, flags: number): Result {

@@ -7,7 +7,6 @@
 import { hash52 } from "../../base/index.ts";
 import type { Sum } from "../types.ts";
 import { type MapTable, mapTable } from "../working-set/map-rows.ts";
-import { decodeInteger } from "../working-set/table.ts";
 
 /** An append changes the chain in place, because a copy for each event would live long enough to burden the collector. */
 export interface Chain {
@@ -18,47 +17,78 @@ export interface Chain {
   /** These two include the counter's events from before cluster version 6, which come first in its statement. */
   count: number;
   amount: bigint;
+  /** The day of the last event, and the amount that the day's subtotal lacks (see subtotals.ts). */
+  day: number;
+  dayAmount: bigint;
+  /** The numbers of subtotals. */
+  days: number;
+  labels: number;
   /** The links of all levels, as seen from the next event. */
   readonly links: number[];
 }
 
 const FAN_OUT = 16;
-const CHAIN_BYTES = 180;
+const CHAIN_BYTES = 240;
 
 export const CHAINS: MapTable<Chain> = mapTable<Chain>({
   name: "event_chains",
   format: 5,
-  // The amount is text, because it can exceed 64 bits.
-  schema: `CREATE TABLE event_chains (
-    key TEXT PRIMARY KEY, first INTEGER NOT NULL, length INTEGER NOT NULL, number INTEGER NOT NULL, amount TEXT NOT NULL,
-    links TEXT NOT NULL, hash INTEGER NOT NULL
-  ) STRICT, WITHOUT ROWID;`,
-  columns: ["key", "first", "length", "number", "amount", "links"],
+  // `numbers` is a list in text, because the amounts can exceed 64 bits.
+  schema:
+    "CREATE TABLE event_chains (key TEXT PRIMARY KEY, numbers TEXT NOT NULL, hash INTEGER NOT NULL) STRICT, WITHOUT ROWID;",
+  columns: ["key", "numbers"],
   count: ({ eventChains = 0 }) => eventChains,
   cacheShare: 1 / 8,
-  encode: ({ key, first, length, count, amount, links }) => [
+  encode: (chain) => [chain.key, listParts(chain).slice(2).join(" ")],
+  decode([key, numbers]) {
+    if (typeof key !== "string" || typeof numbers !== "string" || !/^-?\d+ -?\d+( \d+)+$/.test(numbers))
+      return undefined;
+    const fields = numbers.split(" ");
+    const [amount = 0n, dayAmount = 0n] = fields.slice(0, 2).map(BigInt);
+    const [first = 0, length = 0, count = 0, day = 0, days = 0, labels = 0, ...links] = fields
+      .slice(2)
+      .map(Number);
+    return { key, first, length, count, amount, day, dayAmount, days, labels, links };
+  },
+  bytes: () => CHAIN_BYTES,
+  hash: (chain) => hash52(listParts(chain)),
+});
+
+function listParts({
+  key,
+  amount,
+  dayAmount,
+  first,
+  length,
+  count,
+  day,
+  days,
+  labels,
+  links,
+}: Chain): (string | number)[] {
+  return [
+    "event_chains",
     key,
+    toPart(amount),
+    toPart(dayAmount),
     first,
     length,
     count,
-    `${amount}`,
-    links.join(" "),
-  ],
-  decode(columns) {
-    const [key, , , , amount, links] = columns;
-    const [first, length, count] = columns.slice(1, 4).map(decodeInteger);
-    if (first === undefined || length === undefined || count === undefined) return undefined;
-    if (typeof key !== "string" || typeof amount !== "string" || typeof links !== "string") return undefined;
-    if (!/^-?\d+$/.test(amount) || !/^[\d ]+$/.test(links)) return undefined;
-    return { key, first, length, count, amount: BigInt(amount), links: links.split(" ").map(Number) };
-  },
-  bytes: () => CHAIN_BYTES,
-  hash: ({ key, first, length, count, amount, links }) =>
-    hash52(["event_chains", key, first, length, count, `${amount}`, ...links]),
-});
+    day,
+    days,
+    labels,
+    ...links,
+  ];
+}
+
+/** Formatting a bigint takes longer than the whole hash. */
+function toPart(amount: bigint): string | number {
+  const number = Number(amount);
+  return number >= 0 && Number.isSafeInteger(number) ? number : `${amount}`;
+}
 
 export function startChain(key: string, first: number, { count, amount }: Sum): Chain {
-  return { key, first, length: 0, count, amount, links: [] };
+  return { key, first, length: 0, count, amount, day: 0, dayAmount: 0n, days: 0, labels: 0, links: [] };
 }
 
 /** The number of levels on which an event lies. @param ordinal - 1 for the first event of a chain. */

@@ -10,16 +10,18 @@ import { SUMS, type SumRows } from "../working-set/sum-rows.ts";
 import type { OpenRows, StoredRows } from "../working-set/table.ts";
 import { CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
 import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
+import { type Grouping, SUBTOTALS, type SubtotalRows } from "./subtotals.ts";
 import { IdIndex } from "./id-index.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
 
-export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "record">;
+export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "label" | "record">;
 
 export class EventLog {
   readonly #log: LogRows;
   readonly #chains: MapRows<Chain>;
   readonly #dead: DeadChainRows["queue"];
   readonly #sums: SumRows;
+  readonly #subtotals: SubtotalRows;
   readonly #index: IdIndex;
   readonly #stored: StoredRows;
   /** False in a cluster without events, which saves a lookup for each deleted counter. */
@@ -30,6 +32,7 @@ export class EventLog {
     this.#chains = rows(CHAINS);
     this.#dead = rows(DEAD_CHAINS).queue;
     this.#sums = rows(SUMS);
+    this.#subtotals = rows(SUBTOTALS);
     this.#index = new IdIndex(rows, stored, totals, bytesMax);
     this.#stored = stored;
     this.#mayHaveChains = Boolean(totals.eventChains);
@@ -47,6 +50,11 @@ export class EventLog {
   /** Includes the events from before cluster version 6. */
   sum(key: string): Sum {
     return this.chain(key) ?? this.#sums.sum("events", key);
+  }
+
+  subtotals(key: string, grouping: Grouping): ReadonlyMap<string | number, bigint> {
+    const chain = this.chain(key);
+    return chain === undefined ? new Map() : this.#subtotals.list(chain, grouping);
   }
 
   find(key: string, id: string): RecordedEvent | undefined {
@@ -82,13 +90,14 @@ export class EventLog {
     if (known !== undefined) countChain(totals, known, -1);
     const chain = known ?? startChain(key, serial, this.#sums.sum("events", key));
     const { first, links } = chain;
-    for (const { id, at, record } of events) {
+    for (const { id, at, label, record } of events) {
       assert(record.position === ++chain.count, "events: a statement has no gaps");
       const levels = countLevels(++chain.length);
-      const event = { chain: first, id, at, record, links: links.slice(0, levels) };
+      const event = { chain: first, id, at, label, record, links: links.slice(0, levels) };
       totals.digest = digestAdd(totals.digest, this.#log.append(event));
       for (let level = 0; level < levels; level++) links[level] = serial;
       this.#index.add(totals, serial++, first, id);
+      this.#subtotals.count(totals, chain, event);
       chain.amount += record.by;
     }
     totals.eventSerial = serial;
@@ -122,8 +131,10 @@ export class EventLog {
       this.#index.remove(totals, row.serial);
       totals.digest = digestRemove(digestRemove(totals.digest, EVENT_LOG.hash(row)), DEAD_CHAINS.hash(dead));
       totals.deadChains--;
-      if (last === undefined) this.#dead.delete(dead);
-      else this.#addDead(totals, { first: dead.first, last });
+      if (last === undefined) {
+        this.#dead.delete(dead);
+        left -= this.#subtotals.removeChain(totals, dead.first);
+      } else this.#addDead(totals, { first: dead.first, last });
     }
   }
 

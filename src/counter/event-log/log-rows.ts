@@ -1,7 +1,7 @@
 /**
  * The recorded events of all counters, in the order of their serials.
  *
- *     event  [chain, id, at, time - at, position, by, value, revision, [serial - link ...], held?, requested?, reserved?]
+ *     event  [chain, id, at, time - at, position, by, value, revision, [serial - link ...], held?, requested?, reserved?, label?]
  */
 
 import { crc32c, type Hash52, hash52 } from "../../base/index.ts";
@@ -15,6 +15,7 @@ export interface LoggedEvent {
   readonly chain: number;
   readonly id: string;
   readonly at: number;
+  readonly label: string | undefined;
   readonly record: EventRecord;
   /** See chains.ts. */
   readonly links: readonly number[];
@@ -154,9 +155,14 @@ export class LogRows {
 
 const REQUIRED_FIELDS = 9;
 
-function writeEvent(out: WireWriter, serial: number, { chain, id, at, record, links }: LoggedEvent): void {
+function writeEvent(
+  out: WireWriter,
+  serial: number,
+  { chain, id, at, label, record, links }: LoggedEvent,
+): void {
   const { by, held, requested, reserved } = record;
-  const optional = reserved !== undefined ? 3 : requested !== by ? 2 : Number(held !== 0n);
+  const optional =
+    label !== undefined ? 4 : reserved !== undefined ? 3 : requested !== by ? 2 : Number(held !== 0n);
   out.array(REQUIRED_FIELDS + optional);
   out.number(chain);
   out.string(id);
@@ -171,16 +177,31 @@ function writeEvent(out: WireWriter, serial: number, { chain, id, at, record, li
   if (optional > 0) out.int64(held);
   if (optional > 1) out.int64(requested);
   if (optional > 2) out.int64(reserved);
+  if (optional > 3) out.string(label);
 }
 
 export function decodeEvent({ serial, bytes }: LogRow): LoggedEvent {
-  const [chain, id, timestamp, delay, position, by, value, revision, links, held, requested, reserved] =
-    wire.unpackArray(bytes);
+  const [
+    chain,
+    id,
+    timestamp,
+    delay,
+    position,
+    by,
+    value,
+    revision,
+    links,
+    held,
+    requested,
+    reserved,
+    label,
+  ] = wire.unpackArray(bytes);
   const at = wire.decodeCount(timestamp);
   return {
     chain: wire.decodeCount(chain),
     id: wire.decodeString(id),
     at,
+    label: wire.decodeOptional(label, wire.decodeString),
     record: {
       position: wire.decodeCount(position),
       by: wire.decodeInt64(by),

@@ -3,7 +3,7 @@
 import type { IdState, OpenCounter } from "../apply/open-counters.ts";
 import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
 import { clampToInt64 } from "../proposal/validate.ts";
-import type { EventRecord } from "../types.ts";
+import type { EventRecord, EventState } from "../types.ts";
 import type { EventResult } from "./event-result.ts";
 
 export function otherAmount({ requested }: EventRecord): CommandRefusal {
@@ -20,16 +20,16 @@ export const MIXED_EVENT: CommandRefusal = {
   detail: "The event is new for some of its operations, and a repeat for others.",
 };
 
-type NewEvent = Pick<EventRecord, "by" | "requested"> & { readonly at: number };
+type NewEvent = Pick<EventRecord, "by" | "requested"> & Pick<EventState, "at" | "label">;
 
 /** Appends an event to the statement, and ends its hold. The counter must have its new value and revision already. */
 export function recordEvent(
   { writeSet, totals }: CounterTransaction,
   counter: OpenCounter,
   id: string,
-  { at, by, requested }: NewEvent,
+  { at, label, by, requested }: NewEvent,
 ): void {
-  const { hold } = writeSet.id(counter, id);
+  const { hold, event } = writeSet.id(counter, id);
   const record = {
     position: writeSet.sum(counter, "events").count + 1,
     by,
@@ -40,7 +40,11 @@ export function recordEvent(
     held: clampToInt64(writeSet.held(counter) - (hold?.hold?.by ?? 0n)),
     revision: counter.revision,
   };
-  writeSet.putId(counter, id, { isPresent: true, hold: undefined, event: { at, record } });
+  writeSet.putId(counter, id, {
+    isPresent: true,
+    hold: undefined,
+    event: { at, label: label ?? event?.label, record },
+  });
 }
 
 /** Makes a hold permanent with the amount `by`. The hold of an event is recorded in the statement. */

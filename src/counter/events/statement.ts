@@ -19,6 +19,7 @@ export interface StatementQuery {
 export interface ListedEvent extends EventRecord {
   readonly id: string;
   readonly at: number;
+  readonly label?: string | undefined;
 }
 
 export interface Statement {
@@ -71,6 +72,6 @@ function readDownwards(
   return events;
 }
 
-function toListed(id: string, { at, record }: EventState): ListedEvent {
-  return { id, at, ...defined(record, "statement: a listed event is recorded") };
+function toListed(id: string, { at, label, record }: EventState): ListedEvent {
+  return { id, at, label, ...defined(record, "statement: a listed event is recorded") };
 }

@@ -15,8 +15,11 @@ import { isSubjectOutdated } from "./ip-subjects.ts";
 import { findEvent, type OpenEvent } from "./limit-events.ts";
 import { Bucket, CounterMeter, type CounterTarget, type LimitView, type Meter } from "./meters.ts";
 import { calendarSerial, NO_POLICY, POLICY_CHANGED } from "./rules.ts";
+import type { StoredPeriod } from "../billing/types.ts";
+import { QuotaMeter } from "../credits/quota-meter.ts";
+import { SLOTS_SUFFIX, SlotMeter } from "./slots.ts";
 import { SlidingWindow } from "./sliding-window.ts";
-import { type Limit, limitKey, type Override, type Rule } from "./types.ts";
+import { type Limit, limitKey, type Rule } from "./types.ts";
 
 /** The last segment of the counter of a policy's fixed window. */
 const WINDOW_SUFFIX = ":window";
@@ -24,6 +27,10 @@ const WINDOW_SUFFIX = ":window";
 const NEEDS_PERIODS: CommandRefusal = {
   code: "INVALID_BODY",
   detail: "A timestamp can only select a period, and this limit has a window.",
+};
+const NO_REFUND: CommandRefusal = {
+  code: "INVALID_BODY",
+  detail: "A concurrency limit takes no negative cost. Release the slot instead.",
 };
 const NO_USAGE: CommandRefusal = {
   code: "INVALID_BODY",
@@ -49,7 +56,7 @@ interface FoundRule {
   readonly isEnforced: boolean;
   /** Absent for a rule in the request. */
   readonly owner?: PolicySubject;
-  readonly override?: Override | undefined;
+  readonly history?: LimitHistory;
 }
 
 export function hasPeriods({ periods, proposal }: Limit): boolean {
@@ -78,7 +85,7 @@ export function usageRefusal(
     const found = findRule(view, rules, limit);
     if ("code" in found) return { refusal: found, position };
     const { owner, rule } = found;
-    const mayHaveHolds = !view.isLegacy && rule.algorithm === "fixed";
+    const mayHaveHolds = !view.isLegacy && (rule.algorithm === "fixed" || rule.algorithm === "concurrent");
     if (!hasPeriods(limit) && !mayHaveHolds) return { refusal: NO_USAGE, position };
     for (const proposal of [limit.proposal, limit.running])
       if (owner && proposal && !new SubjectPeriods(view, owner).adopt(proposal))
@@ -94,6 +101,7 @@ export function openCharge(view: LimitView, rules: RuleRows, limit: Limit): Char
   const key = limitKey(limit);
   if (!hasPeriods(limit) && limit.at !== undefined && limit.event === undefined) return NEEDS_PERIODS;
   if (rule.algorithm === "fixed") return openCounter(view, limit, found);
+  if (rule.algorithm === "concurrent") return openSlots(view, limit, found);
   const windowMs = defined(rule.windowMs, "limit: only a fixed limit lacks a window");
   const meter =
     rule.algorithm === "bucket"
@@ -109,11 +117,8 @@ function isOutside(
   return range !== undefined && (time < range.from || time >= range.until);
 }
 
-function findRule(
-  { time: now, isLegacy }: LimitView,
-  rules: RuleRows,
-  limit: Limit,
-): FoundRule | CommandRefusal {
+function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | CommandRefusal {
+  const { time: now, isLegacy } = view;
   const { at: time = now, periods, proposal, running } = limit;
   if (!("policy" in limit))
     return isOutside(time, periods) ? POLICY_CHANGED : { rule: limit.rule, isEnforced: true };
@@ -129,30 +134,42 @@ function findRule(
     return POLICY_CHANGED;
   if (resolved?.serial !== (settings.unit && calendarSerial(policy, override))) return POLICY_CHANGED;
   const own = override?.settings;
+  const planned = policy.plans ? view.plans.limit(policy, subject, now) : undefined;
   const rule =
-    own === undefined
+    (own ?? planned) === undefined
       ? settings
-      : { ...settings, max: own.max ?? settings.max, burst: own.burst ?? settings.burst };
+      : {
+          ...settings,
+          max: own?.max ?? planned?.max ?? settings.max,
+          burst: own?.burst ?? planned?.burst ?? settings.burst,
+        };
+  const owner = { policy, subject };
   return {
     rule,
-    isEnforced: own?.enforce ?? settings.enforce,
-    owner: { policy, subject },
-    override,
+    isEnforced: own?.enforce ?? planned?.enforce ?? settings.enforce,
+    owner,
+    history: new LimitHistory(view, owner, override),
   };
 }
 
-function findMaxBefore(view: LimitView, { rule, owner, override }: FoundRule, time: number): bigint {
-  if (owner === undefined || time > view.time) return rule.max;
-  return new LimitHistory(view.periods, owner.policy).maxBefore(time, owner.subject, override);
+function findMaxBefore(view: LimitView, { rule, history }: FoundRule, time: number): bigint {
+  return history === undefined || time > view.time ? rule.max : history.maxBefore(time);
 }
 
 function listRates(view: LimitView, found: FoundRule, since: number): { since: number; max: bigint }[] {
-  const { owner } = found;
-  const changes =
-    owner === undefined
-      ? []
-      : new LimitHistory(view.periods, owner.policy).changesAfter(since, owner.subject);
+  const changes = found.history?.changesBetween(since, view.time + 1) ?? [];
   return [since, ...changes].map((since) => ({ since, max: findMaxBefore(view, found, since + 1) }));
+}
+
+function openSlots(view: LimitView, limit: Limit, { rule, isEnforced }: FoundRule): Charge | CommandRefusal {
+  const [key, { event: id, at }] = [limitKey(limit) + SLOTS_SUFFIX, limit];
+  const refusal = limit.cost < 0n ? NO_REFUND : refuseType(view.small(key));
+  if (refusal !== undefined) return refusal;
+  const event =
+    id === undefined
+      ? undefined
+      : findEvent(view, { id, given: at }, [{ key }], () => Number.POSITIVE_INFINITY).event;
+  return { limit, isEnforced, meter: new SlotMeter(view, key, rule.max, event), event };
 }
 
 function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | CommandRefusal {
@@ -161,10 +178,24 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
   const { target, event, lateness, adopt, store, needsReferral } = chosen;
   const wrongType = refuseType(view.small(target.key));
   if (wrongType !== undefined) return wrongType;
-  const { rule, isEnforced } = found;
+  const { rule, isEnforced, history } = found;
   const max = findMaxBefore(view, found, target.period?.until ?? Number.POSITIVE_INFINITY);
-  const meter = new CounterMeter(view, target, max === rule.max ? rule : { ...rule, max }, "policy" in limit);
+  const dated = max === rule.max ? rule : { ...rule, max };
+  const { key, period } = target;
+  const reservedAt = event?.state === "held" ? event.event?.at : undefined;
+  const meter =
+    history !== undefined && isStored(period)
+      ? new QuotaMeter(
+          view,
+          { key, period, history, at: event?.at ?? limit.at ?? view.time, reservedAt },
+          dated,
+        )
+      : new CounterMeter(view, target, dated, "policy" in limit);
   return { limit, meter, isEnforced, event, lateness, adopt, store, needsReferral };
+}
+
+function isStored(period: CounterTarget["period"]): period is StoredPeriod {
+  return period !== undefined && "hasLedger" in period;
 }
 
 function chooseCounter(view: LimitView, limit: Limit, { rule, owner }: FoundRule): ChosenCounter | undefined {

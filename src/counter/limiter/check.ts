@@ -12,11 +12,21 @@ import { type Charge, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall, type EventStep, holdExpiry } from "./limit-events.ts";
 import { CounterMeter, type LimitView, type Meter } from "./meters.ts";
 import type { Check } from "./types.ts";
-import type { Verdict } from "./verdict.ts";
+import { DEFAULT_SLOT_HOLD, SlotMeter } from "./slots.ts";
+import { availableAmount, type Verdict } from "./verdict.ts";
 
 const SHARED_COUNT: CommandRefusal = {
   code: "INVALID_BODY",
   detail: "Two limits of the request share one count. Give each its own key or policy.",
+};
+
+const NO_EVENT: CommandRefusal = {
+  code: "INVALID_BODY",
+  detail: "hold needs event, which gives the hold its ID",
+};
+const NOT_HELD: CommandRefusal = {
+  code: "HOLD_NOT_FOUND",
+  detail: "The hold has expired, or was settled or released.",
 };
 
 export type Decision =
@@ -36,6 +46,9 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
       return { refusal: SHARED_COUNT, position: charges.length };
     charges.push(isUsage === true ? { ...charge, isEnforced: false } : charge);
   }
+  if (check.change !== undefined) return changeHolds(view, charges, hold);
+  if (hold !== undefined && limits[0]?.event === undefined && !charges.some(hasSlots))
+    return { refusal: NO_EVENT, position: 0 };
   const call = classifyCall(charges, hold !== undefined);
   if (typeof call === "object") return call;
   if (call === "duplicate") {
@@ -44,13 +57,48 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
       .flatMap((store) => (store === undefined ? [] : { store }));
     return { verdicts: charges.map((one) => repeatedVerdict(one, check)), changed };
   }
-  for (const [position, { lateness, event }] of charges.entries()) {
+  for (const [position, { lateness, event, meter }] of charges.entries()) {
     if (lateness !== undefined) return { refusal: lateness, position };
-    if (hold !== undefined && event !== undefined && holdExpiry(view.time, hold, event) <= view.time)
+    if (
+      hold !== undefined &&
+      (event !== undefined || meter instanceof SlotMeter) &&
+      holdExpiry(view.time, hold, event) <= view.time
+    )
       return { refusal: EXPIRY_PASSED, position };
   }
-  if (resets === true) for (const { meter } of charges) meter.reset();
+  if (resets === true) for (const { meter } of charges) meter.reset?.();
   return count(view, charges, check, call);
+}
+
+function hasSlots({ meter }: Charge): boolean {
+  return meter instanceof SlotMeter;
+}
+
+/** @param hold - renews the event's slots and holds. Without it, its slots are freed. */
+function changeHolds({ time }: LimitView, charges: readonly Charge[], hold: Check["hold"]): Decision {
+  const changed: Pick<Meter, "store">[] = [];
+  if (hold !== undefined && holdExpiry(time, hold) <= time) return { refusal: EXPIRY_PASSED, position: 0 };
+  for (const [position, { meter, event }] of charges.entries()) {
+    const until = hold === undefined ? time : holdExpiry(time, hold, event);
+    const row = event?.state === "held" ? event.hold : undefined;
+    if (meter instanceof SlotMeter) {
+      if (row === undefined && hold !== undefined) return { refusal: NOT_HELD, position };
+      meter.renew(until);
+      changed.push(meter);
+    } else if (row?.hold !== undefined && hold !== undefined) {
+      const { id, by } = row.hold;
+      changed.push({
+        store: (writer) => writer.putHold(meter.key, { id, until: Math.max(row.at, until) }, by),
+      });
+    }
+  }
+  if (hold !== undefined && changed.length === 0) return { refusal: NOT_HELD, position: 0 };
+  return { verdicts: charges.map((charge) => toVerdict(charge, 0, undefined)), changed };
+}
+
+/** Whether the check ends the call, and so frees its slot instead of taking one. */
+function endsCall({ event }: Charge, { hold, isUsage }: Check, call: EventStep): boolean {
+  return hold === undefined && (isUsage === true || call === "settlement" || event?.state === "held");
 }
 
 function count(
@@ -71,9 +119,11 @@ function count(
     if (!isAllowed && (isStuck || (check.resets === true && !isLegacy))) changed.push(meter);
   }
   // The caller may settle only the quota, and the call must still count in the window.
-  const holdsForWindow = !isLegacy && check.hold !== undefined && check.limits.some(hasPeriods);
+  const holdsForWindow =
+    !isLegacy && check.hold !== undefined && (check.limits.some(hasPeriods) || charges.some(hasSlots));
   const events: (EventResult | undefined)[] = [];
-  for (const [position, { limit, meter, event, store }] of isAllowed ? charges.entries() : []) {
+  for (const [position, charge] of isAllowed ? charges.entries() : []) {
+    const { limit, meter, event, store } = charge;
     const amount = amounts[position];
     if (amount === undefined) continue;
     const isCounter = meter instanceof CounterMeter;
@@ -85,11 +135,23 @@ function count(
       const windowEnd = holdsForWindow ? meter.windowEnd : undefined;
       const heldUntil = check.hold && (windowEnd ?? holdExpiry(time, check.hold, event));
       const by = meter.addEvent(
-        { id: event.id, at: event.at, hold: event.hold, requested: limit.cost, heldUntil },
+        {
+          id: event.id,
+          at: event.at,
+          label: limit.label,
+          hold: event.hold,
+          requested: limit.cost,
+          heldUntil,
+        },
         check.isUsage === true && event.hasPeriod,
       );
       events[position] = { isHeld: heldUntil !== undefined, isDuplicate: false, by, at: event.at };
-    } else meter.add(limit.cost);
+    } else if (!(meter instanceof SlotMeter)) meter.add?.(limit.cost);
+    else if (endsCall(charge, check, call)) meter.renew(time);
+    else if (limit.cost > 0n) {
+      if (!isInt64(meter.used + limit.cost)) return { refusal: overflow(meter.used, limit.cost), position };
+      meter.take(check.hold && event?.id, limit.cost, holdExpiry(time, check.hold ?? DEFAULT_SLOT_HOLD));
+    }
     if (isCounter && !isInt64(meter.value)) return { refusal: overflow(before, amount), position };
     if (check.resets === true || limit.cost !== 0n || event !== undefined) changed.push(meter);
     if (store !== undefined) changed.push({ store });
@@ -98,12 +160,11 @@ function count(
 }
 
 /** How much a limit's usage rises. Undefined if the limit has counted this event already. */
-function amountToAdd(
-  { limit, event }: Charge,
-  { hold, isUsage }: Check,
-  call: EventStep,
-  isLegacy: boolean,
-): bigint | undefined {
+function amountToAdd(charge: Charge, check: Check, call: EventStep, isLegacy: boolean): bigint | undefined {
+  const { limit, event } = charge;
+  const { hold, isUsage } = check;
+  if (hasSlots(charge) && hold === undefined)
+    return endsCall(charge, check, call) ? (event?.state === "held" ? 0n : undefined) : limit.cost;
   // A sliding window or a bucket has counted the reservation, and cannot correct it.
   if (event === undefined) return call === "settlement" ? undefined : limit.cost;
   if (event.state === "recorded" || (isLegacy && event.state === "held" && hold !== undefined))
@@ -123,10 +184,11 @@ function waitMs(
   const { cost, at } = limit;
   const settles = event?.state === "held";
   if (amount === undefined || (settles && amount <= 0n)) return 0;
-  if (cost < 0n || meter.used + amount <= meter.capacity) return 0;
+  if (cost < 0n || amount <= availableAmount(meter)) return 0;
   // A settlement, or an event with its own timestamp, stays in its period, so waiting does not help.
   const staysInPeriod = (at !== undefined && hasPeriods(limit)) || (settles && hold === undefined);
-  const fitsAt = cost > meter.capacity || staysInPeriod ? undefined : meter.fitsAt(cost);
+  const isTooLarge = cost > meter.capacity && !(meter instanceof CounterMeter);
+  const fitsAt = isTooLarge || staysInPeriod ? undefined : meter.fitsAt(cost);
   return fitsAt === undefined ? undefined : fitsAt - time;
 }
 
@@ -148,6 +210,9 @@ function toVerdict(
   };
   if (counter !== undefined && counter.held !== 0n) verdict.held = clampToInt64(counter.held);
   if (event !== undefined) verdict.event = event;
+  const { extra, slot } = meter;
+  if (extra) verdict.extra = clampToInt64(extra);
+  if (slot !== undefined) verdict.slot = slot;
   return verdict;
 }
 

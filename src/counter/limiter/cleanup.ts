@@ -2,6 +2,7 @@
 
 import type { Transaction } from "../apply/transaction.ts";
 import { expirePeriod, PERIOD_TIMER } from "../billing/period-writes.ts";
+import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
 import { LIMIT_STATES } from "../working-set/limit-state-rows.ts";
 import { PERIODS } from "../working-set/period-rows.ts";
 import { RULES } from "../working-set/rule-rows.ts";
@@ -20,5 +21,6 @@ export function removeExpiredStates(transaction: Transaction, budget: number): v
     }
     removeState(transaction, row);
     if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
+    if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));
   }
 }

@@ -2,10 +2,10 @@
  * The encodings that the limiter's operations, rows and outcomes share. Absent fields are null.
  *
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
- *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?]
+ *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?, notifyAt?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?]
  *     patch     [[name, value?] ...]                                         sorted by the names of the API
- *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?]
+ *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?]
  */
 
 import { DURATION_MS_MAX, type FieldScope, fieldNames, POLICY_FIELDS } from "../../base/index.ts";
@@ -13,7 +13,7 @@ import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { decodeEventResult, encodeEventResult } from "../events/event-result.ts";
 import { PERIOD_UNITS } from "../periods/periods.ts";
-import { policyProblem } from "./rules.ts";
+import { POLICY_NAME, policyProblem } from "./rules.ts";
 import {
   ALGORITHMS,
   type OverrideSettings,
@@ -53,6 +53,25 @@ function decodeDuration(value: unknown): number {
   return ms;
 }
 
+const THRESHOLDS_MAX = 10;
+const PERCENT_MAX = 1_000;
+
+function decodePercentages(value: unknown): number[] {
+  const list = wire.decodeArray(value).map(wire.decodeCount);
+  const isAscending = list.every((percent, at) => percent > (list[at - 1] ?? 0) && percent <= PERCENT_MAX);
+  if (isAscending && list.length > 0 && list.length <= THRESHOLDS_MAX) return list;
+  throw new MalformedBytes(
+    `notifyAt must have 1 to ${THRESHOLDS_MAX} ascending percentages from 1 to ${PERCENT_MAX}`,
+  );
+}
+
+/** Plans are named like policies. */
+export function decodePolicyName(value: unknown): string {
+  const name = wire.decodeString(value);
+  if (!POLICY_NAME.test(name)) throw new MalformedBytes("a policy has an invalid name");
+  return name;
+}
+
 function decodeChoice<Word>(value: unknown, words: readonly Word[]): Word {
   const word = words[wire.decodeCount(value)];
   if (word === undefined) throw new MalformedBytes("an algorithm or a period is unknown");
@@ -82,7 +101,7 @@ export function decodeRule([max, algorithm, windowMs, burst, keepMs]: readonly u
 }
 
 export function encodePolicySettings(settings: PolicySettings): Wire {
-  const { unit, enforce, zone, anchor, lateMs, subjects } = settings;
+  const { unit, enforce, zone, anchor, lateMs, subjects, notifyAt } = settings;
   const rule = encodeRule(settings);
   return wire.wireTuple([
     unit && PERIOD_UNITS.indexOf(unit),
@@ -92,6 +111,7 @@ export function encodePolicySettings(settings: PolicySettings): Wire {
     ...rule,
     lateMs,
     subjects && true,
+    notifyAt,
   ]);
 }
 
@@ -105,6 +125,7 @@ export function decodePolicySettings(value: unknown): PolicySettings {
     anchor: decodeOptional(anchor, decodeLabel),
     lateMs: decodeOptional(rule[RULE_FIELDS], decodeDuration),
     ...(rule[RULE_FIELDS + 1] === true && { subjects: "ip" as const }),
+    ...(wire.isSet(rule[RULE_FIELDS + 2]) && { notifyAt: decodePercentages(rule[RULE_FIELDS + 2]) }),
   };
   const problem = policyProblem(settings);
   if (problem !== undefined) throw new MalformedBytes(problem);
@@ -160,6 +181,7 @@ export function decodePatch(list: unknown, scope: FieldScope): RulePatch {
       const { kind, min = 0n, choices = PERIOD_UNITS } = POLICY_FIELDS[name];
       if (kind === "amount") return [name, decodeAtLeast(value, min)];
       if (kind === "duration") return [name, decodeDuration(value)];
+      if (kind === "percentages") return [name, decodePercentages(value)];
       if (kind === "boolean") return [name, decodeBoolean(value)];
       const label = decodeLabel(value);
       return [
@@ -172,7 +194,7 @@ export function decodePatch(list: unknown, scope: FieldScope): RulePatch {
 
 export function encodeVerdict(verdict: Verdict): Wire {
   const { isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter } = verdict;
-  const { held, event } = verdict;
+  const { held, event, extra, slot } = verdict;
   return wire.wireTuple([
     isExceeded,
     isEnforced,
@@ -184,12 +206,27 @@ export function encodeVerdict(verdict: Verdict): Wire {
     counter && wire.wireString(counter),
     held && wire.wireInt64(held),
     event && encodeEventResult(event),
+    extra && wire.wireInt64(extra),
+    slot && [wire.wireString(slot.id), slot.until],
   ]);
 }
 
 export function decodeVerdict(value: unknown): Verdict {
-  const [isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter, held, event] =
-    wire.decodeArray(value);
+  const [
+    isExceeded,
+    isEnforced,
+    capacity,
+    used,
+    windowMs,
+    resetAt,
+    retryAfterMs,
+    counter,
+    held,
+    event,
+    extra,
+    slot,
+  ] = wire.decodeArray(value);
+  const [id, until] = decodeOptional(slot, wire.decodeArray) ?? [];
   return {
     isExceeded: decodeBoolean(isExceeded),
     isEnforced: decodeBoolean(isEnforced),
@@ -201,6 +238,8 @@ export function decodeVerdict(value: unknown): Verdict {
     counter: decodeOptional(counter, wire.decodeString),
     ...(wire.isSet(held) && { held: wire.decodeInt64(held) }),
     ...(wire.isSet(event) && { event: decodeEventResult(event) }),
+    ...(wire.isSet(extra) && { extra: wire.decodeInt64(extra) }),
+    ...(wire.isSet(id) && { slot: { id: wire.decodeString(id), until: wire.decodeCount(until) } }),
   };
 }
 

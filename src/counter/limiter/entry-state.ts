@@ -6,6 +6,11 @@ import { changedTo, nextRevision } from "../apply/results.ts";
 import type { Transaction } from "../apply/transaction.ts";
 import { putPeriod } from "../billing/period-writes.ts";
 import type { Referral, StoredPeriod } from "../billing/types.ts";
+import { putNotice } from "../credits/notices.ts";
+import type { Notice } from "../credits/types.ts";
+import type { Wire } from "../encoding/wire.ts";
+import { PLANS, type PlanRows } from "../working-set/plan-rows.ts";
+import type { Slot } from "./verdict.ts";
 import { recordEvent } from "../events/events.ts";
 import type { Changed, SmallValue } from "../types.ts";
 import { PERIODS, type PeriodRows, type PolicySubject } from "../working-set/period-rows.ts";
@@ -34,6 +39,14 @@ export class EntryState implements LimitView, LimitWriter {
     this.clockResets = totals.clockResets ?? 0;
     this.periods = workingSet.rows(PERIODS);
     this.#transaction = transaction;
+  }
+
+  get plans(): PlanRows {
+    return this.#transaction.workingSet.rows(PLANS);
+  }
+
+  get revision(): number {
+    return this.#transaction.totals.revision;
   }
 
   /** Returns the counters that have changed. */
@@ -73,16 +86,32 @@ export class EntryState implements LimitView, LimitWriter {
     this.#results.push(changedTo(this.#transaction, counter));
   }
 
-  putEvent(key: string, { id, at, by, requested, heldUntil }: CountedEvent): void {
+  putEvent(key: string, { id, at, label, by, requested, heldUntil }: CountedEvent): void {
     const { writeSet } = this.#transaction;
     const counter = this.#open(key);
     if (!counter.exists) return;
     // An expired hold that is not undone yet is replaced, and not settled.
     if ((writeSet.id(counter, id).hold?.at ?? NEVER) <= this.time)
       writeSet.putId(counter, id, { isPresent: false, hold: undefined });
-    if (heldUntil === undefined) return recordEvent(this.#transaction, counter, id, { at, by, requested });
+    if (heldUntil === undefined)
+      return recordEvent(this.#transaction, counter, id, { at, label, by, requested });
     const hold = { key, at: heldUntil, hold: { id, by } };
-    writeSet.putId(counter, id, { isPresent: true, hold, event: { at } });
+    writeSet.putId(counter, id, { isPresent: true, hold, event: { at, label } });
+  }
+
+  putHold(key: string, { id, until }: Slot, by: bigint): void {
+    const counter = this.#open(key);
+    const hold = until > this.time ? { key, at: until, hold: { id, by } } : undefined;
+    if (counter.exists)
+      this.#transaction.writeSet.putId(counter, id, { isPresent: hold !== undefined, hold });
+  }
+
+  putRow(set: string, id: string, fields: Wire): void {
+    this.periods.replace(this.#transaction.totals, set, id, fields);
+  }
+
+  putNotice(notice: Notice): void {
+    putNotice(this.#transaction, notice);
   }
 
   putState(row: LimitState): void {

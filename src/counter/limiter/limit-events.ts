@@ -74,6 +74,6 @@ export function classifyCall(
 }
 
 /** When a new hold expires. No hold outlasts the closing of its period. */
-export function holdExpiry(time: number, hold: Expiry, { closesAt }: OpenEvent): number {
-  return Math.min("at" in hold ? hold.at : time + hold.afterMs, closesAt);
+export function holdExpiry(time: number, hold: Expiry, event?: OpenEvent): number {
+  return Math.min("at" in hold ? hold.at : time + hold.afterMs, event?.closesAt ?? Number.POSITIVE_INFINITY);
 }

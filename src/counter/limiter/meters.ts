@@ -5,18 +5,22 @@
 
 import type { IdState } from "../apply/open-counters.ts";
 import type { Referral, StoredPeriod } from "../billing/types.ts";
+import type { HistoryView } from "../billing/limit-history.ts";
+import type { Notice, RowWriter } from "../credits/types.ts";
+import type { Slot } from "./verdict.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import type { CounterRow, EventRecord, Period, SmallValue } from "../types.ts";
-import type { PeriodRows, PolicySubject } from "../working-set/period-rows.ts";
+import type { PolicySubject } from "../working-set/period-rows.ts";
 import { divideUp, greater, lesser } from "./arithmetic.ts";
 import type { LimitState, Rule } from "./types.ts";
 
 export type KnownId = Pick<IdState, "isPresent" | "hold" | "event">;
 
 /** An event to record, or to hold until `heldUntil`. It replaces the hold that its ID has. */
-interface NewEvent extends Pick<KnownId, "hold"> {
+export interface NewEvent extends Pick<KnownId, "hold"> {
   readonly id: string;
   readonly at: number;
+  readonly label: string | undefined;
   readonly requested: bigint;
   readonly heldUntil: number | undefined;
 }
@@ -26,12 +30,12 @@ export interface CountedEvent extends NewEvent {
 }
 
 /** The state at one cluster time, without the rows that have expired by then. */
-export interface LimitView {
-  readonly time: number;
+export interface LimitView extends HistoryView {
+  /** The latest revision of any counter. */
+  readonly revision: number;
   /** See `hasLegacyRules`. */
   readonly isLegacy: boolean;
   readonly clockResets: number;
-  readonly periods: PeriodRows;
   counter(
     key: string,
   ): (Pick<CounterRow, "value" | "held"> & { readonly expiresAt?: number | undefined }) | undefined;
@@ -41,10 +45,13 @@ export interface LimitView {
   state(key: string): LimitState | undefined;
 }
 
-export interface LimitWriter {
+export interface LimitWriter extends RowWriter {
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
   /** Follows `putCounter`. */
   putEvent(key: string, event: CountedEvent): void;
+  /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
+  putHold(key: string, hold: Slot, by: bigint): void;
+  putNotice(notice: Notice): void;
   /** A row that is already due deletes the state. */
   putState(row: LimitState): void;
   putPeriod(owner: PolicySubject, period: StoredPeriod): void;
@@ -57,13 +64,16 @@ export interface Meter {
   readonly capacity: bigint;
   readonly windowMs: number | undefined;
   readonly used: bigint;
+  /** See `Verdict`. */
+  readonly extra?: bigint;
+  readonly slot?: Slot | undefined;
   readonly resetAt: number | undefined;
-  /** The earliest time at which a cost fits that is within the capacity but does not fit now. */
+  /** The earliest time at which a cost fits that does not fit now. Only a counter takes a cost beyond its capacity. */
   fitsAt(cost: bigint): number | undefined;
   /** A refund stops at 0. */
-  add(cost: bigint): void;
+  add?(cost: bigint): void;
   /** Makes the whole capacity available. */
-  reset(): void;
+  reset?(): void;
   store(writer: LimitWriter): void;
 }
 
@@ -232,8 +242,12 @@ export class CounterMeter implements Meter {
     return this.#expiry ?? (this.#value === 0n && this.windowMs !== undefined ? this.#time : undefined);
   }
 
-  fitsAt(): number | undefined {
-    return this.resetAt;
+  get extra(): bigint {
+    return 0n;
+  }
+
+  fitsAt(cost: bigint): number | undefined {
+    return cost > this.capacity ? undefined : this.resetAt;
   }
 
   add(cost: bigint): void {

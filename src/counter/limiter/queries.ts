@@ -10,6 +10,8 @@ import { type PackedOutcomes, packOutcomes } from "../encoding/outcome-columns.t
 import { idSetName } from "../events/id-sets.ts";
 import type { CheckLimits } from "../operations/limit.ts";
 import { toRuleOutcome } from "../operations/policy.ts";
+import { isPlanQuery, type PlanAnswer, type PlanQuery, runPlanQuery } from "../plans/queries.ts";
+import { PLANS } from "../working-set/plan-rows.ts";
 import { mayBeRetry } from "../retries/idempotency.ts";
 import type { Outcome } from "../types.ts";
 import { PERIODS } from "../working-set/period-rows.ts";
@@ -18,7 +20,7 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import { usageRefusal } from "./charges.ts";
 import { decide } from "./check.ts";
 import { type KnownId, type LimitView, stateKey } from "./meters.ts";
-import { decideRuleChange, type PutOverride, type PutPolicy } from "./rule-changes.ts";
+import { decideRuleChange, nextStamp, type PutOverride, type PutPolicy } from "./rule-changes.ts";
 import { hasLegacyRules } from "./rules.ts";
 import { liveState } from "./states.ts";
 import type { LimitState, Override, Policy } from "./types.ts";
@@ -44,11 +46,12 @@ type TimedQuery = AsEntry &
         readonly subjects: readonly { readonly policy: string; readonly subject?: string }[];
       }
     | { readonly kind: "ruleChange"; readonly operation: PutPolicy | PutOverride }
+    | PeriodQuery
+    | PlanQuery
   );
 
 export type LimiterQuery =
   | TimedQuery
-  | PeriodQuery
   | { readonly kind: "policies" }
   /** Reads the claims of counters (see period-target.ts). `skipsStored` leaves out the counters with a stored period. */
   | { readonly kind: "claims"; readonly keys: readonly string[]; readonly skipsStored?: true }
@@ -66,6 +69,7 @@ export interface SubjectRules {
 
 export type LimiterAnswer =
   | PeriodAnswer
+  | PlanAnswer
   | { readonly kind: "ruleChange"; readonly outcome: Outcome }
   /** `isCertain` is false if the command could have another outcome in the log, even at the same time, or is a refusal with an effect. */
   | { readonly kind: "limit"; readonly outcome: Outcome; readonly isCertain: boolean }
@@ -87,11 +91,18 @@ export type LimiterAnswer =
 /** A counter with more holds than this is assumed to have an expired one, if any row of the state has expired. */
 const HOLDS_READ_MAX = 100;
 
-const TIMED_KINDS: readonly string[] = ["limit", "limits", "rules", "ruleChange"];
-const OTHER_KINDS: readonly string[] = ["policies", "claims", "overrides", "storedPeriods", "periodLimits"];
+const TIMED_KINDS: readonly string[] = [
+  "limit",
+  "limits",
+  "rules",
+  "ruleChange",
+  "storedPeriods",
+  "periodLimits",
+];
+const OTHER_KINDS: readonly string[] = ["policies", "claims", "overrides"];
 
 export function isTimedQuery(query: { readonly kind: string }): query is TimedQuery {
-  return TIMED_KINDS.includes(query.kind);
+  return TIMED_KINDS.includes(query.kind) || isPlanQuery(query);
 }
 
 export function isLimiterQuery(query: { readonly kind: string }): query is LimiterQuery {
@@ -99,8 +110,6 @@ export function isLimiterQuery(query: { readonly kind: string }): query is Limit
 }
 
 export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): LimiterAnswer {
-  if (query.kind === "storedPeriods" || query.kind === "periodLimits")
-    return runPeriodQuery(workingSet, query);
   const rules = workingSet.rows(RULES);
   if (query.kind === "policies") return { kind: "policies", policies: rules.policies() };
   if (query.kind === "overrides") {
@@ -124,9 +133,16 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     return { kind: "claims", claims: new Map(keys.map((key) => [key, claim(key)])) };
   }
   const time = Math.max(appliedTime, query.time ?? 0);
+  if (query.kind === "storedPeriods" || query.kind === "periodLimits")
+    return runPeriodQuery(workingSet, query, time);
+  if (isPlanQuery(query)) return runPlanQuery(workingSet, query, time);
   const isLegacy = hasLegacyRules(query.format ?? NEWEST_FORMATS.payload);
   if (query.kind === "ruleChange") {
-    const decision = decideRuleChange(rules, { ...workingSet.totals(), time }, query.operation);
+    const decision = decideRuleChange(
+      workingSet,
+      nextStamp({ ...workingSet.totals(), time }),
+      query.operation,
+    );
     return { kind: query.kind, outcome: "code" in decision ? refused(decision) : toRuleOutcome(decision) };
   }
   if (query.kind === "limit") {
@@ -171,6 +187,8 @@ function preview(
     isLegacy,
     clockResets: workingSet.totals().clockResets ?? 0,
     periods: workingSet.rows(PERIODS),
+    plans: workingSet.rows(PLANS),
+    revision: workingSet.totals().revision,
     counter(key) {
       const row = workingSet.read(key);
       if (row === undefined || (row.expiresAt !== undefined && row.expiresAt <= time)) return undefined;

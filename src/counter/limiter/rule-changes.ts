@@ -4,15 +4,18 @@ import { fieldNames, POLICY_FIELDS } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import {
   DELETION_SERIES,
-  LimitHistory,
+  Series,
   type MaxChange,
   POLICY_SERIES,
   subjectSeries,
 } from "../billing/limit-history.ts";
-import { afterAdoption, lineageSet, readPast, withPast } from "../billing/past.ts";
+import { afterAdoption, lineageSet, withMaxChange, withPast } from "../billing/past.ts";
 import { endRunningPeriod } from "../billing/period-writes.ts";
 import type { OpenTotals } from "../types.ts";
-import { PERIODS } from "../working-set/period-rows.ts";
+import { hasLiveGrants } from "../credits/account.ts";
+import type { AssignmentPatch } from "../plans/types.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import { PERIODS, type PolicySubject } from "../working-set/period-rows.ts";
 import { mayHaveOverrideRows, RULES, type RuleRows } from "../working-set/rule-rows.ts";
 import { withClosing } from "./closing.ts";
 import { isSubjectOutdated } from "./ip-subjects.ts";
@@ -68,20 +71,34 @@ export interface RuleResult {
   readonly startsPeriod: boolean;
 }
 
-type Decision = (RuleResult & { store(transaction: Transaction): void }) | CommandRefusal;
+export type Decided<Result> = (Result & { store(transaction: Transaction): void }) | CommandRefusal;
 
 /** The time and the serial of the change. */
-type Stamp = Pick<CalendarChange, "since" | "serial">;
+export type Stamp = Pick<CalendarChange, "since" | "serial">;
+
+export function nextStamp({ time, ruleChanges = 0 }: Pick<OpenTotals, "time" | "ruleChanges">): Stamp {
+  return { since: time, serial: ruleChanges + 1 };
+}
 
 export function decideRuleChange(
-  rules: RuleRows,
-  { time, ruleChanges = 0 }: Pick<OpenTotals, "time" | "ruleChanges">,
+  workingSet: WorkingSet,
+  stamp: Stamp,
   operation: PutPolicy | PutOverride,
-): Decision {
-  const stamp = { since: time, serial: ruleChanges + 1 };
-  return operation.kind === "policy"
-    ? decidePolicy(rules, stamp, operation)
-    : decideOverride(rules, stamp, operation);
+): Decided<RuleResult> {
+  const rules = workingSet.rows(RULES);
+  if (operation.kind === "override") {
+    const policy = rules.policy(operation.policy);
+    if (policy === undefined) return NO_POLICY;
+    return isSubjectOutdated(policy.settings, operation)
+      ? POLICY_CHANGED
+      : decideOverride(rules, stamp, policy, operation);
+  }
+  const deleted = (operation.settings ?? operation.patch) ? undefined : rules.policy(operation.name);
+  if (deleted?.plans)
+    return { code: "POLICY_CONFLICT", detail: "A plan names this policy. Change or delete the plan first." };
+  if (deleted !== undefined && hasLiveGrants(workingSet.rows(PERIODS), deleted, stamp.since))
+    return { code: "POLICY_CONFLICT", detail: "Subjects have live grants in this policy. Void them first." };
+  return decidePolicy(rules, stamp, operation);
 }
 
 function applyPatch<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
@@ -95,7 +112,7 @@ function toCalendarChange(stamp: Stamp, { zone, anchor }: Calendar = {}): Calend
   return { ...stamp, zone, anchor };
 }
 
-function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Decision {
+function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Decided<RuleResult> {
   const { name, patch, mayCreate } = operation;
   const before = rules.policy(name);
   if (patch !== undefined && before === undefined) return NO_POLICY;
@@ -186,20 +203,23 @@ export function keepsPast({ format }: Transaction, { settings }: Policy): boolea
 }
 
 /** Returns the policy that the caller must store. */
-function recordMax(transaction: Transaction, policy: Policy, series: string, change: MaxChange): Policy {
+export function recordMax(
+  transaction: Transaction,
+  policy: Policy,
+  series: string,
+  change: MaxChange,
+): Policy {
   if (!keepsPast(transaction, policy)) return policy;
   const { workingSet, totals } = transaction;
   if (change.before === change.after) return withPast(policy, totals.time);
-  new LimitHistory(workingSet.rows(PERIODS), policy).append(totals, series, change);
-  return withPast(policy, totals.time, {
-    maxChangedAt: Math.max(readPast(policy).maxChangedAt, change.since),
-  });
+  new Series(workingSet.rows(PERIODS), lineageSet(policy), series, policy).append(totals, change);
+  return withMaxChange(policy, totals.time, change.since);
 }
 
 /** A patch that leaves no field deletes the override. */
 function patchOverride(
   before: OverrideSettings | undefined,
-  { settings, patch }: PutOverride,
+  { settings, patch }: OverrideChange,
 ): OverrideSettings | undefined {
   if (patch === undefined) return settings;
   const patched = applyPatch({ ...before, fullSubject: undefined }, patch);
@@ -207,11 +227,32 @@ function patchOverride(
   return { ...patched, fullSubject: settings?.fullSubject };
 }
 
-function decideOverride(rules: RuleRows, stamp: Stamp, operation: PutOverride): Decision {
+type OverrideChange = Pick<PutOverride, "subject" | "settings" | "patch" | "newPeriod"> & {
+  readonly assigned?: Calendar;
+};
+
+/** Stores the calendar that comes with a subject's plan. A field that the patch sets replaces that of the override. */
+export function decideAssignedCalendar(
+  rules: RuleRows,
+  stamp: Stamp,
+  { policy, subject }: PolicySubject,
+  { patch, calendar }: { readonly patch: AssignmentPatch; readonly calendar: Calendar },
+): Decided<RuleResult> {
+  return decideOverride(rules, stamp, policy, {
+    subject,
+    settings: rules.override(policy, subject)?.settings,
+    patch: { ...(patch.zone && { zone: null }), ...(patch.anchor && { anchor: null }) },
+    assigned: calendar,
+  });
+}
+
+function decideOverride(
+  rules: RuleRows,
+  stamp: Stamp,
+  policy: Policy,
+  operation: OverrideChange,
+): Decided<RuleResult> {
   const { subject, newPeriod } = operation;
-  const policy = rules.policy(operation.policy);
-  if (policy === undefined) return NO_POLICY;
-  if (isSubjectOutdated(policy.settings, operation)) return POLICY_CHANGED;
   const override = rules.override(policy, subject);
   const before = override?.settings;
   const { overrides } = policy;
@@ -220,13 +261,15 @@ function decideOverride(rules: RuleRows, stamp: Stamp, operation: PutOverride): 
   const settings = patchOverride(before, operation);
   const conflict = settings && overrideConflict(policy, subject, settings);
   if (conflict !== undefined) return conflict;
-  const calendars = withCalendar(override?.calendars ?? [], toCalendarChange(stamp, settings));
+  const { assigned = override?.assigned } = operation;
+  const { zone = assigned?.zone, anchor = assigned?.anchor } = settings ?? {};
+  const calendars = withCalendar(override?.calendars ?? [], toCalendarChange(stamp, { zone, anchor }));
   if ("code" in calendars) return calendars;
   const startsPeriod = newPeriod !== undefined;
   const store = (transaction: Transaction): void => {
     const { totals } = transaction;
     const isEmpty = settings === undefined && calendars.length === 0;
-    const after = { settings, calendars, newPeriod: newPeriod ?? override?.newPeriod };
+    const after = { settings, calendars, assigned, newPeriod: newPeriod ?? override?.newPeriod };
     rules.putOverride(totals, { policy, subject }, isEmpty ? undefined : after);
     const since = startsPeriod ? endRunningPeriod(transaction, { policy, subject }) : stamp.since;
     // The row that is replaced may have the only record of a `max` from cluster version 5.

@@ -48,16 +48,21 @@ export function ruleProblem(
   hasPeriods: boolean,
 ): string | undefined {
   if (hasPeriods && windowMs !== undefined) return "specify either window or per, not both";
-  if (algorithm !== "fixed" && windowMs === undefined) return `the algorithm ${algorithm} needs window`;
+  if (algorithm === "concurrent" && (hasPeriods || windowMs !== undefined))
+    return "the algorithm concurrent takes no window or per";
+  if (algorithm !== "fixed" && algorithm !== "concurrent" && windowMs === undefined)
+    return `the algorithm ${algorithm} needs window`;
   if (burst !== undefined && algorithm !== "bucket") return "burst needs the algorithm bucket";
   if (keepMs !== undefined && !hasPeriods) return "expires needs per, because a window expires by itself";
   return undefined;
 }
 
 export function policyProblem(settings: PolicySettings): string | undefined {
-  if (settings.unit === undefined && settings.windowMs === undefined) return "a policy needs window or per";
+  if (settings.unit === undefined && settings.windowMs === undefined && settings.algorithm !== "concurrent")
+    return "a policy needs window or per";
   const { lateMs, keepMs = Number.POSITIVE_INFINITY } = settings;
   if (lateMs !== undefined && settings.unit === undefined) return "lateEvents needs per";
+  if (settings.notifyAt !== undefined && settings.unit === undefined) return "notifyAt needs per";
   if (lateMs !== undefined && keepMs <= lateMs) return "expires must be longer than lateEvents";
   return ruleProblem(settings, settings.unit !== undefined) ?? calendarProblem(settings, settings);
 }

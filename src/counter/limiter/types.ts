@@ -5,7 +5,7 @@ import type { PeriodProposal, PolicyPast } from "../billing/types.ts";
 import type { PeriodUnit } from "../periods/periods.ts";
 import type { Expiry, Period } from "../types.ts";
 
-export const ALGORITHMS = ["fixed", "sliding", "bucket"] as const;
+export const ALGORITHMS = ["fixed", "sliding", "bucket", "concurrent"] as const;
 export type Algorithm = (typeof ALGORITHMS)[number];
 
 export interface Rule {
@@ -39,6 +39,8 @@ export interface PolicySettings extends Rule, Calendar {
   readonly enforce: boolean;
   /** How long after its end a period closes; never by default. */
   readonly lateMs?: number | undefined;
+  /** Percentages of the limit, in ascending order. */
+  readonly notifyAt?: readonly number[] | undefined;
   readonly subjects?: "ip" | undefined;
 }
 
@@ -61,10 +63,16 @@ export interface Policy {
   readonly closings: readonly Closing[];
   /** See `readPast`. */
   readonly past?: PolicyPast;
+  /** The number of plans that name the policy; absent if none ever has. */
+  readonly plans?: number;
+  /** Whether any subject has had a grant. */
+  readonly hasGrants?: boolean;
 }
 
 /** The fields to change, by their names in the API and with their stored values. Null removes a field. */
-export type RulePatch = Readonly<Partial<Record<FieldName, bigint | number | string | boolean | null>>>;
+export type RulePatch = Readonly<
+  Partial<Record<FieldName, bigint | number | string | boolean | readonly number[] | null>>
+>;
 
 /** The settings that replace those of the policy for one subject. */
 export interface OverrideSettings extends Calendar {
@@ -81,6 +89,8 @@ export interface Override {
   readonly calendars: readonly CalendarChange[];
   /** The anchor of the latest change that has started a period, ms since 1970. */
   readonly newPeriod?: number | undefined;
+  /** The calendar that came with the subject's plan. It applies unless `settings` has its own. */
+  readonly assigned?: Calendar | undefined;
   /** The `max` of an override that has ended with a deletion of its policy. */
   readonly endedMax?: bigint | undefined;
 }
@@ -121,6 +131,8 @@ interface LimitBase {
   readonly running?: PeriodProposal | undefined;
   /** The ID of the event. Either all limits of a check have one, or none. */
   readonly event?: string | undefined;
+  /** The label of the event. A settlement without one keeps that of its reservation. */
+  readonly label?: string | undefined;
 }
 
 export interface NamedSubject {
@@ -147,10 +159,12 @@ export interface Check {
   readonly limits: readonly Limit[];
   /** Makes the whole capacity of the limits available first. The counters keep their values. */
   readonly resets?: true;
-  /** Reserves the event until this time, instead of recording it. */
+  /** Reserves the event until this time, instead of recording it. Without an event, it applies only to slots. */
   readonly hold?: Expiry;
   /** Each limit is an event of its own, which is recorded whatever the limit's capacity. */
   readonly isUsage?: true;
+  /** Counts nothing. `renew` extends the event's slots and holds to `hold`, and `release` frees its slots. */
+  readonly change?: "renew" | "release";
 }
 
 /** The key of a limit, before the name of a period or `window` is appended. */

@@ -21,6 +21,25 @@ export interface Verdict {
   readonly held?: bigint;
   /** Set if the counter has the call's event. */
   readonly event?: EventResult;
+  /** By how much grants let `used` exceed the capacity. Absent if it is 0. */
+  readonly extra?: bigint;
+  readonly slot?: Slot;
+}
+
+/** A call's hold in a concurrency limit. */
+export interface Slot {
+  readonly id: string;
+  /** When the slot expires, ms since 1970. It is the time of the check if that has freed the slot. */
+  readonly until: number;
+}
+
+/** The largest cost that fits. It is negative if the limit is exceeded. */
+export function availableAmount({
+  capacity,
+  extra = 0n,
+  used,
+}: Pick<Verdict, "capacity" | "extra" | "used">): bigint {
+  return capacity + extra - used;
 }
 
 export function isRefusal({ isExceeded, isEnforced }: Verdict): boolean {

@@ -11,6 +11,11 @@ import type { Definition } from "./definition.ts";
 import { type CheckLimits, LIMIT } from "./limit.ts";
 import { LIST, LISTED, type List, type ListedOperation } from "./list.ts";
 import { OPEN_SESSION, type OpenSession } from "./open-session.ts";
+import type { PutGrant } from "../credits/grant-changes.ts";
+import type { Assign } from "../plans/assignments.ts";
+import type { PutPlan } from "../plans/plan-changes.ts";
+import { GRANT } from "./grant.ts";
+import { ASSIGNMENT, PLAN } from "./plan.ts";
 import { OVERRIDE, POLICY } from "./policy.ts";
 import { RESET_CLOCK, type ResetClock } from "./reset-clock.ts";
 import { SETTING, type SetSetting } from "./setting.ts";
@@ -23,7 +28,10 @@ export type Operation =
   | ResetClock
   | CheckLimits
   | PutPolicy
-  | PutOverride;
+  | PutOverride
+  | PutPlan
+  | Assign
+  | PutGrant;
 
 type Row<Kind> = Definition<Extract<Operation, { readonly kind: Kind }>, Change>;
 
@@ -36,6 +44,9 @@ const OPERATIONS: { readonly [Kind in Operation["kind"]]: Row<Kind> } = {
   limit: LIMIT,
   policy: POLICY,
   override: OVERRIDE,
+  plan: PLAN,
+  assignment: ASSIGNMENT,
+  grant: GRANT,
 };
 
 export const OPERATION_DECODER: Decoder<Operation> = new Decoder<Operation>(OPERATIONS);

@@ -10,7 +10,7 @@ import {
 } from "../apply/transaction.ts";
 import type { Wire } from "../encoding/wire.ts";
 import * as wire from "../encoding/wire.ts";
-import type { WireWriter } from "../encoding/wire-writer.ts";
+import { WireWriter } from "../encoding/wire-writer.ts";
 import type { Changed, KeyedChange, Outcome } from "../types.ts";
 
 /** The values that are hashed into a fingerprint. */
@@ -130,4 +130,13 @@ export function tupleCodec<Op>(
     decode,
     check: (operation) => decode(wire.wireTuple(encode(operation))),
   };
+}
+
+const scratch = new WireWriter();
+
+/** The outcome of an operation that encodes its own result. */
+export function encodedOutcome(result: Wire): Outcome {
+  scratch.clear();
+  scratch.value(result);
+  return { kind: "done", results: [], encoded: scratch.take(), replayed: false };
 }

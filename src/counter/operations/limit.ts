@@ -2,7 +2,7 @@
  * Checks limits, and counts their costs if all allow the call.
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
- *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?] ...]]   see billing/proposal-codec.ts
+ *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?, label?] ...], isRelease?]   see billing/proposal-codec.ts
  *               A proposal of `true` repeats that of the previous limit.
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
@@ -21,10 +21,18 @@ import { decodeProposal, encodeProposal, proposalBytes } from "../billing/propos
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { counterKeys, usageRefusal } from "../limiter/charges.ts";
+import { LABEL_BYTES_MAX } from "../event-log/subtotals.ts";
 import { decide } from "../limiter/check.ts";
-import { appendParts, decodeBoolean, decodeLabel, decodeRule, encodeRule } from "../limiter/codec.ts";
+import {
+  appendParts,
+  decodeBoolean,
+  decodeLabel,
+  decodePolicyName,
+  decodeRule,
+  encodeRule,
+} from "../limiter/codec.ts";
 import { EntryState } from "../limiter/entry-state.ts";
-import { CALENDARS_MAX, POLICY_NAME, ruleProblem, SUBJECT_BYTES_MAX } from "../limiter/rules.ts";
+import { CALENDARS_MAX, ruleProblem, SUBJECT_BYTES_MAX } from "../limiter/rules.ts";
 import {
   type CandidatePeriod,
   type Check,
@@ -54,7 +62,7 @@ const RULE_POSITION = 5;
 
 export const LIMIT: Definition<CheckLimits> = {
   tags: [TAG, PROPOSING_TAG],
-  version: (check) => (hasProposals(check) ? STORED_PERIODS_VERSION : LIMITER_VERSION),
+  version: (check) => (isExtendedCheck(check) ? STORED_PERIODS_VERSION : LIMITER_VERSION),
   bytes: ({ limits }) => sumBytes(limits, limitBytes),
   sizeProblem: ({ limits, isUsage }) =>
     isUsage === true && sumBytes(limits, limitBytes) > 2 * BODY_BYTES_MAX
@@ -66,7 +74,8 @@ export const LIMIT: Definition<CheckLimits> = {
       (limit) =>
         badKey({ key: limitKey(limit) }) ??
         firstProblem(counterKeys(limit), (key) => badKey({ key })) ??
-        badId(limit.event),
+        badId(limit.event) ??
+        badId(limit.label),
     ),
   ...tupleCodec(encodeCheck, decodeCheck),
   fingerprint(check) {
@@ -75,12 +84,15 @@ export const LIMIT: Definition<CheckLimits> = {
     for (const field of encodeEvents(check)) appendParts(parts, field);
     for (const [at, { ifClosed }] of check.limits.entries())
       if (ifClosed !== undefined) parts.push(`ifClosed ${at}`);
+    for (const { label } of check.limits) if (label !== undefined) parts.push(`label ${label}`);
+    if (check.change !== undefined) parts.push(check.change);
     return parts;
   },
   ...NO_KEYS,
   keysRead: ({ limits }) => limits.flatMap(counterKeys),
   writesKeysRead: true,
-  addsRows: ({ limits }) => limits.some(({ cost, event }) => cost > 0n || event !== undefined),
+  addsRows: ({ limits, change }) =>
+    change === undefined && limits.some(({ cost, event }) => cost > 0n || event !== undefined),
   needs: (check) => check.limits.map((limit) => neededAccess(limit, check)),
   apply: applyLimits,
 };
@@ -103,7 +115,8 @@ function limitBytes(limit: Limit): number {
     periodBytes(limit.periods?.others) +
     proposalBytes(limit.proposal) +
     proposalBytes(limit.running);
-  const texts = utf8Bytes(limit.event ?? "") + (findAddress(limit)?.length ?? 0);
+  const texts =
+    utf8Bytes(limit.event ?? "") + utf8Bytes(limit.label ?? "") + (findAddress(limit)?.length ?? 0);
   return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + texts + periods;
 }
 
@@ -119,14 +132,18 @@ function neededAccess(limit: Limit, { resets, isUsage }: Check): Access<never> {
   return { permission: limit.cost < 0n || limit.at !== undefined ? "count" : "limit", start };
 }
 
-export function hasProposals({ limits }: Check): boolean {
-  return limits.some((limit) => (limit.proposal ?? limit.ifClosed ?? findAddress(limit)) !== undefined);
+/** Whether the check has any field of cluster version 6. */
+export function isExtendedCheck({ limits, change, hold }: Check): boolean {
+  if (change !== undefined || (hold !== undefined && limits[0]?.event === undefined)) return true;
+  return limits.some(
+    (limit) => (limit.proposal ?? limit.ifClosed ?? limit.label ?? findAddress(limit)) !== undefined,
+  );
 }
 
 function encodeCheck(check: Check): readonly Wire[] {
   const [events, hold, isUsage] = encodeEvents(check);
   const fields = [check.limits.map(encodeLimit), check.resets, events, hold, isUsage];
-  if (!hasProposals(check)) return [TAG, ...fields];
+  if (!isExtendedCheck(check)) return [TAG, ...fields];
   const proposals = check.limits.map((limit, at) =>
     wire.wireTuple([
       limit.proposal &&
@@ -134,13 +151,17 @@ function encodeCheck(check: Check): readonly Wire[] {
       limit.ifClosed && true,
       limit.running && encodeProposal(limit.running),
       findAddress(limit),
+      limit.label && wire.wireString(limit.label),
     ]),
   );
-  return [PROPOSING_TAG, ...fields, proposals];
+  return [PROPOSING_TAG, ...fields, proposals, check.change && check.change === "release"];
 }
 
 function withProposals(limit: wire.Draft<Limit>, value: unknown, previous: Limit | undefined): Limit {
-  const [proposal, ifClosed, running, address] = wire.decodeArray(value);
+  const [proposal, ifClosed, running, address, label] = wire.decodeArray(value);
+  if (wire.isSet(label)) limit.label = wire.decodeString(label);
+  if (utf8Bytes(limit.label ?? "") > LABEL_BYTES_MAX)
+    throw new MalformedBytes(`a label has at most ${LABEL_BYTES_MAX} bytes`);
   if (wire.isSet(address) && "policy" in limit) limit.address = decodeSubject(address);
   if (ifClosed === true) limit.ifClosed = "current";
   if (!wire.isSet(proposal)) return limit;
@@ -185,7 +206,16 @@ function encodeEvents({ limits, hold, isUsage }: Check): readonly Wire[] {
   return wire.wireTuple([events, encodeExpiry(hold), isUsage]);
 }
 
-function decodeCheck([tag, list, resets, ids, expiry, isUsage, proposals]: readonly unknown[]): CheckLimits {
+function decodeCheck([
+  tag,
+  list,
+  resets,
+  ids,
+  expiry,
+  isUsage,
+  proposals,
+  isRelease,
+]: readonly unknown[]): CheckLimits {
   const fields = wire.decodeArray(list);
   const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
   if (fields.length === 0 || fields.length > most)
@@ -202,9 +232,15 @@ function decodeCheck([tag, list, resets, ids, expiry, isUsage, proposals]: reado
       throw new MalformedBytes("a reset needs a policy, and has no cost");
     return { kind: "limit", limits, resets };
   }
-  if (!wire.isSet(ids) && !wire.isSet(expiry) && isUsage !== true) return { kind: "limit", limits };
-  const events = wire.decodeArray(ids);
-  for (const [at, limit] of limits.entries()) limit.event = wire.decodeString(events[at]);
+  const isChange = tag !== TAG && wire.isSet(isRelease);
+  if (wire.isSet(ids) || isUsage === true || isChange || (tag === TAG && wire.isSet(expiry))) {
+    const events = wire.decodeArray(ids);
+    for (const [at, limit] of limits.entries()) limit.event = wire.decodeString(events[at]);
+  }
+  if (isChange)
+    return isRelease === true
+      ? { kind: "limit", limits, change: "release" }
+      : { kind: "limit", limits, change: "renew", hold: decodeExpiry(expiry) };
   if (!wire.isSet(expiry))
     return isUsage === true ? { kind: "limit", limits, isUsage } : { kind: "limit", limits };
   if (isUsage === true || limits.some(({ cost }) => cost < 0n))
@@ -222,16 +258,13 @@ function decodeLimit(value: unknown): Limit {
     return { cost, at, periods, policy: decodePolicyName(name), subject: decodeSubject(second) };
   const per = decodeOptional(second, decodeLabel);
   const rule = decodeRule(fields.slice(RULE_POSITION));
-  const problem = ruleProblem(rule, per !== undefined);
+  const problem =
+    rule.algorithm === "concurrent"
+      ? "the algorithm concurrent needs a policy"
+      : ruleProblem(rule, per !== undefined);
   if (problem !== undefined) throw new MalformedBytes(problem);
   if ((per === undefined) !== (periods === undefined)) throw new MalformedBytes("a limit lacks its periods");
   return { cost, at, periods, key: wire.decodeString(name), per, rule };
-}
-
-export function decodePolicyName(value: unknown): string {
-  const name = wire.decodeString(value);
-  if (!POLICY_NAME.test(name)) throw new MalformedBytes("a policy has an invalid name");
-  return name;
 }
 
 export function decodeSubject(value: unknown): string {

@@ -19,11 +19,11 @@ import {
   type Wire,
   wireString,
 } from "../encoding/wire.ts";
-import { WireWriter } from "../encoding/wire-writer.ts";
 import {
   decodeBoolean,
   decodeOverrideSettings,
   decodePatch,
+  decodePolicyName,
   decodePolicySettings,
   encodeOverrideSettings,
   encodePatch,
@@ -32,6 +32,7 @@ import {
 } from "../limiter/codec.ts";
 import {
   decideRuleChange,
+  nextStamp,
   type PutOverride,
   type PutPolicy,
   type RuleResult,
@@ -39,10 +40,9 @@ import {
 import { hasLegacyRules } from "../limiter/rules.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../proposal/validate.ts";
 import type { Outcome } from "../types.ts";
-import { RULES } from "../working-set/rule-rows.ts";
-import { type Definition, NO_KEYS, tupleCodec } from "./definition.ts";
+import { type Definition, encodedOutcome, NO_KEYS, tupleCodec } from "./definition.ts";
 import { badKey, decodeMs } from "./fields.ts";
-import { decodePolicyName, decodeSubject } from "./limit.ts";
+import { decodeSubject } from "./limit.ts";
 
 const POLICY_TAG = 19;
 const OVERRIDE_TAG = 20;
@@ -53,9 +53,10 @@ const SETTINGS_BYTES = 360;
 const FULL_SUBJECT_BYTES_MAX = 16_384;
 
 function isExtended(operation: PutPolicy | PutOverride): boolean {
+  if (operation.kind === "policy" && operation.settings?.algorithm === "concurrent") return true;
   const option =
     operation.kind === "policy"
-      ? (operation.adopts ?? operation.settings?.subjects)
+      ? (operation.adopts ?? operation.settings?.subjects ?? operation.settings?.notifyAt)
       : (operation.newPeriod ?? operation.address);
   return (operation.patch ?? option) !== undefined;
 }
@@ -157,13 +158,11 @@ function decodeOverride([tag, policy, subject, settings, ...rest]: readonly unkn
 }
 
 function applyRuleChange(transaction: Transaction, operation: PutPolicy | PutOverride): Outcome {
-  const decision = decideRuleChange(transaction.workingSet.rows(RULES), transaction.totals, operation);
+  const decision = decideRuleChange(transaction.workingSet, nextStamp(transaction.totals), operation);
   if ("code" in decision) return refused(decision);
   decision.store(transaction);
   return hasLegacyRules(transaction.format) ? done([]) : toRuleOutcome(decision);
 }
-
-const scratch = new WireWriter();
 
 export function toRuleOutcome({ overrides, startsPeriod, before, after }: RuleResult): Outcome {
   const settings = [before, after].map(
@@ -173,9 +172,7 @@ export function toRuleOutcome({ overrides, startsPeriod, before, after }: RuleRe
         ? encodePolicySettings(one)
         : encodeOverrideSettings({ ...one, fullSubject: undefined })),
   );
-  scratch.clear();
-  scratch.value([overrides, startsPeriod, ...settings]);
-  return { kind: "done", results: [], encoded: scratch.take(), replayed: false };
+  return encodedOutcome([overrides, startsPeriod, ...settings]);
 }
 
 export function decodeRuleResult({ kind }: PutPolicy | PutOverride, encoded: Uint8Array): RuleResult {

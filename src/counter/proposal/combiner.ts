@@ -13,7 +13,7 @@ import { isPlain } from "../operations/add.ts";
 import { definitionOf, distinctChanges } from "../operations/all.ts";
 import { periodsNeeded } from "../operations/changes.ts";
 import { ITEM_BYTES } from "../operations/fields.ts";
-import { hasProposals } from "../operations/limit.ts";
+import { isExtendedCheck } from "../operations/limit.ts";
 import { hasPer } from "../periods/period-choice.ts";
 import type { ItemOutcome, Outcome } from "../types.ts";
 import { commandProblem, InvalidCommand } from "./admission.ts";
@@ -48,7 +48,7 @@ export class Combiner {
   #bytes = 0;
   #commands = 0;
   #resetsClock = false;
-  #checksLimits = false;
+  #needsTime = false;
 
   /**
    * Adds a command. Every command enters the log through this method or {@link addAll}.
@@ -74,9 +74,10 @@ export class Combiner {
     if (idempotency === undefined && operation.kind === "add" && isPlain(operation))
       return this.#addToRun(operation.key, operation.by);
     if (operation.kind === "resetClock") this.#resetsClock = true;
-    if (operation.kind === "limit") this.#checksLimits = true;
+    if (operation.kind === "limit" || operation.kind === "grant" || operation.kind === "assignment")
+      this.#needsTime = true;
     // The key of a stored period is known only to the state machine.
-    if (this.#open.size > 0 && operation.kind === "limit" && hasProposals(operation)) this.#open.clear();
+    if (this.#open.size > 0 && operation.kind === "limit" && isExtendedCheck(operation)) this.#open.clear();
     if (this.#open.size > 0)
       for (const key of definitionOf(operation).keysRead(operation)) this.#open.delete(key);
     for (const change of distinctChanges(operation)) {
@@ -118,8 +119,8 @@ export class Combiner {
     this.#open.clear();
     this.#bytes = 0;
     this.#commands = 0;
-    if (this.#periods.size === 0 && !this.#checksLimits) return combined;
-    this.#checksLimits = false;
+    if (this.#periods.size === 0 && !this.#needsTime) return combined;
+    this.#needsTime = false;
     const periods = [...this.#periods];
     this.#periods.clear();
     return { ...combined, periods };

@@ -3,7 +3,7 @@
  * An event belongs to an ID in the table `members`, and is removed with it. A recorded event has a
  * second row, which finds it by its position in the statement.
  *
- *     :ID         [at] for a reservation, or [at, position, by, requested, time, value, held, revision, reserved?]
+ *     :ID         [at, [label]?] for a reservation, or [at, position, by, requested, time, value, held, revision, reserved?]
  *     #POSITION   [id]
  */
 
@@ -54,8 +54,8 @@ function positionId(position: number): string {
   return `#${(9 + digits.length).toString(36)}${digits}`;
 }
 
-function encodeEvent({ at, record }: EventState): wire.Wire {
-  if (record === undefined) return [at];
+function encodeEvent({ at, label, record }: EventState): wire.Wire {
+  if (record === undefined) return label === undefined ? [at] : [at, [wire.wireString(label)]];
   const { position, by, requested, time, value, held, revision, reserved } = record;
   const [amounts, result] = [[by, requested].map(wire.wireInt64), [value, held].map(wire.wireInt64)];
   const tail = reserved === undefined ? [] : [wire.wireInt64(reserved)];
@@ -66,6 +66,7 @@ function decodeEvent(fields: readonly unknown[]): EventState {
   const [timestamp, position, by, requested, time, value, held, revision, reserved] = fields;
   const at = wire.decodeCount(timestamp);
   if (!wire.isSet(position)) return { at };
+  if (Array.isArray(position)) return { at, label: wire.decodeString(position[0]) };
   const record = {
     position: wire.decodeCount(position),
     by: wire.decodeInt64(by),

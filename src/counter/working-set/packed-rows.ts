@@ -43,6 +43,20 @@ const scratch = new WireWriter();
 const SLAB_BYTES = 16_384;
 
 export class PackedRows extends KeyedRows<Values> {
+  /** The latest read from the disk, because a change reads its row again for the old hash. */
+  #latest: { readonly set: string; readonly id: string; readonly values: Values | undefined } | undefined;
+
+  protected override read(set: string, id: string): Values | undefined {
+    if (this.#latest?.id !== id || this.#latest.set !== set)
+      this.#latest = { set, id, values: super.read(set, id) };
+    return this.#latest.values;
+  }
+
+  override endFlush(): void {
+    this.#latest = undefined;
+    super.endFlush();
+  }
+
   fields(set: string, id: string): readonly unknown[] | undefined {
     const values = this.get(set, id);
     return values && wire.unpackArray(values[0]);

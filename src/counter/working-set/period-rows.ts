@@ -37,10 +37,11 @@ const IS_INFERRED = 1;
 const HAD_COUNTER = 2;
 const HAS_REFERRALS = 4;
 const HAS_EXPIRED = 8;
+const HAS_LEDGER = 16;
 
 type Row = StoredPeriod | Page;
 
-export function referralSet({ policy, subject }: PolicySubject, name: string): string {
+export function periodSet({ policy, subject }: PolicySubject, name: string): string {
   return `${lineageSet(policy)}:${subject}:${name}`;
 }
 
@@ -66,11 +67,11 @@ export class PeriodRows extends PackedRows {
 
   /** Returns the name of the period that has counted an event of the period `name`. */
   referral(owner: PolicySubject, name: string, id: string): string | undefined {
-    return wire.decodeOptional(this.fields(referralSet(owner, name), id)?.[0], wire.decodeString);
+    return wire.decodeOptional(this.fields(periodSet(owner, name), id)?.[0], wire.decodeString);
   }
 
   putReferral(totals: Digest, owner: PolicySubject, { name, id, target }: Referral): void {
-    this.replace(totals, referralSet(owner, name), id, [target]);
+    this.replace(totals, periodSet(owner, name), id, [target]);
   }
 
   /** Returns at least the periods that overlap or touch any period that can contain `time`. */
@@ -135,7 +136,8 @@ function encodePeriod(period: StoredPeriod): wire.Wire {
     (period.isInferred ? IS_INFERRED : 0) |
     (period.hadCounter ? HAD_COUNTER : 0) |
     (period.hasReferrals ? HAS_REFERRALS : 0) |
-    (period.hasExpired ? HAS_EXPIRED : 0);
+    (period.hasExpired ? HAS_EXPIRED : 0) |
+    (period.hasLedger ? HAS_LEDGER : 0);
   return wire.wireTuple([...bounds, period.latestAt, period.clockResets, flags, period.expiresAt]);
 }
 
@@ -156,5 +158,6 @@ function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
     hadCounter: (flags & HAD_COUNTER) !== 0,
     hasReferrals: (flags & HAS_REFERRALS) !== 0,
     hasExpired: (flags & HAS_EXPIRED) !== 0,
+    hasLedger: (flags & HAS_LEDGER) !== 0,
   };
 }

@@ -2,8 +2,8 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each lineage form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?]   see limiter/codec.ts for the settings
- *     override  [[calendar ...], settings?, newPeriod?, policy?]   the ID of the policy, unless it is the lineage
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?]   see limiter/codec.ts for the settings
+ *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  *     calendar  [since, serial, zone?, anchor?]
  *     closing   [since, lateMs?, keepMs?]
  *     past      [resets, adoptions, number ...]   two lists of [serial, time], and then `PAST_NUMBERS`
@@ -137,8 +137,8 @@ function encodePolicy(policy: Policy): wire.Wire {
   const closings = policy.closings.map(({ since, lateMs, keepMs }) =>
     wire.wireTuple([since, lateMs, keepMs]),
   );
-  const past = policy.past === undefined ? [] : [encodePast(policy.past)];
-  return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...past];
+  const rest = wire.wireTuple([policy.past && encodePast(policy.past), policy.plans, policy.hasGrants]);
+  return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...rest];
 }
 
 const PAST_NUMBERS = [
@@ -173,7 +173,8 @@ function decodePast(value: unknown): PolicyPast {
 }
 
 function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
-  const [id, settings, calendars, overrides, hasSubjectCalendars, closings, past] = wire.unpackArray(bytes);
+  const [id, settings, calendars, overrides, hasSubjectCalendars, closings, past, plans, hasGrants] =
+    wire.unpackArray(bytes);
   return {
     name,
     id: wire.decodeCount(id),
@@ -183,6 +184,8 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     hasSubjectCalendars: decodeBoolean(hasSubjectCalendars),
     closings: wire.decodeArray(closings).map(decodeClosing),
     ...(wire.isSet(past) && { past: decodePast(past) }),
+    ...(wire.isSet(plans) && { plans: wire.decodeCount(plans) }),
+    ...(hasGrants === true && { hasGrants }),
   };
 }
 
@@ -195,29 +198,37 @@ function decodeClosing(value: unknown): Closing {
   };
 }
 
-function encodeOverride({ id, past }: Policy, { settings, calendars, newPeriod }: Override): wire.Wire {
+function encodeOverride(
+  { id, past }: Policy,
+  { settings, calendars, newPeriod, assigned }: Override,
+): wire.Wire {
   return wire.wireTuple([
     calendars.map(encodeCalendar),
     settings && encodeOverrideSettings(settings),
     newPeriod,
     past?.adoptions.length ? id : undefined,
+    assigned?.zone,
+    assigned?.anchor,
   ]);
 }
 
 /** A row from before an adoption reads as an override that was deleted then. */
 function decodeOverride({ past }: Policy, [bytes]: [Uint8Array]): Override {
-  const [history, settings, newPeriod, policyId] = wire.unpackArray(bytes);
+  const [history, settings, newPeriod, policyId, ...assigned] = wire.unpackArray(bytes);
+  const [zone, anchor] = assigned.map((field) => wire.decodeOptional(field, wire.decodeString));
   const calendars = wire.decodeArray(history).map(decodeCalendar);
   const stored = {
     settings: wire.decodeOptional(settings, decodeOverrideSettings),
     calendars,
     ...(wire.isSet(newPeriod) && { newPeriod: wire.decodeCount(newPeriod) }),
+    ...(assigned.length > 0 && { assigned: { zone, anchor } }),
   };
   const adoption = past?.adoptions.find(({ serial }) => serial > wire.decodeCount(policyId ?? 0));
   if (adoption === undefined) return stored;
-  const { zone, anchor, max } = stored.settings ?? {};
-  if ((zone ?? anchor) !== undefined) calendars.push({ since: adoption.time, serial: adoption.serial });
-  return { ...stored, settings: undefined, endedMax: max };
+  const last = calendars.at(-1);
+  if ((last?.zone ?? last?.anchor) !== undefined)
+    calendars.push({ since: adoption.time, serial: adoption.serial });
+  return { ...stored, settings: undefined, assigned: undefined, endedMax: stored.settings?.max };
 }
 
 function encodeCalendar({ since, serial, zone, anchor }: CalendarChange): wire.Wire {

@@ -2,6 +2,8 @@ import { CHAINS } from "../event-log/chains.ts";
 import { DEAD_CHAINS } from "../event-log/dead-chains.ts";
 import { RUNS, SEGMENTS } from "../event-log/id-index.ts";
 import { EVENT_LOG } from "../event-log/log-rows.ts";
+import { SUBTOTALS } from "../event-log/subtotals.ts";
+import { PLANS } from "./plan-rows.ts";
 import { COUNTERS } from "./counter-rows.ts";
 import { EVENTS } from "./event-rows.ts";
 import { EXPIRIES } from "./expiry-rows.ts";
@@ -35,4 +37,6 @@ export const TABLES: readonly Table[] = [
   DEAD_CHAINS,
   SEGMENTS,
   RUNS,
+  SUBTOTALS,
+  PLANS,
 ];

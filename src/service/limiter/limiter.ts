@@ -8,6 +8,7 @@
 
 import { assert } from "../../base/index.ts";
 import {
+  availableAmount,
   calendarSerial,
   isRefusal,
   type Limit,
@@ -151,10 +152,15 @@ export class Limiter {
     return result;
   }
 
-  #expectsRefusal(limit: Limit, { isUsage }: LimitCommand["operation"]): boolean {
+  #expectsRefusal(limit: Limit, { isUsage, change }: LimitCommand["operation"]): boolean {
     if ("policy" in limit && !this.#policies.has(limit.policy)) return true;
     if (this.#blocked.isEmpty) return false;
-    return isUsage !== true && limit.cost >= 0n && this.#blocked.get(blockedKey(limit)) === true;
+    return (
+      isUsage !== true &&
+      change === undefined &&
+      limit.cost >= 0n &&
+      this.#blocked.get(blockedKey(limit)) === true
+    );
   }
 
   #remember(limits: readonly Limit[], outcome: Outcome): void {
@@ -172,7 +178,7 @@ export class Limiter {
       else if (
         !this.#blocked.isEmpty &&
         limit.cost !== 0n &&
-        (!verdict.isEnforced || verdict.used + limit.cost <= verdict.capacity)
+        (!verdict.isEnforced || limit.cost <= availableAmount(verdict))
       )
         this.#blocked.delete(blockedKey(limit));
     }

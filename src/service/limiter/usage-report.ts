@@ -9,6 +9,8 @@ import { defined } from "../../base/index.ts";
 import {
   type CounterRow,
   closingTime,
+  type Grouping,
+  type PeriodAmounts,
   type ListedPeriod,
   LONGEST_PERIOD_MS,
   type Override,
@@ -37,6 +39,7 @@ export interface UsageRequest {
   readonly unit: PeriodUnit;
   readonly appliedTime: number;
   readonly selection: UsageSelection;
+  readonly groupBy?: Grouping | undefined;
   /** The `next` of the previous page. */
   readonly after: string | undefined;
   readonly limit: number;
@@ -51,15 +54,11 @@ interface UsagePeriod {
   readonly nextUntil?: number;
 }
 
-export interface UsageRow extends Pick<UsagePeriod, "from" | "until"> {
+export interface UsageRow extends Pick<UsagePeriod, "from" | "until">, PeriodAmounts {
   /** Escaped. */
   readonly subject: string;
   readonly override: Override | undefined;
   readonly key: string;
-  readonly used: bigint;
-  readonly held: bigint;
-  /** The limit just before the end of the period, or now if it has not ended. */
-  readonly max: bigint;
   /** Infinite if the period never closes. */
   readonly closesAt: number;
   readonly isClosed: boolean;
@@ -83,22 +82,36 @@ const ZONE_MARGIN_MS = 16 * HOUR_MS;
 export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal> {
   const page = yield* scanPage(request);
   if ("kind" in page) return page;
-  const periods = page.rows.map(({ subject, until }) => ({ subject, until }));
+  const periods = page.rows.map(({ subject, key, from, until, used, held }) => ({
+    subject,
+    key,
+    from,
+    until,
+    used,
+    held,
+  }));
   // This read follows the scans, so it knows of each counter that expired before they reached it.
   const read = yield* readStep(
-    { kind: "periodLimits", policy: request.policy, periods, ends: selectedEnds(request) },
+    {
+      kind: "periodLimits",
+      policy: request.policy,
+      periods,
+      groupBy: request.groupBy,
+      ends: selectedEnds(request),
+    },
     "stale",
   );
   if (!("answer" in read)) return read;
-  const { limits, mayHaveExpired } = read.answer;
-  const rows = page.rows.map((row, at) => ({
-    ...row,
-    max: defined(limits[at], "usage: each period has a limit"),
-  }));
+  const { amounts, mayHaveExpired } = read.answer;
+  const rows = page.rows.map((row, at) => {
+    const own = defined(amounts[at], "usage: each period has its amounts");
+    // A hold that outlasts the closing, as after `lateEvents` is lowered, cannot be settled through the policy.
+    return { ...row, ...own, held: row.isClosed ? 0n : own.held };
+  });
   return { ...page, rows, mayHaveExpired };
 }
 
-type ScannedRow = Omit<UsageRow, "max">;
+type ScannedRow = Omit<UsageRow, "max" | "granted" | "overage">;
 
 function* scanPage(
   request: UsageRequest,
@@ -119,8 +132,7 @@ function* scanPage(
       if (period === undefined || !isSelected(request.selection, period, closesAt)) continue;
       const { key, value, held = 0n } = row;
       const isClosed = closesAt <= request.appliedTime;
-      // A hold that outlasts the closing, as after `lateEvents` is lowered, cannot be settled through the policy.
-      const amounts = { used: value - held, held: isClosed ? 0n : held };
+      const amounts = { used: value - held, held };
       rows.push({
         subject,
         override,

@@ -225,6 +225,9 @@ const OPTIONAL_TOTALS: readonly (keyof Totals)[] = [
   "eventChains",
   "deadChains",
   "runParts",
+  "notices",
+  "noticesRemoved",
+  "noticeExpiry",
 ];
 
 function parseTotals(text: string): Totals {

@@ -1,0 +1,171 @@
+/**
+ * Reads and changes one subject's account. Its rows are in the policy's set of the table `periods`:
+ *
+ *     SUBJECT:$                account
+ *     SUBJECT:+ID              grant. The row is permanent, and the account has the newer copy while anything is left.
+ *     :live COUNTDOWN SUBJECT  []. The first such row has the latest expiry of any grant with something left.
+ *
+ * Ledgers and draws are in the set of their period, and are removed with it.
+ */
+
+import { lineageSet } from "../billing/past.ts";
+import { type Draft, unpackArray, type Wire } from "../encoding/wire.ts";
+import type { Policy } from "../limiter/types.ts";
+import { type PeriodRows, type PolicySubject, periodSet } from "../working-set/period-rows.ts";
+import {
+  decodeAccount,
+  decodeDraw,
+  decodeGrant,
+  decodeLedger,
+  encodeAccount,
+  encodeDraw,
+  encodeGrant,
+  encodeLedger,
+} from "./codec.ts";
+import {
+  type Account,
+  type Draw,
+  type Grant,
+  type Ledger,
+  LIVE_GRANTS_MAX,
+  type RowWriter,
+} from "./types.ts";
+
+const NEVER = Number.MAX_SAFE_INTEGER;
+const LIVE = ":live ";
+/* The other rows in a period's set have the IDs of events, which have no control characters. */
+const LEDGER = "\u0002ledger";
+const DRAW = "\u0002draw ";
+
+const EMPTY: Account = { grants: [], ledger: undefined, claims: [], isExhausted: false };
+
+export function isLive({ expiresAt = NEVER }: Grant, time: number): boolean {
+  return expiresAt > time;
+}
+
+export function hasLiveGrants(rows: PeriodRows, policy: Policy, time: number): boolean {
+  const [first] = policy.hasGrants ? rows.page(lineageSet(policy), LIVE, 1) : [];
+  return first?.id.startsWith(LIVE) === true && NEVER - Number(first.id.split(" ")[1]) > time;
+}
+
+/** Changes nothing before {@link store}. */
+export class OpenAccount implements Draft<Account> {
+  grants: Account["grants"];
+  ledger: Account["ledger"];
+  claims: Account["claims"];
+  isExhausted: boolean;
+  readonly #rows: PeriodRows;
+  readonly #owner: PolicySubject;
+  readonly #set: string;
+  readonly #before: Account;
+  readonly #writes: (readonly [set: string, id: string, fields: Wire])[] = [];
+
+  constructor(rows: PeriodRows, owner: PolicySubject) {
+    this.#rows = rows;
+    this.#owner = owner;
+    this.#set = lineageSet(owner.policy);
+    const fields = rows.fields(this.#set, `${owner.subject}:$`);
+    this.#before = fields === undefined ? EMPTY : decodeAccount(fields);
+    ({
+      grants: this.grants,
+      ledger: this.ledger,
+      claims: this.claims,
+      isExhausted: this.isExhausted,
+    } = this.#before);
+  }
+
+  grant(id: string): Grant | undefined {
+    const listed = this.grants.find((grant) => grant.id === id);
+    if (listed !== undefined) return listed;
+    const fields = this.#read(this.#set, this.#grantRow(id));
+    return fields && decodeGrant(fields);
+  }
+
+  /** All grants that the subject has ever had, by ID. */
+  page(after: string, limit: number): Grant[] {
+    return this.#rows
+      .page(this.#set, this.#grantRow(after), limit)
+      .filter(({ id }) => id.startsWith(this.#grantRow("")))
+      .map(({ values: [bytes] }) => decodeGrant(unpackArray(bytes)))
+      .map((stored) => this.grants.find(({ id }) => id === stored.id) ?? stored);
+  }
+
+  putGrant(grant: Grant): void {
+    const at = this.grants.findIndex(({ id }) => id === grant.id);
+    const isListed = grant.left > 0n && !grant.isVoided;
+    if (at >= 0) this.grants = isListed ? this.grants.with(at, grant) : this.grants.toSpliced(at, 1);
+    else if (isListed)
+      this.grants = [...this.grants, grant].sort(
+        (a, b) => (a.expiresAt ?? NEVER) - (b.expiresAt ?? NEVER) || a.serial - b.serial,
+      );
+    if (at < 0 || !isListed) this.#archive(grant);
+  }
+
+  /** Drops the expired grants that no open period can use, and the oldest if too many are left. */
+  dropExpired(time: number, isUnusable: (expiresAt: number) => boolean): void {
+    const expired = this.grants.filter((grant) => !isLive(grant, time));
+    const dropped = expired.filter(
+      ({ expiresAt = 0 }, at) => expired.length - at > LIVE_GRANTS_MAX || isUnusable(expiresAt),
+    );
+    for (const grant of dropped) this.#archive(grant);
+    this.grants = this.grants.slice(dropped.length);
+  }
+
+  /** Only for a period that has a ledger. */
+  readLedger(name: string): Ledger {
+    return this.ledger?.name === name
+      ? this.ledger
+      : decodeLedger(this.#read(periodSet(this.#owner, name), LEDGER));
+  }
+
+  putLedger(ledger: Ledger): void {
+    const other = this.ledger;
+    if (other !== undefined && other.name !== ledger.name)
+      this.#writes.push([periodSet(this.#owner, other.name), LEDGER, encodeLedger(other)]);
+    this.ledger = ledger;
+  }
+
+  putDraw(name: string, number: number, draw: Draw): void {
+    this.#writes.push([periodSet(this.#owner, name), DRAW + number, encodeDraw(draw)]);
+  }
+
+  readDraw(name: string, number: number): Draw {
+    return decodeDraw(this.#read(periodSet(this.#owner, name), DRAW + number));
+  }
+
+  store(writer: RowWriter): void {
+    for (const [set, id, fields] of this.#writes) writer.putRow(set, id, fields);
+    const { grants, ledger, claims, isExhausted } = this;
+    const before = this.#before;
+    if (
+      grants === before.grants &&
+      ledger === before.ledger &&
+      claims === before.claims &&
+      isExhausted === before.isExhausted
+    )
+      return;
+    const isEmpty = grants.length === 0 && ledger === undefined && claims.length === 0 && !isExhausted;
+    writer.putRow(this.#set, `${this.#owner.subject}:$`, isEmpty ? undefined : encodeAccount(this));
+    const [old, latest] = [before.grants.at(-1), grants.at(-1)];
+    if (old?.id === latest?.id) return;
+    if (old !== undefined) writer.putRow(this.#set, this.#liveRow(old), undefined);
+    if (latest !== undefined) writer.putRow(this.#set, this.#liveRow(latest), []);
+  }
+
+  #read(set: string, id: string): readonly unknown[] | undefined {
+    const written = this.#writes.findLast((write) => write[0] === set && write[1] === id);
+    return (written?.[2] as readonly unknown[] | undefined) ?? this.#rows.fields(set, id);
+  }
+
+  #archive(grant: Grant): void {
+    this.#writes.push([this.#set, this.#grantRow(grant.id), encodeGrant(grant)]);
+  }
+
+  #grantRow(id: string): string {
+    return `${this.#owner.subject}:+${id}`;
+  }
+
+  #liveRow({ expiresAt = NEVER }: Grant): string {
+    return `${LIVE}${`${NEVER - expiresAt}`.padStart(16, "0")} ${this.#owner.subject}`;
+  }
+}

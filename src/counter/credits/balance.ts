@@ -1,0 +1,230 @@
+/**
+ * Divides one period's recorded usage: the allowance pays first, then grants by expiry and age, and the rest is overage. Refunds
+ * undo that in reverse. New grants and raised allowances pay the running period's overage, and nothing else is reallocated.
+ */
+
+import type { LimitHistory } from "../billing/limit-history.ts";
+import { changeTime } from "../billing/past.ts";
+import type { StoredPeriod } from "../billing/types.ts";
+import type { Draft } from "../encoding/wire.ts";
+import { greater, lesser } from "../limiter/arithmetic.ts";
+import type { LimitWriter } from "../limiter/meters.ts";
+import { isLive, OpenAccount } from "./account.ts";
+import type { Grant, Ledger, Notice } from "./types.ts";
+
+/** A period remembers this many notices. It must be the same on all nodes. */
+const NOTIFIED_MAX = 64;
+
+export type PaidPeriod = Pick<StoredPeriod, "name" | "from" | "until" | "isInferred" | "hasLedger">;
+
+/** Changes nothing before {@link store}. A period within its allowance and without notices needs no ledger. */
+export class Balance {
+  readonly #history: LimitHistory;
+  readonly #period: PaidPeriod;
+  readonly #max: bigint;
+  readonly #ledger: Draft<Ledger>;
+  readonly #notices: Notice[] = [];
+  #account: OpenAccount | undefined;
+  #recorded: bigint;
+  #hasChanged = false;
+
+  /** @param offset - the usage before a reset, which cluster version 5 has made without a ledger. */
+  constructor(
+    history: LimitHistory,
+    period: PaidPeriod,
+    { max, recorded, offset }: Readonly<Record<"max" | "recorded" | "offset", bigint>>,
+  ) {
+    this.#history = history;
+    this.#period = period;
+    this.#max = max;
+    this.#recorded = recorded;
+    this.#ledger = period.hasLedger
+      ? { ...this.account.readLedger(period.name) }
+      : {
+          name: period.name,
+          granted: 0n,
+          // The order of earlier usage is unknown, so all that exceeds the highest allowance counts as overage.
+          overage: period.isInferred && recorded - offset > max ? recorded : 0n,
+          updatedAt: period.from,
+          resetIncluded: offset,
+          resetOverage: 0n,
+          earlierDraws: 0,
+          lastDraw: undefined,
+          notified: [],
+        };
+    this.#limitResets();
+    if (this.#ledger.overage > 0n) this.#applyRaises();
+  }
+
+  get account(): OpenAccount {
+    this.#account ??= new OpenAccount(this.#history.view.periods, this.#history.owner);
+    return this.#account;
+  }
+
+  get granted(): bigint {
+    return this.#ledger.granted;
+  }
+
+  get overage(): bigint {
+    return this.#ledger.overage;
+  }
+
+  /** The overage since the latest reset. */
+  get debt(): bigint {
+    return this.#ledger.overage - this.#ledger.resetOverage;
+  }
+
+  /** What is left of the allowance. */
+  get room(): bigint {
+    return greater(0n, this.#max - this.#included + this.#ledger.resetIncluded);
+  }
+
+  get #included(): bigint {
+    return this.#recorded - this.#ledger.granted - this.#ledger.overage;
+  }
+
+  /** What is left of the grants that can pay for usage with this timestamp. */
+  credit(at: number): bigint {
+    let credit = 0n;
+    for (const grant of this.#grants) if (this.#qualifies(grant, at)) credit += grant.left;
+    return credit;
+  }
+
+  /** @param at - the time at which a grant must not have expired. */
+  record(by: bigint, at: number): void {
+    const excess = by - this.room;
+    this.#recorded += by;
+    if (by < 0n) return this.#refund(-by);
+    this.#notifyThresholds(by);
+    if (excess <= 0n) return;
+    this.#hasChanged = true;
+    this.#ledger.overage += this.#draw(
+      excess,
+      this.#grants.filter((grant) => this.#qualifies(grant, at)),
+    );
+  }
+
+  payOverage(grant: Grant): void {
+    if (this.#ledger.overage === 0n) return;
+    this.#hasChanged = true;
+    this.#ledger.overage = this.#draw(this.#ledger.overage, [grant]);
+    this.#limitResets();
+  }
+
+  /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */
+  reset(): void {
+    this.#hasChanged ||= this.#recorded > 0n;
+    this.#ledger.resetIncluded = greater(0n, this.#included);
+    this.#ledger.resetOverage = this.#ledger.overage;
+  }
+
+  /** @param period - stored if the ledger is the period's first. */
+  store(writer: LimitWriter, period: StoredPeriod): void {
+    const { view, owner } = this.#history;
+    if (this.#hasChanged) {
+      this.#ledger.updatedAt = view.time;
+      this.account.putLedger(this.#ledger);
+      if (!period.hasLedger)
+        writer.putPeriod(owner, { ...(view.periods.period(owner, period.name) ?? period), hasLedger: true });
+    }
+    this.#account?.store(writer);
+    for (const notice of this.#notices) writer.putNotice(notice);
+  }
+
+  get #grants(): readonly Grant[] {
+    return this.#history.owner.policy.hasGrants ? this.account.grants : [];
+  }
+
+  #qualifies(grant: Grant, at: number): boolean {
+    const { until } = this.#period;
+    return (
+      isLive(grant, at) && (grant.since < until || changeTime(this.#history.owner.policy, grant) < until)
+    );
+  }
+
+  /** One write can raise the allowance of a million subjects, so each ledger learns of that from the history. */
+  #applyRaises(): void {
+    const [ledger, history, { until }] = [this.#ledger, this.#history, this.#period];
+    const since = Math.min(ledger.updatedAt, history.view.time);
+    const times = since < until ? [since, ...history.changesBetween(since, until)] : [];
+    const highest = times.reduce((max, time) => greater(max, history.maxBefore(time + 1)), this.#max);
+    const beyond = this.#recorded - ledger.granted - ledger.resetIncluded - highest;
+    const overage = lesser(ledger.overage, greater(ledger.resetOverage, beyond));
+    this.#hasChanged ||= overage !== ledger.overage;
+    ledger.overage = overage;
+  }
+
+  /** Returns the part of the amount that the grants cannot pay. */
+  #draw(amount: bigint, grants: readonly Grant[]): bigint {
+    const [ledger, { time }] = [this.#ledger, this.#history.view];
+    let [unpaid, hasSpentLiveGrant] = [amount, false];
+    for (const grant of grants) {
+      const drawn = lesser(unpaid, grant.left);
+      if (drawn === 0n) break;
+      this.account.putGrant({ ...grant, left: grant.left - drawn });
+      const last = ledger.lastDraw;
+      if (last !== undefined && last.id !== grant.id)
+        this.account.putDraw(ledger.name, ++ledger.earlierDraws, last);
+      ledger.lastDraw = { id: grant.id, amount: drawn + (last?.id === grant.id ? last.amount : 0n) };
+      ledger.granted += drawn;
+      unpaid -= drawn;
+      hasSpentLiveGrant ||= drawn === grant.left && isLive(grant, time);
+    }
+    if (
+      hasSpentLiveGrant &&
+      !this.account.isExhausted &&
+      !this.account.grants.some((grant) => isLive(grant, time))
+    ) {
+      this.account.isExhausted = true;
+      this.#notify(undefined);
+    }
+    return unpaid;
+  }
+
+  #refund(amount: bigint): void {
+    const ledger = this.#ledger;
+    let rest = greater(0n, amount - ledger.overage);
+    this.#hasChanged ||= this.#period.hasLedger;
+    ledger.overage -= amount - rest;
+    for (let last = ledger.lastDraw; last !== undefined && rest > 0n; last = ledger.lastDraw) {
+      const [returned, grant] = [lesser(rest, last.amount), this.account.grant(last.id)];
+      if (grant !== undefined) this.account.putGrant({ ...grant, left: grant.left + returned });
+      ledger.granted -= returned;
+      rest -= returned;
+      if (returned < last.amount) ledger.lastDraw = { id: last.id, amount: last.amount - returned };
+      else
+        ledger.lastDraw =
+          ledger.earlierDraws > 0 ? this.account.readDraw(ledger.name, ledger.earlierDraws--) : undefined;
+    }
+    this.#limitResets();
+  }
+
+  /** Refunds, payments and direct writes can leave less than there was before a reset. */
+  #limitResets(): void {
+    const ledger = this.#ledger;
+    if (!this.#period.hasLedger || (ledger.resetIncluded === 0n && ledger.resetOverage === 0n)) return;
+    const overage = lesser(lesser(ledger.resetOverage, ledger.overage), greater(0n, this.#recorded));
+    const included = lesser(ledger.resetIncluded, greater(0n, this.#included));
+    this.#hasChanged ||= overage !== ledger.resetOverage || included !== ledger.resetIncluded;
+    [ledger.resetOverage, ledger.resetIncluded] = [overage, included];
+  }
+
+  #notifyThresholds(by: bigint): void {
+    for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
+      const threshold = BigInt(percent) * this.#max;
+      if (threshold === 0n || 100n * this.#recorded < threshold || 100n * (this.#recorded - by) >= threshold)
+        continue;
+      const name = `${percent} ${this.#max}`;
+      if (this.#ledger.notified.includes(name)) continue;
+      this.#ledger.notified = [...this.#ledger.notified, name].slice(-NOTIFIED_MAX);
+      this.#hasChanged = true;
+      this.#notify(percent);
+    }
+  }
+
+  #notify(percent: number | undefined): void {
+    const { view, owner } = this.#history;
+    const about = { policy: owner.policy.name, subject: owner.subject, name: this.#period.name };
+    this.#notices.push({ time: view.time, used: this.#recorded, max: this.#max, percent, ...about });
+  }
+}

@@ -1,0 +1,60 @@
+/** The notices of all policies, numbered from 1 in one set of the table `periods`. */
+
+import type { Transaction } from "../apply/transaction.ts";
+import { PERIODS, type PeriodRows } from "../working-set/period-rows.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import { decodeNotice, encodeNotice } from "./codec.ts";
+import type { Notice } from "./types.ts";
+
+/* The state machine applies these limits, so they must be the same on all nodes. */
+export const NOTICES_KEPT = 100_000;
+/** 30 days. */
+export const NOTICE_KEPT_MS = 2_592_000_000;
+
+const SET = ":notices";
+
+export interface NoticePage {
+  readonly notices: readonly (Notice & { readonly serial: number })[];
+  /** The notices up to this serial are gone. */
+  readonly removed: number;
+  readonly latest: number;
+}
+
+function rowId(serial: number): string {
+  return `${serial}`.padStart(16, "0");
+}
+
+function readNotice(rows: PeriodRows, serial: number): Notice {
+  return decodeNotice(rows.fields(SET, rowId(serial)));
+}
+
+export function putNotice(transaction: Transaction, notice: Notice): void {
+  const { workingSet, totals } = transaction;
+  totals.notices = (totals.notices ?? 0) + 1;
+  totals.noticeExpiry ||= notice.time + NOTICE_KEPT_MS;
+  workingSet.rows(PERIODS).insert(totals, SET, rowId(totals.notices), encodeNotice(notice));
+  if (totals.notices - (totals.noticesRemoved ?? 0) > NOTICES_KEPT) removeOldest(transaction);
+}
+
+export function expireNotices(transaction: Transaction, budget: number): void {
+  const { totals } = transaction;
+  for (let left = budget; left > 0 && totals.noticeExpiry && totals.noticeExpiry <= totals.time; left--)
+    removeOldest(transaction);
+}
+
+function removeOldest({ workingSet, totals }: Transaction): void {
+  const [rows, serial] = [workingSet.rows(PERIODS), (totals.noticesRemoved ?? 0) + 1];
+  rows.replace(totals, SET, rowId(serial), undefined);
+  totals.noticesRemoved = serial;
+  totals.noticeExpiry = serial === totals.notices ? 0 : readNotice(rows, serial + 1).time + NOTICE_KEPT_MS;
+}
+
+export function readNotices(workingSet: WorkingSet, after: number, limit: number): NoticePage {
+  const { notices: latest = 0, noticesRemoved: removed = 0 } = workingSet.totals();
+  const first = Math.max(after, removed) + 1;
+  const notices = Array.from({ length: Math.min(limit, latest + 1 - first) }, (_, at) => ({
+    serial: first + at,
+    ...readNotice(workingSet.rows(PERIODS), first + at),
+  }));
+  return { notices, removed, latest };
+}

@@ -1,0 +1,76 @@
+/** Credit grants, and how each period's usage is paid. All times are in ms since 1970. */
+
+import type { Wire } from "../encoding/wire.ts";
+
+/** The most grants of a subject that have something left and have not expired. It must be the same on all nodes. */
+export const LIVE_GRANTS_MAX = 100;
+
+export interface Grant {
+  readonly id: string;
+  readonly amount: bigint;
+  /** What was not spent. It is forfeited if the grant has expired or is voided. */
+  readonly left: bigint;
+  readonly since: number;
+  /** The value of `Totals.ruleChanges` after the grant was made. */
+  readonly serial: number;
+  readonly expiresAt: number | undefined;
+  readonly isVoided: boolean;
+}
+
+export interface Draw {
+  readonly id: string;
+  readonly amount: bigint;
+}
+
+/** How a period's recorded usage is paid. The rest of it is *included* in the allowance. */
+export interface Ledger {
+  /** The name of the period. */
+  readonly name: string;
+  readonly granted: bigint;
+  /** An allowance that was raised after `updatedAt` may have paid a part of it. */
+  readonly overage: bigint;
+  readonly updatedAt: number;
+  /** The included usage and the overage from before a reset, which do not count against the allowance. */
+  readonly resetIncluded: bigint;
+  readonly resetOverage: bigint;
+  /** The draws form a stack, from which refunds take. All but the last have numbered rows. */
+  readonly earlierDraws: number;
+  readonly lastDraw: Draw | undefined;
+  /** The percentage and the allowance of each notice. */
+  readonly notified: readonly string[];
+}
+
+/** A period whose holds exceed what is left of its allowance, and so reserve credit. */
+export interface Claim {
+  readonly name: string;
+  readonly room: bigint;
+}
+
+/** All that a check reads and changes for one subject of one policy, in one row. */
+export interface Account {
+  /** The grants that have something left, in the order in which they are spent. Expired ones stay for late events. */
+  readonly grants: readonly Grant[];
+  /** The ledger that was changed last. It hides the row of its period. */
+  readonly ledger: Ledger | undefined;
+  readonly claims: readonly Claim[];
+  /** Whether a notice has reported since the latest grant that all grants are used up. */
+  readonly isExhausted: boolean;
+}
+
+export interface Notice {
+  readonly time: number;
+  readonly policy: string;
+  /** Escaped. */
+  readonly subject: string;
+  /** The name of the period. */
+  readonly name: string;
+  readonly used: bigint;
+  readonly max: bigint;
+  /** The threshold; undefined if the last grant was used up. */
+  readonly percent: number | undefined;
+}
+
+export interface RowWriter {
+  /** Writes to the table `periods`. @param fields - undefined deletes the row. */
+  putRow(set: string, id: string, fields: Wire): void;
+}

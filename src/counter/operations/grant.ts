@@ -1,0 +1,72 @@
+/**
+ * Makes or voids a credit grant.
+ *
+ *     [37, policy, subject, id, amount?, expiry?, address?]
+ *     result  [grant, hasChanged, time]   see credits/codec.ts
+ */
+
+import { PLANS_VERSION } from "../../base/index.ts";
+import { refused } from "../apply/transaction.ts";
+import { decodeGrant, encodeGrant } from "../credits/codec.ts";
+import { changeGrant, type GrantResult, type PutGrant } from "../credits/grant-changes.ts";
+import * as wire from "../encoding/wire.ts";
+import { decodePolicyName, wireParts } from "../limiter/codec.ts";
+import { utf8Bytes } from "../proposal/validate.ts";
+import { type Definition, encodedOutcome, NO_KEYS, tupleCodec } from "./definition.ts";
+import { badId, badKey, decodeExpiry, encodeAmount, encodeExpiry } from "./fields.ts";
+import { decodeSubject } from "./limit.ts";
+
+const TAG = 37;
+/** An upper bound for the encoded size, apart from the subject and the ID. */
+const FIXED_BYTES = 128;
+
+export const GRANT: Definition<PutGrant> = {
+  tags: [TAG],
+  version: () => PLANS_VERSION,
+  bytes: ({ subject, id, address = "" }) => FIXED_BYTES + utf8Bytes(subject + id + address),
+  textProblem: ({ policy, subject, id }) => badKey({ key: `${policy}:${subject}` }) ?? badId(id),
+  ...tupleCodec<PutGrant>(
+    ({ policy, subject, id, amount, expiry, address }) => [
+      TAG,
+      policy,
+      wire.wireString(subject),
+      wire.wireString(id),
+      encodeAmount(amount),
+      encodeExpiry(expiry),
+      address,
+    ],
+    ([, policy, subject, id, amount, expiry, address]) => ({
+      kind: "grant",
+      policy: decodePolicyName(policy),
+      subject: decodeSubject(subject),
+      id: wire.decodeString(id),
+      amount: wire.decodeOptional(amount, decodePositive),
+      expiry: wire.decodeOptional(expiry, decodeExpiry),
+      ...(wire.isSet(address) && { address: decodeSubject(address) }),
+    }),
+  ),
+  fingerprint: ({ policy, subject, address, id, amount, expiry }) => [
+    "grant",
+    ...wireParts([policy, address ?? subject, id, amount, encodeExpiry(expiry)]),
+  ],
+  ...NO_KEYS,
+  addsRows: ({ amount }) => amount !== undefined,
+  needs: ({ policy, subject }) => [{ permission: "policies", start: `${policy}:${subject}:` }],
+  apply(transaction, operation) {
+    const result = changeGrant(transaction, operation);
+    return "code" in result
+      ? refused(result)
+      : encodedOutcome([encodeGrant(result.grant), result.hasChanged, result.time]);
+  },
+};
+
+function decodePositive(value: unknown): bigint {
+  const amount = wire.decodeInt64(value);
+  if (amount < 1n) throw new wire.MalformedBytes("the amount of a grant must be at least 1");
+  return amount;
+}
+
+export function decodeGrantResult(encoded: Uint8Array): GrantResult {
+  const [grant, hasChanged, time] = wire.unpackArray(encoded);
+  return { grant: decodeGrant(grant), hasChanged: hasChanged === true, time: wire.decodeCount(time) };
+}

@@ -1,0 +1,72 @@
+/** Reads of plans, grants and notices, and dry runs of changes to plans. */
+
+import { isLive, OpenAccount } from "../credits/account.ts";
+import { type NoticePage, readNotices } from "../credits/notices.ts";
+import type { Grant } from "../credits/types.ts";
+import { nextStamp } from "../limiter/rule-changes.ts";
+import { runPlanChange } from "../operations/plan.ts";
+import type { Outcome } from "../types.ts";
+import { PERIODS } from "../working-set/period-rows.ts";
+import { PLANS } from "../working-set/plan-rows.ts";
+import { RULES } from "../working-set/rule-rows.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import type { Assign } from "./assignments.ts";
+import type { PutPlan } from "./plan-changes.ts";
+import { type Assignment, assignmentAt, type Plan } from "./types.ts";
+
+export type PlanQuery =
+  /** Reads the named plans and those of the subject. Without `names`, reads all plans. */
+  | { readonly kind: "plans"; readonly names?: readonly string[]; readonly subject?: string }
+  | { readonly kind: "planChange"; readonly operation: PutPlan | Assign }
+  /** With `page`, reads all grants by ID. Otherwise reads the live ones, in the order in which they are spent. */
+  | {
+      readonly kind: "grants";
+      readonly policy: string;
+      readonly subject: string;
+      readonly page?: { readonly after: string; readonly limit: number };
+    }
+  | { readonly kind: "notices"; readonly after: number; readonly limit: number };
+
+export type PlanAnswer =
+  | {
+      readonly kind: "plans";
+      readonly plans: readonly Plan[];
+      readonly assignment: Assignment;
+      readonly time: number;
+    }
+  | { readonly kind: "planChange"; readonly outcome: Outcome }
+  /** `grants` is undefined if there is no such policy. */
+  | { readonly kind: "grants"; readonly grants: readonly Grant[] | undefined; readonly time: number }
+  | ({ readonly kind: "notices" } & NoticePage);
+
+export function isPlanQuery(query: { readonly kind: string }): query is PlanQuery {
+  return (
+    query.kind === "plans" ||
+    query.kind === "planChange" ||
+    query.kind === "grants" ||
+    query.kind === "notices"
+  );
+}
+
+export function runPlanQuery(workingSet: WorkingSet, query: PlanQuery, time: number): PlanAnswer {
+  if (query.kind === "notices")
+    return { kind: query.kind, ...readNotices(workingSet, query.after, query.limit) };
+  if (query.kind === "planChange")
+    return {
+      kind: query.kind,
+      outcome: runPlanChange(workingSet, nextStamp({ ...workingSet.totals(), time }), query.operation),
+    };
+  if (query.kind === "grants") {
+    const { kind, subject, page } = query;
+    const policy = workingSet.rows(RULES).policy(query.policy);
+    const account = policy && new OpenAccount(workingSet.rows(PERIODS), { policy, subject });
+    const grants = page
+      ? account?.page(page.after, page.limit)
+      : account?.grants.filter((grant) => isLive(grant, time));
+    return { kind, grants, time };
+  }
+  const [rows, { kind, names, subject }] = [workingSet.rows(PLANS), query];
+  const assignment = subject === undefined ? {} : assignmentAt(rows.assignment(subject), time);
+  const wanted = names && [...new Set([...names, assignment.plan, assignment.next?.plan])];
+  return { kind, plans: wanted?.flatMap((name) => rows.plan(name) ?? []) ?? rows.plans(), assignment, time };
+}

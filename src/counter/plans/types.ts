@@ -1,0 +1,52 @@
+/** A plan names limits for several policies. An override beats the plan, which beats the policy. */
+
+import type { Calendar, OverrideSettings } from "../limiter/types.ts";
+
+/* The state machine checks these limits, so they must be the same on all nodes. */
+export const PLANS_MAX = 1_000;
+export const PLAN_LIMITS_MAX = 64;
+
+export type PlanLimit = Pick<OverrideSettings, "max" | "burst" | "enforce">;
+
+/** By the name of the policy. */
+export type PlanLimits = ReadonlyMap<string, PlanLimit>;
+
+export interface Plan {
+  readonly name: string;
+  /** The serial of the plan's creation. It tells the plan from a deleted one of the same name. */
+  readonly id: number;
+  readonly limits: PlanLimits;
+  /** The number of subjects that have the plan, or are scheduled to. */
+  readonly subjects: number;
+}
+
+export interface ScheduledChange {
+  /** Undefined ends the subject's plan. */
+  readonly plan: string | undefined;
+  /** In ms since 1970. */
+  readonly from: number;
+}
+
+/** A subject's plan. The anchor and zone are those that were last set; each policy has its own copy. */
+export interface Assignment extends Calendar {
+  readonly plan?: string | undefined;
+  readonly next?: ScheduledChange | undefined;
+  /** The anchor of the latest change that has started periods, ms since 1970. */
+  readonly newPeriod?: number | undefined;
+}
+
+/** Null removes a field. `plan` also cancels a scheduled change, or a customer who pays would lose the plan with the trial. */
+export interface AssignmentPatch {
+  readonly plan?: string | null | undefined;
+  readonly next?: ScheduledChange | null | undefined;
+  readonly zone?: string | null | undefined;
+  readonly anchor?: string | null | undefined;
+}
+
+/** Returns the same object unless the scheduled change is due at `time`. */
+export function assignmentAt(assignment: Assignment, time: number): Assignment {
+  const { next } = assignment;
+  return next === undefined || next.from > time
+    ? assignment
+    : { ...assignment, plan: next.plan, next: undefined };
+}
