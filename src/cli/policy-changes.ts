@@ -34,7 +34,7 @@ export function printChange(terminal: Terminal, change: Diff, json: boolean): vo
   const { policy, subject, before, after, startsPeriod } = change;
   const warnings = after?.warnings?.map((warning) => ({ ...warning }));
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
-  const fields = FIELDS.filter((name) => before?.[name] !== after?.[name]);
+  const fields = FIELDS.filter((name) => String(before?.[name]) !== String(after?.[name]));
   const isSame = (before === undefined) === (after === undefined) && fields.length === 0 && !startsPeriod;
   const notes = startsPeriod ? ["new period"] : [];
   const target = printable(formatTarget(change));

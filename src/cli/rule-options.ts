@@ -7,6 +7,14 @@ import { PERIOD_OPTIONS } from "./period-options.ts";
 
 export const toFlag = (name: string): string => name.replace(/[A-Z]/g, "-$&").toLowerCase();
 
+function readPercentages(given: string) {
+  const words = given.split(",").map((word) => word.trim());
+  return (
+    words.map((word) => int64(word)).find(({ ok }) => !ok) ??
+    ({ ok: true, value: words.map(Number) } as const)
+  );
+}
+
 export function fieldOptions<Scope extends FieldScope>(scope: Scope) {
   return mapFields(scope, (name, { kind, choices = [], help: markdown }): Option<unknown> => {
     const help = `${markdown}.`.replace(/`(.+?)`/g, (_, word) =>
@@ -17,9 +25,15 @@ export function fieldOptions<Scope extends FieldScope>(scope: Scope) {
       amount: { placeholder: "N", read: int64 },
       duration: { placeholder: "TIME", read: text },
       boolean: { placeholder: "true|false", read: toggle(name, help).read },
+      percentages: { placeholder: "N,N", read: readPercentages },
       choice: { placeholder: "NAME", read: choice(...choices) },
     }[kind];
-    return optional<unknown>(toFlag(name), { placeholder, help, read });
+    return optional<unknown>(toFlag(name), {
+      placeholder,
+      help,
+      read,
+      ...(kind === "percentages" && { isList: true }),
+    });
   });
 }
 

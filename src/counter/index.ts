@@ -79,6 +79,7 @@ export { type ListedEvent, readStatement, type Statement, type StatementQuery } 
 export { compareKeys } from "./key-order.ts";
 export { periodKeys } from "./legacy-limits/period-target.ts";
 export { closingTime } from "./limiter/closing.ts";
+export { PERCENT_MAX, THRESHOLDS_MAX } from "./limiter/codec.ts";
 export { withNetwork } from "./limiter/ip-subjects.ts";
 export {
   isLimiterQuery,

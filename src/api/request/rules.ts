@@ -11,7 +11,13 @@ import {
   mapFields,
   POLICY_FIELDS,
 } from "../../base/index.ts";
-import { POLICY_NAME, type PolicySettings, type RulePatch } from "../../counter/index.ts";
+import {
+  PERCENT_MAX,
+  POLICY_NAME,
+  type PolicySettings,
+  type RulePatch,
+  THRESHOLDS_MAX,
+} from "../../counter/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { decodeStrictly, pathOf } from "../http/target.ts";
 import type { Parameter, PathInput } from "../route.ts";
@@ -31,6 +37,13 @@ const duration = parsedString(parseDuration, (text) =>
   isAmbiguousDuration(text) ? UNAMBIGUOUS_FORM : 'a duration such as "10s" or "1h30m", at most 100 years',
 ).meta({ type: "string" });
 
+const THRESHOLDS_FORM = `must have 1 to ${THRESHOLDS_MAX} percentages`;
+const percentages = z
+  .array(integer(1n, BigInt(PERCENT_MAX)).meta({ type: "integer", minimum: 1, maximum: PERCENT_MAX }))
+  .min(1, THRESHOLDS_FORM)
+  .max(THRESHOLDS_MAX, THRESHOLDS_FORM)
+  .transform((list) => [...new Set(list.map(Number))].sort((a, b) => a - b));
+
 /** The schemas of a scope's fields, which are all optional. */
 export function fieldSchemas<Scope extends FieldScope>(scope: Scope) {
   return mapFields(scope, (_, { kind, min = 0n, choices = [], help }) => {
@@ -39,6 +52,7 @@ export function fieldSchemas<Scope extends FieldScope>(scope: Scope) {
       ...periodOptions,
       amount,
       duration,
+      percentages,
       boolean: z.boolean(),
       choice: oneOf(choices),
     }[kind];

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { STORED_PERIODS_VERSION } from "../../base/index.ts";
+import { PLANS_VERSION, STORED_PERIODS_VERSION } from "../../base/index.ts";
 import { type Policy, type PolicySettings, policyProblem, type RuleResult } from "../../counter/index.ts";
 import type { NodeService } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -51,7 +51,7 @@ const putPolicy = route({
   tag: "Limiting",
   summary: "Create or replace a policy",
   description:
-    "A policy is a named rule that limits each subject separately. It needs `max`, and `window` or `per`. A change " +
+    "A policy is a named rule that limits each subject separately. It needs `max`, and `window`, `per` or the algorithm `concurrent`. A change " +
     "applies to every call that starts after this response, and keeps what each subject has used. `per`, `window`, " +
     "`algorithm` and `subjects` cannot be changed. A field that the body lacks is removed, with a warning if it affects invoices.\n\n" +
     "A new `anchor` or `zone` applies at once to a subject that has no usage in its running period. For any other " +
@@ -95,6 +95,8 @@ const putPolicy = route({
     const problem = policyProblem(settings);
     if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
     const { policy, isLegacy } = await readRules(call, node, { policy: name }, "change");
+    if (settings.notifyAt !== undefined || settings.algorithm === "concurrent")
+      await requireClusterVersion(node.service, PLANS_VERSION, "notifyAt or the algorithm concurrent");
     if (settings.subjects !== undefined)
       await requireClusterVersion(node.service, STORED_PERIODS_VERSION, "a policy with subjects");
     const mayCreate = fields.adopt || (policy === undefined && !(await hasCounters(node.service, name)));
@@ -149,7 +151,8 @@ const deletePolicy = route({
   summary: "Delete a policy and its overrides",
   description:
     "The policy's counters stay. Later checks against the policy fail with `POLICY_NOT_FOUND`. A new policy that " +
-    "adopts the counters with the same `per` continues their periods, so an invoice job gets no period again.",
+    "adopts the counters with the same `per` continues their periods, so an invoice job gets no period again. " +
+    "A policy cannot be deleted while a plan names it, or while it has live grants.",
   help: false,
   param: POLICY,
   body: noBody("deleting a policy"),
@@ -159,7 +162,7 @@ const deletePolicy = route({
       content: jsonContent("RuleDeleted", { deleted: { changed: true } }),
     },
   },
-  errors: RULE_ERRORS,
+  errors: [...RULE_ERRORS, "POLICY_CONFLICT"],
   curl: { options: "-X DELETE", target: "/v1/policies/api" },
   async handle(request, node) {
     const { policy } = await readRules(request.call, node, { policy: request.param }, "change");

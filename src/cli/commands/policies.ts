@@ -139,8 +139,8 @@ const set = command({
   aliases: ["policy put", "policy create", "policy add"],
   summary: "create or replace a policy",
   about: [
-    "Stores the policy, and prints what has changed. Specify the whole rule each time: --max, and --window or " +
-      "--per. Each subject keeps what it has used. --window, --per, --algorithm and --subjects cannot be changed later.",
+    "Stores the policy, and prints what has changed. Specify the whole rule each time: --max, and --window, --per or " +
+      "--algorithm concurrent. Each subject keeps what it has used. --window, --per, --algorithm and --subjects cannot be changed later.",
     "To change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME"],
@@ -165,8 +165,14 @@ const set = command({
     const [policy = ""] = parsed.positionals;
     const { adopt, dryRun } = parsed.values;
     const { max, ...others } = givenFields("policy", parsed.values);
-    if (max === undefined || (others.window ?? others.per) === undefined)
-      throw new UsageError("a policy needs --max, and --window or --per", "policy set");
+    if (
+      max === undefined ||
+      ((others.window ?? others.per) === undefined && others.algorithm !== "concurrent")
+    )
+      throw new UsageError(
+        "a policy needs --max, and --window, --per or --algorithm concurrent",
+        "policy set",
+      );
     return runChange(parsed, terminal, `set the policy ${policy}`, async (policies) => {
       const before = await policies.get(policy);
       return { policy, before, after: await policies.put(policy, { max, ...others }, { adopt, dryRun }) };

@@ -7,7 +7,19 @@ import type { Json } from "../encoding/json.ts";
 import { BOOLEAN, CHECKED_LATER, DURATION, type FieldType, orNull, STRING } from "../encoding/shape.ts";
 import type { Patch, PolicySettings } from "./policy-types.ts";
 
-const TYPES = { ...PERIOD, amount: CHECKED_LATER, duration: DURATION, boolean: BOOLEAN, choice: STRING };
+const PERCENTAGES: FieldType = {
+  expected: "an array of whole numbers, such as [80, 100]",
+  accepts: (value) =>
+    Array.isArray(value) && value.every((item) => typeof item === "bigint" || Number.isSafeInteger(item)),
+};
+const TYPES = {
+  ...PERIOD,
+  amount: CHECKED_LATER,
+  duration: DURATION,
+  boolean: BOOLEAN,
+  choice: STRING,
+  percentages: PERCENTAGES,
+};
 
 export function fieldTypes<Scope extends FieldScope>(scope: Scope): Record<FieldName<Scope>, FieldType> {
   return mapFields(scope, (_, { kind }) => TYPES[kind]);

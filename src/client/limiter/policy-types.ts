@@ -7,7 +7,7 @@ import type { CallOptions, WriteOptions } from "../types.ts";
 
 /**
  * `fixed` counts in a window that starts with its first call. `sliding` estimates the calls that are less than a window ago.
- * `bucket` allows `burst` at once, and then `max` per window at an even rate.
+ * `bucket` allows `burst` at once, and then `max` per window at an even rate. `concurrent` limits the calls in progress.
  */
 export type LimitAlgorithm = wire.Policy["algorithm"];
 
@@ -21,17 +21,19 @@ export interface OverrideSettings extends Pick<PeriodOptions, "zone" | "anchor">
   readonly enforce?: boolean;
 }
 
-/** Give `window` or `per`. These two, `algorithm` and `subjects` cannot be changed later. */
+/** Give `window` or `per`, unless the algorithm is `concurrent`. These two, `algorithm` and `subjects` cannot be changed later. */
 export interface PolicySettings extends OverrideSettings, Pick<PeriodOptions, "per"> {
   readonly max: Int64;
   /** The length of the window, such as `1m`. */
   readonly window?: string;
-  /** `fixed` by default. The other algorithms need `window`. */
+  /** `fixed` by default. `sliding` and `bucket` need `window`. */
   readonly algorithm?: LimitAlgorithm;
   /** With `per`: how long a period's counter is kept after the period, such as `400d`. By default it is kept forever. */
   readonly expires?: string;
   /** With `per`: closes each period this long after its end, such as `3d`. It must be shorter than `expires`. */
   readonly lateEvents?: string;
+  /** With `per`: up to 10 percentages of the limit. Recorded usage that reaches one stores a notice. */
+  readonly notifyAt?: readonly number[];
   /** With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Needs servers of 0.5.0. */
   readonly subjects?: "ip";
 }

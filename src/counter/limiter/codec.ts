@@ -53,8 +53,8 @@ function decodeDuration(value: unknown): number {
   return ms;
 }
 
-const THRESHOLDS_MAX = 10;
-const PERCENT_MAX = 1_000;
+export const THRESHOLDS_MAX = 10;
+export const PERCENT_MAX = 1_000;
 
 function decodePercentages(value: unknown): number[] {
   const list = wire.decodeArray(value).map(wire.decodeCount);

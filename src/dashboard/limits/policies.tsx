@@ -98,9 +98,9 @@ function PolicyRow({
 
 /** `enforce` and `overrides` have their own places in the row. */
 function describeRule({ name, overrides, enforce, expires, ...rule }: Policy): string {
-  const { max, window, per, algorithm, zone, anchor, lateEvents, subjects, ...others } = rule;
+  const { max, window, per, algorithm, zone, anchor, lateEvents, subjects, notifyAt, ...others } = rule;
   const parts = [
-    `${formatInteger(max)} per ${window ?? per}`,
+    `${formatInteger(max)} ${algorithm === "concurrent" ? "at once" : `per ${window ?? per}`}`,
     window && (algorithm === "bucket" ? algorithm : `${algorithm} window`),
     ...Object.entries(others).map(
       ([field, value]) => `${field} ${typeof value === "bigint" ? formatInteger(value) : value}`,
@@ -109,6 +109,7 @@ function describeRule({ name, overrides, enforce, expires, ...rule }: Policy): s
     anchor && `from ${anchor}`,
     zone,
     lateEvents && `late events for ${lateEvents}`,
+    notifyAt && `notices at ${formatList(notifyAt.map((percent) => `${percent}%`))}`,
   ];
   return parts.filter(Boolean).join(", ");
 }
