@@ -7,7 +7,7 @@ import { longestPeriodMs, withPast } from "../billing/past.ts";
 import { periodKey } from "../billing/subject-periods.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { EntryState } from "../limiter/entry-state.ts";
-import { isSubjectOutdated } from "../limiter/ip-subjects.ts";
+import { isSubjectOutdated, isWideSubject } from "../limiter/ip-subjects.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
 import { NO_POLICY, POLICY_CHANGED } from "../limiter/rules.ts";
 import type { NamedSubject } from "../limiter/types.ts";
@@ -48,6 +48,10 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
   if (policy === undefined) return NO_POLICY;
   if (isSubjectOutdated(policy.settings, operation)) return POLICY_CHANGED;
   if (policy.settings.unit === undefined) return conflict("Grants need a policy with per.");
+  if (isWideSubject(policy.settings, subject))
+    return conflict(
+      "A grant applies to one IPv4 address or one IPv6 /64 network, and this network is wider.",
+    );
   if (time === 0) return CLOCK_SKEW;
   const account = new OpenAccount(state.periods, { policy, subject });
   const known = account.grant(id);
