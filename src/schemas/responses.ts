@@ -7,8 +7,9 @@
 import { z } from "zod";
 import { ERRORS } from "../base/index.ts";
 import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
+import { GRANT_SCHEMAS } from "./grants.ts";
 import { LIMIT_SCHEMAS } from "./limits.ts";
-import { eventFields, statementFields, USAGE_SCHEMAS } from "./usage.ts";
+import { eventFields, statementFields, USAGE_SCHEMAS, warning } from "./usage.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
@@ -173,6 +174,10 @@ const history = z.object({
   ...range,
   total: bigInteger.describe("The exact sum of all periods, which may exceed 64 bits"),
   held,
+  warnings: z
+    .array(warning)
+    .describe("Only if the history is empty, and the key's policy has another `per`")
+    .optional(),
   periods: z.array(
     z.object({
       period: z
@@ -628,6 +633,7 @@ export const RESPONSE_SCHEMAS = {
   Top: top,
   ...LIMIT_SCHEMAS,
   ...USAGE_SCHEMAS,
+  ...GRANT_SCHEMAS,
   Leader: leader,
   Member: member,
   Configuration: configuration,

@@ -21,11 +21,11 @@ export const eventFields = {
     .optional(),
 };
 
-const warning = z.object({
+export const warning = z.object({
   code: z
     .string()
     .describe(
-      "`FIELD_DROPPED`, `EXPIRES_TOO_SOON` or `NEW_PERIOD_IGNORED` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage",
+      "`FIELD_DROPPED`, `EXPIRES_TOO_SOON` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, and `OTHER_PERIOD` for a history",
     ),
   detail: z.string(),
 });
@@ -35,7 +35,7 @@ export const warnings = z
   .describe("Reasons why an invoice may be wrong or missing. Absent if there are none")
   .optional();
 
-const next = z.string().describe("The `cursor` for the next page. Absent on the last page").optional();
+export const next = z.string().describe("The `cursor` for the next page. Absent on the last page").optional();
 
 /** A statement without its counter and its position in the log. */
 export const statementFields = {
@@ -50,6 +50,7 @@ export const statementFields = {
   events: z.array(
     z.object({
       event: z.string().describe("The event's ID"),
+      label: z.string().optional(),
       by: int64.describe("The amount that was counted"),
       requested: int64.describe("Only if a limit changed the amount: the amount in the request").optional(),
       reserved: int64.describe("Only if the event settled a hold: the amount that was held").optional(),
@@ -85,13 +86,32 @@ const result = z.object({
   remaining: int64.optional(),
 });
 
-const row = z.object({
+export const periodOwner = {
   subject: z.string(),
   shortened: z
     .boolean()
     .describe("True if `subject` is only the beginning of a long subject; otherwise absent")
     .optional(),
   key: z.string().describe("The key of the period's counter. It identifies the period of this subject"),
+};
+
+const part = z.object({
+  label: z
+    .string()
+    .min(1)
+    .nullable()
+    .describe("With `groupBy=label`; null for the rest of `used`")
+    .optional(),
+  day: z.iso
+    .date()
+    .nullable()
+    .describe("With `groupBy=day`: the date in UTC; null for the rest of `used`")
+    .optional(),
+  used: bigInteger,
+});
+
+const row = z.object({
+  ...periodOwner,
   start: z.iso.datetime(),
   end: z.iso.datetime().describe("The start of the next period"),
   used: bigInteger.describe("The amount that was counted, without holds"),
@@ -99,6 +119,10 @@ const row = z.object({
   limit: int64.describe("The subject's `max` just before the period's end, or now if the period is running"),
   closed: z.boolean().describe("If true, `used` no longer changes through the policy"),
   closesAt: z.iso.datetime().nullable().describe("When the period closes or closed; null for never"),
+  included: bigInteger.describe("The part of `used` that is neither `granted` nor `overage`"),
+  granted: bigInteger.describe("The part of `used` that grants have paid for"),
+  overage: bigInteger.describe("The part of `used` that was recorded beyond the limit and the grants"),
+  parts: z.array(part).describe("Only with `groupBy`: subtotals that add up to `used`").optional(),
 });
 
 export const USAGE_SCHEMAS = {
@@ -110,6 +134,7 @@ export const USAGE_SCHEMAS = {
       .describe("Only with `events`, instead of the other fields: the result of each")
       .optional(),
   }),
+  UsagePart: part,
   UsageRow: row,
   UsagePage: z.object({
     policy: z.string(),

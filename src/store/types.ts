@@ -189,7 +189,7 @@ type Scan =
       readonly neighbors?: readonly [before: string, after: string];
       readonly limit: number;
     }
-  /** Examines up to `limit` counters, and returns those whose key is `prefix`, one segment, and a name between `low` and `high`. */
+  /** Examines up to `limit` counters with the prefix, and returns those whose key is `POLICY:SUBJECT:` and a name between `low` and `high`. */
   | {
       readonly kind: "periodCounters";
       readonly prefix: string;

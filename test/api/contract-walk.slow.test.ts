@@ -20,6 +20,7 @@ import { requestOf, type Sent, send } from "./requests.ts";
 
 /** The page has to be built and a backup to be there; both have tests of their own. */
 const APART = ["GET /assets/:name", "GET /counters", "GET /limits", "GET /operations", "GET /v1/backup"];
+const GRANT = { kind: "grant", policy: "api", subject: "acme", id: "order-7", amount: 1n } as const;
 /** 404 until somebody counts. */
 const EMPTY = [
   "GET /v1/counters/:key",
@@ -42,6 +43,7 @@ describe.each(
       if (EMPTY.includes(`${operation.method} ${operation.path}`)) await count(bench);
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
       if (needsPolicies(operation)) await createPolicies(bench);
+      if (operation.id === "voidGrant") await bench.service.write({ operation: GRANT });
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
@@ -316,6 +318,8 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
         "HOLD_NOT_FOUND",
         "HOLD_TOO_SMALL",
         "EXPIRY_PASSED",
+        "GRANT_NOT_FOUND",
+        "GRANT_CONFLICT",
         "EVENT_TOO_LATE",
         "EVENT_CONFLICT",
         "POLICY_CONFLICT",

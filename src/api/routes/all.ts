@@ -11,6 +11,7 @@ import { enableDatabases } from "./databases.ts";
 import { DOCS_ROUTES } from "./docs.ts";
 import { watchCluster } from "./events.ts";
 import { gateRequest } from "./forward-auth.ts";
+import { GRANT_ROUTES } from "./grants.ts";
 import { HEALTH_ROUTES } from "./health.ts";
 import { HISTORY_ROUTES } from "./history.ts";
 import { incrementCounter } from "./increment.ts";
@@ -19,6 +20,7 @@ import { readLimitActivity } from "./limit-activity.ts";
 import { listHolds } from "./list-holds.ts";
 import { listUsage } from "./list-usage.ts";
 import { readMetrics } from "./metrics.ts";
+import { listNotices } from "./notices.ts";
 import { carryOutOperation } from "./operations.ts";
 import { readPermissions } from "./permissions.ts";
 import { POLICY_ROUTES } from "./policies.ts";
@@ -47,6 +49,8 @@ export const ROUTES: readonly RouteDeclaration[] = [
   readLimitActivity,
   recordUsage,
   listUsage,
+  ...GRANT_ROUTES,
+  listNotices,
   ...READ_ROUTES,
   listHolds,
   listEvents,

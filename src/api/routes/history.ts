@@ -1,10 +1,19 @@
 import { PAGE_MAX } from "../../base/index.ts";
-import { keyInPeriod } from "../../counter/index.ts";
+import { keyInPeriod, type PeriodUnit, POLICY_NAME } from "../../counter/index.ts";
+import type { NodeService } from "../../service/index.ts";
 import { KEY } from "../request/parameters.ts";
 import { findRange, PERIODS_MAX, RANGE } from "../request/period-range.ts";
 import { query, wholeNumber } from "../request/query.ts";
 import { route } from "../route.ts";
-import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../steps/read.ts";
+import {
+  ageMsOf,
+  FRESHNESS,
+  PREFIX,
+  READ_ERRORS,
+  readAsCaller,
+  readResponse,
+  readState,
+} from "../steps/read.ts";
 import { historyText, topText } from "../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "./content.ts";
 
@@ -13,6 +22,22 @@ const TOP_DEFAULT = 10;
 // `toLocaleString` would load the locale data at every start.
 const RANGE_RULE = `A range can have at most ${`${PERIODS_MAX}`.replace(/\d{3}$/, ",$&")} periods.`;
 const TWO_DAYS = { from: "2026-12-23T00:00:00.000Z", to: "2026-12-25T00:00:00.000Z" };
+
+/** Explains an empty history if the key is `POLICY:SUBJECT`, and the policy has periods of another length. */
+async function warnOfOtherPeriod(service: NodeService, key: string, per: PeriodUnit) {
+  const [policy = "", ...rest] = key.split(":");
+  if (rest.length !== 1 || !POLICY_NAME.test(policy)) return undefined;
+  const { answer } = await readState(
+    service,
+    { kind: "rules", subjects: [{ policy }] },
+    { consistency: "stale" },
+  );
+  const unit = answer.rules[0]?.policy?.settings.unit ?? per;
+  const detail =
+    `The policy ${policy} has a counter for each ${unit}, not for each ${per}. For the daily totals of its events, ` +
+    "use GET /v1/usage with subject and groupBy=day, or raftally usage with --group-by day.";
+  return unit === per ? undefined : { code: "OTHER_PERIOD", detail };
+}
 
 const readHistory = route({
   method: "GET",
@@ -54,7 +79,13 @@ const readHistory = route({
     const keys = range.periods.map((period) => keyInPeriod(key, period));
     const read = await readAsCaller(call, service, { kind: "getMany", keys }, given);
     const { values, held } = read.answer;
-    return readResponse(call, read.age, historyText({ key, range, values, held }, read, ageMsOf(read)));
+    const isEmpty = values.every((value) => value === undefined);
+    const warning = isEmpty ? await warnOfOtherPeriod(service, key, given.per) : undefined;
+    return readResponse(
+      call,
+      read.age,
+      historyText({ key, range, values, held, warning }, read, ageMsOf(read)),
+    );
   },
 });
 

@@ -1,12 +1,6 @@
 import { z } from "zod";
 import type { ResponseBody } from "../../schemas/index.ts";
-import {
-  isShortened,
-  nodeId,
-  type RefusedSubject,
-  shortenedStart,
-  unescapeSubject,
-} from "../../service/index.ts";
+import { describeSubject, nodeId, type RefusedSubject } from "../../service/index.ts";
 import { INLINE_RULE, rankSubjects, SUBJECT_MINUTES, sumChecks } from "../metrics/limit-counts.ts";
 import { query } from "../request/query.ts";
 import { route } from "../route.ts";
@@ -25,11 +19,9 @@ const EXAMPLE: Activity = {
   missing: [],
 };
 
-function describeSubject({ policy, subject, ...counts }: RefusedSubject): Activity["subjects"][number] {
+function describeRefused({ policy, subject, ...counts }: RefusedSubject): Activity["subjects"][number] {
   if (policy === INLINE_RULE) return { subject, ...counts };
-  return isShortened(subject)
-    ? { policy, subject: shortenedStart(subject), shortened: true, ...counts }
-    : { policy, subject: unescapeSubject(subject), ...counts };
+  return { policy, ...describeSubject(subject), ...counts };
 }
 
 export const readLimitActivity = route({
@@ -85,7 +77,7 @@ export const readLimitActivity = route({
       policies: sumChecks(policies.map(({ policy, lastMinute }) => [policy, lastMinute])).map(
         ([policy, counts]) => (policy === INLINE_RULE ? counts : { policy, ...counts }),
       ),
-      subjects: rankSubjects(subjects).slice(0, LISTED_MAX).map(describeSubject),
+      subjects: rankSubjects(subjects).slice(0, LISTED_MAX).map(describeRefused),
       missing: others.filter((_, at) => reports[at]?.kind === "failed").map(({ id }) => id),
     };
     return uncached(call, JSON.stringify(activity));

@@ -25,10 +25,11 @@ const PAGE_DEFAULT = 100;
 const POSITION_TEXT = /^[1-9][0-9]{0,14}$/;
 
 function describeEvent(event: ListedEvent): ResponseBody<"Statement">["events"][number] {
-  const { id, by, requested, reserved, at, time, value, revision } = event;
+  const { id, label, by, requested, reserved, at, time, value, revision } = event;
   const times = { at: formatTimestamp(at), recordedAt: formatTimestamp(time) };
   return {
     event: id,
+    label,
     by,
     requested: requested === by ? undefined : requested,
     reserved,

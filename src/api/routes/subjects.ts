@@ -55,7 +55,12 @@ const USAGE = {
 };
 
 /** `named` is the subject in an operation, and `shown` in a response. The caller needs both an address and its network. */
-async function readOverride(call: Call, node: RouteServices, path: SubjectPath, to: "change" | "inspect") {
+export async function readOverride(
+  call: Call,
+  node: RouteServices,
+  path: SubjectPath,
+  to: "change" | "inspect",
+) {
   const given = { policy: path.policy, subject: escapeSubject(path.subject) };
   const rules = await readRules(call, node, given, to);
   const named = withNetwork(requirePolicy(rules.policy).settings, given);

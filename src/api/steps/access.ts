@@ -50,6 +50,8 @@ export interface OperatorRequest {
     readonly newPeriod?: true;
   };
   readonly reset?: true;
+  /** A grant that was made or voided. Amounts are strings. */
+  readonly grant?: object;
   readonly replayed?: boolean;
   /** The number of changed counters that `counters` leaves out. */
   readonly moreCounters?: number;

@@ -224,6 +224,7 @@ export interface PeriodRange {
 }
 
 interface HistoryFields {
+  readonly warning?: object | undefined;
   readonly key: string;
   readonly range: PeriodRange;
   /** The value of each period; undefined if it has no counter. */
@@ -233,7 +234,7 @@ interface HistoryFields {
 
 /** The response to `GET /v1/counters/:key/history`. */
 export function historyText(
-  { key, range, values, held = [] }: HistoryFields,
+  { key, range, values, held = [], warning }: HistoryFields,
   at: Position,
   ageMs: number | undefined,
 ): string {
@@ -244,7 +245,8 @@ export function historyText(
       `{"period":"${name}","start":"${formatTimestamp(from)}","value":${values[index] ?? 0}${heldField(held[index])}}`,
   );
   const periods = `"total":${total(values)}${heldField(total(held))},"periods":[${list.join(",")}]`;
-  return `{"key":${quoted(key)},${rangeFields(range)},${periods},${positionFields(at)}${ageField(ageMs)}}`;
+  const warnings = warning === undefined ? "" : `,"warnings":[${JSON.stringify(warning)}]`;
+  return `{"key":${quoted(key)},${rangeFields(range)},${periods}${warnings},${positionFields(at)}${ageField(ageMs)}}`;
 }
 
 interface TopFields extends Answer<"top"> {

@@ -34,9 +34,11 @@ export function unescapeSubject(segment: string): string {
   );
 }
 
-/** The part of the subject that a shortened segment still contains. */
-export function shortenedStart(segment: string): string {
-  return unescapeSubject(segment.slice(0, -HASH_BYTES));
+/** The subject of a segment, or the beginning that a shortened segment still contains. */
+export function describeSubject(segment: string): { readonly subject: string; readonly shortened?: true } {
+  return isShortened(segment)
+    ? { subject: unescapeSubject(segment.slice(0, -HASH_BYTES)), shortened: true }
+    : { subject: unescapeSubject(segment) };
 }
 
 function escapeCharacter(character: string): string {

@@ -39,6 +39,8 @@ export interface UsageRequest {
   readonly unit: PeriodUnit;
   readonly appliedTime: number;
   readonly selection: UsageSelection;
+  /** `POLICY:SUBJECT:` selects one subject. The default is `POLICY:`. */
+  readonly prefix?: string;
   readonly groupBy?: Grouping | undefined;
   /** The `next` of the previous page. */
   readonly after: string | undefined;
@@ -116,12 +118,12 @@ type ScannedRow = Omit<UsageRow, "max" | "granted" | "overage">;
 function* scanPage(
   request: UsageRequest,
 ): Reads<(Pick<UsagePage, "leftOut" | "next"> & { readonly rows: readonly ScannedRow[] }) | NodeRefusal> {
-  const { policy, limit } = request;
+  const { policy, limit, prefix = `${policy.name}:` } = request;
   const names = nameRange(request);
   const rows: ScannedRow[] = [];
   let [after, leftOut] = [request.after, 0];
   for (let scans = 0; scans < SCANS_MAX; scans++) {
-    const query = { kind: "periodCounters", prefix: `${policy.name}:`, after, ...names } as const;
+    const query = { kind: "periodCounters", prefix, after, ...names } as const;
     const scan = yield* readStep({ ...query, limit: EXAMINED_MAX }, "linearizable");
     if (!("answer" in scan)) return scan;
     const found = yield* resolveCounters(request, scan.answer.rows);

@@ -1,4 +1,4 @@
-/** Lists the counters `PREFIX SUBJECT:NAME` whose names lie in a range, and jumps over each subject's other periods. */
+/** Lists the counters `POLICY:SUBJECT:NAME` whose names lie in a range, and jumps over each subject's other periods. */
 
 import { type CounterRow, compareKeys } from "../../counter/index.ts";
 import type { QueryAnswer, ScanQuery } from "../types.ts";
@@ -10,13 +10,15 @@ export function periodCounters(
   rowsAfter: (after: string | undefined) => Iterable<CounterRow>,
 ): QueryAnswer {
   const rows: CounterRow[] = [];
+  // The prefix is `POLICY:` or `POLICY:SUBJECT:`.
+  const subjectAt = prefix.indexOf(":") + 1;
   let [position, examined, hasJumped] = [after, 0, true];
   while (hasJumped) {
     hasJumped = false;
     for (const row of rowsAfter(position)) {
       if (examined++ === limit) return { kind: "periodCounters", rows, next: position };
       const { key } = row;
-      const nameAt = key.indexOf(":", prefix.length) + 1;
+      const nameAt = key.indexOf(":", subjectAt) + 1;
       position = key;
       if (nameAt === 0) continue;
       const name = key.slice(nameAt);

@@ -1,0 +1,43 @@
+/** The responses about credit grants and notices. */
+
+import { z } from "zod";
+import { bigInteger, int64, whole } from "./fields.ts";
+import { next, periodOwner } from "./usage.ts";
+
+export const grant = z.object({
+  id: z.string(),
+  state: z.enum(["live", "spent", "expired", "voided"]),
+  amount: int64,
+  used: int64.describe("The recorded usage that the grant has paid for"),
+  remaining: int64.describe("What can still be spent, ignoring holds; 0 unless the grant is live"),
+  grantedAt: z.iso.datetime(),
+  expiresAt: z.iso.datetime().describe("Absent if the grant never expires").optional(),
+});
+
+const notice = z.object({
+  cursor: z.string().describe("Continues after this notice. It also identifies the notice"),
+  kind: z
+    .enum(["threshold", "exhausted"])
+    .describe("`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up"),
+  policy: z.string(),
+  ...periodOwner,
+  percent: whole.describe("Only for `threshold`: the item of the policy's `notifyAt`").optional(),
+  used: bigInteger.describe("The period's recorded usage right after the write"),
+  limit: int64.describe("The subject's `max` for the period at that time, without grants"),
+  recordedAt: z.iso.datetime(),
+});
+
+export const GRANT_SCHEMAS = {
+  Grant: grant,
+  GrantChange: grant.extend({
+    changed: z.boolean().describe("False if the ID had already been granted, or already been voided"),
+  }),
+  Grants: z.object({ grants: z.array(grant), next }),
+  Notice: notice,
+  Notices: z.object({
+    notices: z.array(notice),
+    cursor: z.string().describe("The `cursor` for the next request, even if this page is empty"),
+    more: z.boolean().describe("False if the page ends with the cluster's latest notice"),
+    gap: z.boolean().describe("True if notices between the request's cursor and this page may be lost"),
+  }),
+};
