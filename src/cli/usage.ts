@@ -13,6 +13,7 @@ import {
   type ParsedBy,
   printable,
   type Terminal,
+  UsageError,
 } from "../cli-shared/index.ts";
 import {
   printExact,
@@ -25,10 +26,20 @@ import type { USAGE_OPTIONS } from "./commands/lazy-options.ts";
 import { parseExportTarget } from "./export-target.ts";
 import { prefetchFirst, writeLines } from "./write-lines.ts";
 
-const LAYOUT = {
-  columns: ["subject", "key", "start", "end", "used", "held", "limit", "closed", "closesAt", "shortened"],
-  fields: (row: UsageRow) => ({ ...row }),
-};
+const PERIOD_COLUMNS = ["subject", "key", "start", "end"] as const;
+const STATE_COLUMNS = ["closed", "closesAt", "shortened"] as const;
+
+/** A period, or one of its parts. */
+type Line = Omit<UsageRow, "parts"> & { readonly label?: string; readonly day?: string };
+
+/** Scripts rely on the default columns, so each further column needs an option. */
+function selectColumns(groupBy: UsageQuery["groupBy"], withOverage: boolean): readonly (keyof Line)[] {
+  if (groupBy && withOverage)
+    throw new UsageError("specify either --group-by or --overage, not both", "usage");
+  if (groupBy) return [...PERIOD_COLUMNS, groupBy, "used", ...STATE_COLUMNS];
+  const columns = [...PERIOD_COLUMNS, "used", "held", "limit", ...STATE_COLUMNS] as const;
+  return withOverage ? [...columns, "included", "granted", "overage"] : columns;
+}
 
 interface Summary {
   rows: number;
@@ -42,14 +53,25 @@ export async function writeUsage(
   terminal: Terminal,
 ): Promise<number> {
   const [policy = "", file = "-"] = parsed.positionals;
-  const { period, at, closedFrom, closedTo, json } = parsed.values;
+  const { period, at, closedFrom, closedTo, subject, groupBy, overage, json } = parsed.values;
+  const columns = selectColumns(groupBy, overage);
+  const fields = (line: Line) => Object.fromEntries(columns.map((name) => [name, line[name]]));
   const { format = json ? "jsonl" : "csv", isGzip } = parseExportTarget(file, "usage");
   return explainingErrors(parsed, terminal, `list the usage of the policy ${policy}`, async () => {
     if (file !== "-" && existsSync(file)) throw fileExistsError(file, "raftally usage");
     const summary: Summary = { rows: 0, leftOut: 0 };
-    const query = { policy, ...omitUndefined({ period }), at, closedFrom, closedTo, limit: PAGE_MAX };
+    const query = {
+      policy,
+      subject,
+      groupBy,
+      ...omitUndefined({ period }),
+      at,
+      closedFrom,
+      closedTo,
+      limit: PAGE_MAX,
+    };
     const rows = await prefetchFirst(readRows(createClient(parsed.values), query, summary));
-    const lines = formatRecords(rows, format, LAYOUT);
+    const lines = formatRecords(rows, format, { columns, fields });
     if (file === "-") for await (const line of lines) terminal.out(displayKey(terminal, line));
     else await writeLines(lines, file, isGzip);
     if (json)
@@ -63,17 +85,20 @@ async function* readRows(
   client: RaftallyClient,
   query: UsageQuery,
   summary: Summary,
-): AsyncGenerator<UsageRow, void, void> {
+): AsyncGenerator<Line, void, void> {
   let cursor: string | undefined;
   do {
     const page = await client.usage.page({ ...query, cursor });
-    summary.rows += page.usage.length;
+    const lines = page.usage.flatMap(
+      ({ parts, ...row }): Line[] => parts?.map((part) => ({ ...row, ...part })) ?? [row],
+    );
+    summary.rows += lines.length;
     summary.leftOut += page.leftOut;
     summary.closedTo = page.closedTo;
     for (const warning of page.warnings ?? [])
       if (!summary.warnings?.some(({ code }) => code === warning.code))
         summary.warnings = [...(summary.warnings ?? []), warning];
-    yield* page.usage;
+    yield* lines;
     cursor = page.cursor;
   } while (cursor !== undefined);
 }

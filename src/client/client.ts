@@ -77,6 +77,7 @@ import {
 import { type Json, printExact } from "./encoding/json.ts";
 import type { ClockReset, SmallValueKeys, SmallValuesCopied } from "./encoding/wire.ts";
 import { Refused } from "./errors.ts";
+import { Grants } from "./limiter/grants.ts";
 import {
   decodeLimitResult,
   isDryRun,
@@ -90,7 +91,8 @@ import {
   withDefaults,
 } from "./limiter/limit.ts";
 import { limitByIncrement, toCharges } from "./limiter/limit-by-increment.ts";
-import { Policies } from "./limiter/policies.ts";
+import { Notices } from "./limiter/notices.ts";
+import { Policies, type Requests } from "./limiter/policies.ts";
 import { Usage } from "./limiter/usage.ts";
 import type {
   AllocateOptions,
@@ -147,17 +149,22 @@ function selectFetch({ fetch: given, ca }: ClientOptions): typeof fetch {
 }
 
 export class RaftallyClient {
-  /** The policies for {@link limit}, their overrides, and the usage of their subjects. */
-  readonly policies: Policies = new Policies({
+  readonly #requests: Requests = {
     read: (request, options, decode) => this.#ask(request, options, decode),
     write: async (request, options, decode) => this.#write(request, options, decode),
-  });
+  };
+  /** The policies for {@link limit}, their overrides, and the usage of their subjects. */
+  readonly policies: Policies = new Policies(this.#requests);
   /** Records the usage of a policy's subjects, and lists it for invoices. */
   readonly usage: Usage = new Usage({
     read: (request, options, decode) => this.#ask(request, options, decode),
     write: (request, options, decode) =>
       this.#ask(request, options, decode, { kind: "once", idempotencyKey: undefined }),
   });
+  /** The prepaid credit of a policy's subjects. */
+  readonly grants: Grants = new Grants(this.#requests);
+  /** The notices about thresholds and used-up credit. */
+  readonly notices: Notices = new Notices(this.#requests);
   readonly #options: CallerOptions;
   readonly #scanTimeoutMs: number;
   readonly #caller: Caller;

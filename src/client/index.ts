@@ -82,6 +82,16 @@ export {
   Unavailable,
 } from "./errors.ts";
 export type {
+  FollowOptions,
+  Grant,
+  GrantChange,
+  GrantSettings,
+  Notice,
+  NoticePage,
+  NoticesOptions,
+} from "./limiter/credit-types.ts";
+export type { Grants } from "./limiter/grants.ts";
+export type {
   KeyedQuota,
   Limit,
   LimitOptions,
@@ -91,6 +101,7 @@ export type {
   Quota,
 } from "./limiter/limit.ts";
 export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./limiter/middleware.ts";
+export type { Notices } from "./limiter/notices.ts";
 export type { Policies } from "./limiter/policies.ts";
 export type {
   ActivityOptions,

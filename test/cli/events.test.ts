@@ -86,6 +86,7 @@ describe("--event", () => {
     "resize k --event a",
     `events k --event a --at ${NOW}`,
     "usage tokens usage.xlsx",
+    "usage tokens --group-by day --overage",
   ])("is checked in `%s` before any request", async (line) => {
     expect(await run(line)).toMatchObject({ exitCode: 2, out: "" });
     expect(cluster.sent).toEqual([]);
@@ -173,6 +174,27 @@ describe("usage", () => {
     expect(await out(`usage tokens --period previous --token ${token}`)).toBe(HEAD);
     expect(await out(`usage tokens --period previous --at 2030-04-02T00:00:00Z --token ${token}`)).toBe(text);
     expect(await run(`usage other --token ${token}`)).toMatchObject({ exitCode: 1, out: "" });
+  });
+
+  it("writes a row for each label as text, and the overage only on request", async () => {
+    await record(["acme", "other"]);
+    await cluster.client.usage.record({
+      policy: "tokens",
+      subject: "acme",
+      event: "f",
+      by: 137,
+      label: "=1+1",
+    });
+    const cells = async (options: string, from: number, to?: number): Promise<string[]> =>
+      (await out(`usage tokens --subject acme ${options}`))
+        .split("\n")
+        .map((line) => line.split(",").slice(from, to).join());
+    expect(await cells("--group-by label", 4, 6)).toEqual(["label,used", "'=1+1,137", ",-7"]);
+    expect(await cells("--group-by day", 4, 6)).toEqual(["day,used", "2030-03-10,130"]);
+    expect(await cells("--overage", 10)).toEqual(["included,granted,overage", "100,0,30"]);
+    expect(JSON.parse(await out("usage tokens --subject acme --json"))).not.toHaveProperty("overage");
+    expect(await out("events tokens:acme:2030-03")).toContain("=1+1");
+    expect((await run("history tokens:acme --per day")).error).toContain("--group-by");
   });
 
   it("reports the closing time for the next run, and the counters that it left out", async () => {

@@ -92,6 +92,17 @@ export const USAGE_OPTIONS = {
     help: "Instead of --period: select the periods that closed before TIMESTAMP. With --closed-from, the default is now.",
     read: text,
   }),
+  subject: optional("subject", {
+    placeholder: "SUBJECT",
+    help: "Write only this subject's usage.",
+    read: text,
+  }),
+  groupBy: optional("group-by", {
+    placeholder: "WHAT",
+    help: "label or day: write a row for each label or UTC day of a period's events, and one for the remaining usage.",
+    read: choice("label", "day"),
+  }),
+  overage: toggle("overage", "Add the columns included, granted and overage, which add up to used."),
   ...CLIENT_OPTIONS,
 };
 

@@ -85,14 +85,17 @@ function printPage(terminal: Terminal, page: Statement, isFirst: boolean): void 
   const summary = page.revision === 0 ? "no such counter" : `value ${value} (${parts})`;
   if (isFirst) terminal.out(`${printable(key)}: ${summary}`);
   if (state !== undefined) terminal.out(`the event is ${state}`);
-  const rows = page.events.map(({ event, by, at, reserved }) => [
+  const hasLabels = page.events.some(({ label }) => label !== undefined);
+  const columns = hasLabels ? [...COLUMNS, { title: "label" }] : COLUMNS;
+  const rows = page.events.map(({ event, by, at, reserved, label = "" }) => [
     displayKey(terminal, event),
     `${by}`,
     at,
     `${reserved ?? ""}`,
+    ...(hasLabels ? [displayKey(terminal, label)] : []),
   ]);
   if (rows.length > 0)
-    for (const line of ["", ...table(COLUMNS, rows)].slice(isFirst ? 0 : 2)) terminal.out(line);
+    for (const line of ["", ...table(columns, rows)].slice(isFirst ? 0 : 2)) terminal.out(line);
 }
 
 const usage = command({

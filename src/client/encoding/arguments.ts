@@ -16,6 +16,7 @@ import { INCREMENT, type Increment } from "../counters/increment.ts";
 import { PERIOD } from "../counters/period.ts";
 import type { EventsOptions } from "../counters/statement.ts";
 import { Refused } from "../errors.ts";
+import type { FollowOptions, GrantSettings, NoticesOptions } from "../limiter/credit-types.ts";
 import { fieldTypes, patchTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
 import type {
@@ -80,6 +81,8 @@ const USAGE = {
   ...CALL,
   ...PAGE,
   policy: STRING,
+  subject: STRING,
+  groupBy: STRING,
   period: STRING,
   at: PERIOD.at,
   closedFrom: PERIOD.at,
@@ -153,6 +156,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("client" | "combining" | "call" | "createToken")
+  | ("notices" | "followNotices")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("events" | "usage" | "listUsage" | "changeOverride")
@@ -229,6 +233,14 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   }),
   usage: readOptions<UsageQuery>("a usage query", USAGE),
   listUsage: readOptions<UsageListQuery>("a usage query", { ...USAGE, onWarning: CALLBACK }),
+  notices: readOptions<NoticesOptions>("notices.page()", { ...CALL, ...PAGE }),
+  followNotices: readOptions<FollowOptions>("notices.follow()", {
+    ...CALL,
+    ...PAGE,
+    pollMs: CHECKED_LATER,
+    onGap: CALLBACK,
+    onUnavailable: CALLBACK,
+  }),
   history: readOptions<HistoryOptions>("history()", { ...READ, ...RANGE }),
   top: readOptions<TopOptions>("top()", { ...READ, ...RANGE, prefix: STRING, limit: CHECKED_LATER }),
   query: readOptions<ReadOptions>("query()", READ),
@@ -251,6 +263,11 @@ export const INCREMENT_CHANGE: Shape = body<Increment>("the increment", INCREMEN
 
 export const RESIZE_CHANGE: Shape = body<Resize>("the resize", RESIZE, {
   sibling: { fields: WRITE, argument: "the options, the fourth argument" },
+});
+
+export const GRANT_SETTINGS: Shape = body<GrantSettings>("the grant", {
+  amount: CHECKED_LATER,
+  expires: EXPIRY,
 });
 
 export const EVENT_HOLD: Shape = body<{ event: string }>("the ID of a hold", { event: STRING });

@@ -210,12 +210,12 @@ function policyPath(name: string): string {
   return `/v1/policies/${pathSegment("the name of a policy", name)}`;
 }
 
-function subjectPath(name: string, subject: string): string {
+export function subjectPath(name: string, subject: string): string {
   return `${policyPath(name)}/subjects/${pathSegment("the subject", subject)}`;
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_QUERY. */
-function pathSegment(name: string, text: string): string {
+export function pathSegment(name: string, text: string): string {
   checkText(name, text);
   // `fetch` resolves dot segments, so deleting the override of ".." would address the policy.
   if (text !== "" && text !== "." && text !== "..") return encodeURIComponent(text);

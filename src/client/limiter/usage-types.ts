@@ -21,6 +21,10 @@ export interface UsageEvent {
 /** Give `period` and `at`, or `closedFrom` and `closedTo`. Selecting by closing time needs a policy with `lateEvents`. */
 export interface UsageQuery extends CallOptions {
   readonly policy: string;
+  /** Selects one subject. The `read` permission for the prefix `POLICY:SUBJECT:` is then enough. */
+  readonly subject?: string | undefined;
+  /** Divides each row into `parts`. A part without a `label` or `day` has the rest of `used`. */
+  readonly groupBy?: "label" | "day" | undefined;
   /** Each subject's current period (the default), or the period before it. */
   readonly period?: "current" | "previous";
   /** Takes this time as the current time. */

@@ -4,7 +4,7 @@ import { PAGE_MAX } from "../../base/index.ts";
 import { OPTIONS, USAGE_EVENT } from "../encoding/arguments.ts";
 import { formatCount, formatQuery, formatTime, optionalInt64 } from "../encoding/checks.ts";
 import { type Json, printExact } from "../encoding/json.ts";
-import { list, object } from "../encoding/readers.ts";
+import { anyObject, int64, list, object } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import type { CallOptions } from "../types.ts";
 import { decoder, type Requests } from "./policies.ts";
@@ -19,7 +19,16 @@ import type {
 
 const decodeResult = decoder(wire.UsageResult);
 const decodeResults = decoder({ results: list(object(wire.UsageResult)) });
-const decodePage = decoder(wire.UsagePage);
+const readRow = object(wire.UsageRow);
+const decodePage = decoder<wire.UsagePage>({ ...wire.UsagePage, usage: list(decodeRow) });
+
+/** A server of release 0.4.0 has no grants, and does not divide `used`. */
+function decodeRow(value: Json | undefined, name: string): UsageRow {
+  const row = anyObject(value, name);
+  const [used, limit] = [int64(row["used"], "used"), int64(row["limit"], "limit")];
+  const included = used < limit ? used : limit;
+  return readRow({ included, granted: 0n, overage: used - included, ...row }, name);
+}
 
 /** Recording needs the `count` permission, and listing needs `read` for the prefix `POLICY:`. */
 export class Usage {
@@ -56,13 +65,13 @@ export class Usage {
    */
   async page(query: UsageQuery): Promise<UsagePage> {
     OPTIONS.usage.check(query);
-    const { policy, period, cursor } = query;
+    const { policy, subject, groupBy, period, cursor } = query;
     const times = (["at", "closedFrom", "closedTo"] as const).map((name) => [
       name,
       formatTime(query[name], name),
     ]);
     const limit = formatCount("limit", query.limit);
-    const path = `/v1/usage${formatQuery({ policy, period, ...Object.fromEntries(times), limit, cursor })}`;
+    const path = `/v1/usage${formatQuery({ policy, subject, groupBy, period, ...Object.fromEntries(times), limit, cursor })}`;
     const { next, ...page } = await this.#requests.read(
       { method: "GET", path, headers: {} },
       query,

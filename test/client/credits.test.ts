@@ -1,0 +1,79 @@
+import { expect, it, vi } from "vitest";
+import { Unavailable } from "../../src/client/index.ts";
+import { failure } from "./kit.ts";
+import { memoryCluster } from "./memory-cluster.ts";
+
+async function start() {
+  const cluster = memoryCluster();
+  const { client } = cluster;
+  await client.policies.put("tokens", { max: 10, per: "month", notifyAt: [100] });
+  const exceed = (subject: string) => client.usage.record({ policy: "tokens", subject, event: "e", by: 13 });
+  return { cluster, client, exceed };
+}
+
+it("makes, lists and voids a grant, with exact amounts", async () => {
+  const { client, exceed } = await start();
+  const [amount, expires] = [2n ** 60n + 1n, new Date("2031-01-01")];
+  await client.grants.put("tokens", "a/b", "order/7", { amount, expires });
+  await exceed("a/b");
+  expect(await client.grants.list("tokens", "a/b")).toMatchObject([
+    { id: "order/7", remaining: amount - 3n, expiresAt: expires.toISOString() },
+  ]);
+  expect(await client.grants.void("tokens", "a/b", "order/7")).toMatchObject({
+    state: "voided",
+    changed: true,
+  });
+  expect(await failure(client.grants.void("tokens", "a/b", ".."))).toMatchObject({ code: "INVALID_KEY" });
+  const { usage } = await client.usage.page({ policy: "tokens", subject: "a/b", groupBy: "day" });
+  expect(usage).toMatchObject([{ granted: 3n, overage: 0n, parts: [{ day: "2030-03-10", used: 13n }] }]);
+});
+
+it("derives the overage of a server that does not send it", async () => {
+  const { cluster, client, exceed } = await start();
+  await exceed("a");
+  cluster.intercept = async (_, send) =>
+    Response.json(
+      JSON.parse(await (await send()).text(), (name, value) =>
+        ["included", "granted", "overage"].includes(name) ? undefined : value,
+      ),
+    );
+  expect((await client.usage.page({ policy: "tokens" })).usage).toMatchObject([
+    { included: 10n, granted: 0n, overage: 3n },
+  ]);
+});
+
+it("follows notices through an outage, until the signal aborts", async () => {
+  const { cluster, client, exceed } = await start();
+  for (const subject of "ab") await exceed(subject);
+  const [stop, seen] = [new AbortController(), [] as string[]];
+  const onUnavailable = vi.fn(async () => {
+    cluster.intercept = undefined;
+    for (const subject of "cd") await exceed(subject);
+  });
+  for await (const { subject } of client.notices.follow({
+    signal: stop.signal,
+    pollMs: 1,
+    timeoutMs: 300,
+    onUnavailable,
+  })) {
+    seen.push(subject);
+    if (subject === "b") cluster.intercept = () => Promise.reject(new TypeError("fetch failed"));
+    if (subject === "c") stop.abort();
+  }
+  expect(seen).toEqual(["a", "b", "c"]);
+  expect(onUnavailable).toHaveBeenCalledWith(expect.any(Unavailable));
+});
+
+it("reports a gap before the next notice, and throws a refusal", async () => {
+  const { cluster, client, exceed } = await start();
+  const { cursor } = await client.notices.page();
+  await exceed("a");
+  cluster.service.time += 31 * 86_400_000;
+  await exceed("b");
+  const onGap = vi.fn();
+  expect((await client.notices.follow({ cursor, onGap }).next()).value).toMatchObject({ subject: "b" });
+  expect(onGap).toHaveBeenCalledOnce();
+  expect(await failure(client.notices.follow({ cursor: "x" }).next())).toMatchObject({
+    code: "INVALID_QUERY",
+  });
+});
