@@ -11,6 +11,10 @@ export interface Baseline {
   readonly secondsMax: number;
 }
 
+function isBefore(commit: string, version: string | undefined): boolean {
+  return version !== undefined && versionAt(commit).localeCompare(version, "en", { numeric: true }) < 0;
+}
+
 function atCommit(contender: Contender, commit: string): Contender {
   return {
     ...contender,
@@ -18,7 +22,7 @@ function atCommit(contender: Contender, commit: string): Contender {
     name: `${contender.name} (baseline)`,
     probe: async (world) => {
       const { since } = contender;
-      if (since !== undefined && versionAt(commit).localeCompare(since, "en", { numeric: true }) < 0)
+      if (isBefore(commit, since))
         return { available: false, reason: `these rows need Raftally ${since} or later` };
       const availability = await contender.probe(world);
       return availability.available ? { available: true, version: `commit ${commit}` } : availability;
@@ -40,7 +44,8 @@ export function withBaseline(
 ): readonly Selected[] {
   return all.flatMap((one) => {
     if (baselineName(one.contender.id) === one.contender.id) return [one];
-    const workloads = one.workloads.map((workload) =>
+    const supported = one.workloads.filter(({ since }) => !isBefore(commit, since));
+    const workloads = supported.map((workload) =>
       workload.seconds === undefined
         ? workload
         : { ...workload, seconds: Math.min(workload.seconds, secondsMax) },

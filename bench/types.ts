@@ -187,6 +187,8 @@ export interface WorkloadInfo {
   /** The number of callers at a time. */
   readonly connections: number;
   readonly keys: number;
+  /** The first version of Raftally that can run it, if that is later than for its contender. */
+  readonly since?: string;
   /** Its own duration in a full run, in seconds, if the usual one does not fit. */
   readonly seconds?: number;
   /** Only in a full run. */

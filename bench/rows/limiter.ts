@@ -1,10 +1,10 @@
 /** `/v1/limit` with policies, beside plain increments on the same cluster. */
 
-import type { PolicySettings } from "../../src/client/index.ts";
+import type { PolicySettings, RaftallyClient } from "../../src/client/index.ts";
 import { CONNECTIONS, probeRaftally } from "../contenders/raftally.ts";
 import { leaderUrl, patientClient, startRaftally, whileOneLeads } from "../contenders/raftally-cluster.ts";
 import { httpLoad } from "../load/http.ts";
-import { KEY_MARK } from "../load/http-work.ts";
+import { KEY_MARK, markDigits } from "../load/http-work.ts";
 import { type Contender, contender, type Sample, type Timing, type WorkloadOf } from "../types.ts";
 import { memory, scrapeAll } from "./costs.ts";
 import { FLUSH_SECONDS } from "./main.ts";
@@ -14,6 +14,8 @@ const NODES = 3;
 const AMPLE = 1_000_000_000;
 /** A front end remembers at least 25,000 blocked subjects. */
 const FEW_SUBJECTS = 1_000;
+/** Begins the subjects with a plan, so that the subjects of the other workloads have none. */
+const SUBSCRIBER = "s";
 
 const POLICIES = {
   fixed: { max: AMPLE, window: "1h" },
@@ -21,11 +23,28 @@ const POLICIES = {
   // The bucket refills so slowly that each subject keeps its row.
   bucket: { max: 1, burst: AMPLE, window: "1m", algorithm: "bucket" },
   period: { max: AMPLE, per: "month" },
+  // The plan's allowance is 0, so every check draws on a grant.
+  credit: { max: 1, per: "month" },
   few: { max: AMPLE, window: "1d" },
   blocked: { max: 1, window: "1d" },
 } as const satisfies Record<string, PolicySettings>;
 
 type Policy = keyof typeof POLICIES;
+
+/** Gives each subject a plan and a grant. Repeating this changes nothing. */
+async function subscribe(client: RaftallyClient, keys: number, { signal }: Timing): Promise<void> {
+  await client.plans.put("prepaid", { limits: { credit: { max: 0 } } });
+  let next = 0;
+  const caller = async (): Promise<void> => {
+    while (next < keys) {
+      signal.throwIfAborted();
+      const subject = SUBSCRIBER + markDigits(next++);
+      await client.subjects.update(subject, { plan: "prepaid" });
+      await client.grants.put("credit", subject, "order", { amount: AMPLE });
+    }
+  };
+  await Promise.all(Array.from({ length: CONNECTIONS }, caller));
+}
 
 /** Checks random subjects, and compares the responses with the leader's metrics. */
 async function checkLimits(
@@ -37,12 +56,13 @@ async function checkLimits(
   const { raftally } = system;
   await system.warmUp(timing);
   await patientClient(raftally).policies.put(policy, POLICIES[policy]);
+  if (policy === "credit") await subscribe(patientClient(raftally), keys, timing);
   const work = {
     urls: [await leaderUrl(raftally)],
     connections: CONNECTIONS,
     method: "POST",
     paths: ["/v1/limit"],
-    body: JSON.stringify({ policy, subject: KEY_MARK }),
+    body: JSON.stringify({ policy, subject: policy === "credit" ? SUBSCRIBER + KEY_MARK : KEY_MARK }),
     keys,
     weight: 1,
   } as const;
@@ -97,6 +117,10 @@ export function limiterRows(keys: number): Contender {
       checks("sliding", "allowed checks of a sliding window"),
       checks("bucket", "allowed checks of a bucket"),
       checks("period", "allowed checks of a monthly quota"),
+      {
+        ...checks("credit", "the checks of `period`, for subjects that have a plan and draw on a grant"),
+        since: "0.5.0",
+      },
       checks("few", "allowed checks of a fixed window, for as many subjects as are blocked", FEW_SUBJECTS),
       checks("blocked", "checks of subjects that are over their limit", FEW_SUBJECTS),
       {
