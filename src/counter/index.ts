@@ -123,7 +123,7 @@ export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";
 export type { SetExpiry } from "./operations/expire.ts";
 export { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from "./operations/fields.ts";
-export type { CheckLimits } from "./operations/limit.ts";
+export { type CheckLimits, isExtendedCheck } from "./operations/limit.ts";
 export {
   LIST_BYTES_MAX,
   LIST_MAX,

@@ -20,7 +20,7 @@ const usage = z.object({
   windowMs: whole
     .nullable()
     .describe("The length of the window or period, or the time that a full bucket takes to drain"),
-  key: z.string().describe("The key of the counter. Sliding windows and buckets have none").optional(),
+  key: z.string().describe("The key of the counter. Only periods and fixed limits have one").optional(),
 });
 
 const verdict = z.object({
@@ -41,6 +41,14 @@ const verdict = z.object({
       "0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits",
     ),
   ...eventFields,
+  slot: z
+    .object({
+      id: z.string().describe("Send it as `event` to renew or release the slot"),
+      expiresAt: z.iso.datetime(),
+    })
+    .describe("The call's slot in a concurrency limit. Absent in a dry run")
+    .optional(),
+  released: z.boolean().describe("True if the request has freed a slot; otherwise absent").optional(),
 });
 
 const changed = z

@@ -45,6 +45,15 @@ async function check(
   return await api.request(target, { method, headers: { ...GATEWAY, ...headers } });
 }
 
+it("refuses a concurrency limit, whether or not it is full, and keeps no slot", async () => {
+  const bench = await start();
+  for (const max of [0, 1]) {
+    await put(bench, "jobs", { max, algorithm: "concurrent" });
+    await expectRefusal(await check(bench, {}, GATE.replace("api", "jobs")), "GATEWAY_MISCONFIGURED");
+    expect(await (await bench.api.request("/v1/counters")).json()).toMatchObject({ counters: [] });
+  }
+});
+
 function summarize({ status, headers }: Response): readonly unknown[] {
   return [status, ...["ratelimit-policy", "ratelimit", "retry-after"].map((name) => headers.get(name))];
 }

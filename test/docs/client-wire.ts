@@ -37,6 +37,7 @@ const DECODED = {
   KeyTotal: RESPONSES.Top.shape.keys.element,
   Top: RESPONSES.Top,
   Grant: RESPONSES.Grant,
+  Slot: RESPONSES.LimitVerdict.shape.slot.unwrap(),
   LimitVerdict: RESPONSES.LimitVerdict,
   LimitResult: RESPONSES.LimitResult,
   Policy: RESPONSES.Policy,

@@ -6,7 +6,7 @@
 
 import { z } from "zod";
 import { INT64_MAX, INT64_MIN, isAmbiguousDuration } from "../../base/index.ts";
-import { type Expiry, idProblem, keyProblem } from "../../counter/index.ts";
+import { type Expiry, idProblem, keyProblem, LABEL_BYTES_MAX, utf8Bytes } from "../../counter/index.ts";
 import { EXPIRY_FORM, parseExpiry, UNAMBIGUOUS_FORM } from "./expiry.ts";
 import { describeJson, NumberToken } from "./json.ts";
 
@@ -80,6 +80,16 @@ export const eventId = checkedString(idProblem, "INVALID_BODY").meta({
   description:
     "The ID of an event, 1 to 512 bytes of UTF-8. Like a `once` ID, it counts only once. It also remembers its " +
     "amount, its time and its result",
+});
+
+export const eventLabel = checkedString(
+  (text) =>
+    utf8Bytes(text) > LABEL_BYTES_MAX ? `must have at most ${LABEL_BYTES_MAX} bytes` : idProblem(text),
+  "INVALID_BODY",
+).meta({
+  description:
+    `The event's label, such as a model's name: 1 to ${LABEL_BYTES_MAX} bytes of UTF-8. Usage can be grouped by it. ` +
+    "A settlement without a label keeps that of its reservation",
 });
 
 /**

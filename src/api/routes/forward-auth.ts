@@ -4,12 +4,13 @@ import { z } from "zod";
 import { rateLimitHeaders } from "../../base/index.ts";
 import { isRefusal } from "../../counter/index.ts";
 import { escapeSubject } from "../../service/index.ts";
+import { problemResponse } from "../http/problem.ts";
 import { choice, query, wholeNumber } from "../request/query.ts";
 import { POLICY } from "../request/rules.ts";
 import { parseSubjectHeader } from "../request/subject-header.ts";
 import { type Parameter, route } from "../route.ts";
 import type { Checked } from "../steps/check-limits.ts";
-import { decidingVerdict, performLimit, remainingAmount } from "../steps/limit.ts";
+import { decidingVerdict, isConcurrent, performLimit, remainingAmount } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
 
 const HEADER_NAME = /^[A-Za-z0-9][\w-]{0,99}$/;
@@ -38,7 +39,7 @@ export const gateRequest = route({
     "and `RateLimit-Policy`. The route accepts every method, ignores the body, and never redirects. Headers " +
     "such as `Authorization`, `Origin` and `Idempotency-Key` belong to the gateway's client, and have no effect.\n\n" +
     "Every error has a status of 500 or above, so that a gateway cannot mistake it for a refusal. A wrong token, " +
-    "URL or policy name is `GATEWAY_MISCONFIGURED`. The node's `--rate-limit` and the token's rate limit " +
+    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit. The node's `--rate-limit` and the token's rate limit " +
     "cause `OVERLOADED`.",
   help: "?header=X-Real-IP: 200 or 429, for nginx, Caddy and Traefik",
   param: POLICY,
@@ -84,12 +85,27 @@ export const gateRequest = route({
     options: "-i -H 'Raftally-Token: none' -H 'X-Real-IP: 203.0.113.7'",
     target: "/v1/policies/api/gate?header=X-Real-IP",
   },
-  handle({ call, param: policy, query: { header, hash, cost, refusal } }, node) {
+  async handle({ call, param: policy, query: { header, hash, cost, refusal } }, node) {
     const subject = escapeSubject(parseSubjectHeader(call, header.toLowerCase(), hash !== undefined));
-    const operation = { kind: "limit", limits: [{ policy, subject, cost: BigInt(cost) }] } as const;
-    return performLimit(call, { operation }, node, (checked) =>
-      respondToGateway(policy, checked, Number(refusal), call.requestId()),
+    const limit = { policy, subject, cost: BigInt(cost) };
+    let slotId: string | undefined;
+    const response = await performLimit(
+      call,
+      { operation: { kind: "limit", limits: [limit] } },
+      node,
+      (checked) => {
+        if (!checked.verdicts.some(isConcurrent))
+          return respondToGateway(policy, checked, Number(refusal), call.requestId());
+        slotId = checked.verdicts[0]?.slot?.id;
+        const detail = "This policy limits concurrent calls, but a gateway does not report when a call ends.";
+        return problemResponse("GATEWAY_MISCONFIGURED", { detail }, call.requestId());
+      },
     );
+    if (slotId === undefined) return response;
+    // Reading the algorithm before the check would slow down the gateways that are configured correctly.
+    const operation = { kind: "limit", limits: [{ ...limit, event: slotId }], change: "release" } as const;
+    await performLimit(call, { operation }, node, () => response);
+    return response;
   },
 });
 

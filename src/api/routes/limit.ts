@@ -4,7 +4,7 @@ import { type CheckLimits, type Limit, POLICY_NAME, ruleProblem } from "../../co
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
-import { counterKey, eventId, expiry, int64 } from "../request/fields.ts";
+import { counterKey, eventId, eventLabel, expiry, int64 } from "../request/fields.ts";
 import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { encodePeriod, type PeriodOptions, periodOptions, periodProblem } from "../request/period.ts";
@@ -38,10 +38,16 @@ const limitBody = limitFields.extend({
     )
     .optional(),
   event: eventId.optional(),
+  label: eventLabel.optional(),
   hold: expiry<never>(
     undefined,
-    "Reserves `event` instead of recording it. The value sets when the hold expires",
+    "Reserves `event` instead of recording it. The value sets when the hold or the slot expires",
   ).optional(),
+  renew: z
+    .boolean()
+    .describe("Count nothing, and extend the slots and holds of `event` to `hold`")
+    .optional(),
+  release: z.boolean().describe("Count nothing, and free the slots of `event`").optional(),
   dryRun: z.boolean().describe("Respond as usual, but count nothing").optional(),
 });
 
@@ -60,14 +66,27 @@ type Where = { readonly position?: number };
 
 /** @throws {ProblemError} INVALID_BODY, INVALID_KEY. */
 function toCheck(body: z.output<typeof limitBody>): CheckLimits {
-  const { event, hold } = body;
+  const { event, hold, label, renew, release } = body;
   const limits = toLimits(body, event !== undefined);
-  if (event === undefined && hold === undefined) return { kind: "limit", limits };
-  if (event === undefined)
-    throw new ProblemError("INVALID_BODY", "hold needs event, which gives the hold its ID");
-  if (hold !== undefined && limits.some(({ cost }) => cost < 0n))
-    throw new ProblemError("INVALID_BODY", "a negative cost cannot be held");
-  return { kind: "limit", limits: limits.map((limit) => ({ ...limit, event })), ...(hold && { hold }) };
+  if ((event ?? hold ?? label ?? renew ?? release) === undefined) return { kind: "limit", limits };
+  const problem = eventProblem(body, limits);
+  if (problem !== undefined) throw new ProblemError("INVALID_BODY", problem);
+  return {
+    kind: "limit",
+    limits: limits.map((limit) => ({ event, label, ...limit })),
+    ...(hold && { hold }),
+    ...((renew || release) && { change: renew ? "renew" : "release" }),
+  };
+}
+
+function eventProblem(body: z.output<typeof limitBody>, limits: readonly Limit[]): string | undefined {
+  const { event, hold, label, renew, release } = body;
+  if (hold !== undefined && limits.some(({ cost }) => cost < 0n)) return "a negative cost cannot be held";
+  if (!renew && !release) return label !== undefined && event === undefined ? "label needs event" : undefined;
+  if (event === undefined) return "renew and release need event, which is the ID of the slot";
+  if (label !== undefined) return "renew and release take no label";
+  if (release) return renew || hold ? "release does not go together with renew or hold" : undefined;
+  return hold === undefined ? "renew needs hold, which sets the new expiry" : undefined;
 }
 
 /** The fields that describe a rule in the request. */
@@ -98,6 +117,7 @@ function toLimit(fields: LimitFields, isEvent: boolean, where: Where): Limit {
   const { max, algorithm = "fixed", unit, zone, anchor: _, ...others } = toSettings(fields);
   if (key === undefined || max === undefined || subject !== undefined)
     throw invalid("specify either policy and subject, or key and max");
+  if (algorithm === "concurrent") throw invalid("the algorithm concurrent needs a policy");
   const rule = { max, algorithm, ...others };
   const problem =
     ruleProblem(rule, unit !== undefined) ??
@@ -140,6 +160,8 @@ export const checkLimit = route({
     "reserves `cost`; record the amount that was used with `POST /v1/usage`. A repeat is allowed, counts nothing, " +
     'and has `"duplicate":true`. In a list, the limits with periods decide what is a duplicate. Sliding windows ' +
     "and buckets have no events or holds: they count a reservation like any other call.\n\n" +
+    "A policy with the algorithm `concurrent` gives the call a `slot` until `hold`, or else for 60 s. To `renew` or " +
+    "`release` the slot, send its ID as `event`. A reservation's slot has the ID of its event.\n\n" +
     "A rule in the request, a negative cost and `at` need the `count` permission.",
   help: '{"policy":"api","subject":"acme"}, or {"key":"logins","max":5,"window":"1m"}',
   headers: IDEMPOTENT,
@@ -191,6 +213,7 @@ export const checkLimit = route({
     "EXPIRY_PASSED",
     "EVENT_TOO_LATE",
     "EVENT_CONFLICT",
+    "HOLD_NOT_FOUND",
     "CLOCK_SKEW",
     "UPGRADE_PENDING",
   ],

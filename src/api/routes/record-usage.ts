@@ -4,13 +4,13 @@ import { isExpiredPeriod, type Limit, type Outcome } from "../../counter/index.t
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
-import { eventId, int64, oneOf } from "../request/fields.ts";
+import { eventId, eventLabel, int64, oneOf } from "../request/fields.ts";
 import { ownProperty, parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { periodOptions } from "../request/period.ts";
 import { policyName } from "../request/rules.ts";
 import { route } from "../route.ts";
-import { performLimit, remainingAmount } from "../steps/limit.ts";
+import { isConcurrent, performLimit, remainingAmount } from "../steps/limit.ts";
 import { READ_ERRORS } from "../steps/read.ts";
 import { formatTimestamp } from "../steps/response-bodies.ts";
 import { jsonContent } from "./content.ts";
@@ -20,6 +20,7 @@ const usageEvent = z.strictObject({
   subject: z.string().describe("Whose usage this is: any text, such as a customer's ID"),
   by: int64.describe("The amount that was used, 1 by default. A negative amount is a credit").optional(),
   event: eventId,
+  label: eventLabel.optional(),
   at: periodOptions.at.meta({
     type: "string",
     description:
@@ -45,8 +46,16 @@ function parseUsage(text: string): UsageBody {
   return check(usageList, input);
 }
 
-function toLimit({ policy, subject, by = 1n, event, at, ifClosed }: z.output<typeof usageEvent>): Limit {
-  return { policy, subject: escapeSubject(subject), cost: by, event, at, ifClosed };
+function toLimit({
+  policy,
+  subject,
+  by = 1n,
+  event,
+  label,
+  at,
+  ifClosed,
+}: z.output<typeof usageEvent>): Limit {
+  return { policy, subject: escapeSubject(subject), cost: by, event, label, at, ifClosed };
 }
 
 function formatResult(outcome: Outcome): string {
@@ -60,6 +69,8 @@ function formatResult(outcome: Outcome): string {
     });
   }
   const verdict = defined(outcome.verdicts?.[0], "usage: an event has a verdict");
+  if (isConcurrent(verdict))
+    return `{"status":"released","used":${verdict.used},"limit":${verdict.capacity},"remaining":${remainingAmount(verdict)}}`;
   if (verdict.event === undefined)
     return JSON.stringify({
       status: "ignored",
@@ -94,7 +105,8 @@ export const recordUsage = route({
   description:
     "Records one event, or up to 1,000 in `events`, each in its subject's own period of a policy with `per`. " +
     "Usage counts even if it exceeds the limit. An event settles the reservation that has its ID, whether its " +
-    "amount is lower or higher. In a policy with a fixed window, an event only replaces its hold.\n\n" +
+    "amount is lower or higher. In a policy with a fixed window, an event only replaces its hold. In a " +
+    "concurrency limit, it frees its slot.\n\n" +
     "Each event gets its own `status`, and the response has the HTTP status 200 even for `conflict` and " +
     "`tooLate`. An error response means that no event was recorded, unless its code is `OUTCOME_UNKNOWN`. A " +
     "request can be repeated without an idempotency key. An event with the same ID and `at` never counts twice. " +

@@ -1,10 +1,11 @@
 /** Runs limit checks, whatever request has brought them. Checks are independent, so one request can run many at once. */
 
 import type { Caller } from "../../access/index.ts";
-import { defined, INT64_MIN, LIMITER_VERSION, STORED_PERIODS_VERSION } from "../../base/index.ts";
+import { defined, INT64_MIN, LIMITER_VERSION, PLANS_VERSION } from "../../base/index.ts";
 import {
   type CheckLimits,
   type IdempotencyToken,
+  isExtendedCheck,
   isRefusal,
   type LimitCommand,
   type Verdict,
@@ -60,8 +61,8 @@ export async function checkLimits(
 ): Promise<Checked | RefusedOutcome | NodeRefusal | Redirect> {
   const { service } = node;
   if (service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(service);
-  if (operation.limits.some(({ ifClosed }) => ifClosed !== undefined))
-    await requireClusterVersion(service, STORED_PERIODS_VERSION, "ifClosed");
+  if (service.cluster.view.clusterVersion < PLANS_VERSION && isExtendedCheck(operation))
+    await requireClusterVersion(service, PLANS_VERSION, "a slot, a renewal, label or ifClosed");
   const command = toCommand(operation, isDryRun ? undefined : idempotency);
   authorizeWrite(caller, command, isList);
   const steps = node.limiter.check(withTenant(command, caller.tenant) as LimitCommand, isDryRun, (limits) =>
@@ -72,9 +73,12 @@ export async function checkLimits(
   const { outcome, index } = result;
   node.authenticator.idempotencyKeys.count(caller.token, command, outcome);
   if (outcome.kind === "refused") return outcome;
-  const checked = withNetworks(toChecked(outcome), result.limits);
+  const checked = withNetworks(
+    isDryRun ? withoutSlots(toChecked(outcome)) : toChecked(outcome),
+    result.limits,
+  );
   const { verdicts, time, replayed } = checked;
-  if (!isDryRun && !replayed && operation.resets !== true)
+  if (!isDryRun && !replayed && operation.resets !== true && operation.change === undefined)
     node.metrics.limits.count(result.limits ?? operation.limits, verdicts);
   if (!verdicts.some(waitsForHolds)) return checked;
   const shortened = verdicts.map((verdict, position) =>
@@ -87,6 +91,11 @@ export function toChecked(outcome: DoneOutcome): Checked {
   if (outcome.verdicts !== undefined && outcome.time !== undefined) return outcome as Checked;
   const { verdicts = [], time } = outcome;
   return { ...outcome, verdicts, time: defined(time, "limit: a check has a time") };
+}
+
+/** The ID that a dry run predicts will belong to another call's slot. */
+function withoutSlots(checked: Checked): Checked {
+  return { ...checked, verdicts: checked.verdicts.map(({ slot: _, ...verdict }) => verdict) };
 }
 
 function withNetworks(checked: Checked, limits: CheckResult["limits"]): Checked {

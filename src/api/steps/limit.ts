@@ -86,9 +86,20 @@ export function usageFields(verdict: Verdict, time: number): string {
   return `${amounts},${reset},"windowMs":${windowMs}${counter === undefined ? "" : `,"key":${JSON.stringify(counter)}`}`;
 }
 
+/** Every other algorithm has a counter or a window. */
+export function isConcurrent({ counter, windowMs }: Verdict): boolean {
+  return counter === undefined && windowMs === undefined;
+}
+
+function slotField({ slot }: Verdict, time: number): string {
+  if (slot === undefined) return "";
+  if (slot.until <= time) return ',"released":true';
+  return `,"slot":{"id":${JSON.stringify(slot.id)},"expiresAt":"${formatTimestamp(slot.until)}"}`;
+}
+
 function verdictFields(verdict: CheckVerdict, time: number, isExceeded: boolean): string {
   const network = verdict.network === undefined ? "" : `,"network":"${verdict.network}"`;
-  const usage = usageFields(verdict, time) + network + eventFields(verdict.event);
+  const usage = usageFields(verdict, time) + network + eventFields(verdict.event) + slotField(verdict, time);
   if (isRefusal(verdict)) return `"allowed":false,${usage},"retryAfterMs":${verdict.retryAfterMs ?? null}`;
   const enforce = verdict.isEnforced ? "" : '"enforce":false,';
   return `"allowed":true,${isExceeded ? '"exceeded":true,' : ""}${enforce}${usage},"retryAfterMs":0`;
@@ -98,11 +109,14 @@ function verdictFields(verdict: CheckVerdict, time: number, isExceeded: boolean)
 export function limitText({ verdicts, time }: Checked, isList: boolean): string {
   const deciding = decidingVerdict(verdicts);
   if (!isList && verdicts.length === 1) return `{${verdictFields(deciding, time, deciding.isExceeded)}}`;
-  // The limit with the least left may be one without events.
+  // The limit with the least left may be one without events or slots.
   const events = verdicts.flatMap(({ event }) => event ?? []);
-  const event = events.find(({ isHeld }) => !isHeld) ?? events[0];
+  const event = deciding.event ?? events.find(({ isHeld }) => !isHeld) ?? events[0];
+  const slot = verdicts.find((verdict) => verdict.slot !== undefined)?.slot;
   const fields = verdictFields(
-    deciding.event !== undefined || event === undefined ? deciding : { ...deciding, event },
+    event === deciding.event && slot === undefined
+      ? deciding
+      : { ...deciding, ...(event && { event }), ...(slot && { slot }) },
     time,
     verdicts.some(({ isExceeded }) => isExceeded),
   );
