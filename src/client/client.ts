@@ -93,6 +93,8 @@ import {
 import { limitByIncrement, toCharges } from "./limiter/limit-by-increment.ts";
 import { Notices } from "./limiter/notices.ts";
 import { Policies, type Requests } from "./limiter/policies.ts";
+import { reserve } from "./limiter/reservation.ts";
+import type { Reservation, ReservedLimit, ReserveOptions } from "./limiter/reservation-types.ts";
 import { Usage } from "./limiter/usage.ts";
 import type {
   AllocateOptions,
@@ -245,6 +247,15 @@ export class RaftallyClient {
       const requests = charges.map(({ key, ...change }) => incrementRequest(key, change));
       return Promise.all(requests.map((request) => this.#write(request, given, decodeIncremented)));
     });
+  }
+
+  /**
+   * Reserves the costs of a call in all of these policies, or in none. If the result is `allowed`, make the call, and then
+   * `settle` the result. At least one policy needs periods, a fixed window or slots.
+   * @throws {Refused} POLICY_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  reserve(limits: readonly ReservedLimit[], options: ReserveOptions = {}): Promise<Reservation> {
+    return reserve(this, limits, options);
   }
 
   /**

@@ -123,6 +123,13 @@ export type {
   Warning,
 } from "./limiter/policy-types.ts";
 export type { RateLimitOptions } from "./limiter/request-limiter.ts";
+export type {
+  Reservation,
+  ReservedLimit,
+  ReserveOptions,
+  Settlement,
+  SettleOptions,
+} from "./limiter/reservation-types.ts";
 export type { Usage } from "./limiter/usage.ts";
 export type {
   UsageEvent,

@@ -51,7 +51,7 @@ class SlowCluster {
     const used = allowed ? before + cost : before;
     this.used.set(subject, used);
     const amounts = { limit, used, remaining: used > limit ? 0n : limit - used, exceeded: used > limit };
-    const times = { resetAfterMs: HOUR_MS, retryAfterMs: allowed ? 0 : HOUR_MS };
+    const times = { windowMs: HOUR_MS, resetAfterMs: HOUR_MS, retryAfterMs: allowed ? 0 : HOUR_MS };
     return { allowed, position: 0, ...amounts, ...times, ...(!this.isEnforced && { enforce: false }) };
   }
 }
@@ -213,4 +213,28 @@ it("does not take repeats that the session has forgotten for an outage", async (
   const statuses = send("flood", 100);
   await vi.advanceTimersByTimeAsync(5_000);
   expect(statuses).toEqual({ 429: 100 });
+});
+
+it("frees the slot of a shared check when the last of its requests ends", async () => {
+  const slots = new Map<string, bigint>();
+  const limit = async (target: { cost: bigint } | { event: string }[]): Promise<unknown> => {
+    if (Array.isArray(target)) return slots.delete(target[0]?.event ?? "");
+    const id = `${slots.size}`;
+    slots.set(id, target.cost);
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    return { allowed: true, limit: 9_999n, used: 0n, remaining: 9_999n, retryAfterMs: 0, slot: { id } };
+  };
+  const decide = requestLimiter<[]>({ limit } as unknown as RaftallyClient, {
+    policy: "jobs",
+    subject: () => "a",
+  });
+  const deciding = Promise.all(Array.from({ length: 1_000 }, () => decide()));
+  await vi.advanceTimersByTimeAsync(1_000);
+  const [last, ...others] = (await deciding).reverse();
+  for (const { end } of [...others, ...others]) end?.();
+  await vi.advanceTimersByTimeAsync(0);
+  expect([...slots.values()].map((cost) => cost > 1n)).toEqual([true]);
+  last?.end?.();
+  await vi.advanceTimersByTimeAsync(0);
+  expect([slots.size, vi.getTimerCount()]).toEqual([0, 0]);
 });

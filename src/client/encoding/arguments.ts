@@ -28,6 +28,7 @@ import type {
   PolicySettings,
   PutPolicyOptions,
 } from "../limiter/policy-types.ts";
+import type { ReservedLimit, ReserveOptions, SettleOptions } from "../limiter/reservation-types.ts";
 import type { UsageEvent, UsageListQuery, UsageQuery } from "../limiter/usage-types.ts";
 import type {
   AllocateOptions,
@@ -155,8 +156,8 @@ const COMBINING: Fields<CombiningOptions> = {
 };
 
 type Method =
-  | ("client" | "combining" | "call" | "createToken")
   | ("notices" | "followNotices")
+  | ("client" | "combining" | "call" | "createToken" | "reserve" | "settle")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("events" | "usage" | "listUsage" | "changeOverride")
@@ -203,6 +204,13 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     event: STRING,
     ...PERIOD,
   }),
+  reserve: writeOptions<ReserveOptions>("reserve()", {
+    ...WRITE,
+    event: STRING,
+    hold: EXPIRY,
+    label: STRING,
+  }),
+  settle: writeOptions<SettleOptions>("settle()", { ...CALL, label: STRING, ifClosed: STRING }),
   limit: writeOptions<LimitOptions>("limit()", { ...WRITE, ...EVENT, dryRun: BOOLEAN }),
   putPolicy: writeOptions<PutPolicyOptions>("policies.put()", { ...WRITE, dryRun: BOOLEAN, adopt: BOOLEAN }),
   changePolicy: writeOptions<PolicyChangeOptions>("this change", { ...WRITE, dryRun: BOOLEAN }),
@@ -270,6 +278,12 @@ export const GRANT_SETTINGS: Shape = body<GrantSettings>("the grant", {
   expires: EXPIRY,
 });
 
+export const RESERVED_LIMIT: Shape = body<ReservedLimit>("a limit of reserve()", {
+  policy: STRING,
+  subject: STRING,
+  cost: CHECKED_LATER,
+});
+
 export const EVENT_HOLD: Shape = body<{ event: string }>("the ID of a hold", { event: STRING });
 
 export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
@@ -279,6 +293,7 @@ export const USAGE_EVENT: Shape = body<UsageEvent>("a usage event", {
   event: STRING,
   at: PERIOD.at,
   ifClosed: STRING,
+  label: STRING,
 });
 
 type OperationOf<Op> = Extract<Operation, { readonly op?: Op }>;

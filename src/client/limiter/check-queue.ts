@@ -9,7 +9,8 @@ import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { OutcomeUnknown, RaftallyError } from "../errors.ts";
 import { Allowance, Allowances } from "./allowance.ts";
 import { CircuitBreaker, FAILURES_MAX, isOutage } from "./circuit-breaker.ts";
-import type { LimitOptions, LimitResult } from "./limit.ts";
+import { keepSlot, Lease } from "./lease.ts";
+import { isConcurrent, type LimitOptions, type LimitResult, type PolicyLimit } from "./limit.ts";
 import { StallClock } from "./stall-clock.ts";
 
 /** The most checks in flight for a subject, by its last result. A session has room for 256 checks. */
@@ -27,7 +28,7 @@ interface Settings {
   readonly pauseMs: number;
 }
 
-export type CheckOutcome = { readonly error?: unknown } & (
+export type CheckOutcome = { readonly error?: unknown; readonly lease?: Lease } & (
   | { readonly kind: "checked" | "estimated"; readonly result: LimitResult }
   | { readonly kind: "unchecked" | "unavailable" | "misconfigured" }
 );
@@ -58,6 +59,7 @@ export class CheckQueue {
   #isThrottled = false;
   /** The policies that count addresses by their network. A visitor could otherwise open a lane for each of its addresses. */
   readonly #ipPolicies = new Set<string>();
+  readonly #concurrentPolicies = new Set<string>();
   readonly #clock = new StallClock();
   readonly #lanes = new Map<string, Lane>();
   /** The lanes in which a request has had to wait, with the requests that still do. */
@@ -72,10 +74,15 @@ export class CheckQueue {
   /** Never rejects. */
   check(policies: readonly string[], subject: string, cost: bigint): Promise<CheckOutcome> {
     const lane = this.#lane(policies, subject);
-    if (this.#hasSlot(lane)) return this.#send(lane, cost);
+    if (this.#hasRoom(lane)) return this.#send(lane, cost);
     const waiters = this.#flooded.get(lane) ?? [];
     this.#flooded.set(lane, waiters);
     return new Promise((resolve) => waiters.push({ cost, sinceMs: this.#clock.nowMs, resolve }));
+  }
+
+  /** Whether an earlier result has shown that one of the policies is a concurrency limit. */
+  hasSlots(policies: readonly string[]): boolean {
+    return policies.some((policy) => this.#concurrentPolicies.has(policy));
   }
 
   #key(policies: readonly string[], subject: string): string {
@@ -89,21 +96,22 @@ export class CheckQueue {
     const known = this.#lanes.get(key);
     if (known !== undefined) return known;
     const lane = { key, policies, subject, inFlight: 0, inFlightCost: 0n, last: undefined };
-    // A cancelled request would never free its slot, so each request gets its own lane.
+    // A cancelled request would never leave its lane, so each request gets its own lane.
     if (ISOLATES_REQUESTS) return lane;
     if (this.#lanes.size === 0) this.#clock.start(() => this.#expireWaiters());
     this.#lanes.set(key, lane);
     return lane;
   }
 
-  #hasSlot({ inFlight, last }: Lane): boolean {
+  #hasRoom({ inFlight, last }: Lane): boolean {
     if (this.#breaker.isOpen) return true;
     if (last?.result.allowed) return inFlight < IN_FLIGHT_MAX.allowed;
     const isExhausted = last !== undefined && last.result.retryAfterMs > this.#settings.timeoutMs;
     return inFlight < (isExhausted ? IN_FLIGHT_MAX.exhausted : IN_FLIGHT_MAX.unknown);
   }
 
-  async #send(lane: Lane, cost: bigint): Promise<CheckOutcome> {
+  /** @param requests - the number of requests that share the check. */
+  async #send(lane: Lane, cost: bigint, requests = 1): Promise<CheckOutcome> {
     lane.inFlight += 1;
     lane.inFlightCost += cost;
     const errors: unknown[] = [];
@@ -114,23 +122,43 @@ export class CheckQueue {
           const result = await this.#breaker.run(() => this.#limit(lane, cost, errors));
           if (result === undefined) break;
           this.#remember(lane, result);
-          return { kind: "checked", result };
+          if (result.slot === undefined) return { kind: "checked", result };
+          const lease = keepSlot(this.#client, this.#slotLimits(lane, result.slot.id), requests);
+          return { kind: "checked", result, lease };
         } catch (error) {
           if (!isOutage(error)) return { kind: "misconfigured", error };
           this.#isThrottled = error instanceof RaftallyError && error.code === "TOO_MANY_REQUESTS";
         }
       }
-      return { ...this.#decideLocally(lane, cost), error: errors.at(-1) };
+      // If this fails too, the slot expires.
+      if (this.hasSlots(lane.policies)) this.#freeLostSlot(lane, cost, errors).catch(() => undefined);
+      return { ...this.#decideLocally(lane, cost, requests), error: errors.at(-1) };
     } finally {
       this.#release(lane, cost);
     }
+  }
+
+  #slotLimits({ policies, subject }: Lane, event: string): PolicyLimit[] {
+    return policies
+      .filter((policy) => this.#concurrentPolicies.has(policy))
+      .map((policy) => ({ policy, subject, event }));
+  }
+
+  /** A check without a response may have taken a slot. Only its repeat reveals the slot's ID. */
+  async #freeLostSlot(lane: Lane, cost: bigint, errors: readonly unknown[]): Promise<void> {
+    const options = repeating(errors);
+    if (options === undefined) return;
+    const { slot } = await this.#client.limit(toLimits(lane, cost), options);
+    if (slot !== undefined) await this.#client.limit(this.#slotLimits(lane, slot.id), { release: true });
   }
 
   #remember(lane: Lane, result: LimitResult): void {
     lane.last = new Allowance(result);
     const known = this.#ipPolicies.size;
     for (const [at, policy] of lane.policies.entries()) {
-      if ((result.limits?.[at] ?? result).network !== undefined) this.#ipPolicies.add(policy);
+      const verdict = result.limits?.[at] ?? result;
+      if (isConcurrent(verdict)) this.#concurrentPolicies.add(policy);
+      if (verdict.network !== undefined) this.#ipPolicies.add(policy);
       else if (this.#ipPolicies.has(policy) && networkOf(lane.subject) !== lane.subject)
         this.#ipPolicies.delete(policy);
     }
@@ -139,9 +167,8 @@ export class CheckQueue {
   }
 
   /** @param errors - the failures of this check so far, to which further failures are added. */
-  async #limit({ policies, subject }: Lane, cost: bigint, errors: unknown[]): Promise<LimitResult> {
-    const limits = policies.map((policy) => ({ policy, subject, cost }));
-    const target = (limits.length === 1 && limits[0]) || limits;
+  async #limit(lane: Lane, cost: bigint, errors: unknown[]): Promise<LimitResult> {
+    const target = toLimits(lane, cost);
     const usualMs = this.#settings.timeoutMs;
     for (let stalledMs = 0; ; ) {
       const extendedMs = usualMs * (1 + errors.length) + 4 * stalledMs;
@@ -158,7 +185,7 @@ export class CheckQueue {
     }
   }
 
-  #decideLocally(lane: Lane, cost: bigint): CheckOutcome {
+  #decideLocally(lane: Lane, cost: bigint, requests = 1): CheckOutcome {
     const isFlood = this.#flooded.has(lane) && !this.#breaker.isOpen;
     const isLocal = this.#settings.fail === "local" || this.#isThrottled;
     const allowance =
@@ -166,14 +193,16 @@ export class CheckQueue {
     if (this.#settings.fail === "closed" || (isFlood && allowance === undefined))
       return { kind: "unavailable" };
     const result = allowance?.spend(cost);
-    return result === undefined ? { kind: "unchecked" } : { kind: "estimated", result };
+    if (result !== undefined) return { kind: "estimated", result };
+    if (allowance === undefined || !this.hasSlots(lane.policies)) return { kind: "unchecked" };
+    return { kind: "unchecked", lease: new Lease(requests, async () => allowance.finish(cost)) };
   }
 
   #release(lane: Lane, cost: bigint): void {
     lane.inFlight -= 1;
     lane.inFlightCost -= cost;
     const waiters = this.#flooded.get(lane);
-    while (waiters?.length && this.#hasSlot(lane)) {
+    while (waiters?.length && this.#hasRoom(lane)) {
       const next = waiters.shift();
       next?.resolve(this.#send(lane, next.cost));
     }
@@ -207,9 +236,14 @@ export class CheckQueue {
       }
     }
     if (fitting.length === 0) return;
-    const outcome = this.#send(lane, total);
+    const outcome = this.#send(lane, total, fitting.length);
     for (const { resolve } of fitting) resolve(outcome);
   }
+}
+
+function toLimits({ policies, subject }: Lane, cost: bigint): PolicyLimit | PolicyLimit[] {
+  const limits = policies.map((policy) => ({ policy, subject, cost }));
+  return (limits.length === 1 && limits[0]) || limits;
 }
 
 /** The options with which a repeated check counts only once. */

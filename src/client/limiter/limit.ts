@@ -20,12 +20,18 @@ interface DryRun {
   readonly dryRun?: boolean;
 }
 
-/** The limits of a list share one `event` and one `hold`, so give these in the options. */
+/** The limits of a list share these fields, except `at`, so give them in the options. */
 interface LimitEvent extends Pick<PeriodOptions, "at"> {
   /** Counts the call only once, and lists it in the counter's statement. A repeat is allowed, with `duplicate: true`. */
   readonly event?: string;
-  /** Reserves the cost under `event` until this time: a duration such as `5m`, a `Date` or a timestamp. */
+  /** Reserves the cost under `event`, or holds a slot, until this time: a duration such as `5m`, a `Date` or a timestamp. */
   readonly hold?: string | Date;
+  /** The event's label, such as a model's name: at most 64 bytes. Usage can be grouped by it. */
+  readonly label?: string;
+  /** Counts nothing, and extends the slots and holds of `event` to `hold`. */
+  readonly renew?: boolean;
+  /** Counts nothing, and frees the slots of `event`. */
+  readonly release?: boolean;
 }
 
 export interface LimitOptions extends WriteOptions, DryRun, LimitEvent {}
@@ -81,7 +87,15 @@ export interface LimitResult extends LimitVerdict {
   readonly limits?: readonly LimitVerdict[];
 }
 
-export const EVENT: Fields<LimitEvent> = { event: STRING, hold: EXPIRY, at: PERIOD.at };
+export const EVENT: Fields<LimitEvent> = {
+  event: STRING,
+  hold: EXPIRY,
+  at: PERIOD.at,
+  label: STRING,
+  renew: BOOLEAN,
+  release: BOOLEAN,
+};
+const SHARED_FIELDS = ["event", "hold", "label", "renew", "release"] as const;
 const QUOTA: Fields<Quota> = {
   ...fieldTypes("rule"),
   cost: CHECKED_LATER,
@@ -124,12 +138,17 @@ export function parseLimits(target: string | Limit | readonly Limit[], quota: un
   return limits;
 }
 
-/** Gives each limit the `event`, `hold` and `at` of the options, unless the limit has its own. */
+function hasSharedFields({ event, hold, label, renew, release }: LimitEvent): boolean {
+  return (event ?? hold ?? label ?? renew ?? release) !== undefined;
+}
+
+/** Gives each limit the shared fields and the `at` of the options, unless the limit has its own. */
 export function withDefaults(limits: readonly Limit[], options: LimitOptions): readonly Limit[] {
-  if ((options.event ?? options.hold ?? options.at) === undefined) return limits;
+  if (!hasSharedFields(options) && options.at === undefined) return limits;
   return limits.map((limit) => {
     const { event = options.event, hold = options.hold, at = options.at } = limit;
-    return { ...limit, event, hold, at } as Limit;
+    const { label = options.label, renew = options.renew, release = options.release } = limit;
+    return { ...limit, event, hold, at, label, renew, release } as Limit;
   });
 }
 
@@ -142,7 +161,7 @@ const BEYOND_INCREMENTS = fieldNames("rule").filter((name) => name !== "window" 
 
 /** Whether an increment with a maximum can check the limit. */
 export function isPlainQuota(limit: Limit): limit is KeyedQuota {
-  if (isPolicyLimit(limit) || (limit.event ?? limit.hold) !== undefined) return false;
+  if (isPolicyLimit(limit) || hasSharedFields(limit)) return false;
   return BEYOND_INCREMENTS.every((name) => limit[name] === undefined || limit[name] === null);
 }
 
@@ -156,17 +175,18 @@ export function isDryRun(limits: readonly Limit[], options: LimitOptions): boole
 /** @throws {Refused} INVALID_BODY. */
 export function limitRequest(limits: readonly Limit[], isList: boolean, dryRun: boolean): HttpRequest {
   const items = limits.map(limitBody);
-  const shared = (name: "event" | "hold"): string | undefined => {
-    const first = formatTime(limits[0]?.[name], name);
-    if (limits.every((limit) => formatTime(limit[name], name) === first)) return first;
-    throw invalid(`${name} applies to the whole list, so pass it in the options, the second argument`);
-  };
   const fields: Record<string, Json | undefined> = (!isList && items[0]) || { limits: items };
-  fields["event"] = shared("event");
-  fields["hold"] = shared("hold");
+  if (limits.some(hasSharedFields))
+    for (const name of SHARED_FIELDS) fields[name] = sharedValue(limits, name);
   fields["dryRun"] = dryRun || undefined;
   const body = printExact(fields);
   return { method: "POST", path: "/v1/limit", headers: {}, body, shareable: "always" };
+}
+
+function sharedValue(limits: readonly Limit[], name: (typeof SHARED_FIELDS)[number]): Json | undefined {
+  const values = limits.map((limit) => (name === "hold" ? formatTime(limit.hold, name) : limit[name]));
+  if (values.every((value) => value === values[0])) return values[0];
+  throw invalid(`${name} applies to the whole list, so pass it in the options, the second argument`);
 }
 
 function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
@@ -176,6 +196,11 @@ function limitBody(limit: Limit): Readonly<Record<string, Json | undefined>> {
   if (limit.once !== undefined)
     throw invalid("once cannot be combined with algorithm, burst, event, hold, dryRun or a policy");
   return { key: limit.key, ...encodeFields("rule", limit), cost, at };
+}
+
+/** For the result of a policy. Every other policy has a window or a period. */
+export function isConcurrent({ windowMs }: LimitVerdict): boolean {
+  return windowMs === undefined;
 }
 
 const readResult = object(wire.LimitResult);

@@ -5,6 +5,7 @@
 
 import type { RaftallyClient } from "../client.ts";
 import { type Decision, type RateLimitOptions, requestLimiter } from "./request-limiter.ts";
+import { watchFetchResponse, watchNodeResponse } from "./response-end.ts";
 
 interface NodeRequest {
   readonly method?: string | undefined;
@@ -22,7 +23,7 @@ interface NodeResponse {
 
 interface HonoContext {
   readonly req: { readonly raw: Request; header(name: string): string | undefined };
-  readonly res: { readonly status: number };
+  res: { readonly status: number };
   header(name: string, value: string, options: { append: boolean }): void;
 }
 
@@ -41,7 +42,8 @@ export function nodeRateLimit<In extends NodeRequest = NodeRequest, Out extends 
 ): (request: In, response: Out, next: (error?: unknown) => void) => void {
   const decide = requestLimiter(client, options);
   const admit = async (request: In, response: Out): Promise<boolean> => {
-    const { headers, refusal } = await decide(request, response);
+    const { headers, refusal, end } = await decide(request, response);
+    if (end !== undefined && !watchNodeResponse(request.socket, response, end)) return false;
     for (const [name, value] of Object.entries(headers)) response.appendHeader(name, value);
     if (refusal === undefined) return true;
     response.statusCode = refusal.status;
@@ -73,15 +75,21 @@ export function honoRateLimit<Context extends HonoContext = HonoContext>(
 ): (context: Context, next: () => Promise<void>) => Promise<Response | undefined> {
   const decide = requestLimiter(client, options);
   return async (context, next) => {
-    const { headers, refusal } = await decide(context);
+    const { headers, refusal, end } = await decide(context);
     if (refusal !== undefined)
       return withHeaders(await refusalResponse(refusal, options, [context]), headers);
-    await next();
+    await (end === undefined ? next() : nextWithSlot(context, next, end));
     if (!canCopy(context.res)) return undefined;
     // Hono drops headers that were set earlier if the handler returns its own `Response`.
     for (const [name, value] of Object.entries(headers)) context.header(name, value, { append: true });
     return undefined;
   };
+}
+
+async function nextWithSlot(context: HonoContext, next: () => Promise<void>, end: () => void): Promise<void> {
+  const respond = (): Promise<Response> => next().then(() => context.res as Response);
+  const response = await watchFetchResponse(context.req.raw, respond, end);
+  if (response !== context.res) context.res = response;
 }
 
 /**
@@ -97,7 +105,9 @@ export function fetchRateLimit<In extends Request, Rest extends unknown[]>(
   const decide = requestLimiter<[In, ...Rest]>(client, options);
   if (typeof handler !== "function") throw new RangeError("the third argument must be the handler");
   return async (...args) => {
-    const { headers, refusal } = await decide(...args);
+    const { headers, refusal, end } = await decide(...args);
+    if (end !== undefined)
+      return withHeaders(await watchFetchResponse(args[0], () => handler(...args), end), headers);
     return withHeaders(await (refusal ? refusalResponse(refusal, options, args) : handler(...args)), headers);
   };
 }

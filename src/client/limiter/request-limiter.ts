@@ -2,11 +2,14 @@
 
 import { rateLimitHeaders } from "../../base/index.ts";
 import type { RaftallyClient } from "../client.ts";
+import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { describeType, type Int64, int64, milliseconds } from "../encoding/checks.ts";
 import { CALLBACK, CHECKED_LATER, type Fields, Shape } from "../encoding/shape.ts";
 import { RaftallyError } from "../errors.ts";
 import { type CheckOutcome, CheckQueue } from "./check-queue.ts";
+import type { Lease } from "./lease.ts";
 import type { LimitResult, LimitVerdict } from "./limit.ts";
+import { outliveRequest } from "./response-end.ts";
 
 type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
 type Subject = string | number | bigint | readonly string[] | null | undefined;
@@ -30,7 +33,7 @@ export interface RateLimitOptions<Args extends unknown[], Reply> {
   readonly timeoutMs?: number;
   /** After three failed checks in a row, requests do not wait for the cluster for this many ms. 1,000 by default. */
   readonly pauseMs?: number;
-  /** Receives the error of every failed check. The default writes it to `console.error`. */
+  /** Receives the error of every failed check, renewal or release. The default writes it to `console.error`. */
   readonly onError?: (error: RaftallyError, ...args: Args) => void;
   /** Receives the result of every check, for example to notify a customer who has used 80%. */
   readonly onResult?: (result: LimitResult, ...args: Args) => void;
@@ -42,6 +45,8 @@ export interface Decision {
   readonly headers: Readonly<Record<string, string>>;
   /** Undefined if the request is served. `result` is undefined if the cluster is unavailable. */
   readonly refusal?: { readonly status: number; readonly text: string; readonly result?: LimitResult };
+  /** Set if the request holds a slot. It must be called when the request ends, and may be called again. */
+  readonly end?: () => void;
 }
 
 const FIELDS: Fields<RateLimitOptions<[], unknown>> = {
@@ -100,6 +105,23 @@ export function requestLimiter<Args extends unknown[]>(
     if (result.allowed) return { headers };
     return { headers, refusal: { status: 429, text: "Too many requests\n", result: asList(result) } };
   };
+  const decideWithSlot = (
+    outcome: CheckOutcome,
+    lease: Lease,
+    names: readonly string[],
+    args: Args,
+  ): Decision => {
+    const report = async (error: RaftallyError): Promise<void> =>
+      (options.onError ?? logError)(error, ...args);
+    const end = lease.join((error) => detach(report(error)));
+    try {
+      if (ISOLATES_REQUESTS) outliveRequest(args, lease.ended);
+      return { ...decide(outcome, names, args), end };
+    } catch (error) {
+      end();
+      throw error;
+    }
+  };
   return async (...args) => {
     const skips = options.skip?.(...args);
     if (isPromise(skips) ? await skips : skips) return SERVE;
@@ -109,7 +131,10 @@ export function requestLimiter<Args extends unknown[]>(
     if (amount < 0n) throw new RangeError("cost must not be negative");
     const returned = subject(...args);
     const who = formatSubject(isPromise(returned) ? await returned : returned) || "-";
-    return decide(await queue.check(names, who, amount), names, args);
+    const checking = queue.check(names, who, amount);
+    if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
+    const outcome = await checking;
+    return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
   };
 }
 

@@ -5,17 +5,19 @@ import type * as wire from "../encoding/wire.ts";
 import type { CallOptions } from "../types.ts";
 
 export interface UsageEvent {
-  /** The name of a policy with `per`. In a policy with a fixed window, an event only replaces its hold. */
+  /** The name of a policy with `per`. An event only replaces its hold in a fixed window, and frees its slot in a concurrency limit. */
   readonly policy: string;
   readonly subject: string;
   /** The amount that was used, 1 by default. A negative amount is a credit. */
   readonly by?: Int64;
   /** The ID under which the event counts once. It settles the reservation that has the same ID. */
   readonly event: string;
+  /** At most 64 bytes, such as a model's name. The default is the label of the reservation. */
+  readonly label?: string | undefined;
   /** When the event happened; now by default. To settle a reservation, pass the `at` of its result. */
   readonly at?: string | Date | undefined;
   /** With `current`, an event whose period is closed, but has not expired, counts in the running period. */
-  readonly ifClosed?: "current";
+  readonly ifClosed?: "current" | undefined;
 }
 
 /** Give `period` and `at`, or `closedFrom` and `closedTo`. Selecting by closing time needs a policy with `lateEvents`. */

@@ -101,6 +101,6 @@ export class Usage {
 
 function eventBody(given: UsageEvent): Json {
   USAGE_EVENT.check(given);
-  const { policy, subject, by, event, at, ifClosed } = given;
-  return { policy, subject, by: optionalInt64("by", by), event, at: formatTime(at, "at"), ifClosed };
+  const { policy, subject, by, event, label, at, ifClosed } = given;
+  return { policy, subject, by: optionalInt64("by", by), event, label, at: formatTime(at, "at"), ifClosed };
 }

@@ -1,0 +1,35 @@
+/** The arguments and the result of `reserve()`. */
+
+import type { Int64 } from "../encoding/checks.ts";
+import type { CallOptions, WriteOptions } from "../types.ts";
+import type { LimitOptions, LimitResult, PolicyLimit } from "./limit.ts";
+import type { UsageEvent, UsageResult } from "./usage-types.ts";
+
+export type ReservedLimit = Pick<PolicyLimit, "policy" | "subject" | "cost">;
+
+export interface ReserveOptions extends WriteOptions, Pick<LimitOptions, "label"> {
+  /** The ID of the call; a random UUID by default. To repeat `reserve()` after `OutcomeUnknown`, choose the ID yourself. */
+  readonly event?: string;
+  /** When the reservation expires: a duration, a `Date` or a timestamp. The default is `1m`. */
+  readonly hold?: string | Date;
+}
+
+export interface SettleOptions extends CallOptions, Pick<UsageEvent, "label" | "ifClosed"> {}
+
+export interface Settlement extends UsageResult, Pick<UsageEvent, "policy" | "subject"> {}
+
+export interface Reservation extends LimitResult {
+  readonly event: string;
+  /**
+   * Extends the holds and slots. The default is the `hold` of the reservation.
+   * @throws {Refused} HOLD_NOT_FOUND and others | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  renew(hold?: string | Date, options?: CallOptions): Promise<LimitResult>;
+  /**
+   * Records the amounts and frees the slots, in one request that is safe to repeat. Returns a result for each limit that
+   * needed a change, and so none if the reservation was refused.
+   * @param amounts - by the name of the policy. The other policies keep their cost, as do sliding windows and buckets.
+   * @throws {Refused} | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
+   */
+  settle(amounts?: Readonly<Record<string, Int64>>, options?: SettleOptions): Promise<readonly Settlement[]>;
+}
