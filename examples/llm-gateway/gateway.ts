@@ -1,19 +1,14 @@
 /** Reserves the most that a completion can cost, streams the completion, and settles what it did cost. */
 
-import { randomUUID } from "node:crypto";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
-import type { RaftallyClient } from "../../src/client/index.ts";
-import { type Completion, countTokens, type Model } from "./model.ts";
-import type { Outbox } from "./outbox.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { RaftallyClient, Reservation } from "../../src/client/index.ts";
+import { type Completion, countTokens, MODELS, type Model } from "./model.ts";
 
 export interface GatewayOptions {
   readonly client: RaftallyClient;
-  readonly policy: string;
-  /** How long a reservation lasts. A longer stream is still billed, but no longer counts against the limit meanwhile. */
-  readonly hold: string;
   readonly model: Model;
-  readonly outbox: Outbox;
   onError(error: unknown): void;
 }
 
@@ -23,7 +18,11 @@ interface Call extends Completion {
 
 const BODY_BYTES_MAX = 100_000;
 const TOKENS_MAX = 4_096;
-const USAGE = `POST {"customer":"acme","prompt":"Hello","maxTokens":100}, with maxTokens up to ${TOKENS_MAX}`;
+/** A third of the time for which `reserve` holds by default. */
+const RENEW_MS = 20_000;
+const SETTLE_MS_MAX = 3_600_000;
+const RETRY_MS = 1_000;
+const USAGE = `POST {"customer":"acme","model":"small","prompt":"Hello","maxTokens":100}, with maxTokens up to ${TOKENS_MAX}`;
 
 export function createGateway(options: GatewayOptions): Server {
   return createServer((request, response) => {
@@ -36,7 +35,7 @@ export function createGateway(options: GatewayOptions): Server {
 }
 
 async function handle(
-  { client, policy, hold, model, outbox, onError }: GatewayOptions,
+  { client, model, onError }: GatewayOptions,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -45,17 +44,24 @@ async function handle(
   const call = await readCall(request);
   if (call === undefined) return refuse(response, 400, USAGE);
 
-  // The gateway chooses the ID. A caller that could repeat an ID would get its second completion for free.
-  const usage = { policy, subject: call.customer, event: randomUUID() };
+  const subject = call.customer;
   let tokens = countTokens(call.prompt);
-  const { allowed, at, retryAfterMs } = await client.limit({ ...usage, cost: tokens + call.maxTokens, hold });
-  if (!allowed || at === undefined) {
+  const limits = [
+    { policy: "llm-requests", subject },
+    { policy: "llm-streams", subject },
+    { policy: "llm-tokens", subject, cost: tokens + call.maxTokens },
+  ];
+  // `reserve` chooses the ID. A caller that could repeat an ID would get its second completion for free.
+  const reservation = await client.reserve(limits, { label: call.model });
+  const { allowed, event: id, at, position, retryAfterMs } = reservation;
+  if (!allowed) {
     if (Number.isFinite(retryAfterMs)) response.setHeader("Retry-After", Math.ceil(retryAfterMs / 1_000));
-    return refuse(response, 429, "the quota has no room for the prompt and maxTokens");
+    return refuse(response, 429, `the call exceeds the limit ${limits[position]?.policy}`);
   }
 
   response.writeHead(200, { "Content-Type": "application/x-ndjson" });
-  response.write(line({ id: usage.event, at }));
+  response.write(line({ id, at }));
+  const renewal = setInterval(() => reservation.renew().catch(onError), RENEW_MS);
   let error: string | undefined;
   try {
     for await (const token of model(call, disconnect.signal)) {
@@ -66,8 +72,28 @@ async function handle(
     error = "the model failed";
     if (!disconnect.signal.aborted) onError(cause);
   }
-  await outbox.add({ ...usage, by: tokens, at });
+  clearInterval(renewal);
+  const settled = settle(reservation, tokens).catch((cause: unknown) =>
+    onError(new Error(`perhaps not billed: ${JSON.stringify({ subject, id, at, tokens })}: ${cause}`)),
+  );
+  // The caller's next call should find the slot free, but the caller should not wait for the end of an outage.
+  await Promise.race([settled, sleep(RETRY_MS)]);
   response.end(line({ tokens, error }));
+}
+
+/** Records the tokens and frees the slot. The cluster counts a repeated settlement once. */
+async function settle(reservation: Reservation, tokens: number): Promise<void> {
+  for (const deadline = Date.now() + SETTLE_MS_MAX; ; await sleep(RETRY_MS)) {
+    const results = await reservation
+      .settle({ "llm-tokens": tokens }, { ifClosed: "current" })
+      .catch((error: unknown) => {
+        if (Date.now() > deadline) throw error;
+      });
+    if (results === undefined) continue;
+    const rejected = results.find(({ code }) => code !== undefined);
+    if (rejected === undefined) return;
+    throw new Error(rejected.detail);
+  }
 }
 
 /** A real gateway takes the customer from an API key instead. */
@@ -75,11 +101,12 @@ async function readCall(request: IncomingMessage): Promise<Call | undefined> {
   const isSmall = Number(request.headers["content-length"]) <= BODY_BYTES_MAX;
   if (request.method !== "POST" || !isSmall) return undefined;
   const body = await json(request).catch(() => undefined);
-  const { customer, prompt, maxTokens } = (body ?? {}) as Record<keyof Call, unknown>;
+  const { customer, model = "small", prompt, maxTokens } = (body ?? {}) as Record<keyof Call, unknown>;
   if (typeof customer !== "string" || !/^[\w-]{1,64}$/.test(customer)) return undefined;
+  if (typeof model !== "string" || !MODELS.includes(model)) return undefined;
   if (typeof prompt !== "string" || typeof maxTokens !== "number") return undefined;
   const isInRange = Number.isInteger(maxTokens) && maxTokens >= 1 && maxTokens <= TOKENS_MAX;
-  return isInRange ? { customer, prompt, maxTokens } : undefined;
+  return isInRange ? { customer, model, prompt, maxTokens } : undefined;
 }
 
 function refuse(response: ServerResponse, status: number, error: string): void {

@@ -42,7 +42,7 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
   let [closedTo, leftOut] = [closedFrom, 0];
   let cursor: string | undefined;
   do {
-    const page = await client.usage.page({ policy, closedFrom, limit, cursor });
+    const page = await client.usage.page({ policy, closedFrom, groupBy: "label", limit, cursor });
     for (const row of page.usage) numbers.push(await writeInvoice(job, row));
     for (const { detail } of page.warnings ?? []) warnings.add(detail);
     leftOut += page.leftOut;
@@ -53,12 +53,26 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
   return { numbers, leftOut, warnings: [...warnings], closedTo };
 }
 
-async function writeInvoice(job: InvoiceJob, { subject, key, start, end, used }: UsageRow): Promise<bigint> {
+async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {
+  const { subject, key, start, end, used, granted: prepaid = 0n, parts = [] } = row;
   const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: key });
-  // Only the total is rounded.
-  const cents = (used * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
+  // Credits are paid for already. Only the total is rounded.
+  const cents =
+    ((used - prepaid) * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
+  const models = Object.fromEntries(parts.map(({ label, used }) => [label ?? "other", used]));
   const statement = await readStatement(job, key);
-  const invoice = { number, customer: subject, key, start, end, tokens: used, cents, ...statement };
+  const invoice = {
+    number,
+    customer: subject,
+    key,
+    start,
+    end,
+    tokens: used,
+    models,
+    prepaid,
+    cents,
+    ...statement,
+  };
   await writeDurably(join(job.directory, `${number}.json`), `${printExact(invoice)}\n`);
   return number;
 }

@@ -11,11 +11,11 @@ import { Cluster, type Running, startProgram } from "../../chaos/index.ts";
 import { createGateway } from "../../examples/llm-gateway/gateway.ts";
 import { type InvoiceRun, writeInvoices } from "../../examples/llm-gateway/invoices.ts";
 import { type Completion, fakeModel } from "../../examples/llm-gateway/model.ts";
-import { Outbox } from "../../examples/llm-gateway/outbox.ts";
+import { setUp } from "../../examples/llm-gateway/plans.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 
 const MAIN = join(import.meta.dirname, "../../examples/llm-gateway/main.ts");
-const POLICY = "tokens";
+const POLICY = "llm-tokens";
 const CUSTOMERS = ["acme", "globex", "initech"];
 const MINUTE_MS = 60_000;
 const LATE_MS = 8_000;
@@ -47,6 +47,7 @@ interface Invoice {
   readonly start: string;
   readonly tokens: number;
   readonly cents: number;
+  readonly models: Readonly<Record<string, number>>;
   readonly unexplained: number;
   readonly calls: readonly Pick<Call, "id" | "at" | "tokens">[];
 }
@@ -63,15 +64,15 @@ async function post(url: string, body: object): Promise<IncomingMessage> {
   return (await once(sent, "response"))[0];
 }
 
-/** A gateway, its outbox and its callers. */
+/** A gateway and its callers. */
 class Shop {
   readonly calls: Call[] = [];
   readonly directory: string;
   readonly client: RaftallyClient;
   url = "";
   lostResponses = 0;
+  readonly errors: string[] = [];
   readonly #cluster: Cluster;
-  readonly #outbox: Outbox;
   readonly #byPrompt = new Map<string, Call>();
   #deliveries = 0;
 
@@ -79,13 +80,12 @@ class Shop {
     this.#cluster = cluster;
     this.client = cluster.client(0, PATIENT);
     this.directory = join(cluster.directory, "gateway");
-    this.#outbox = new Outbox(this.directory);
   }
 
   async listen(): Promise<void> {
     const model = this.#model.bind(this);
-    const options = { client: this.client, policy: POLICY, hold: "2s", model, outbox: this.#outbox };
-    const gateway = createGateway({ ...options, onError: () => undefined });
+    const onError = (error: unknown): void => void this.errors.push(String(error));
+    const gateway = createGateway({ client: this.#lossyClient(), model, onError });
     onTestFinished(() => gateway.close().closeAllConnections());
     await once(gateway.listen(0, "127.0.0.1"), "listening");
     this.url = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}`;
@@ -102,8 +102,8 @@ class Shop {
     }
   }
 
-  /** Runs the outbox, and loses every third response after the cluster has recorded the events. Returns its `stop`. */
-  deliver(): () => Promise<void> {
+  /** Loses the response to every third settlement, after the cluster has recorded it. */
+  #lossyClient(): RaftallyClient {
     const lossy: typeof fetch = async (input, init) => {
       const response = await fetch(input, init);
       if (!response.ok || !String(input).endsWith("/v1/usage") || this.#deliveries++ % 3 > 0) return response;
@@ -111,15 +111,7 @@ class Shop {
       this.lostResponses++;
       return new Response("a proxy has failed", { status: 400 });
     };
-    const abort = new AbortController();
-    const client = this.#cluster.client(1, { ...PATIENT, fetch: lossy });
-    const running = this.#outbox.run(client, abort.signal, () => undefined);
-    const stop = (): Promise<void> => {
-      abort.abort();
-      return running;
-    };
-    onTestFinished(stop);
-    return stop;
+    return this.#cluster.client(1, { ...PATIENT, fetch: lossy, shareRequests: false });
   }
 
   /** Resolves at the first token. */
@@ -146,14 +138,21 @@ class Shop {
     return call;
   }
 
-  /** Resolves when the settlement is in the outbox, or has left it. */
   async finish(call: Call): Promise<void> {
     call.resume.abort();
     await call.ended;
   }
 
   async redeliver({ customer: subject, tokens: by, id: event, at }: Call): Promise<void> {
-    await this.#outbox.add({ policy: POLICY, subject, by, event, at });
+    const { status } = await this.client.usage.record({
+      policy: POLICY,
+      subject,
+      by,
+      event,
+      at,
+      ifClosed: "current",
+    });
+    expect(status).toBe("duplicate");
   }
 
   read<T>(folder: string): T[] {
@@ -188,10 +187,6 @@ class Shop {
       if (state === "recorded") return start;
     }
     return undefined;
-  }
-
-  async drained(): Promise<void> {
-    await vi.waitUntil(() => this.names("pending").length === 0, POLLING);
   }
 
   /** Each customer makes a call with each ending. On a slow machine, this is repeated until none was too late. */
@@ -243,19 +238,14 @@ async function withLeaderKill<T>(cluster: Cluster, work: () => Promise<T>): Prom
   return result;
 }
 
-/** Streams end while the cluster has no majority. Another process then finds their settlements in the outbox. */
-async function surviveOutage(cluster: Cluster, shop: Shop, stopDelivery: () => Promise<void>): Promise<void> {
+/** Streams end while the cluster has no majority. They are settled when it is back. */
+async function surviveOutage(cluster: Cluster, shop: Shop): Promise<void> {
   const calls = await Promise.all(CUSTOMERS.map((customer) => shop.start(customer, "pause")));
   const leader = await cluster.leader();
   await cluster.kill(leader, leader === "n1" ? "n2" : "n1");
   await Promise.all(calls.map((call) => shop.finish(call)));
-  await stopDelivery();
-  expect(shop.names("pending")).toEqual(expect.arrayContaining(calls.map(({ id }) => `${id}.json`)));
-  const restarted = shop.program("serve", "--port", "0");
-  await Promise.all([cluster.startAll(), restarted.until(/http:\S+\n/)]);
+  await cluster.startAll();
   await shop.settled(calls);
-  restarted.child.kill("SIGTERM");
-  expect((await restarted.ended).exitCode).toBe(0);
 }
 
 async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Promise<void> {
@@ -267,20 +257,24 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
   expect(invoices.map(({ key }) => key).sort()).toEqual(counters.map(({ key }) => key));
 
   const byId = (a: { readonly id: string }, b: { readonly id: string }): number => a.id.localeCompare(b.id);
-  for (const { key, customer, start, tokens, cents, unexplained, calls } of invoices) {
+  for (const { key, customer, start, tokens, models, cents, unexplained, calls } of invoices) {
     const own = shop.calls.filter(
       (call) => call.customer === customer && call.billedIn === Date.parse(start),
     );
     expect(calls.toSorted(byId), key).toEqual(
       own.sort(byId).map(({ id, at, tokens }) => ({ id, at, tokens })),
     );
+    expect(models, key).toEqual({ small: sum(own) });
     expect([tokens, cents, unexplained], key).toEqual([sum(own), Math.round((sum(own) * 15) / 100), 0]);
     expect(await shop.client.events(key, { limit: 0 }), key).toMatchObject({
       recorded: BigInt(tokens),
       count: calls.length,
     });
   }
-  expect([shop.names("rejected"), runs.flatMap(({ warnings }) => warnings)]).toEqual([[], []]);
+  expect([
+    shop.errors.filter((error) => error.includes("not billed")),
+    runs.flatMap(({ warnings }) => warnings),
+  ]).toEqual([[], []]);
   expect(sum(invoices)).toBe(sum(shop.calls));
   expect(new Set(shop.calls.map(periodStart)).size).toBeGreaterThan(1);
 }
@@ -292,9 +286,9 @@ it("invoices each period once, with the tokens that the model counted, through k
   const cluster = await Cluster.start({ flags: ["--election-timeout", "3s", "--write-timeout", "30s"] });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);
-  await shop.client.policies.put(POLICY, { max: 4_000, per: "minute", lateEvents: `${LATE_MS}ms` });
+  await setUp(shop.client, "minute");
+  for (const customer of CUSTOMERS) await shop.client.subjects.update(customer, { plan: "pro" });
   await shop.listen();
-  const stopDelivery = shop.deliver();
   const statusOf = async (maxTokens: number): Promise<number | undefined> =>
     (await post(shop.url, { customer: "acme", prompt: "too much", maxTokens })).resume().statusCode;
   expect([await statusOf(4_000), await statusOf(-1)]).toEqual([429, 400]);
@@ -307,18 +301,15 @@ it("invoices each period once, with the tokens that the model counted, through k
   await shop.finish(afterMidnight);
   await shop.settled([afterMidnight]);
   await withLeaderKill(cluster, () => shop.traffic());
-  await surviveOutage(cluster, shop, stopDelivery);
-  shop.deliver();
+  await surviveOutage(cluster, shop);
 
   const runs = await withLeaderKill(cluster, () => shop.invoice(periodStart(tooLate)));
   await shop.finish(tooLate);
   await shop.settled([tooLate]);
-  await shop.drained();
   expect(isLate(tooLate)).toBe(true);
   // Many of these duplicates belong to a period that has its invoice already.
   await withLeaderKill(cluster, async () => {
     for (const call of shop.calls) await shop.redeliver(call);
-    await shop.drained();
   });
   runs.push(...(await shop.invoice(Math.max(...shop.calls.map(({ billedIn = 0 }) => billedIn)))));
 
@@ -337,13 +328,14 @@ it("delivers the settlement of a running stream before it stops", { timeout: 300
   const cluster = await Cluster.start({ flags: ["--election-timeout", "3s", "--write-timeout", "30s"] });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);
-  await shop.client.policies.put(POLICY, { max: 4_000, per: "month" });
+  for (const command of ["setup month", "subscribe acme free", "credit acme order-7 5"])
+    expect(await shop.program(...command.split(" ")).ended).toMatchObject({ exitCode: 0 });
   const gateway = shop.program("serve", "--port", "0");
   const [, url = ""] = await gateway.until(/(http:\S+)\n/);
-  const response = await post(url, { customer: "acme", prompt: "hello", maxTokens: 13 });
+  const response = await post(url, { customer: "acme", prompt: "hello", maxTokens: 24 });
   gateway.child.kill("SIGTERM");
   await once(response.resume(), "end");
   expect((await gateway.ended).exitCode).toBe(0);
   const { sum: value, held } = await shop.client.sum({ prefix: `${POLICY}:` });
-  expect([value, held, shop.names("pending")]).toEqual([14n, undefined, []]);
+  expect([value, held]).toEqual([14n, undefined]);
 });
