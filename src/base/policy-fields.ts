@@ -1,7 +1,7 @@
 /** The fields of a policy. The API, the client, the CLI and the dashboard derive theirs from this table. */
 
 /** A `rule` is sent with a limit check, instead of the name of a policy. */
-export type FieldScope = "policy" | "rule" | "override";
+export type FieldScope = "policy" | "rule" | "override" | "plan";
 
 interface PolicyField {
   /** `per`, `zone` and `anchor` take the same values as these options of a counter. */
@@ -23,7 +23,7 @@ interface PolicyField {
 const FIELDS = {
   max: {
     kind: "amount",
-    alsoIn: ["rule", "override"],
+    alsoIn: ["rule", "override", "plan"],
     help: "The total cost that is allowed in one window or period",
     label: "Limit",
   },
@@ -41,7 +41,7 @@ const FIELDS = {
   },
   burst: {
     kind: "amount",
-    alsoIn: ["rule", "override"],
+    alsoIn: ["rule", "override", "plan"],
     min: 1n,
     help: "The most that a bucket allows at once; `max` by default",
     label: "Burst",
@@ -89,7 +89,7 @@ const FIELDS = {
   },
   enforce: {
     kind: "boolean",
-    alsoIn: ["override"],
+    alsoIn: ["override", "plan"],
     help: "If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`",
     label: "Calls over the limit",
   },

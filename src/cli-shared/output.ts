@@ -212,6 +212,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   READ_TIMEOUT: `${SEE_STATUS}; --consistency stale reads without a majority`,
   OVERLOADED: "again in a moment, or with a longer --timeout",
   PREFIX_IN_USE: "raftally list --prefix __db: shows the counters to rename or delete first",
+  PLAN_NOT_FOUND: "raftally plan list shows the plans, and raftally policy apply creates them",
   POLICY_NOT_FOUND: "raftally policy list shows the policies, and raftally policy set creates one",
   POLICY_CONFLICT:
     "raftally policy show NAME shows the settings; a new policy over existing counters needs --adopt",

@@ -45,6 +45,7 @@ const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
     "rate-limit": "limit",
     throttle: "limit",
     policies: "policy list",
+    plans: "plan list",
     apply: "policy apply",
     grant: "token create",
     revoke: "token revoke",

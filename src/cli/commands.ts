@@ -12,6 +12,7 @@ import { LOCAL_COMMANDS, LOCAL_GROUP } from "./commands/local.ts";
 import { MEMBER_COMMANDS, MEMBER_GROUP } from "./commands/members.ts";
 import { METERING_COMMANDS } from "./commands/metering.ts";
 import { NODE_COMMANDS } from "./commands/nodes.ts";
+import { PLAN_COMMANDS, PLAN_GROUP } from "./commands/plans.ts";
 import { POLICY_COMMANDS, POLICY_GROUP } from "./commands/policies.ts";
 import { REPORT_COMMANDS } from "./commands/reports.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./commands/tokens.ts";
@@ -22,6 +23,7 @@ export const COMMANDS: readonly Command[] = [
   ...REPORT_COMMANDS,
   limitCommand,
   ...POLICY_COMMANDS,
+  ...PLAN_COMMANDS,
   ...METERING_COMMANDS,
   ...DIAGNOSTIC_COMMANDS,
   ...TOKEN_COMMANDS,
@@ -34,6 +36,7 @@ export const COMMANDS: readonly Command[] = [
 
 export const GROUPS: readonly CommandGroup[] = [
   POLICY_GROUP,
+  PLAN_GROUP,
   TOKEN_GROUP,
   ACCESS_GROUP,
   LOCAL_GROUP,

@@ -1,4 +1,4 @@
-/** Prints the settings of policies and overrides, and the differences that a change makes. */
+/** Prints the settings of policies, overrides and plans, and the differences that a change makes. */
 
 import { countOf, type FieldName, fieldNames } from "../base/index.ts";
 import { printable, type Terminal } from "../cli-shared/index.ts";
@@ -12,7 +12,9 @@ export type Settings = Partial<Pick<Policy, FieldName>>;
 
 /** `before` is undefined for a new policy or override, and `after` for a deleted one. */
 export interface Diff {
-  readonly policy: string;
+  readonly plan?: string;
+  /** Absent if the change is about a whole plan. */
+  readonly policy?: string;
   /** Set if the change is about an override. */
   readonly subject?: string;
   readonly before: (Settings & Partial<Pick<Policy, "overrides">>) | undefined;
@@ -21,7 +23,8 @@ export interface Diff {
 }
 
 /** The result is not escaped for a terminal. */
-export function formatTarget({ policy, subject }: Pick<Diff, "policy" | "subject">): string {
+export function formatTarget({ plan, policy, subject }: Pick<Diff, "plan" | "policy" | "subject">): string {
+  if (plan !== undefined) return policy === undefined ? `plan ${plan}` : `plan ${plan}, policy ${policy}`;
   return subject === undefined ? `policy ${policy}` : `override ${policy} "${subject}"`;
 }
 
@@ -31,7 +34,7 @@ export function formatSettings(settings: Settings | Override): string {
 }
 
 export function printChange(terminal: Terminal, change: Diff, json: boolean): void {
-  const { policy, subject, before, after, startsPeriod } = change;
+  const { plan, policy, subject, before, after, startsPeriod } = change;
   const warnings = after?.warnings?.map((warning) => ({ ...warning }));
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
   const fields = FIELDS.filter((name) => String(before?.[name]) !== String(after?.[name]));
@@ -39,7 +42,9 @@ export function printChange(terminal: Terminal, change: Diff, json: boolean): vo
   const notes = startsPeriod ? ["new period"] : [];
   const target = printable(formatTarget(change));
   if (json)
-    terminal.out(printExact({ policy, subject, changed: !isSame, before: old, after: wanted, warnings }));
+    terminal.out(
+      printExact({ plan, policy, subject, changed: !isSame, before: old, after: wanted, warnings }),
+    );
   else if (isSame)
     terminal.out(`= ${target}: ${after === undefined ? "does not exist" : formatSettings(after)}`);
   else if (before === undefined)

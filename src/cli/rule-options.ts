@@ -59,3 +59,9 @@ export function givenFields<Scope extends FieldScope>(
 ) {
   return omitUndefined(mapFields(scope, (name) => values[name])) as Partial<PolicySettings>;
 }
+
+export const NEW_PERIOD: Option<boolean> = toggle(
+  "new-period",
+  "End the subject's running period, and start the next with the whole quota. Needs an --anchor that is not in " +
+    "the future. Nothing changes unless it is later than the anchor of the previous --new-period.",
+);

@@ -92,6 +92,7 @@ import {
 } from "./limiter/limit.ts";
 import { limitByIncrement, toCharges } from "./limiter/limit-by-increment.ts";
 import { Notices } from "./limiter/notices.ts";
+import { Plans, Subjects } from "./limiter/plans.ts";
 import { Policies, type Requests } from "./limiter/policies.ts";
 import { reserve } from "./limiter/reservation.ts";
 import type { Reservation, ReservedLimit, ReserveOptions } from "./limiter/reservation-types.ts";
@@ -157,6 +158,10 @@ export class RaftallyClient {
   };
   /** The policies for {@link limit}, their overrides, and the usage of their subjects. */
   readonly policies: Policies = new Policies(this.#requests);
+  /** Named sets of limits, such as Free and Pro. */
+  readonly plans: Plans = new Plans(this.#requests);
+  /** The plan of each subject, and its usage in all policies. */
+  readonly subjects: Subjects = new Subjects(this.#requests);
   /** Records the usage of a policy's subjects, and lists it for invoices. */
   readonly usage: Usage = new Usage({
     read: (request, options, decode) => this.#ask(request, options, decode),

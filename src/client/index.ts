@@ -102,6 +102,17 @@ export type {
 } from "./limiter/limit.ts";
 export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./limiter/middleware.ts";
 export type { Notices } from "./limiter/notices.ts";
+export type {
+  Assignment,
+  Plan,
+  PlanLimit,
+  PlanSettings,
+  ScheduledChange,
+  Subject,
+  SubjectLimit,
+  SubjectPatch,
+} from "./limiter/plan-types.ts";
+export type { Plans, Subjects } from "./limiter/plans.ts";
 export type { Policies } from "./limiter/policies.ts";
 export type {
   ActivityOptions,

@@ -51,12 +51,12 @@ const verdict = z.object({
   released: z.boolean().describe("True if the request has freed a slot; otherwise absent").optional(),
 });
 
-const changed = z
+export const changed = z
   .boolean()
   .describe("Only in the response to a change: false if everything was as requested already")
   .optional();
 
-function fields<Scope extends FieldScope>(scope: Scope) {
+export function fields<Scope extends FieldScope>(scope: Scope) {
   return mapFields(scope, (_, { kind, choices }): z.ZodType => {
     if (choices !== undefined) return z.enum(choices).optional();
     if (kind === "percentages") return z.array(whole).optional();
@@ -124,7 +124,12 @@ export const LIMIT_SCHEMAS = {
     subject: z.string(),
     ...usage.shape,
     enforce: z.boolean(),
-    override: overrideFields.describe("Absent if the subject has no override").optional(),
+    override: overrideFields.optional().describe("Absent if the subject has no override"),
+    fromPlan: overrideFields
+      .optional()
+      .describe(
+        "The fields of the subject's plan, and the anchor and zone that were set with a plan. The override beats them. Absent if there are none",
+      ),
   }),
   PolicyActivity: policyActivity,
   RefusedSubject: refusedSubject,

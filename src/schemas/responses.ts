@@ -9,6 +9,7 @@ import { ERRORS } from "../base/index.ts";
 import { bigInteger, int64, ms, nodeId, whole } from "./fields.ts";
 import { GRANT_SCHEMAS } from "./grants.ts";
 import { LIMIT_SCHEMAS } from "./limits.ts";
+import { PLAN_SCHEMAS } from "./plans.ts";
 import { eventFields, statementFields, USAGE_SCHEMAS, warning } from "./usage.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
@@ -632,6 +633,7 @@ export const RESPONSE_SCHEMAS = {
   History: history,
   Top: top,
   ...LIMIT_SCHEMAS,
+  ...PLAN_SCHEMAS,
   ...USAGE_SCHEMAS,
   ...GRANT_SCHEMAS,
   Leader: leader,

@@ -44,6 +44,7 @@ describe.each(
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
       if (needsPolicies(operation)) await createPolicies(bench);
       if (operation.id === "voidGrant") await bench.service.write({ operation: GRANT });
+      if (["readPlan", "assignPlan"].includes(operation.id)) await createPlan(bench);
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
@@ -88,6 +89,11 @@ async function createPolicies({ service }: Bench): Promise<void> {
   const settings = { max: 10_000n, algorithm: "fixed", unit: "month", enforce: true } as const;
   for (const name of ["api", "tokens"])
     await service.write({ operation: { kind: "policy", name, settings, mayCreate: true } });
+}
+
+async function createPlan({ service }: Bench): Promise<void> {
+  const limits = new Map([["api", { max: 600n }]]);
+  await service.write({ operation: { kind: "plan", name: "pro", limits, policies: ["api"] } });
 }
 
 /** How a refusal is brought about: the node is changed, the request, or both. Undefined: not on this route. */
@@ -159,8 +165,8 @@ const withHeaders =
 const withKey =
   (key: string): Cause =>
   (_bench, sent, { path }) =>
-    /:(?:key|tenant|policy)/.test(path)
-      ? { ...sent, path: path.replace(/:(?:key|tenant|policy)/, key) }
+    /:(?:key|tenant|policy|plan)/.test(path)
+      ? { ...sent, path: path.replace(/:(?:key|tenant|policy|plan)/, key) }
       : undefined;
 
 /** A token that nobody has. */
@@ -203,7 +209,9 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   },
   // Only a write can be given an outcome here.
   POLICY_CHANGED: (bench, sent, operation) =>
-    operation.id === "readSubject" ? undefined : decides("POLICY_CHANGED")(bench, sent, operation),
+    operation.id.startsWith("readSubject") ? undefined : decides("POLICY_CHANGED")(bench, sent, operation),
+  PLAN_NOT_FOUND: (_bench, sent) => sent,
+  PLAN_CONFLICT: decides("PLAN_CONFLICT"),
   TOKEN_NOT_FOUND: (_bench, sent) => ({ ...sent, path: "/v1/tokens/none" }),
   PREFIX_IN_USE: (bench, sent) => {
     void bench.service.write({ operation: { kind: "add", key: "__db:1:visits", by: 1n } });

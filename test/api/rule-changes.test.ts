@@ -186,6 +186,10 @@ it("only replaces rules below cluster version 6", async () => {
     ["PATCH", url("tokens?dryRun=true"), { max: 1 }],
     ["PATCH", url(ACME), { max: 1 }],
     ["PUT", url(ACME), SUBSCRIBED],
+    ["PUT", url("tokens?dryRun=true"), { ...MONTHLY, notifyAt: [80] }],
+    ["PUT", "/v1/plans/pro?dryRun=true", { limits: { tokens: {} } }],
+    ["PATCH", "/v1/subjects/acme", { plan: "pro" }],
+    ["GET", "/v1/subjects/acme", undefined],
     ["PUT", url("visitors?dryRun=true"), { ...MONTHLY, subjects: "ip" }],
     ["POST", "/v1/usage", { ...CALL, event: "a", ifClosed: "current" }],
   ] as const)

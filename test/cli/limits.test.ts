@@ -342,6 +342,78 @@ describe("policy apply", () => {
     expect(await cluster.client.policies.get("api")).toMatchObject({ overrides: 1 });
   });
 
+  describe("with plans", () => {
+    const PRO = { limits: { api: { max: 600 } } };
+    const apply = (policies: object, plans?: object): string =>
+      `policy apply ${file(JSON.stringify({ policies, plans }))} --prune`;
+
+    it("writes plans after new policies, and before policies change or are deleted", async () => {
+      await json(
+        apply({ api: API, old: API }, { pro: { limits: { old: {} } }, gone: { limits: { old: {} } } }),
+      );
+      const line = apply(
+        { api: { ...API, max: 5 }, new: API },
+        { pro: { limits: { ...PRO.limits, new: { enforce: false } } } },
+      );
+      const { out } = await run(`${line} --dry-run`);
+      expect(out.replace(/:.*/g, "").split("\n")).toEqual([
+        "+ policy new",
+        "+ plan pro, policy api",
+        "+ plan pro, policy new",
+        "- plan pro, policy old",
+        "~ policy api",
+        "- plan gone, policy old",
+        "- policy old",
+      ]);
+      expect(await run(line)).toMatchObject({ exitCode: 0, out });
+      expect(await json(line)).toEqual([]);
+      expect(await json(apply({ api: { ...API, max: 5 }, new: API }))).toEqual([]);
+    });
+
+    it.for<[object, object | undefined, string]>([
+      [{}, undefined, "POLICY_CONFLICT"],
+      [{}, { pro: PRO }, "POLICY_NOT_FOUND"],
+      [{ api: API }, {}, "PLAN_CONFLICT"],
+      [{ api: API }, { pro: null }, "INVALID_BODY"],
+      [{ api: API }, { pro: {} }, "INVALID_BODY"],
+      [{ api: API }, { pro: { limits: { new: { burst: 5 } } } }, "INVALID_BODY"],
+    ])("changes nothing for the policies %j and the plans %j", async ([policies, plans, code]) => {
+      await json(apply({ api: API }, { pro: PRO }));
+      await json("plan assign acme pro");
+      const { index } = cluster.service;
+      const { error } = await run(`${apply({ new: API, ...policies }, plans)} --json`);
+      expect([JSON.parse(error).code, cluster.service.index]).toEqual([code, index]);
+    });
+
+    it("lists and assigns them", async () => {
+      const from = "2040-01-01T00:00:00.000Z";
+      await json(apply({ api: API }, { pro: PRO, team: PRO }));
+      expect(await json(`plan assign acme pro --until ${from} --next team`)).toEqual([
+        { subject: "acme", plan: "pro", next: { plan: "team", from }, changed: true },
+      ]);
+      await json("plan assign acme --none --dry-run");
+      expect((await run("plan list")).out).toMatch(/^pro +1 +api +max 600$/m);
+      expect((await run("plan usage acme")).out).toMatch(/^api +600 +plan +0 +0 +600$/m);
+      for (const words of ["acme", "acme pro --none", "acme pro --next team"])
+        expect(await run(`plan assign ${words}`)).toMatchObject({ exitCode: 2 });
+      expect((await run("plan assign acme --none")).error).toContain(from);
+      expect(await json("plan usage acme")).toMatchObject([{ limits: [{ source: "policy" }] }]);
+    });
+  });
+
+  it("finds no change in policies with notifyAt or concurrent that policy set has stored", async () => {
+    await json("policy set jobs --max 2 --algorithm concurrent");
+    await json("policy set mails --max 2 --per day --notify-at 100,80");
+    expect(await json("policy update mails --notify-at 80 --notify-at 100")).toMatchObject([
+      { changed: false },
+    ]);
+    const path = file({
+      jobs: { max: 2, algorithm: "concurrent" },
+      mails: { max: 2, per: "day", notifyAt: [80, 100] },
+    });
+    expect(await json(`policy apply ${path}`)).toEqual([]);
+  });
+
   it("escapes a subject once in an error", async () => {
     const { error } = await run(
       `policy apply ${file({ api: { ...API, overrides: { "\u001b": { burst: 1 } } } })}`,

@@ -57,6 +57,13 @@ const DECODED = {
   Grants: RESPONSES.Grants,
   Notice: RESPONSES.Notice,
   Notices: RESPONSES.Notices,
+  PlanLimit: RESPONSES.Plan.shape.limits.valueType,
+  Plan: RESPONSES.Plan,
+  Plans: RESPONSES.Plans,
+  ScheduledChange: RESPONSES.Assignment.shape.next.unwrap(),
+  Assignment: RESPONSES.Assignment,
+  SubjectLimit: RESPONSES.SubjectLimit,
+  Subject: RESPONSES.Subject,
   Leader: RESPONSES.Leader,
   Member: RESPONSES.Member,
   RemovedMember: RESPONSES.Configuration.shape.removed.element,
@@ -102,6 +109,7 @@ interface JsonSchema {
   /** A nullable value: its schema, and then that of null. */
   readonly anyOf?: readonly JsonSchema[];
   readonly properties?: Readonly<Record<string, JsonSchema>>;
+  readonly additionalProperties?: JsonSchema;
   readonly required?: readonly string[];
 }
 
@@ -113,7 +121,18 @@ interface Source {
 
 const HEADER = `/** Generated from src/schemas by \`npm run docs\`. Do not edit. */
 
-import { boolean, int64, list, number, object, oneOf, optional, type Readers, string } from "./readers.ts";
+import {
+  boolean,
+  int64,
+  list,
+  number,
+  object,
+  oneOf,
+  optional,
+  type Readers,
+  record,
+  string,
+} from "./readers.ts";
 `;
 
 /** The expected content of src/client/encoding/wire.ts. */
@@ -170,6 +189,10 @@ function translate(schema: JsonSchema, indent: string): Source {
       return { type: `readonly ${schema.items?.enum ? `(${type})` : type}[]`, reader: `list(${reader})` };
     }
     case "object": {
+      if (schema.properties === undefined && schema.additionalProperties !== undefined) {
+        const value = translate(schema.additionalProperties, indent);
+        return { type: `Readonly<Record<string, ${value.type}>>`, reader: `record(${value.reader})` };
+      }
       const { type, reader } = translateFields(schema, indent);
       return { type, reader: `object(${reader})` };
     }

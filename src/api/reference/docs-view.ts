@@ -97,6 +97,8 @@ export function typeText(schema: JsonSchema): string {
     );
     return `{${parts.join(" ").slice(0, -1)}}`;
   }
+  if (typeof schema.additionalProperties === "object")
+    return `map of ${typeText(schema.additionalProperties)}`;
   const type = schema.format === "int64" ? "int64" : (schema.type ?? "any");
   return [type, ...describeLimits(schema)].join(", ").replace("integer, at least 0", "uint");
 }

@@ -1,4 +1,4 @@
-/** The fields of rules in request bodies, and the policy and the subject in a path. */
+/** The fields of rules in request bodies, and the policy, plan or subject in a path. */
 
 import { z } from "zod";
 import {
@@ -93,6 +93,14 @@ export function describeSettings(settings: object): object {
   });
 }
 
+export const NEW_PERIOD = z
+  .boolean()
+  .describe(
+    "End the running period, and start the next with the whole quota. Needs an `anchor` that is not in the future. " +
+      "The request changes nothing unless that anchor is later than the anchor of the subject's previous `newPeriod`",
+  )
+  .optional();
+
 function anchorText(anchor: Anchor): string {
   const text = new Date("time" in anchor ? anchor.time : anchor.local).toISOString();
   return "time" in anchor ? text : text.slice(0, text.indexOf("T"));
@@ -115,19 +123,19 @@ const SUBJECT_PARAMETER: Parameter = {
 };
 
 /* The positions of the parameters in `/v1/policies/{policy}/subjects/{subject}`, split at slashes. */
-const POLICY_SEGMENT = 3;
+const NAME_SEGMENT = 3;
 const SUBJECT_SEGMENT = 5;
 
-function parsePolicy(target: string): string {
-  const name = pathOf(target).split("/")[POLICY_SEGMENT] ?? "";
-  if (!POLICY_NAME.test(name)) throw new ProblemError("INVALID_KEY", `the name of a policy ${NAME_FORM}`);
+function parseName(target: string, of: "policy" | "plan"): string {
+  const name = pathOf(target).split("/")[NAME_SEGMENT] ?? "";
+  if (!POLICY_NAME.test(name)) throw new ProblemError("INVALID_KEY", `the name of a ${of} ${NAME_FORM}`);
   return name;
 }
 
 export const POLICY: PathInput<string> = {
   parameters: [POLICY_PARAMETER],
   errors: ["INVALID_KEY"],
-  parse: ({ target }) => parsePolicy(target),
+  parse: ({ target }) => parseName(target, "policy"),
 };
 
 export interface SubjectPath {
@@ -139,11 +147,33 @@ export interface SubjectPath {
 export const SUBJECT: PathInput<SubjectPath> = {
   parameters: [POLICY_PARAMETER, SUBJECT_PARAMETER],
   errors: ["INVALID_KEY"],
-  parse({ target }) {
-    const policy = parsePolicy(target);
-    const subject = decodeStrictly(pathOf(target).split("/")[SUBJECT_SEGMENT] ?? "");
-    if (typeof subject === "object")
-      throw new ProblemError("INVALID_KEY", `the subject in the path ${subject.problem}`);
-    return { policy, subject };
-  },
+  parse: ({ target }) => ({
+    policy: parseName(target, "policy"),
+    subject: parseSubject(target, SUBJECT_SEGMENT),
+  }),
 };
+
+export const SUBJECT_ALONE: PathInput<string> = {
+  parameters: [SUBJECT_PARAMETER],
+  errors: ["INVALID_KEY"],
+  parse: ({ target }) => parseSubject(target, NAME_SEGMENT),
+};
+
+export const PLAN: PathInput<string> = {
+  parameters: [
+    {
+      ...POLICY_PARAMETER,
+      name: "plan",
+      example: "pro",
+      description: `The name of the plan. It ${NAME_FORM}.`,
+    },
+  ],
+  errors: ["INVALID_KEY"],
+  parse: ({ target }) => parseName(target, "plan"),
+};
+
+function parseSubject(target: string, segment: number): string {
+  const subject = decodeStrictly(pathOf(target).split("/")[segment] ?? "");
+  if (typeof subject === "string") return subject;
+  throw new ProblemError("INVALID_KEY", `the subject in the path ${subject.problem}`);
+}

@@ -1,4 +1,5 @@
 import type { RouteDeclaration } from "../route.ts";
+import { assignPlan } from "./assign-plan.ts";
 import { BACKUP_ROUTES } from "./backup.ts";
 import { hitBadge } from "./badge.ts";
 import { writeBatch } from "./batch.ts";
@@ -23,12 +24,14 @@ import { readMetrics } from "./metrics.ts";
 import { listNotices } from "./notices.ts";
 import { carryOutOperation } from "./operations.ts";
 import { readPermissions } from "./permissions.ts";
+import { PLAN_ROUTES } from "./plans.ts";
 import { POLICY_ROUTES } from "./policies.ts";
 import { READ_ROUTES } from "./reads.ts";
 import { recordUsage } from "./record-usage.ts";
 import { openSession } from "./sessions.ts";
 import { SMALL_VALUE_ROUTES } from "./small-values.ts";
 import { listEvents } from "./statement.ts";
+import { readSubjectLimits } from "./subject-limits.ts";
 import { SUBJECT_ROUTES } from "./subjects.ts";
 import { TOKEN_ROUTES } from "./tokens.ts";
 import { watchCounters } from "./watch.ts";
@@ -46,6 +49,9 @@ export const ROUTES: readonly RouteDeclaration[] = [
   gateRequest,
   ...POLICY_ROUTES,
   ...SUBJECT_ROUTES,
+  ...PLAN_ROUTES,
+  assignPlan,
+  readSubjectLimits,
   readLimitActivity,
   recordUsage,
   listUsage,

@@ -1,14 +1,8 @@
 /** The routes for the subjects of a policy: their usage, overrides and resets. */
 
 import { z } from "zod";
-import { assert, defined, type FieldName, PAGE_MAX, STORED_PERIODS_VERSION } from "../../base/index.ts";
-import {
-  type CheckLimits,
-  limitKey,
-  type OverrideSettings,
-  type RuleResult,
-  withNetwork,
-} from "../../counter/index.ts";
+import { type FieldName, PAGE_MAX, STORED_PERIODS_VERSION } from "../../base/index.ts";
+import { type CheckLimits, type RuleResult, withNetwork } from "../../counter/index.ts";
 import { escapeSubject, isShortened, unescapeSubject } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
@@ -19,6 +13,7 @@ import { query, wholeNumber } from "../request/query.ts";
 import {
   describeSettings,
   fieldSchemas,
+  NEW_PERIOD,
   POLICY,
   patchSchemas,
   SUBJECT,
@@ -27,15 +22,15 @@ import {
   toSettings,
 } from "../request/rules.ts";
 import { type RouteServices, route } from "../route.ts";
-import { toProblemError } from "../steps/access.ts";
 import { changeRule, RULE_CHANGE, type RuleRequest } from "../steps/change-rule.ts";
-import { type Checked, requireLimiter, runCheck, toChecked } from "../steps/check-limits.ts";
+import { type Checked, requireLimiter } from "../steps/check-limits.ts";
 import { requireClusterVersion } from "../steps/cluster-version.ts";
-import { performLimit, usageFields } from "../steps/limit.ts";
+import { performLimit } from "../steps/limit.ts";
 import { awaitAnchor, storeRunningPeriod } from "../steps/new-period.ts";
 import { LINEARIZABLE, readAsCaller } from "../steps/read.ts";
 import { exactJson } from "../steps/response-bodies.ts";
-import { inspectionNeed, mayInspect, RULE_ERRORS, readRules, requirePolicy } from "../steps/rules.ts";
+import { inspectionNeed, RULE_ERRORS, readRules, requirePolicy } from "../steps/rules.ts";
+import { readUsage, subjectFields, usageCheck } from "../steps/subject-usage.ts";
 import { jsonContent } from "./content.ts";
 import { uncached } from "./respond.ts";
 
@@ -62,20 +57,13 @@ export async function readOverride(
   to: "change" | "inspect",
 ) {
   const given = { policy: path.policy, subject: escapeSubject(path.subject) };
-  const rules = await readRules(call, node, given, to);
-  const named = withNetwork(requirePolicy(rules.policy).settings, given);
-  const { policy, override, time } = named === given ? rules : await readRules(call, node, named, to);
+  const first = await readRules(call, node, given, to);
+  const named = withNetwork(requirePolicy(first.policy).settings, given);
+  const rules = named === given ? first : await readRules(call, node, named, to);
+  const { policy, override, time } = rules;
   const shown = named === given ? path.subject : unescapeSubject(named.subject);
-  return { policy: requirePolicy(policy), named, shown, before: override?.settings, time };
+  return { policy: requirePolicy(policy), named, shown, before: override?.settings, time, rules };
 }
-
-const NEW_PERIOD = z
-  .boolean()
-  .describe(
-    "End the running period, and start the next with the whole quota. Needs an `anchor` that is not in the future. " +
-      "The request changes nothing unless that anchor is later than the anchor of the subject's previous `newPeriod`",
-  )
-  .optional();
 
 type OverrideBody = Partial<Record<FieldName<"override"> | "newPeriod", unknown>>;
 
@@ -84,7 +72,7 @@ async function changeOverride(
   node: RouteServices,
 ): Promise<Response> {
   const { call, param, body } = request;
-  const { policy, named, shown, before, time } = await readOverride(call, node, param, "change");
+  const { policy, named, shown, before, time, rules } = await readOverride(call, node, param, "change");
   const { subject } = named;
   const [isPatch, startsPeriod] = [call.method === "PATCH", body.newPeriod === true];
   if (isPatch || startsPeriod)
@@ -98,7 +86,10 @@ async function changeOverride(
   const change = isPatch
     ? { settings: { fullSubject }, patch: toPatch(body) }
     : { settings: { ...given, fullSubject } };
-  const zone = (isPatch && body.zone === undefined ? before : given)?.zone ?? policy.settings.zone;
+  const zone =
+    (isPatch && body.zone === undefined ? before : given)?.zone ??
+    rules.override?.assigned?.zone ??
+    policy.settings.zone;
   const start = startsPeriod && { newPeriod: await awaitAnchor({ anchor: given.anchor, zone }, time) };
   if (startsPeriod && request.query.dryRun !== "true") await storeRunningPeriod(node, policy.name, subject);
   const operation = { kind: "override", ...named, ...change, ...start } as const;
@@ -129,7 +120,7 @@ const putOverride = route({
   tag: "Limiting",
   summary: "Give one subject its own limit, anchor or time zone",
   description:
-    "Replaces the subject's override, and warns if that drops its anchor or zone. A field that the override lacks comes from the policy. The subject keeps " +
+    "Replaces the subject's override, and warns if that drops its anchor or zone. A field that the override lacks comes from the subject's plan or the policy. The subject keeps " +
     "what it has used. A new `anchor` or `zone` applies at once if the subject has no usage in its running " +
     "period. Otherwise it applies when that period ends, beginning with one short period.",
   help: '{"max":500}; PATCH keeps the other fields, GET shows the usage, DELETE removes the override',
@@ -194,7 +185,7 @@ const deleteOverride = route({
   tag: "Limiting",
   summary: "Delete the override of a subject",
   description:
-    "The subject keeps its counters, and follows the policy again. If the override had an anchor or a zone, a " +
+    "The subject keeps its counters, and follows its plan or the policy again. If the override had an anchor or a zone, a " +
     "running period with usage still ends on time.",
   help: false,
   param: SUBJECT,
@@ -214,17 +205,6 @@ const deleteOverride = route({
   },
 });
 
-/** A check that counts nothing, and so reports the usage. */
-function usageCheck({ policy, subject }: SubjectPath): CheckLimits {
-  return { kind: "limit", limits: [{ policy, subject: escapeSubject(subject), cost: 0n }] };
-}
-
-function usageText(subject: string, { verdicts, time }: Checked, override?: OverrideSettings): string {
-  const verdict = defined(verdicts[0], "limit: each limit has a verdict");
-  const own = override === undefined ? "" : `,"override":${exactJson(describeSettings(override))}`;
-  return `{"subject":${JSON.stringify(subject)},${usageFields(verdict, time)},"enforce":${verdict.isEnforced}${own}}`;
-}
-
 const readSubject = route({
   method: "GET",
   path: PATH,
@@ -242,17 +222,8 @@ const readSubject = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { target: "/v1/policies/api/subjects/acme" },
   async handle({ call, param }, node) {
-    const { shown, before } = await readOverride(call, node, param, "inspect");
-    const check = node.limiter.check({ operation: usageCheck(param) }, true, (limits) => {
-      // `readOverride` has authorized the network, unless the policy was re-created since.
-      if (!limits.every((limit) => mayInspect(call, `${limitKey(limit)}:`)))
-        throw new ProblemError("POLICY_CHANGED", "the policy was replaced during the request");
-    });
-    const result = await runCheck(node.service, check);
-    assert(result.kind !== "redirect", "limit: every node serves a dry run");
-    if (result.kind === "failed") throw toProblemError(result);
-    if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
-    return uncached(call, usageText(shown, toChecked(result.outcome), before));
+    const { shown, rules } = await readOverride(call, node, param, "inspect");
+    return uncached(call, `{${subjectFields(shown, await readUsage(call, node, param), rules)}}`);
   },
 });
 
@@ -278,9 +249,9 @@ const resetSubject = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { options: "-X POST", target: "/v1/policies/api/subjects/acme/reset" },
   async handle({ call, param, headers: idempotency }, node) {
-    const { shown, before } = await readOverride(call, node, param, "change");
+    const { shown, rules } = await readOverride(call, node, param, "change");
     const operation: CheckLimits = { ...usageCheck(param), resets: true };
-    const format = (checked: Checked): string => usageText(shown, checked, before);
+    const format = (checked: Checked): string => `{${subjectFields(shown, checked, rules)}}`;
     return await performLimit(call, { operation, idempotency }, node, format);
   },
 });

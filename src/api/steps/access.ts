@@ -43,7 +43,7 @@ export interface OperatorRequest {
     /** A Redis string or hash has taken the counter's place. */
     | { readonly replace: string }
   )[];
-  /** The fields of a policy or an override. Amounts are strings. */
+  /** The fields of a policy, an override, a plan or an assignment. Amounts are strings. */
   readonly rule?: {
     readonly before: object | undefined;
     readonly after: object | undefined;

@@ -56,7 +56,7 @@ const PERIOD_MS: Readonly<Record<PeriodUnit, number>> = {
   year: 366 * DAY_MS,
 };
 
-const NEW_PERIOD_IGNORED = {
+export const NEW_PERIOD_IGNORED = {
   code: "NEW_PERIOD_IGNORED",
   detail: "Nothing was changed, because the anchor is not later than that of the previous newPeriod.",
 };

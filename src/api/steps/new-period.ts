@@ -1,4 +1,4 @@
-/** Prepares a change of an override that has `newPeriod`. */
+/** Prepares a change of an override or an assignment that has `newPeriod`. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { assert } from "../../base/index.ts";

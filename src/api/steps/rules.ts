@@ -47,7 +47,13 @@ export async function readRules(
   const read = { ...LINEARIZABLE, needs: () => [need] };
   const { answer } = await readAsCaller(call, service, { kind: "rules", subjects: [wanted] }, read);
   const { rules, isLegacy, time } = answer;
-  return { policy: rules[0]?.policy, override: rules[0]?.override, isLegacy, time };
+  return {
+    policy: rules[0]?.policy,
+    override: rules[0]?.override,
+    planned: rules[0]?.planned,
+    isLegacy,
+    time,
+  };
 }
 
 /** @throws {ProblemError} POLICY_NOT_FOUND. */

@@ -160,7 +160,7 @@ export const APPLY_OPTIONS = {
   dryRun: SHARED.dryRun,
   prune: toggle(
     "prune",
-    'Delete the policies that FILE lacks. For each policy that has "overrides" in FILE, also delete the other overrides.',
+    'Delete the policies that FILE lacks. For each policy that has "overrides" in FILE, also delete the other overrides. If FILE has "plans", also delete the other plans.',
   ),
   yes: SHARED.yes,
   adopt: toggle("adopt", "Create a policy even if counters already have its prefix, and count in them."),

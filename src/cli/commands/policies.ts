@@ -29,7 +29,7 @@ import {
   formatTarget,
   printChange,
 } from "../policy-changes.ts";
-import { fieldOptions, givenFields, toFlag, UNSET_OPTION } from "../rule-options.ts";
+import { fieldOptions, givenFields, NEW_PERIOD, toFlag, UNSET_OPTION } from "../rule-options.ts";
 import { APPLY_OPTIONS } from "./lazy-options.ts";
 
 export const POLICY_GROUP: CommandGroup = {
@@ -106,14 +106,18 @@ const show = command({
 });
 
 function printUsage(terminal: Terminal, usage: SubjectUsage, json: boolean): number {
-  const { used, held, limit, resetAt, enforce, override } = usage;
+  const { used, held, limit, resetAt, enforce, override, fromPlan } = usage;
   const reset = resetAt === undefined || used === 0n ? "" : `, resets at ${resetAt}`;
-  if (json) terminal.out(printExact({ ...usage, override: override && { ...override } }));
+  if (json)
+    terminal.out(
+      printExact({ ...usage, override: override && { ...override }, fromPlan: fromPlan && { ...fromPlan } }),
+    );
   else
     terminal.out(
       `${used} of ${limit} used${held ? `, ${held} held` : ""}${reset}${enforce ? "" : ", not enforced"}`,
     );
   if (!json && override !== undefined) terminal.out(`override: ${formatSettings(override)}`);
+  if (!json && fromPlan !== undefined) terminal.out(`plan: ${formatSettings(fromPlan)}`);
   return EXIT.done;
 }
 
@@ -179,12 +183,6 @@ const set = command({
     });
   },
 });
-
-const NEW_PERIOD = toggle(
-  "new-period",
-  "End the subject's running period, and start the next with the whole quota. Needs an --anchor that is not in " +
-    "the future. Nothing changes unless it is later than the anchor of the previous --new-period.",
-);
 
 const update = command({
   name: "policy update",
@@ -263,13 +261,16 @@ const override = command({
   summary: "give one subject its own limit, anchor or time zone",
   about: [
     "Replaces the subject's override, and prints what has changed. The settings that you leave out come from " +
-      "the policy. The subject keeps what it has used. To change only some settings, use raftally policy update.",
+      "its plan or the policy. The subject keeps what it has used. To change only some settings, use raftally policy update.",
   ],
   positionals: ["NAME", "SUBJECT"],
   options: {
     ...fieldOptions("override"),
     newPeriod: NEW_PERIOD,
-    deletes: toggle("delete", "Delete the override, so that the subject follows the policy again."),
+    deletes: toggle(
+      "delete",
+      "Delete the override, so that the subject follows its plan or the policy again.",
+    ),
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
   },
@@ -317,7 +318,7 @@ const reset = command({
 
 const apply = command({
   name: "policy apply",
-  summary: "create and update policies from a JSON file",
+  summary: "create and update policies and plans from a JSON file",
   about: [
     "Validates the whole file, then makes the changes and prints each. Rerun the command to " +
       "resume if it is interrupted. Nothing is deleted without --prune, which asks for confirmation before it " +
@@ -325,6 +326,7 @@ const apply = command({
     'FILE has the form {"policies": {"api": {"max": 100, "window": "1m", "overrides": {"acme": {"max": 500}}}}}. ' +
       "The fields have the names of the options of raftally policy set and raftally policy override, with " +
       "lateEvents for --late-events.",
+    'FILE can also have "plans": {"pro": {"limits": {"api": {"max": 600}}}}.',
   ],
   positionals: ["FILE"],
   options: APPLY_OPTIONS,

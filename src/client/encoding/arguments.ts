@@ -19,6 +19,7 @@ import { Refused } from "../errors.ts";
 import type { FollowOptions, GrantSettings, NoticesOptions } from "../limiter/credit-types.ts";
 import { fieldTypes, patchTypes } from "../limiter/fields.ts";
 import { EVENT, type LimitOptions } from "../limiter/limit.ts";
+import type { PlanLimit, PlanSettings, ScheduledChange, SubjectPatch } from "../limiter/plan-types.ts";
 import type {
   ActivityOptions,
   OverrideChangeOptions,
@@ -348,6 +349,28 @@ export const OVERRIDE_PATCH: Shape = body<OverrideSettings>(
 );
 export const POLICY_SETTINGS: Shape = body<PolicySettings>("the policy", fieldTypes("policy"), OF_POLICY);
 export const POLICY_PATCH: Shape = body<PolicySettings>("the policy", patchTypes("policy"), OF_POLICY);
+
+const RECORD: FieldType = {
+  expected: "an object",
+  accepts: (value) => Object.prototype.toString.call(value) === "[object Object]",
+};
+export const PLAN_SETTINGS: Shape = body<PlanSettings>(
+  "the plan",
+  { limits: RECORD },
+  { ignored: ["name", "subjects", "changed"] },
+);
+export const PLAN_LIMIT: Shape = body<PlanLimit>("a limit of the plan", fieldTypes("plan"));
+export const SCHEDULED_CHANGE: Shape = body<ScheduledChange>("next", {
+  plan: orNull(STRING),
+  from: PERIOD.at,
+});
+export const SUBJECT_PATCH: Shape = body<SubjectPatch>("the change of the subject", {
+  plan: orNull(STRING),
+  next: orNull(RECORD),
+  zone: orNull(PERIOD.zone),
+  anchor: orNull(PERIOD.anchor),
+  newPeriod: BOOLEAN,
+});
 
 /** Extra fields that `members()` returns. They are ignored, so that a program can pass such a member back unchanged. */
 const FROM_MEMBERS: Extras = {

@@ -62,6 +62,11 @@ export function list<T>(read: Reader<T>): Reader<readonly T[]> {
   };
 }
 
+export function record<T>(read: Reader<T>): Reader<Readonly<Record<string, T>>> {
+  return (value, name) =>
+    Object.fromEntries(Object.entries(anyObject(value, name)).map(([key, item]) => [key, read(item, key)]));
+}
+
 export function anyObject(value: Json | undefined, name: string): JsonObject {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new Malformed(`the ${name} is not a JSON object`);

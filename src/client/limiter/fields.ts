@@ -38,7 +38,7 @@ export function encodeFields(
   return mapFields(scope, (name, { kind }) => {
     const value = settings[name];
     if (isPatch && (value === null || value === undefined)) return value;
-    const isRequired = name === "max" && scope !== "override";
+    const isRequired = name === "max" && (scope === "policy" || scope === "rule");
     if (kind === "amount" && (value !== undefined || isRequired)) return int64(name, value as Int64);
     return value instanceof Date ? formatTime(value, name) : value;
   });

@@ -81,7 +81,12 @@ export class Policies {
     POLICY_SETTINGS.check(settings);
     OPTIONS.putPolicy.check(options);
     const body = printExact({ ...encodeFields("policy", settings), adopt: options.adopt });
-    return this.#change({ method: "PUT", path: policyPath(name), headers: {}, body }, options, decodeStored);
+    return sendChange(
+      this.#requests,
+      { method: "PUT", path: policyPath(name), headers: {}, body },
+      options,
+      decodeStored,
+    );
   }
 
   /** Changes the given fields of a policy, and keeps the others. Null removes a field. */
@@ -93,7 +98,8 @@ export class Policies {
     POLICY_PATCH.check(patch);
     OPTIONS.changePolicy.check(options);
     const body = printExact(encodeFields("policy", patch, true));
-    return this.#change(
+    return sendChange(
+      this.#requests,
       { method: "PATCH", path: policyPath(name), headers: {}, body },
       options,
       decodeStored,
@@ -120,7 +126,12 @@ export class Policies {
   /** Deletes a policy and its overrides. Its counters stay. */
   async delete(name: string, options: PolicyChangeOptions = {}): Promise<PolicyChange> {
     OPTIONS.changePolicy.check(options);
-    return this.#change({ method: "DELETE", path: policyPath(name), headers: {} }, options, decodeChange);
+    return sendChange(
+      this.#requests,
+      { method: "DELETE", path: policyPath(name), headers: {} },
+      options,
+      decodeChange,
+    );
   }
 
   /** Creates or replaces the override of one subject. The subject keeps what it has used. */
@@ -145,7 +156,7 @@ export class Policies {
     return this.#changeOverride("PATCH", subjectPath(name, subject), patch, options);
   }
 
-  /** Makes a subject follow the policy again. */
+  /** Makes a subject follow its plan or the policy again. */
   async deleteOverride(
     name: string,
     subject: string,
@@ -153,7 +164,7 @@ export class Policies {
   ): Promise<PolicyChange> {
     OPTIONS.changePolicy.check(options);
     const path = subjectPath(name, subject);
-    return this.#change({ method: "DELETE", path, headers: {} }, options, decodeChange);
+    return sendChange(this.#requests, { method: "DELETE", path, headers: {} }, options, decodeChange);
   }
 
   /** Lists one page of a policy's overrides. */
@@ -197,13 +208,18 @@ export class Policies {
     // A server of release 0.4.0 refuses even `"newPeriod":false`.
     const newPeriod = options.newPeriod || undefined;
     const body = printExact({ ...encodeFields("override", fields, method === "PATCH"), newPeriod });
-    return this.#change({ method, path, headers: {}, body }, options, decodeOverride);
+    return sendChange(this.#requests, { method, path, headers: {}, body }, options, decodeOverride);
   }
+}
 
-  #change<T>(request: HttpRequest, options: PolicyChangeOptions, decode: Decode<T>): Promise<T> {
-    if (options.dryRun !== true) return this.#requests.write(request, options, decode);
-    return this.#requests.read({ ...request, path: `${request.path}?dryRun=true` }, options, decode);
-  }
+export function sendChange<T>(
+  requests: Requests,
+  request: HttpRequest,
+  options: PolicyChangeOptions,
+  decode: Decode<T>,
+): Promise<T> {
+  if (options.dryRun !== true) return requests.write(request, options, decode);
+  return requests.read({ ...request, path: `${request.path}?dryRun=true` }, options, decode);
 }
 
 function policyPath(name: string): string {

@@ -11,7 +11,7 @@ import type { CallOptions, WriteOptions } from "../types.ts";
  */
 export type LimitAlgorithm = wire.Policy["algorithm"];
 
-/** A field that an override lacks comes from the policy. */
+/** A field that an override lacks comes from the subject's plan or the policy. */
 export interface OverrideSettings extends Pick<PeriodOptions, "zone" | "anchor"> {
   /** The total cost that is allowed in one window or period. */
   readonly max?: Int64;

@@ -11,6 +11,7 @@ import { idSetName } from "../events/id-sets.ts";
 import type { CheckLimits } from "../operations/limit.ts";
 import { toRuleOutcome } from "../operations/policy.ts";
 import { isPlanQuery, type PlanAnswer, type PlanQuery, runPlanQuery } from "../plans/queries.ts";
+import type { PlanLimit } from "../plans/types.ts";
 import { PLANS } from "../working-set/plan-rows.ts";
 import { mayBeRetry } from "../retries/idempotency.ts";
 import type { Outcome } from "../types.ts";
@@ -65,6 +66,7 @@ export type LimiterQuery =
 export interface SubjectRules {
   readonly policy: Policy | undefined;
   readonly override: Override | undefined;
+  readonly planned?: PlanLimit | undefined;
 }
 
 export type LimiterAnswer =
@@ -160,6 +162,10 @@ export function runLimiterQuery(workingSet: WorkingSet, query: LimiterQuery): Li
     return {
       policy,
       override: policy && subject !== undefined ? rules.override(policy, subject) : undefined,
+      planned:
+        policy?.plans && subject !== undefined
+          ? workingSet.rows(PLANS).limit(policy, subject, time)
+          : undefined,
     };
   });
   return { kind: "rules", rules: found, isLegacy, time, appliedTime };

@@ -21,13 +21,13 @@ const CHANGES = {
     title: "Override the limit of",
     action: "Save",
     effect:
-      "An empty field comes from the policy. The subject keeps what it has used, and a running period with usage ends on time.",
+      "An empty field comes from the plan or the policy. The subject keeps what it has used, and a running period with usage ends on time.",
     done: "Saved the override.",
   },
   remove: {
     title: "Remove the override of",
     action: "Remove",
-    effect: "The subject follows the policy again, and keeps what it has used.",
+    effect: "The subject follows its plan or the policy again, and keeps what it has used.",
     done: "Removed the override.",
   },
   reset: {
@@ -99,7 +99,7 @@ function OverrideField({ name, rule, initial }: FieldProps): VNode | null {
         {...{ id, name, value }}
         onChange={(event) => setValue(event.currentTarget.value)}
       >
-        <option value="">As in the policy</option>
+        <option value="">As in the plan or policy</option>
         <option value="true">{name === "enforce" ? "Refuse" : "Yes"}</option>
         <option value="false">{name === "enforce" ? "Allow and count" : "No"}</option>
       </select>

@@ -117,7 +117,7 @@ function keyPrefix({ policy, subject }: Target): string {
 }
 
 function Usage(usage: SubjectUsage): VNode {
-  const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, key } = usage;
+  const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, fromPlan, key } = usage;
   // After a credit, `used` is negative, and more than the limit can remain.
   const share = remaining === 0n ? 1 : Math.max(0, 1 - Number(remaining) / Number(limit));
   const heldShare = used > 0n ? Number(held) / Number(used + held) : 1;
@@ -140,6 +140,7 @@ function Usage(usage: SubjectUsage): VNode {
           <span>resets in {formatTimeSpan(resetAfterMs)}</span>
         )}
         {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}
+        {fromPlan !== undefined && <span class="tag">plan</span>}
         {override !== undefined && (
           <span class="tag" data-tone="busy">
             override

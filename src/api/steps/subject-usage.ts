@@ -1,0 +1,48 @@
+/** Reads and formats the usage of a subject, with the settings that are its own. */
+
+import { assert, defined } from "../../base/index.ts";
+import { type CheckLimits, limitKey, type SubjectRules } from "../../counter/index.ts";
+import { escapeSubject } from "../../service/index.ts";
+import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
+import { describeSettings, type SubjectPath } from "../request/rules.ts";
+import type { RouteServices } from "../route.ts";
+import { toProblemError } from "./access.ts";
+import { type Checked, runCheck, toChecked } from "./check-limits.ts";
+import { usageFields } from "./limit.ts";
+import { exactJson } from "./response-bodies.ts";
+import { mayInspect } from "./rules.ts";
+
+/** A check that counts nothing, and so reports the usage. */
+export function usageCheck({ policy, subject }: SubjectPath): CheckLimits {
+  return { kind: "limit", limits: [{ policy, subject: escapeSubject(subject), cost: 0n }] };
+}
+
+/** The route must have authorized the caller for the subject and its network. */
+export async function readUsage(call: Call, node: RouteServices, path: SubjectPath): Promise<Checked> {
+  const check = node.limiter.check({ operation: usageCheck(path) }, true, (limits) => {
+    if (!limits.every((limit) => mayInspect(call, `${limitKey(limit)}:`)))
+      throw new ProblemError("POLICY_CHANGED", "the policy was replaced during the request");
+  });
+  const result = await runCheck(node.service, check);
+  assert(result.kind !== "redirect", "limit: every node serves a dry run");
+  if (result.kind === "failed") throw toProblemError(result);
+  if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
+  return toChecked(result.outcome);
+}
+
+/** The JSON fields of `SubjectUsage`, without braces. */
+export function subjectFields(
+  subject: string,
+  { verdicts, time }: Checked,
+  { override, planned }: SubjectRules,
+): string {
+  const verdict = defined(verdicts[0], "limit: each limit has a verdict");
+  const { zone, anchor } = override?.assigned ?? {};
+  const settings = exactJson({
+    enforce: verdict.isEnforced,
+    override: override?.settings && describeSettings(override.settings),
+    fromPlan: (planned ?? zone ?? anchor) && describeSettings({ ...planned, zone, anchor }),
+  });
+  return `"subject":${JSON.stringify(subject)},${usageFields(verdict, time)},${settings.slice(1, -1)}`;
+}

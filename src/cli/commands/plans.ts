@@ -1,0 +1,138 @@
+/** `raftally plan`: lists plans, and gives them to subjects. */
+
+import {
+  CLIENT_OPTIONS,
+  type Command,
+  type CommandGroup,
+  command,
+  createClient,
+  EXIT,
+  explainingErrors,
+  optional,
+  printable,
+  SHARED,
+  table,
+  text,
+  toggle,
+  USUAL_EXITS,
+  UsageError,
+  WRITE_EXITS,
+} from "../../cli-shared/index.ts";
+import { type Assignment, type Json, printExact, type SubjectPatch } from "../../client/index.ts";
+import { formatSettings } from "../policy-changes.ts";
+import { fieldOptions, NEW_PERIOD } from "../rule-options.ts";
+
+export const PLAN_GROUP: CommandGroup = {
+  name: "plan",
+  summary: "list plans, and give them to subjects",
+  about: [
+    "A plan, such as Free or Pro, names limits for several policies. An override beats the plan, which beats " +
+      "the policy. raftally policy apply creates, changes and deletes plans.",
+  ],
+};
+
+const formatJson = (result: object): string => printExact(result as Json);
+const toColumns = (...titles: string[]) => titles.map((title) => ({ title }));
+
+function formatAssignment({ subject, plan, next, anchor, zone }: Assignment): string {
+  const formatPlan = (name?: string): string => (name === undefined ? "no plan" : `plan ${name}`);
+  const later = next && `${formatPlan(next.plan)} from ${next.from}`;
+  const parts = [formatPlan(plan), later, anchor && `anchor ${anchor}`, zone && `zone ${zone}`];
+  return printable(`subject "${subject}": ${parts.filter(Boolean).join(", ")}`);
+}
+
+const list = command({
+  name: "plan list",
+  aliases: ["plan ls"],
+  summary: "list the plans",
+  about: [
+    "Lists the limits that the token may read, and how many subjects have each plan or are scheduled to.",
+  ],
+  positionals: [],
+  options: CLIENT_OPTIONS,
+  examples: [{ description: "list the plans of the local cluster", line: "raftally plan list" }],
+  exits: USUAL_EXITS,
+  run: (parsed, terminal) =>
+    explainingErrors(parsed, terminal, "list the plans", async () => {
+      const plans = await createClient(parsed.values).plans.list();
+      const rows = plans.flatMap(({ name, subjects, limits }) =>
+        Object.entries(limits).map(([policy, limit]) => [name, `${subjects}`, policy, formatSettings(limit)]),
+      );
+      if (parsed.values.json) for (const plan of plans) terminal.out(formatJson(plan));
+      else if (rows.length === 0)
+        terminal.error("There are no plans yet. Create them with raftally policy apply.");
+      else
+        for (const line of table(toColumns("plan", "subjects", "policy", "limit"), rows)) terminal.out(line);
+      return EXIT.done;
+    }),
+});
+
+const usage = command({
+  name: "plan usage",
+  summary: "show the plan, limits and usage of a subject",
+  about: ["Prints the subject's plan, and a line for each policy that the token may read."],
+  positionals: ["SUBJECT"],
+  options: CLIENT_OPTIONS,
+  examples: [{ description: "show what acme has left", line: "raftally plan usage acme" }],
+  exits: USUAL_EXITS,
+  run: (parsed, terminal) =>
+    explainingErrors(parsed, terminal, "read the subject", async () => {
+      const subject = await createClient(parsed.values).subjects.get(parsed.positionals[0] ?? "");
+      const names = ["policy", "limit", "source", "used", "held", "remaining"] as const;
+      const rows = subject.limits.map((limit) => names.map((name) => `${limit[name] ?? 0}`));
+      if (parsed.values.json) terminal.out(formatJson(subject));
+      else
+        for (const line of [formatAssignment(subject), ...table(toColumns(...names), rows)])
+          terminal.out(line);
+      return EXIT.done;
+    }),
+});
+
+const CALENDAR = fieldOptions("override");
+
+const assign = command({
+  name: "plan assign",
+  summary: "give a subject a plan, now or later",
+  about: [
+    "The subject keeps its usage, grants and overrides. PLAN without --until cancels a scheduled change. " +
+      "--anchor and --zone apply to each policy with weeks, months or years that the plan names now.",
+  ],
+  positionals: ["SUBJECT", "[PLAN]"],
+  options: {
+    none: toggle("none", "Instead of PLAN: end the subject's plan now."),
+    until: optional("until", { placeholder: "TIMESTAMP", help: "End the plan at this time.", read: text }),
+    next: optional("next", { placeholder: "PLAN", help: "With --until: the plan that follows.", read: text }),
+    anchor: CALENDAR.anchor,
+    zone: CALENDAR.zone,
+    newPeriod: NEW_PERIOD,
+    dryRun: SHARED.dryRun,
+    ...CLIENT_OPTIONS,
+  },
+  examples: [
+    { description: "upgrade acme", line: "raftally plan assign acme pro" },
+    {
+      description: "downgrade it later",
+      line: "raftally plan assign acme --until 2040-02-01T00:00:00Z --next free",
+    },
+  ],
+  exits: WRITE_EXITS,
+  run(parsed, terminal) {
+    const [subject = "", plan] = parsed.positionals;
+    const { none, until, next = null, anchor, zone, newPeriod, dryRun, json } = parsed.values;
+    if (none ? plan !== undefined : (plan ?? until ?? anchor ?? zone) === undefined)
+      throw new UsageError("specify either a PLAN or --none", "plan assign");
+    if (next !== null && until === undefined) throw new UsageError("--next needs --until", "plan assign");
+    const later = until === undefined ? undefined : { plan: next, from: until };
+    const patch = { plan: none ? null : plan, next: later, anchor, zone, newPeriod } as SubjectPatch;
+    return explainingErrors(parsed, terminal, "assign the plan", async () => {
+      const result = await createClient(parsed.values).subjects.update(subject, patch, { dryRun });
+      terminal.out(json ? formatJson(result) : `${result.changed ? "~" : "="} ${formatAssignment(result)}`);
+      if (json) return EXIT.done;
+      for (const { detail } of result.warnings ?? []) terminal.error(`Warning: ${printable(detail)}`);
+      if (dryRun) terminal.error("(dry run: nothing was changed)");
+      return EXIT.done;
+    });
+  },
+});
+
+export const PLAN_COMMANDS: readonly Command[] = [list, assign, usage];

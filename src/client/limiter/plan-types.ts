@@ -1,0 +1,32 @@
+/** The arguments and results of `client.plans` and `client.subjects`. */
+
+import type * as wire from "../encoding/wire.ts";
+import type { OverrideChangeOptions, OverridePatch, OverrideSettings, PolicyChange } from "./policy-types.ts";
+
+/** A field that a plan lacks comes from the policy. */
+export type PlanLimit = Pick<OverrideSettings, "max" | "burst" | "enforce">;
+
+export interface PlanSettings {
+  /** 1 to 64 limits, by the name of the policy. */
+  readonly limits: Readonly<Record<string, PlanLimit>>;
+}
+
+export interface ScheduledChange {
+  /** Null ends the subject's plan. */
+  readonly plan: string | null;
+  readonly from: string | Date;
+}
+
+/** A missing field keeps its value, and null removes a field. */
+export interface SubjectPatch
+  extends Pick<OverridePatch, "zone" | "anchor">,
+    Pick<OverrideChangeOptions, "newPeriod"> {
+  /** Also cancels a scheduled change, unless `next` is given. */
+  readonly plan?: string | null;
+  readonly next?: ScheduledChange | null;
+}
+
+export type Plan = Omit<wire.Plan, keyof PolicyChange>;
+export type Assignment = Omit<wire.Assignment, keyof PolicyChange>;
+export type Subject = wire.Subject;
+export type SubjectLimit = wire.SubjectLimit;

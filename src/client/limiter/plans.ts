@@ -1,0 +1,124 @@
+/** `client.plans` and `client.subjects`. Their methods throw the same errors as those of `client.policies`. */
+
+import {
+  OPTIONS,
+  PLAN_LIMIT,
+  PLAN_SETTINGS,
+  SCHEDULED_CHANGE,
+  SUBJECT_PATCH,
+} from "../encoding/arguments.ts";
+import { formatTime } from "../encoding/checks.ts";
+import { printExact } from "../encoding/json.ts";
+import { boolean } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import { Refused } from "../errors.ts";
+import type { CallOptions } from "../types.ts";
+import { encodeFields } from "./fields.ts";
+import type { Assignment, Plan, PlanSettings, Subject, SubjectPatch } from "./plan-types.ts";
+import { decoder, pathSegment, type Requests, sendChange } from "./policies.ts";
+import type { PolicyChange, PolicyChangeOptions } from "./policy-types.ts";
+
+const decodePlan = decoder(wire.Plan);
+const decodePlans = decoder(wire.Plans);
+const decodeStored = decoder<Plan & Pick<PolicyChange, "changed">>({ ...wire.Plan, changed: boolean });
+const decodeDeleted = decoder({ changed: boolean });
+const decodeSubject = decoder(wire.Subject);
+const decodeAssignment = decoder<Assignment & PolicyChange>({ ...wire.Assignment, changed: boolean });
+
+/** A change needs the `policies` permission for each policy of the plan. Reads leave out the policies that the caller may not read. */
+export class Plans {
+  readonly #requests: Requests;
+
+  constructor(requests: Requests) {
+    this.#requests = requests;
+  }
+
+  /**
+   * Creates or replaces a plan. The change applies to all its subjects at once.
+   * @throws {Refused} POLICY_NOT_FOUND, or PLAN_CONFLICT if a limit does not fit its policy.
+   */
+  async put(
+    name: string,
+    settings: PlanSettings,
+    options: PolicyChangeOptions = {},
+  ): Promise<Plan & PolicyChange> {
+    PLAN_SETTINGS.check(settings);
+    OPTIONS.changePolicy.check(options);
+    const limits = Object.entries(settings.limits ?? {}).map(([policy, limit]) => {
+      PLAN_LIMIT.check(limit);
+      return [policy, encodeFields("plan", limit)];
+    });
+    const body = printExact({ limits: Object.fromEntries(limits) });
+    return sendChange(this.#requests, { method: "PUT", ...planTarget(name), body }, options, decodeStored);
+  }
+
+  /** Returns undefined if the plan does not exist. */
+  async get(name: string, options: CallOptions = {}): Promise<Plan | undefined> {
+    OPTIONS.call.check(options);
+    try {
+      return await this.#requests.read({ method: "GET", ...planTarget(name) }, options, decodePlan);
+    } catch (error) {
+      if (error instanceof Refused && error.code === "PLAN_NOT_FOUND") return undefined;
+      throw error;
+    }
+  }
+
+  /** Lists the plans by name. */
+  async list(options: CallOptions = {}): Promise<readonly Plan[]> {
+    OPTIONS.call.check(options);
+    const request = { method: "GET", path: "/v1/plans", headers: {} } as const;
+    return (await this.#requests.read(request, options, decodePlans)).plans;
+  }
+
+  /** @throws {Refused} PLAN_CONFLICT while any subject has the plan, or is scheduled to. */
+  async delete(name: string, options: PolicyChangeOptions = {}): Promise<PolicyChange> {
+    OPTIONS.changePolicy.check(options);
+    return sendChange(this.#requests, { method: "DELETE", ...planTarget(name) }, options, decodeDeleted);
+  }
+}
+
+export class Subjects {
+  readonly #requests: Requests;
+
+  constructor(requests: Requests) {
+    this.#requests = requests;
+  }
+
+  /** Reads a subject's plan, and its limit, usage and grants in each policy that the caller may read. */
+  async get(subject: string, options: CallOptions = {}): Promise<Subject> {
+    OPTIONS.call.check(options);
+    return this.#requests.read({ method: "GET", ...subjectTarget(subject) }, options, decodeSubject);
+  }
+
+  /**
+   * Changes a subject's plan, scheduled change, anchor or zone. The subject keeps its usage and grants. Needs the `policies`
+   * permission for the subject in each policy of the old, new and scheduled plans.
+   * @throws {Refused} PLAN_NOT_FOUND, or PLAN_CONFLICT for an anchor or a zone without a plan.
+   */
+  async update(
+    subject: string,
+    patch: SubjectPatch,
+    options: PolicyChangeOptions = {},
+  ): Promise<Assignment & PolicyChange> {
+    SUBJECT_PATCH.check(patch);
+    OPTIONS.changePolicy.check(options);
+    const { plan, next, newPeriod } = patch;
+    if (next) SCHEDULED_CHANGE.check(next);
+    const body = printExact({
+      plan,
+      next: next && { plan: next.plan, from: formatTime(next.from, "from") },
+      ...encodeFields("override", patch, true),
+      newPeriod,
+    });
+    const request = { method: "PATCH", ...subjectTarget(subject), body } as const;
+    return sendChange(this.#requests, request, options, decodeAssignment);
+  }
+}
+
+function planTarget(name: string) {
+  return { path: `/v1/plans/${pathSegment("the name of a plan", name)}`, headers: {} };
+}
+
+function subjectTarget(subject: string) {
+  return { path: `/v1/subjects/${pathSegment("the subject", subject)}`, headers: {} };
+}

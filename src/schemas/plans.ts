@@ -1,0 +1,42 @@
+/** The responses about plans, and about a subject in all policies. */
+
+import { z } from "zod";
+import { whole } from "./fields.ts";
+import { grant } from "./grants.ts";
+import { changed, fields, LIMIT_SCHEMAS } from "./limits.ts";
+import { warnings } from "./usage.ts";
+
+const plan = z.object({
+  name: z.string(),
+  limits: z.record(z.string(), z.object(fields("plan"))).describe("By the name of the policy"),
+  subjects: whole.describe("The number of subjects that have the plan, or are scheduled to"),
+  changed,
+});
+
+const scheduledChange = z.object({
+  plan: z.string().nullable().describe("The later plan, or null if the subject will have none"),
+  from: z.iso.datetime(),
+});
+
+const assignment = z.object({
+  subject: z.string(),
+  plan: z.string().describe("Absent if the subject has no plan").optional(),
+  next: scheduledChange.describe("Absent if no change is scheduled").optional(),
+  zone: z.string().describe("The zone that was last set with the plan").optional(),
+  anchor: z.string().describe("The anchor that was last set with the plan").optional(),
+});
+
+const subjectLimit = z.object({
+  policy: z.string(),
+  source: z.enum(["override", "plan", "policy"]).describe("Where `limit` comes from"),
+  ...LIMIT_SCHEMAS.SubjectUsage.shape,
+  grants: z.array(grant).describe("The live grants, in the order in which they are spent"),
+});
+
+export const PLAN_SCHEMAS = {
+  Plan: plan,
+  Plans: z.object({ plans: z.array(plan) }),
+  Assignment: assignment.extend({ changed, warnings }),
+  SubjectLimit: subjectLimit,
+  Subject: assignment.extend({ limits: z.array(subjectLimit).describe("Sorted by policy") }),
+};

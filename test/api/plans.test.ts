@@ -1,0 +1,213 @@
+import { beforeEach, describe, expect, it, vi } from "vitest";
+import { expectRefusal, OPERATOR } from "./kit.ts";
+import type { Fields } from "./limit-kit.ts";
+import { UsageBench } from "./usage-kit.ts";
+
+const [PRO, FREE, ACME] = ["/v1/plans/pro", "/v1/plans/free", "/v1/subjects/acme"];
+const LIMITS = { tokens: { max: 500 }, api: { max: 60, enforce: false } };
+const CALL = { policy: "tokens", subject: "acme" };
+const DOWNGRADE = { plan: "free", from: "2030-01-20T00:00:00.000Z" };
+const SUBSCRIBED = { plan: "pro", anchor: "2030-01-10T12:30:00.000Z", newPeriod: true };
+
+let api: UsageBench;
+let lines: Fields[];
+const assign = (body: object): Promise<Fields> => api.ok("PATCH", ACME, body);
+
+beforeEach(async () => {
+  lines = [];
+  api = new UsageBench({ onOperated: (line) => void lines.push(JSON.parse(JSON.stringify(line))) });
+  await api.put("api", { max: 6, window: "1m" });
+  await api.put("tokens", { max: 10, per: "month" });
+  await api.ok("PUT", PRO, { limits: LIMITS });
+  await api.ok("PUT", FREE, { limits: { tokens: { max: 50 } } });
+  lines.length = 0;
+  return () => api.service.telemetry.close();
+});
+
+async function tokenWith(may: object): Promise<Record<string, string>> {
+  const operator = { Authorization: `Bearer ${OPERATOR}` };
+  const created = await api.send("POST", "/v1/tokens", { name: "app", may }, operator);
+  await api.ok("PUT", "/v1/access", { anyone: {} }, operator);
+  return { Authorization: `Bearer ${((await created.json()) as Fields)["token"]}` };
+}
+
+it("reports and logs only real changes, and replays a result", async () => {
+  const raised = { limits: { tokens: { max: 70 } } };
+  expect(await api.ok("PUT", PRO, { limits: LIMITS })).toEqual({
+    name: "pro",
+    limits: LIMITS,
+    subjects: 0,
+    changed: false,
+  });
+  expect(await api.ok("PUT", `${FREE}?dryRun=true`, raised)).toMatchObject({ changed: true });
+  expect(await api.ok("PATCH", `${ACME}?dryRun=true`, { plan: "free" })).toMatchObject({ changed: true });
+  expect(await assign({})).toEqual({ subject: "acme", changed: false });
+  await assign({ plan: "free" });
+  for (const _ of [1, 2])
+    expect(await api.ok("PUT", FREE, raised, { "Idempotency-Key": "k" })).toMatchObject({
+      subjects: 1,
+      changed: true,
+    });
+  const edit = {
+    before: { limits: { tokens: { max: "50" } } },
+    after: { limits: { tokens: { max: "70" } } },
+  };
+  expect(lines.map(({ rule }) => rule)).toEqual([{ before: {}, after: { plan: "free" } }, edit, edit]);
+  expect(await api.limit(CALL)).toMatchObject({ limit: 70 });
+});
+
+it.for<[string, string, object | undefined, string]>([
+  ["PUT", PRO, { limits: {} }, "INVALID_BODY"],
+  ["PUT", PRO, { limits: { "a:b": {} } }, "INVALID_BODY"],
+  ["PUT", PRO, { limits: { tokens: { zone: "UTC" } } }, "INVALID_BODY"],
+  [
+    "PUT",
+    PRO,
+    { limits: Object.fromEntries(Array.from({ length: 65 }, (_, at) => [at, {}])) },
+    "INVALID_BODY",
+  ],
+  ["PUT", PRO, { limits: { none: {} } }, "POLICY_NOT_FOUND"],
+  ["PUT", PRO, { limits: { api: { burst: 5 } } }, "PLAN_CONFLICT"],
+  ["DELETE", FREE, undefined, "PLAN_CONFLICT"],
+  ["DELETE", "/v1/policies/api", undefined, "POLICY_CONFLICT"],
+  ["PATCH", ACME, { plan: "gold" }, "PLAN_NOT_FOUND"],
+  ["PATCH", ACME, { zone: "UTC" }, "PLAN_CONFLICT"],
+  ["PATCH", ACME, { next: { from: DOWNGRADE.from } }, "INVALID_BODY"],
+  ["PATCH", ACME, { next: { plan: "pro", from: "1969-01-01T00:00:00Z" } }, "INVALID_BODY"],
+  ["PATCH", ACME, { plan: "pro", newPeriod: true }, "INVALID_BODY"],
+  ["PATCH", ACME, SUBSCRIBED, "INVALID_BODY"],
+  ["PATCH", "/v1/subjects/%ff", {}, "INVALID_KEY"],
+])("refuses %s %s, even in a dry run (%#)", async ([method, path, body, code]) => {
+  await assign({ next: DOWNGRADE });
+  for (const query of ["?dryRun=true", ""]) expect(await api.refusal(method, path + query, body)).toBe(code);
+});
+
+it("shows each limit with its source, usage, holds and grants", async () => {
+  await api.put("jobs", { max: 2, algorithm: "concurrent" });
+  await assign({ plan: "pro", next: DOWNGRADE });
+  await api.put("api/subjects/acme", { max: 7 });
+  await api.send("PUT", "/v1/policies/tokens/subjects/acme/grants/order-7", { amount: 100 });
+  await api.record("a", 30);
+  await api.reserve("b", 5);
+  expect(await api.get(ACME)).toMatchObject({
+    plan: "pro",
+    next: DOWNGRADE,
+    limits: [
+      { policy: "api", source: "override", limit: 7, enforce: false, fromPlan: LIMITS.api, grants: [] },
+      { policy: "jobs", source: "policy", limit: 2, remaining: 2 },
+      {
+        policy: "tokens",
+        source: "plan",
+        limit: 500,
+        used: 30,
+        held: 5,
+        remaining: 565,
+        grants: [{ amount: 100 }],
+      },
+    ],
+  });
+  await api.passTo(DOWNGRADE.from);
+  expect(await api.get(ACME)).toMatchObject({
+    plan: "free",
+    limits: [{ enforce: true }, {}, { limit: 50, used: 30 }],
+  });
+});
+
+it("shows the plan of an address's network", async () => {
+  await api.put("a", { max: 1, window: "1m", subjects: "ip" });
+  await api.ok("PUT", FREE, { limits: { a: { max: 9 } } });
+  await api.ok("PATCH", "/v1/subjects/2001:db8::%2F64", { plan: "free" });
+  expect(await api.get("/v1/subjects/2001:db8::1")).toMatchObject({
+    limits: [{ subject: "2001:db8::/64", source: "plan", limit: 9 }, {}, {}],
+  });
+});
+
+it("warns if setting the plan cancels a scheduled change", async () => {
+  await assign({ plan: "pro", next: DOWNGRADE });
+  expect(await assign({ next: null })).toEqual({ subject: "acme", plan: "pro", changed: true });
+  await assign({ next: DOWNGRADE });
+  expect(await assign({ zone: "UTC" })).not.toHaveProperty("warnings");
+  expect(await assign({ plan: "pro" })).toMatchObject({
+    changed: true,
+    warnings: [{ code: "SCHEDULED_CHANGE_CANCELLED" }],
+  });
+});
+
+it("starts a new period once, and shows its anchor in the policy", async () => {
+  await api.limit({ ...CALL, cost: 10 });
+  api.goTo("2030-01-10T13:00:00Z");
+  await assign(SUBSCRIBED);
+  await api.limit(CALL);
+  await assign({ plan: "free" });
+  expect(await assign(SUBSCRIBED)).toMatchObject({
+    plan: "free",
+    changed: false,
+    warnings: [{ code: "NEW_PERIOD_IGNORED" }],
+  });
+  const usage = await api.get("/v1/policies/tokens/subjects/acme");
+  expect(usage).toMatchObject({
+    used: 1,
+    resetAt: "2030-02-10T12:30:00.000Z",
+    fromPlan: { max: 50, anchor: SUBSCRIBED.anchor },
+  });
+  expect(usage).not.toHaveProperty("override");
+});
+
+describe("a token's prefixes", () => {
+  it.for<[object, string, string, string, object | undefined]>([
+    [{}, "tokens:", "PUT", PRO, { limits: { tokens: {} } }],
+    [{}, "tokens:", "PUT", FREE, { limits: LIMITS }],
+    [{}, "tokens:acme:", "DELETE", FREE, undefined],
+    [{}, "tokens:", "PATCH", ACME, { plan: "pro" }],
+    [{}, "tokens:", "PATCH", ACME, { ...SUBSCRIBED, anchor: "2030-01-01" }],
+    [{}, "tokens:", "PATCH", ACME, { next: { ...DOWNGRADE, plan: "pro" } }],
+    [{}, "tokens:globex:", "PATCH", ACME, {}],
+    [{ plan: "pro" }, "tokens:", "PATCH", ACME, { plan: "free" }],
+    [{ next: DOWNGRADE }, "api:", "PATCH", ACME, { next: null }],
+  ])("after %j, %s does not allow %s %s %j", async ([before, prefix, method, path, body]) => {
+    await assign(before);
+    const headers = await tokenWith({ policies: [prefix], read: [""] });
+    const { index } = api.service;
+    for (const query of ["?dryRun=true", ""])
+      await expectRefusal(await api.send(method, path + query, body, headers), "NOT_ALLOWED");
+    expect(api.service.index).toBe(index);
+  });
+
+  it.for<[string[], number]>([
+    [["tokens:acme:"], 403],
+    [["tokens:acme:", "api:acme:"], 200],
+  ])("%j are checked again if a plan gains a policy during an assignment", async ([policies, status]) => {
+    const headers = await tokenWith({ policies });
+    const write = api.service.write.bind(api.service);
+    vi.spyOn(api.service, "write").mockImplementationOnce(async (...given) => {
+      const limits = new Map([
+        ["api", {}],
+        ["tokens", {}],
+      ]);
+      await write({ operation: { kind: "plan", name: "free", limits, policies: [...limits.keys()] } });
+      return write(...given);
+    });
+    const response = await api.send(
+      "PATCH",
+      ACME,
+      { plan: "free" },
+      { ...headers, Prefer: "redirect", "Idempotency-Key": "k" },
+    );
+    expect(response.status).toBe(status);
+  });
+
+  it("filter plans and subjects", async () => {
+    await assign({ plan: "pro", next: DOWNGRADE });
+    await api.ok("PATCH", "/v1/subjects/globex", { plan: "free", zone: "UTC" });
+    const headers = await tokenWith({ read: ["api:", "tokens:initech:"] });
+    const read = (path: string) => api.ok("GET", path, undefined, headers);
+    const limits = [expect.objectContaining({ policy: "api" })];
+    expect(await read("/v1/plans")).toEqual({
+      plans: [{ name: "pro", limits: { api: LIMITS.api }, subjects: 1 }],
+    });
+    await expectRefusal(await api.send("GET", FREE, undefined, headers), "PLAN_NOT_FOUND");
+    expect(await read(ACME)).toEqual({ subject: "acme", plan: "pro", limits });
+    expect(await read("/v1/subjects/globex")).toEqual({ subject: "globex", limits });
+    expect((await read("/v1/subjects/initech"))["limits"]).toHaveLength(2);
+  });
+});

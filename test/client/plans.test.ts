@@ -1,0 +1,41 @@
+import { expect, it } from "vitest";
+import { failure } from "./kit.ts";
+import { memoryCluster } from "./memory-cluster.ts";
+
+it("stores a plan, assigns it, and deletes it once it is unused", async () => {
+  const { policies, plans, subjects } = memoryCluster().client;
+  const [subject, from, max] = ["a/b?c %2F:ü", "2040-01-01T00:00:00.000Z", 2n ** 60n + 1n];
+  const plan = { name: "pro", limits: { api: { max } }, subjects: 0 };
+  await policies.put("api", { max: 1, per: "month" });
+  expect(await plans.put("pro", plan, { dryRun: true })).toEqual({ ...plan, changed: true });
+  expect(await plans.get("pro")).toBeUndefined();
+  await plans.put("pro", plan);
+  expect([await plans.get("pro"), await plans.list()]).toEqual([plan, [plan]]);
+  const trial = { plan: "pro", next: { plan: null, from: new Date(from) }, anchor: new Date(from) };
+  expect(await subjects.update(subject, trial)).toEqual({
+    subject,
+    plan: "pro",
+    next: { from },
+    anchor: from,
+    changed: true,
+  });
+  expect(await subjects.get(subject)).toMatchObject({
+    plan: "pro",
+    limits: [{ limit: max, source: "plan" }],
+  });
+  expect(await failure(plans.delete("pro"))).toMatchObject({ code: "PLAN_CONFLICT" });
+  await subjects.update(subject, { plan: null });
+  expect(await plans.delete("pro")).toEqual({ changed: true });
+});
+
+it("refuses misspelt fields without a request", async () => {
+  const { client, sent } = memoryCluster();
+  for (const call of [
+    () => client.plans.put("pro", { limits: { api: { limit: 5 } } } as never),
+    () => client.plans.put("pro", { limits: [] } as never),
+    () => client.subjects.update("acme", { tier: "pro" } as never),
+    () => client.subjects.update("acme", { next: { plan: "pro", at: new Date() } } as never),
+  ])
+    expect(await failure(call())).toMatchObject({ code: "INVALID_BODY" });
+  expect(sent).toEqual([]);
+});
