@@ -54,9 +54,18 @@ export class Series {
   append(totals: Digest, { since, serial, before, after }: MaxChange): void {
     const length = this.#length() + 1;
     const amounts = [before, after].map((max) => (max === undefined ? null : wire.wireInt64(max)));
-    const time = Math.max(since, (this.#policy && this.#read(length - 1)?.since) ?? 0);
+    const time = Math.max(since, this.#read(length - 1)?.since ?? 0);
     this.#rows.replace(totals, this.#set, this.#name, [length]);
     this.#rows.insert(totals, this.#set, `${this.#name} ${length}`, [time, serial, ...amounts]);
+  }
+
+  /** Moves the changes that are dated after `time` to that time. */
+  backdate(totals: Digest, time: number): void {
+    for (let number = this.#length(); (this.#read(number)?.since ?? time) > time; number--) {
+      const id = `${this.#name} ${number}`;
+      const [, ...rest] = this.#rows.fields(this.#set, id) as readonly wire.Wire[];
+      this.#rows.replace(totals, this.#set, id, [time, ...rest]);
+    }
   }
 
   lastBefore(time: number): MaxChange | undefined {
@@ -112,7 +121,10 @@ export class Series {
 
 /** @param change - `after` is the ID of the plan. */
 export function recordAssignment(rows: PeriodRows, totals: Digest, subject: string, change: MaxChange): void {
-  new Series(rows, ASSIGNMENT_SET, subjectSeries(subject)).append(totals, change);
+  const series = new Series(rows, ASSIGNMENT_SET, subjectSeries(subject));
+  // A wrong clock or `newPeriod` can date a change ahead, and the search needs the times in order.
+  series.backdate(totals, change.since);
+  series.append(totals, change);
 }
 
 export interface HistoryView {

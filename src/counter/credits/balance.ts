@@ -122,6 +122,8 @@ export class Balance {
   store(writer: LimitWriter, period: StoredPeriod): void {
     const { view, owner } = this.#history;
     if (this.#hasChanged) {
+      // Another period of the same check may have stored the account. With grants, `decide` refuses such a check.
+      if (!owner.policy.hasGrants) this.#account = undefined;
       this.#ledger.updatedAt = view.time;
       this.account.putLedger(this.#ledger);
       if (!period.hasLedger)
@@ -135,19 +137,23 @@ export class Balance {
     return this.#history.owner.policy.hasGrants ? this.account.grants : [];
   }
 
+  /** An event that `ifClosed` has moved here cannot use a grant that expired before this period. */
   #qualifies(grant: Grant, at: number): boolean {
-    const { until } = this.#period;
+    const { from, until } = this.#period;
     return (
-      isLive(grant, at) && (grant.since < until || changeTime(this.#history.owner.policy, grant) < until)
+      isLive(grant, Math.max(at, from)) &&
+      (grant.since < until || changeTime(this.#history.owner.policy, grant) < until)
     );
   }
 
   /** One write can raise the allowance of a million subjects, so each ledger learns of that from the history. */
   #applyRaises(): void {
-    const [ledger, history, { until }] = [this.#ledger, this.#history, this.#period];
-    const since = Math.min(ledger.updatedAt, history.view.time);
-    const times = since < until ? [since, ...history.changesBetween(since, until)] : [];
-    const highest = times.reduce((max, time) => greater(max, history.maxBefore(time + 1)), this.#max);
+    const [ledger, history] = [this.#ledger, this.#history];
+    const until = Math.min(this.#period.until, history.view.time + 1);
+    const since = Math.min(ledger.updatedAt, until - 1);
+    const times = [since, ...history.changesBetween(since, until)];
+    // In the last instant of a period that `newPeriod` has ended, `#max` is already the next period's allowance.
+    const highest = times.reduce((max, time) => greater(max, history.maxBefore(time + 1)), 0n);
     const beyond = this.#recorded - ledger.granted - ledger.resetIncluded - highest;
     const overage = lesser(ledger.overage, greater(ledger.resetOverage, beyond));
     this.#hasChanged ||= overage !== ledger.overage;

@@ -8,6 +8,7 @@ import { periodKey } from "../billing/subject-periods.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { EntryState } from "../limiter/entry-state.ts";
 import { isSubjectOutdated, isWideSubject } from "../limiter/ip-subjects.ts";
+import { stateKey } from "../limiter/meters.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
 import { NO_POLICY, POLICY_CHANGED } from "../limiter/rules.ts";
 import type { NamedSubject } from "../limiter/types.ts";
@@ -98,11 +99,12 @@ function addGrant(
   const running = state.periods.near(owner, time).findLast(({ from, until }) => from <= time && time < until);
   if (running === undefined) return grant;
   const history = new LimitHistory(state, owner, rules.override(policy, subject));
-  const { value = 0n, held = 0n } = state.counter(periodKey(owner, running.name)) ?? {};
+  const key = periodKey(owner, running.name);
+  const { value = 0n, held = 0n } = state.counter(key) ?? {};
   const balance = new Balance(history, running, {
     max: history.maxBefore(running.until),
     recorded: value - held,
-    offset: 0n,
+    offset: state.state(stateKey(key, "offset"))?.used ?? 0n,
   });
   balance.payOverage(grant);
   balance.store(state, running);

@@ -6,6 +6,7 @@ import type { StoredPeriod } from "../billing/types.ts";
 import { greater } from "../limiter/arithmetic.ts";
 import { CounterMeter, type LimitView, type LimitWriter, type NewEvent } from "../limiter/meters.ts";
 import type { Rule } from "../limiter/types.ts";
+import type { EventRecord } from "../types.ts";
 import { Balance } from "./balance.ts";
 import type { Claim } from "./types.ts";
 
@@ -29,6 +30,8 @@ export class QuotaMeter extends CounterMeter {
   /** A check needs a grant that has expired neither at the call's timestamp nor now. */
   readonly #checkedAt: number;
   readonly #hasGrants: boolean;
+  /** Grants cannot be rewound, so a duplicate reports what remains now. */
+  #heldBeforeRewind: bigint | undefined;
 
   constructor(view: LimitView, quota: Quota, rule: Rule) {
     super(view, quota, rule, true);
@@ -40,6 +43,10 @@ export class QuotaMeter extends CounterMeter {
     this.#balance = new Balance(quota.history, quota.period, amounts);
   }
 
+  get account(): string | undefined {
+    return this.#hasGrants ? periodKey(this.#quota.history.owner, "") : undefined;
+  }
+
   override get extra(): bigint {
     if (!this.#mayUseGrants) return 0n;
     const balance = this.#balance;
@@ -47,7 +54,11 @@ export class QuotaMeter extends CounterMeter {
     if (credit === 0n && balance.granted === 0n) return 0n;
     for (const claim of balance.account.claims) credit = greater(0n, credit - this.#claimed(claim));
     const payable = balance.room + credit;
-    return (payable > 0n ? payable : -balance.debt) - this.held - (this.capacity - this.used);
+    return (
+      (payable > 0n ? payable : -balance.debt) -
+      (this.#heldBeforeRewind ?? this.held) -
+      (this.capacity - this.used)
+    );
   }
 
   /** An override of 0 blocks a subject, whatever it has paid. */
@@ -72,6 +83,11 @@ export class QuotaMeter extends CounterMeter {
     return by;
   }
 
+  override rewind(record: EventRecord): void {
+    this.#heldBeforeRewind = this.held;
+    super.rewind(record);
+  }
+
   override reset(): void {
     super.reset();
     this.#balance.reset();
@@ -91,8 +107,7 @@ export class QuotaMeter extends CounterMeter {
 
   #updateClaims(): void {
     const { account, room } = this.#balance;
-    const own =
-      this.held > room && account.grants.length > 0 ? [{ name: this.#quota.period.name, room }] : [];
+    const own = this.held > room ? [{ name: this.#quota.period.name, room }] : [];
     if (own.length > 0 || account.claims.length > 0)
       account.claims = [...account.claims.filter((claim) => this.#claimed(claim) > 0n), ...own].slice(
         -CLAIMS_MAX,

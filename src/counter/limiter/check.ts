@@ -42,7 +42,7 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
   for (const limit of limits) {
     const charge = openCharge(view, rules, limit);
     if ("code" in charge) return { refusal: charge, position: charges.length };
-    if (charges.some(({ meter }) => meter.key === charge.meter.key))
+    if (charges.some(({ meter }) => sharesCount(meter, charge.meter)))
       return { refusal: SHARED_COUNT, position: charges.length };
     charges.push(isUsage === true ? { ...charge, isEnforced: false } : charge);
   }
@@ -68,6 +68,10 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
   }
   if (resets === true) for (const { meter } of charges) meter.reset?.();
   return count(view, charges, check, call);
+}
+
+function sharesCount(a: Meter, b: Meter): boolean {
+  return a.key === b.key || (a.account !== undefined && a.account === b.account);
 }
 
 function hasSlots({ meter }: Charge): boolean {

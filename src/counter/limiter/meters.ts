@@ -64,6 +64,8 @@ export interface Meter {
   readonly capacity: bigint;
   readonly windowMs: number | undefined;
   readonly used: bigint;
+  /** Names the grants that the meter can spend. Two meters of one check would both count on them. */
+  readonly account?: string | undefined;
   /** See `Verdict`. */
   readonly extra?: bigint;
   readonly slot?: Slot | undefined;

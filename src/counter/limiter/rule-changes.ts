@@ -166,7 +166,11 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
         before: earlier.settings.max,
         after: settings.max,
       });
-    else if (keepsPast(transaction, policy)) policy = withPast(policy, operation.adopts ? totals.time : 0);
+    else if (keepsPast(transaction, policy)) {
+      // Subjects may have got their plans under a wrong clock.
+      const resets = totals.clockResets ? [{ time: stamp.since, serial: stamp.serial }] : [];
+      policy = withPast(policy, operation.adopts ? totals.time : 0, { resets });
+    }
     if (deleted !== undefined) rules.removeDeletedPolicy(totals, deleted);
     if (deleted !== undefined && adopted === undefined) discardRows(transaction, deleted);
     rules.putPolicy(totals, name, policy);

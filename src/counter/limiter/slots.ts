@@ -3,6 +3,7 @@
  * removed when its last slot is freed.
  */
 
+import { clampToInt64 } from "../proposal/validate.ts";
 import type { Expiry } from "../types.ts";
 import type { OpenEvent } from "./limit-events.ts";
 import type { LimitView, LimitWriter, Meter } from "./meters.ts";
@@ -58,7 +59,7 @@ export class SlotMeter implements Meter {
 
   store(writer: LimitWriter): void {
     if (this.slot === undefined) return;
-    writer.putCounter(this.key, this.used, this.resetAt);
+    writer.putCounter(this.key, clampToInt64(this.used), this.resetAt);
     writer.putHold(this.key, this.slot, this.#amount);
   }
 }

@@ -84,7 +84,8 @@ export const LIMIT: Definition<CheckLimits> = {
     for (const field of encodeEvents(check)) appendParts(parts, field);
     for (const [at, { ifClosed }] of check.limits.entries())
       if (ifClosed !== undefined) parts.push(`ifClosed ${at}`);
-    for (const { label } of check.limits) if (label !== undefined) parts.push(`label ${label}`);
+    for (const [at, { label }] of check.limits.entries())
+      if (label !== undefined) parts.push(`label ${at} ${label}`);
     if (check.change !== undefined) parts.push(check.change);
     return parts;
   },
