@@ -22,6 +22,7 @@ import {
   extremeCommand,
   extremeLimiterCommand,
   extremePeriodCommand,
+  extremePlanCommand,
   extremeProposingCommand,
 } from "./extreme-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -52,6 +53,7 @@ describe("a command that the decoder would reject", () => {
     ["commands of the limiter", extremeLimiterCommand],
     ["changes of format 4", extremePeriodCommand],
     ["commands of format 5", extremeProposingCommand],
+    ["plans, grants and slots", extremePlanCommand],
   ])("is recognised without encoding it, for the reason that the decoder gives: %s", (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
     const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));

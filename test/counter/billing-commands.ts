@@ -19,6 +19,7 @@ import { anyHistory, anyItem, keyed, OPEN, place, remove, saidOnce, set } from "
 import { eventHistory } from "./event-commands.ts";
 import { record } from "./extreme-commands.ts";
 import { anyLimiterHistory, limiterHistory, usageHistory } from "./limiter-commands.ts";
+import { planHistory } from "./plan-commands.ts";
 
 const PERIOD_MS = 40;
 /** Histories start at this time, so that the first entry has a past. */
@@ -179,10 +180,14 @@ function historyIn(period: fc.Arbitrary<PeriodChoice>): fc.Arbitrary<(Payload & 
 /** Payloads in order, which cross several period boundaries. The first few are from before the upgrade to format 3. */
 export const anyBillingHistory: typeof anyHistory = fc.oneof(...PERIOD_CHOICES.map(historyIn));
 
-/** Limits and events that continue in payload format 5. */
+/** Limits and events that continue in payload format 5, or plans. */
 const anyUpgradedHistory = fc
   .tuple(fc.noShrink(fc.noBias(fc.nat())), fc.noBias(fc.nat(16)), fc.nat(4))
-  .map(([seed, ...rest]) => (seed % 2 === 0 ? limiterHistory : usageHistory)(seed, ...rest));
+  .map(([seed, ...rest]) =>
+    seed % 3 === 0
+      ? planHistory(seed, rest[0])
+      : (seed % 2 === 0 ? limiterHistory : usageHistory)(seed, ...rest),
+  );
 
 export const anyHistoryOfAnyFormat: typeof anyHistory = fc.oneof(
   anyHistory,

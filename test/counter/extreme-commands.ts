@@ -327,6 +327,67 @@ export const extremeProposingCommand: fc.Arbitrary<Command> = record(
   { idempotency: record({ kind: kind("key"), key }) },
 );
 
+const planName = fc.constantFrom("a", "a", "n".repeat(64));
+const policies = fc.constant(["p", "jobs"]);
+const planLimits = fc
+  .tuple(fc.oneof(policy, kind("jobs")), record({}, { max: size, enforce: fc.boolean() }))
+  .map((limit) => new Map([limit]));
+const assignmentPatch = record(
+  {},
+  {
+    plan: fc.option(planName),
+    next: fc.option(record({ from: instant }, { plan: planName })),
+    zone: fc.option(label),
+    anchor: fc.option(label),
+  },
+);
+const grant = { kind: kind("grant"), policy, subject, id: periodName };
+const slot = { policy: kind("jobs"), subject, cost: size };
+const call = fc.tuple(
+  record({ ...slot, event: periodName }),
+  record({ ...proposing, event: periodName }, { label: extremeText }),
+);
+const thresholds = fc.constantFrom([1], [1, 100, 1_000], [0], [2, 1], []);
+
+/** Plans, grants, labels and notices for the policy `p`, and the slots of the policy `jobs`. */
+export const extremePlanCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      record({ kind: kind("plan"), policies, name: planName }, { limits: planLimits }),
+      record({ kind: kind("assignment"), policies, subject, patch: assignmentPatch }, { newPeriod: instant }),
+      record({ ...grant, amount: size }, { expiry: expiry() }),
+      record(grant, { amount: extremeInt64 }),
+      record({
+        kind: kind("policy"),
+        name: policy,
+        mayCreate: yes,
+        patch: record({ max: size }, { notifyAt: thresholds }),
+      }),
+      record({
+        kind: kind("limit"),
+        limits: fc.array(record({ ...proposing, at: instant }), { minLength: 2, maxLength: 2 }),
+      }),
+      record(
+        { kind: kind("limit"), limits: fc.tuple(record(slot, { event: periodName })) },
+        { hold: expiry() },
+      ),
+      record(
+        { kind: kind("limit"), limits: call },
+        { hold: expiry(), change: fc.constantFrom("renew", "release") },
+      ),
+      record({
+        kind: kind("add"),
+        key: kind("jobs:s:slots"),
+        by: extremeInt64,
+        once: periodName,
+        expiry: kind({ afterMs: 9, holds: true }),
+      }),
+      record({ kind: kind("set"), key: kind("jobs:s:slots"), value: extremeInt64 }),
+    ),
+  },
+  { idempotency: record({ kind: kind("key"), key }) },
+);
+
 const item = fc.oneof(
   { weight: 3, arbitrary: record({ kind: kind("command"), command: extremeCommand }) },
   record({ kind: kind("run"), key, by: extremeInt64, count: extremeCount }),

@@ -85,7 +85,7 @@ export function withPeriods(table: WorkingSet, operation: CheckLimits, time: num
  * Like {@link withPeriods}, for payload format 5.
  * @param infers - whether to add the bounds of existing counters, as a front end does in its second attempt.
  */
-function withProposals(
+export function withProposals(
   table: WorkingSet,
   operation: CheckLimits,
   time: number,

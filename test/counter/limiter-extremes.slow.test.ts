@@ -25,7 +25,7 @@ import {
 import { definitionOf } from "../../src/counter/operations/all.ts";
 import { RULES } from "../../src/counter/working-set/rule-rows.ts";
 import { cases, least, ownSeed } from "../support/cases.ts";
-import { extremeLimiterCommand, extremeProposingCommand } from "./extreme-commands.ts";
+import { extremeLimiterCommand, extremePlanCommand, extremeProposingCommand } from "./extreme-commands.ts";
 import { check, putOverride, putPolicy, START_MS } from "./limiter-commands.ts";
 import { MemoryTable } from "./memory-table.ts";
 
@@ -103,6 +103,36 @@ it("never throws for any proposal or patch, while the clock leaps and is reset",
     expect(table.digestOfRows()).toBe(table.totals().digest);
   });
   fc.assert(property, { seed: SEED, numRuns: cases(300) });
+  expect(checks).toBeGreaterThan(least(200));
+});
+
+it("never throws for any plan, grant, slot or label, and needs none of its caches", () => {
+  let checks = 0;
+  const commands = fc.oneof(extremePlanCommand, extremePlanCommand, extremeProposingCommand);
+  const history = fc.array(fc.tuple(commands, fc.constantFrom(1, 1, 2, 3, 2 ** 32), time), {
+    maxLength: 60,
+    size: "max",
+  });
+  const property = fc.property(
+    history,
+    fc.boolean(),
+    fc.constantFrom(undefined, 1),
+    (steps, enforce, keepMs) => {
+      const table = new MemoryTable();
+      for (const operation of [
+        putPolicy("p", { max: 1n, unit: "month", notifyAt: [100], enforce, keepMs }),
+        putPolicy("jobs", { max: INT64_MAX, algorithm: "concurrent", enforce }),
+      ])
+        applyTwice(table, { operation }, { format: 5, time: 1 });
+      for (const [drawn, time, resetTo] of steps) {
+        const [command, restarted] = [withCurrentSerial(table, drawn), table.clone()];
+        checks += applyTwice(table, command, { format: 5, time, resetTo });
+        applyTwice(restarted, command, { format: 5, time, resetTo });
+        expect(restarted.digestOfRows()).toBe(table.totals().digest);
+      }
+    },
+  );
+  fc.assert(property, { seed: SEED, numRuns: cases(200) });
   expect(checks).toBeGreaterThan(least(200));
 });
 

@@ -17,6 +17,9 @@ import { addressHistory, limiterHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { LIMITER_CASES } from "./naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "./naive-model.ts";
+import { PLAN_CASES, RARE_PLAN_CASES } from "./naive-plans.ts";
+import { PlanAudit } from "./plan-audit.ts";
+import { planHistory } from "./plan-commands.ts";
 
 /** The model does not know the size of a remembered outcome. */
 const SCARCE: Limits = { ...SMALL, floorMs: 2, windowMs: 20, sessionBytesMax: WIDE.sessionBytesMax };
@@ -72,6 +75,7 @@ function expectAgreement(
   const model = new NaiveModel(limits, undefined, reached);
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   let flushes = flushForever(table, disk);
+  const audit = new PlanAudit();
   const drawn = makeHistory(seed, 50, upgradeAt);
   const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
   // The empty entry removes the overrides of a policy that the last entry has deleted.
@@ -80,6 +84,7 @@ function expectAgreement(
     const where = `seed ${seed}, entry ${at}`;
     expect(bareOutcomes(payload.items, outcomes), where).toEqual(model.applyPayload(payload));
     if (prng.chance(0.2)) expectSameRules(table, model, where);
+    if (at % 3 === 2) expect(audit.inspect(table, model), where).toEqual([]);
     if (prng.chance(0.5)) flushes.next();
     if (!prng.chance(0.05)) continue;
     for (let ended = 0; ended < 2; ) if (flushes.next().value === "ended") ended++;
@@ -90,7 +95,7 @@ function expectAgreement(
   const periods = [...policies.values(), ...deleted.values()].flatMap((policy) => [...policy.periods.stored]);
   const timers = [...periods.map(({ sweepAt }) => sweepAt), ...model.limiter.orphanedTimers];
   expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(
-    notes.size + timers.filter(Number.isFinite).length,
+    notes.size + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
   );
   const counters = table
     .list("", undefined, 1_000)
@@ -113,6 +118,16 @@ describe("the limiter", () => {
   it("agrees with the naive model in payload format 5, and across the upgrade", () => {
     for (let seed = 1; seed <= 40 + cases(40); seed++)
       expectAgreement(seed, WIDE, undefined, seed % 2 === 0 ? 0 : 15);
+  });
+
+  it("agrees with the naive model on plans, grants, slots, labels and notices", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 25 + cases(40); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), 0, planHistory);
+    expect(
+      [...PLAN_CASES, ...RARE_PLAN_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
   });
 
   it("agrees with the naive model on IP addresses", () => {

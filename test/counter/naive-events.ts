@@ -42,7 +42,7 @@ export const LIMIT_EVENT_CASES = [
 export type EventCase = (typeof ADD_EVENT_CASES | typeof LIMIT_EVENT_CASES)[number];
 
 /** `eventAt` is set if an event has made the hold. */
-export type Hold = ExpiryRow & { readonly eventAt?: number };
+export type Hold = ExpiryRow & { readonly eventAt?: number; readonly label?: string };
 
 export interface Counter {
   readonly value: bigint;
@@ -93,11 +93,19 @@ export function withoutId(counter: Counter, id: string): Counter {
 /** Appends a line to the statement of a counter that has its new value and revision. */
 export function withLine(
   counter: Counter,
-  line: Pick<ListedEvent, "id" | "at" | "by" | "requested" | "reserved" | "time">,
+  line: Pick<ListedEvent, "id" | "at" | "by" | "requested" | "reserved" | "time" | "label">,
 ): Counter {
   const rest = withoutId(counter, line.id);
   const { value, revision, ids, events = [] } = rest;
-  const whole = { ...line, position: events.length + 1, value, revision, held: clamped(sumHolds(rest)) };
+  const label = line.label ?? findId(counter, line.id).hold?.label;
+  const whole = {
+    ...line,
+    label,
+    position: events.length + 1,
+    value,
+    revision,
+    held: clamped(sumHolds(rest)),
+  };
   return { ...rest, ids: [...ids, line.id], events: [...events, whole] };
 }
 

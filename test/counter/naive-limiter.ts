@@ -7,6 +7,7 @@
 
 import { INT64_MAX } from "../../src/base/index.ts";
 import {
+  type Assign,
   type Calendar,
   type Changed,
   type CheckLimits,
@@ -14,20 +15,34 @@ import {
   type Expiry,
   type Limit,
   LONGEST_PERIOD_MS,
+  type Notice,
   type Operation,
   type Outcome,
   type OverrideSettings,
   type PolicySettings,
+  type PutGrant,
   type PutOverride,
+  type PutPlan,
   type PutPolicy,
   type RefusalCode,
   type Rule,
   type RuleResult,
   type Verdict,
 } from "../../src/counter/index.ts";
+import { toPlanOutcome } from "../../src/counter/operations/plan.ts";
 import { toRuleOutcome } from "../../src/counter/operations/policy.ts";
 import type { CalendarPeriod } from "../../src/service/calendar.ts";
+import {
+  type Account,
+  type Edit,
+  holdExpiry,
+  type LimiterCounters,
+  least,
+  most,
+  type OpenId,
+} from "./naive-account.ts";
 import { type CalendarChange, type Era, findPeriod, listEras, mayHaveHad } from "./naive-calendars.ts";
+import { NaiveCredits } from "./naive-credits.ts";
 import {
   type Counter,
   clamped,
@@ -35,15 +50,16 @@ import {
   type EventCase,
   findId,
   heldField,
-  type Id,
   sumHolds,
   timestamp,
   withLine,
   withoutId,
 } from "./naive-events.ts";
 import { type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
+import { NaivePlans, type PlanCase } from "./naive-plans.ts";
 import { isConsistent, isResolved, MaxHistory, patched, WIDE_NETWORK } from "./naive-rules.ts";
 import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
+import { slotAccount, stepSlots } from "./naive-slots.ts";
 
 /** The rules of the limiter, which the model reports when they decide an outcome. */
 export const LIMITER_CASES = [
@@ -69,19 +85,11 @@ export const LIMITER_CASES = [
   "policy changes refused",
 ] as const;
 
-export type LimiterCase = (typeof LIMITER_CASES)[number] | PeriodCase;
-type LimiterOperation = CheckLimits | PutPolicy | PutOverride;
+export type LimiterCase = (typeof LIMITER_CASES)[number] | PeriodCase | PlanCase;
+type LimiterOperation = CheckLimits | PutPolicy | PutOverride | PutPlan | Assign | PutGrant;
 
 export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
-  return operation.kind === "limit" || operation.kind === "policy" || operation.kind === "override";
-}
-
-type Edit = (counter: Counter) => Counter;
-
-export interface LimiterCounters {
-  get(key: string): Counter | undefined;
-  /** @param edit - gets the counter with its new value and revision. */
-  put(key: string, value: bigint, expiry: number | undefined, edit?: Edit): Changed;
+  return ["limit", "policy", "override", "plan", "assignment", "grant"].includes(operation.kind);
 }
 
 interface Policy {
@@ -94,6 +102,9 @@ interface Policy {
   readonly kept: { readonly keepMs: number; readonly until: number }[];
   readonly periods: NaivePeriods;
   readonly history: MaxHistory;
+  readonly credits: NaiveCredits;
+  /** The calendars that came with the plans of subjects. */
+  readonly assigned: Map<string, Calendar>;
   /** The latest `newPeriod` of each subject. */
   readonly restarts: Map<string, number>;
   /** A clock reset or an adoption outdates the proposals of front ends, like a change with this serial. */
@@ -117,30 +128,6 @@ interface Note {
   readonly calls?: Calls;
 }
 
-/** The usage of one limit. Changes return a new account, and only `save` changes the model. */
-interface Account {
-  readonly kind: "a fixed window" | "a sliding window" | "a bucket" | "a period";
-  readonly name: string;
-  readonly capacity: bigint;
-  readonly windowMs: number | undefined;
-  readonly resetAt: number | undefined;
-  /** The value of the counter, if the account is one. */
-  readonly value?: bigint;
-  readonly held?: bigint;
-  /** When a fixed window ends if the call is counted. */
-  readonly windowEnd?: number | undefined;
-  /** Whether the counter of a fixed window has no TTL. */
-  readonly isEndless?: boolean;
-  readonly denominator: bigint;
-  /** The numerator of the usage at a time from now on, if nothing more is counted. */
-  usedAt(time: number): bigint;
-  charge(cost: bigint): Account;
-  clear(): Account;
-  /** The counter with other amounts: as it was earlier, or as it will be after `edit`. */
-  showing?(amounts: Readonly<Record<"value" | "held", bigint>>, edit?: Edit): Account;
-  save(): Changed[];
-}
-
 interface Target {
   readonly key: string;
   readonly period?: Pick<CalendarPeriod, "from" | "until"> & { readonly nominalUntil?: number };
@@ -155,13 +142,6 @@ interface Located extends Target {
   readonly isSecond: boolean;
   readonly isUsed: boolean;
   readonly enteredAt: number;
-}
-
-/** A hold that has expired or whose period is closed leaves the ID free, but is still part of the value. */
-interface OpenId extends Id {
-  readonly name: string;
-  readonly state: "free" | "held" | "recorded";
-  readonly at: number;
 }
 
 interface Opened {
@@ -188,6 +168,9 @@ const NEVER = Number.POSITIVE_INFINITY;
 export class NaiveLimiter {
   readonly notes: Map<string, Note> = new Map();
   readonly policies: Map<string, Policy> = new Map();
+  readonly plans: NaivePlans = new NaivePlans((name) => this.#note(name));
+  /** Including those that the product has removed. */
+  readonly notices: Notice[] = [];
   /** The policies that a new one can adopt. */
   readonly deleted: Map<string, Policy & { readonly deletedAt: number }> = new Map();
   /** When the timers of the periods that no policy has adopted are removed. */
@@ -214,10 +197,12 @@ export class NaiveLimiter {
     for (const [name, { until }] of this.notes) if (until <= time) this.notes.delete(name);
     this.#now = time;
     for (const { periods } of [...this.policies.values(), ...this.deleted.values()]) periods.sweep(time);
+    this.#changes += this.plans.advance(time);
     this.orphanedTimers = this.orphanedTimers.filter((at) => at > time);
   }
 
   resetClock(time: number): void {
+    this.plans.backdate(time);
     const serial = this.#changes + 1;
     for (const { periods } of [...this.policies.values(), ...this.deleted.values()])
       for (const period of periods.stored) period.knowsTimestamps = false;
@@ -241,6 +226,9 @@ export class NaiveLimiter {
   perform(operation: LimiterOperation, time: number): Outcome {
     this.#now = time;
     if (operation.kind === "limit") return this.#check(operation, false);
+    if (operation.kind === "plan") return this.#putPlan(operation);
+    if (operation.kind === "assignment") return this.#assign(operation);
+    if (operation.kind === "grant") return this.#grant(operation);
     const result = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
     this.#note("policy changes refused", result === "POLICY_CONFLICT");
     if (typeof result === "string") return refusal(result, 0);
@@ -254,6 +242,68 @@ export class NaiveLimiter {
     return this.#check(operation, true);
   }
 
+  #putPlan(operation: PutPlan): Outcome {
+    const result = this.plans.put(operation, (name) => this.policies.get(name)?.settings);
+    if (typeof result === "string") return refusal(result, 0);
+    this.#changes++;
+    for (const [name, policy] of this.policies)
+      if (result.before?.has(name) || operation.limits?.has(name))
+        this.#recordMax(policy, result.id, operation.limits?.get(name)?.max, this.#now);
+    return toPlanOutcome(result);
+  }
+
+  #assign(operation: Assign): Outcome {
+    const { subject, patch } = operation;
+    const result = this.plans.decide(operation, this.#now);
+    if (typeof result === "string") return refusal(result, 0);
+    const { before, after, startsPeriod } = result;
+    if (after === before) return toPlanOutcome(result);
+    const setsCalendar = patch.anchor !== undefined || patch.zone !== undefined;
+    const replaced = { ...(patch.anchor && { anchor: null }), ...(patch.zone && { zone: null }) };
+    const moved = (setsCalendar ? this.plans.policiesOf(after.plan ?? before.plan) : []).flatMap((name) => {
+      const policy = this.policies.get(name);
+      if (policy === undefined || !isConsistent({ ...policy.settings, anchor: "" })) return [];
+      const own = patched<OverrideSettings>(policy.overrides.get(subject) ?? {}, replaced);
+      return [
+        { name, policy, own, calendar: { zone: own.zone ?? after.zone, anchor: own.anchor ?? after.anchor } },
+      ];
+    });
+    if (!moved.every(({ policy, calendar }) => this.#record([...policy.changes], subject, calendar)))
+      return refusal("POLICY_CONFLICT", 0);
+    let since = this.#now;
+    for (const { name, policy, own, calendar } of moved) {
+      this.#note("calendars set with a plan");
+      this.#record(policy.changes, subject, calendar);
+      policy.assigned.set(subject, after);
+      if (Object.keys(own).length > 0) policy.overrides.set(subject, own);
+      else policy.overrides.delete(subject);
+      if (startsPeriod) since = Math.max(since, this.#endRunning(policy, `${name}:${subject}`));
+    }
+    this.#changes++;
+    this.plans.assign(subject, after, since);
+    return toPlanOutcome(result);
+  }
+
+  #grant(operation: PutGrant): Outcome {
+    const [policy, now] = [this.policies.get(operation.policy), this.#now];
+    if (policy === undefined) return refusal("POLICY_NOT_FOUND", 0);
+    if (!isResolved(policy.settings, operation)) return refusal("POLICY_CHANGED", 0);
+    if (policy.settings.unit === undefined) return refusal("GRANT_CONFLICT", 0);
+    if (now === 0) return refusal("CLOCK_SKEW", 0);
+    const running = [...policy.periods.stored].find(
+      ({ base, from, until }) =>
+        base === `${operation.policy}:${operation.subject}` && from <= now && now < until,
+    );
+    const result = policy.credits.put(operation, now, running, () => ++this.#changes);
+    return typeof result === "string" ? refusal(result, 0) : result;
+  }
+
+  /** Returns the time from which the limit of the new period applies. */
+  #endRunning({ periods }: Policy, base: string): number {
+    const ends = periods.endRunning(base, this.#now);
+    return Math.max(this.#now + 1, ...ends.filter((end) => end - this.#now <= 300_000));
+  }
+
   #putPolicy(operation: PutPolicy): RuleResult | RefusalCode {
     const { name, patch, mayCreate } = operation;
     const before = this.policies.get(name);
@@ -262,6 +312,10 @@ export class NaiveLimiter {
     const overrides = before?.overrides.size ?? 0;
     const result = { before: before?.settings, after: settings, overrides, startsPeriod: false };
     if (settings === undefined) {
+      if (this.plans.names(name) || before?.credits.hasLiveGrants(this.#now)) {
+        this.#note("policies kept for a plan or a grant");
+        return "POLICY_CONFLICT";
+      }
       this.#note("policies deleted", this.policies.delete(name));
       if (this.isLegacy || before?.settings.unit === undefined) return result;
       before.history.endOverrides(this.#now);
@@ -291,7 +345,8 @@ export class NaiveLimiter {
       this.#reachedInEvents("lateEvents refused because counters would expire first");
       return "POLICY_CONFLICT";
     }
-    if (!this.#record(policy, undefined, settings)) return "POLICY_CONFLICT";
+    if (!this.#record(policy.changes, undefined, settings)) return "POLICY_CONFLICT";
+    this.#changes++;
     if (keepMs !== NEVER) policy.kept.push(last);
     policy.closedUpTo = Math.max(policy.closedUpTo, this.#now - lateMs);
     this.#note("policies changed", before !== undefined);
@@ -304,7 +359,13 @@ export class NaiveLimiter {
 
   #create({ name, adopts }: PutPolicy, settings: PolicySettings): Policy {
     const deleted = this.deleted.get(`${name} ${settings.unit}`);
-    const rules = { overrides: new Map(), changes: [], restarts: new Map(), resetSerial: 0 };
+    const rules = {
+      overrides: new Map(),
+      assigned: new Map(),
+      changes: [],
+      restarts: new Map(),
+      resetSerial: 0,
+    };
     this.deleted.delete(`${name} ${settings.unit}`);
     if ((adopts || deleted?.periods.hasExpiredCounters) && deleted !== undefined) {
       this.#note("deleted policies adopted");
@@ -314,16 +375,22 @@ export class NaiveLimiter {
         .filter(({ subject }) => subject === undefined)
         .slice(0, 1 - CALENDARS_MAX);
       const changes = deleted.changes.filter((change) => !forgotten.includes(change));
-      for (const [subject, { zone, anchor }] of deleted.overrides)
-        if (zone ?? anchor) changes.push({ subject, serial, since: this.#now });
-      return { ...deleted, overrides: new Map(), changes, resetSerial: serial };
+      for (const [subject, { zone, anchor }] of new Map(changes.map((one) => [one.subject, one])))
+        if (subject !== undefined && (zone ?? anchor)) changes.push({ subject, serial, since: this.#now });
+      return { ...deleted, overrides: new Map(), assigned: new Map(), changes, resetSerial: serial };
     }
     for (const { sweepAt } of deleted?.periods.stored ?? []) this.orphanedTimers.push(sweepAt);
     const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
-    const history = new MaxHistory();
+    const history = new MaxHistory(this.plans);
+    const credits = new NaiveCredits({
+      history,
+      notices: this.notices,
+      counter: this.#counter.bind(this),
+      note: this.#note.bind(this),
+    });
     history.record({ subject: undefined, max: settings.max, since: 0 });
     if (!this.isLegacy && !adopts) periods.endLegacy(0);
-    return { settings, ...rules, closedUpTo: 0, kept: [], periods, history };
+    return { settings, ...rules, closedUpTo: 0, kept: [], periods, history, credits };
   }
 
   #putOverride(operation: PutOverride): RuleResult | RefusalCode {
@@ -343,14 +410,16 @@ export class NaiveLimiter {
     if (after && policy.settings.subjects && subject === WIDE_NETWORK) return "POLICY_CONFLICT";
     const { burst, zone, anchor, max } = after ?? {};
     if (!isConsistent({ ...policy.settings, burst, zone, anchor })) return "POLICY_CONFLICT";
-    if (!this.#record(policy, subject, { zone, anchor })) return "POLICY_CONFLICT";
+    const assigned = policy.assigned.get(subject);
+    const calendar = { zone: zone ?? assigned?.zone, anchor: anchor ?? assigned?.anchor };
+    if (!this.#record(policy.changes, subject, calendar)) return "POLICY_CONFLICT";
+    this.#changes++;
     if (after === undefined) policy.overrides.delete(subject);
     else policy.overrides.set(subject, after);
     let since = this.#now;
     if (startsPeriod) {
       policy.restarts.set(subject, newPeriod);
-      const ends = policy.periods.endRunning(`${operation.policy}:${subject}`, this.#now);
-      since = Math.max(this.#now + 1, ...ends.filter((end) => end - this.#now <= 300_000));
+      since = this.#endRunning(policy, `${operation.policy}:${subject}`);
     }
     this.#recordMax(policy, subject, max, since);
     return { before, after, overrides, startsPeriod };
@@ -361,13 +430,12 @@ export class NaiveLimiter {
     if (!this.isLegacy) policy.periods.endLegacy(this.#now);
   }
 
-  /** Numbers a change, and records its calendar if that is new. Returns false if there are too many calendars. */
-  #record({ changes }: Policy, subject: string | undefined, { zone, anchor }: Calendar): boolean {
+  /** Records the calendar of the next change if it is new. Returns false if there are too many calendars. */
+  #record(changes: CalendarChange[], subject: string | undefined, { zone, anchor }: Calendar): boolean {
     const own = changes.filter((change) => change.subject === subject);
     const isNew = changes.length === 0 || own.at(-1)?.zone !== zone || own.at(-1)?.anchor !== anchor;
     if (isNew && own.length >= CALENDARS_MAX) return false;
-    this.#changes++;
-    if (isNew) changes.push({ subject, zone, anchor, serial: this.#changes, since: this.#now });
+    if (isNew) changes.push({ subject, zone, anchor, serial: this.#changes + 1, since: this.#now });
     return true;
   }
 
@@ -377,7 +445,7 @@ export class NaiveLimiter {
       const opened = this.#open(limit, isDryRun);
       if (typeof opened === "string") return refusal(opened, position);
       const { kind } = opened.account;
-      if (kind !== "a period" && (this.isLegacy || kind !== "a fixed window"))
+      if (kind !== "a period" && (this.isLegacy || (kind !== "a fixed window" && kind !== "slots")))
         return refusal("INVALID_BODY", position);
     }
     const parts = check.limits.map((limit) => this.#decide({ ...check, limits: [limit] }, isDryRun));
@@ -392,11 +460,16 @@ export class NaiveLimiter {
     for (const [position, limit] of limits.entries()) {
       const opened = this.#open(limit, isDryRun);
       if (typeof opened === "string") return refusal(opened, position);
-      if (charges.some(({ account }) => account.name === opened.account.name))
+      const { kind, name, payer = name } = opened.account;
+      if (kind === "slots" && limit.cost < 0n) return refusal("INVALID_BODY", position);
+      if (charges.some(({ account }) => account.name === name || account.payer === payer))
         return refusal("INVALID_BODY", position);
       const account = resets ? opened.account.clear() : opened.account;
       charges.push({ ...opened, limit, account, isEnforced: opened.isEnforced && !isUsage });
     }
+    if (check.change !== undefined) return this.#changeHolds(charges, hold, isDryRun);
+    if (hold && limits[0]?.event === undefined && charges.every(({ account }) => account.kind !== "slots"))
+      return refusal("INVALID_BODY", 0);
     const counters = charges.filter(({ id }) => id !== undefined);
     if (limits[0]?.event !== undefined && counters.length === 0) return refusal("INVALID_BODY", 0);
     const periods = counters.filter(({ account }) => account.kind === "a period");
@@ -414,15 +487,38 @@ export class NaiveLimiter {
         if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
       return { kind: "done", results: [], verdicts, time: now, replayed: false };
     }
-    for (const [position, { id, closesAt, isExpired, isReopened }] of charges.entries()) {
+    for (const [position, { account, id, closesAt, isExpired, isReopened }] of charges.entries()) {
       if (closesAt <= now) this.#reachedInEvents("checks refused by a closed period");
       if (isReopened)
         this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
       if (closesAt <= now || isExpired) return refusal("EVENT_TOO_LATE", position);
-      if (id && hold && holdExpiry(hold, now) <= now) return refusal("EXPIRY_PASSED", position);
+      if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)
+        return refusal("EXPIRY_PASSED", position);
     }
     const settles = deciding.some(({ id }) => id?.state === "held");
     return this.#countAll(charges, check, { settles, isDryRun });
+  }
+
+  /** Renews the slots and holds of an event, or frees its slots. A renewal never shortens the hold of a quota. */
+  #changeHolds(charges: readonly Charge[], hold: Expiry | undefined, isDryRun: boolean): Outcome {
+    const now = this.#now;
+    const until = hold ? holdExpiry(hold, now) : now;
+    if (hold && until <= now) return refusal("EXPIRY_PASSED", 0);
+    const lost = charges.findIndex(({ account, id }) => account.kind === "slots" && id?.state !== "held");
+    if (hold && (lost >= 0 || charges.every(({ id }) => id?.state !== "held")))
+      return refusal("HOLD_NOT_FOUND", Math.max(0, lost));
+    const results: Changed[] = [];
+    const verdicts = charges.map((charge) => {
+      const { account, id, closesAt } = charge;
+      if (id?.state !== "held" || id.hold?.hold === undefined) return this.#verdict(charge, account, 0);
+      const after = account.occupy?.(id.name, id.hold.hold.by, until);
+      this.#note(hold ? "slots renewed" : "slots released", after !== undefined);
+      if (!isDryRun && after) results.push(...after.save());
+      else if (!isDryRun)
+        this.#counters.moveHold(account.name, id.name, Math.max(id.hold.at, Math.min(until, closesAt)));
+      return this.#verdict(charge, after ?? account, 0);
+    });
+    return { kind: "done", results, verdicts, time: now, replayed: false };
   }
 
   #repeat(charge: Charge, hold: Expiry | undefined): Verdict {
@@ -439,12 +535,15 @@ export class NaiveLimiter {
     { settles, isDryRun }: Readonly<Record<"settles" | "isDryRun", boolean>>,
   ): Outcome {
     const now = this.#now;
-    const hasPeriod = charges.some(({ account }) => account.kind === "a period");
+    const isSettledLater = charges.some(
+      ({ account }) => account.kind === "a period" || account.kind === "slots",
+    );
     const steps = charges.map((charge) => {
       const { account, id, limit } = charge;
+      if (account.kind === "slots") return { charge, ...stepSlots(charge, check, settles, now) };
       if (this.#skips(charge, check, settles)) return { charge, after: account, wait: 0, isSkipped: true };
       const wait = waitMs(charge, check, now);
-      const end = check.hold && hasPeriod && !this.isLegacy ? account.windowEnd : undefined;
+      const end = check.hold && isSettledLater && !this.isLegacy ? account.windowEnd : undefined;
       this.#note("holds that last for their window", end !== undefined);
       const booking = end === undefined ? check : { ...check, hold: { at: end } };
       if (id !== undefined) return { charge, wait, ...this.#book(charge, id, booking) };
@@ -495,7 +594,7 @@ export class NaiveLimiter {
 
   /** Reserves or records an event, in place of the hold that its ID has. Only usage can take a counter below 0. */
   #book(
-    { account, limit: { cost }, closesAt }: Charge,
+    { account, limit: { cost, label }, closesAt }: Charge,
     { name: id, state, hold: old, at }: OpenId,
     { hold, isUsage }: CheckLimits,
   ): { readonly after: Account; readonly event: NonNullable<Verdict["event"]> } {
@@ -513,21 +612,29 @@ export class NaiveLimiter {
         );
         if (settled !== undefined && (account.resetAt ?? NEVER) <= time)
           this.#reachedInEvents("checks that settled in an earlier period");
-        return withLine(counter, { id, at, by, requested: cost, reserved: settled, time });
+        return withLine(counter, { id, at, label, by, requested: cost, reserved: settled, time });
       }
       this.#reachedInEvents(
         wanted > closesAt ? "holds cut short by the closing of their period" : "checks that reserved",
       );
       const { ids, holds = [] } = withoutId(counter, id);
-      const made = { key: account.name, at: Math.min(wanted, closesAt), hold: { id, by }, eventAt: at };
+      const made = {
+        key: account.name,
+        at: Math.min(wanted, closesAt),
+        hold: { id, by },
+        eventAt: at,
+        ...(label && { label }),
+      };
       return { ...counter, ids: [...ids, id], holds: [...holds, made] };
     };
-    const after = account.showing?.({ value: value + by, held: hold ? held + by : held }, edit) ?? account;
+    const after =
+      account.showing?.({ value: value + by, held: hold ? held + by : held }, edit, isUsage) ?? account;
     return { after, event: { isHeld: hold !== undefined, isDuplicate: false, by, at } };
   }
 
   #verdict({ isEnforced }: Charge, account: Account, wait: number | undefined): Verdict {
-    const { capacity, denominator, windowMs, resetAt, value, name, held = 0n } = account;
+    const { capacity, denominator, windowMs, resetAt, value, name, held = 0n, slot } = account;
+    const extra = account.extraAt?.(this.#now) ?? 0n;
     return {
       isExceeded: wait !== 0,
       isEnforced,
@@ -538,6 +645,8 @@ export class NaiveLimiter {
       retryAfterMs: wait,
       counter: value === undefined ? undefined : name,
       ...heldField(held),
+      ...(extra !== 0n && { extra: clamped(extra) }),
+      ...(slot && { slot }),
     };
   }
 
@@ -563,10 +672,12 @@ export class NaiveLimiter {
       return "POLICY_CHANGED";
     }
     this.#note("checks under an override", overrides.has(limit.subject));
+    const planned = this.plans.limit(limit, this.#now);
+    this.#note("checks under a plan", planned !== undefined);
     const {
-      max = settings.max,
-      burst = settings.burst,
-      enforce = settings.enforce,
+      max = planned?.max ?? settings.max,
+      burst = planned?.burst ?? settings.burst,
+      enforce = planned?.enforce ?? settings.enforce,
     } = overrides.get(limit.subject) ?? {};
     const [rule, eras] = [{ ...settings, max, burst, closedUpTo }, listEras(settings, changes)];
     const opened =
@@ -577,7 +688,7 @@ export class NaiveLimiter {
   }
 
   #openStored(
-    { periods, history }: Policy,
+    { periods, history, credits, settings, overrides }: Policy,
     limit: Extract<Limit, { policy: string }>,
     rule: PolicyRule,
     eras: readonly Era[],
@@ -608,6 +719,15 @@ export class NaiveLimiter {
     this.#note("checks under the limit of an ended period", opened.account.capacity !== rule.max);
     return {
       ...opened,
+      account: credits.attach(opened.account, {
+        subject,
+        period: placed.period,
+        now,
+        at: opened.id?.at ?? at ?? now,
+        reservedAt: opened.id?.state === "held" ? opened.id.hold?.eventAt : undefined,
+        isBlocked: overrides.get(subject)?.max === 0n,
+        notifyAt: settings.notifyAt ?? [],
+      }),
       isExpired: placed.isExpired,
       isElsewhere: placed.isElsewhere,
       savePeriods: placed.save,
@@ -622,6 +742,10 @@ export class NaiveLimiter {
       if (limit.at !== undefined && limit.event === undefined) return "INVALID_BODY";
       if (algorithm === "fixed")
         return this.#openCounter(limit, rule, { key: hasPolicy ? `${key}:window` : key });
+      if (algorithm === "concurrent") {
+        const opened = this.#openCounter(limit, rule, { key: `${key}:slots` });
+        return { ...opened, account: slotAccount(this.#counters, opened, this.#now) };
+      }
       const name = `${algorithm} ${windowMs} ${key}`;
       const [windowed, note] = [{ ...rule, windowMs }, this.#read(name)];
       if (algorithm === "bucket")
@@ -926,10 +1050,6 @@ export class NaiveLimiter {
   }
 }
 
-function holdExpiry(hold: Expiry, now: number): number {
-  return "at" in hold ? hold.at : now + hold.afterMs;
-}
-
 /** Whether the ID is recorded, or is held and the call would reserve it again. */
 function isRepeat(id: OpenId | undefined, hold: Expiry | undefined): boolean {
   return id?.state === "recorded" || (id?.state === "held" && hold !== undefined);
@@ -941,7 +1061,8 @@ function waitMs(
   now: number,
 ): number | undefined {
   const fits = (time: number, amount: bigint = cost): boolean =>
-    account.usedAt(time) <= (account.capacity - amount) * account.denominator;
+    account.usedAt(time) <=
+    (account.capacity + (account.extraAt?.(time) ?? 0n) - amount) * account.denominator;
   const [beyond, settles] = [cost - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
   if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond)) return 0;
   // An event stays in the period of its timestamp or its hold.
@@ -963,14 +1084,6 @@ function firstTime(start: number, holds: (time: number) => boolean): number | un
     else low = middle + 1;
   }
   return low;
-}
-
-function least(a: bigint, b: bigint): bigint {
-  return a < b ? a : b;
-}
-
-function most(a: bigint, b: bigint): bigint {
-  return a > b ? a : b;
 }
 
 function refusal(code: RefusalCode, position: number): Outcome {

@@ -28,6 +28,7 @@ import {
   type SetSetting,
 } from "../../src/counter/index.ts";
 import { byTimeAndHash, type ExpiryOrder } from "./expiry-order.ts";
+import type { LimiterCounters } from "./naive-account.ts";
 import {
   type Counter,
   clamped,
@@ -42,7 +43,7 @@ import {
   withLine,
   withoutId,
 } from "./naive-events.ts";
-import { type LimiterCase, type LimiterCounters, NaiveLimiter } from "./naive-limiter.ts";
+import { type LimiterCase, NaiveLimiter } from "./naive-limiter.ts";
 import {
   acceptsContent,
   type Content,
@@ -177,9 +178,18 @@ export class NaiveModel {
       const before = this.counters.get(key);
       return this.#write(key, edit({ ids: [], ...before, value, expiry, revision: this.#next(key) }));
     };
-    this.limiter = new NaiveLimiter({ get: (key) => this.counters.get(key), put }, reachedInLimiter, (name) =>
-      this.reachedInEvents(name),
-    );
+    const moveHold: LimiterCounters["moveHold"] = (key, id, at) => {
+      const counter = this.counters.get(key);
+      const holds = counter?.holds?.map((one) => (one.hold?.id === id ? { ...one, at } : one));
+      if (counter && holds) this.counters.set(key, { ...counter, holds });
+    };
+    const counters = {
+      get: (key: string) => this.counters.get(key),
+      put,
+      moveHold,
+      revision: () => this.revision,
+    };
+    this.limiter = new NaiveLimiter(counters, reachedInLimiter, (name) => this.reachedInEvents(name));
   }
 
   applyPayload({ format, elapsed, time = 0, periods, resetTo, items }: Payload): Bare[] {
@@ -929,8 +939,13 @@ function asText(operation: Operation): string {
         : operation;
   return JSON.stringify(said, (name, value: unknown) => {
     // Each attempt of a request has its periods resolved again.
-    if (["resolved", "periods", "proposal", "running", "mayCreate", "adopts", "accepts"].includes(name))
+    if (
+      ["resolved", "periods", "proposal", "running", "mayCreate", "adopts", "accepts", "policies"].includes(
+        name,
+      )
+    )
       return undefined;
+    if (value instanceof Map) return [...value];
     if (value instanceof Object && "address" in value)
       return { ...value, subject: value.address, address: undefined };
     return typeof value === "bigint" ? `${value}n` : value;

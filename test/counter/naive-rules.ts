@@ -1,6 +1,8 @@
 /** Patches of rules, and the history of `max`, in the naive model. */
 
 import type { PolicySettings, RulePatch } from "../../src/counter/index.ts";
+import { most } from "./naive-account.ts";
+import type { NaivePlans } from "./naive-plans.ts";
 
 export function patched<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
   const { per: unit, window: windowMs, expires: keepMs, lateEvents: lateMs, ...others } = patch;
@@ -20,15 +22,16 @@ export function isConsistent({
   anchor,
   keepMs,
   lateMs,
+  notifyAt,
 }: PolicySettings): boolean {
   if (burst !== undefined && algorithm !== "bucket") return false;
   if (anchor !== undefined && !["week", "month", "year"].includes(unit ?? "")) return false;
-  if (unit === undefined) return (zone ?? keepMs ?? lateMs) === undefined;
+  if (unit === undefined) return (zone ?? keepMs ?? lateMs ?? notifyAt) === undefined;
   return keepMs === undefined || keepMs > (lateMs ?? 0);
 }
 
 interface MaxChange {
-  /** Undefined for a change of the policy. */
+  /** A subject or the ID of a plan; undefined for a change of the policy. */
   readonly subject: string | undefined;
   readonly max: bigint | undefined;
   /** 0 for a limit that covers all earlier time: a policy's first, and any that payload format 4 has set. */
@@ -37,6 +40,11 @@ interface MaxChange {
 
 export class MaxHistory {
   #changes: MaxChange[] = [];
+  readonly #plans: NaivePlans;
+
+  constructor(plans: NaivePlans) {
+    this.#plans = plans;
+  }
 
   record({ subject, max, since }: MaxChange): void {
     const last = this.#changes.findLast((change) => change.subject === subject);
@@ -56,12 +64,22 @@ export class MaxHistory {
   maxAt(subject: string, time: number): bigint {
     const find = (owner?: string): bigint | undefined =>
       this.#changes.findLast((change) => change.subject === owner && change.since <= time)?.max;
-    return find(subject) ?? find() ?? 0n;
+    return find(subject) ?? find(this.#plans.planAt(subject, time)) ?? find() ?? 0n;
+  }
+
+  /** The highest limit from the ms `first` to the ms `last`. */
+  highest(subject: string, first: number, last: number): bigint {
+    const times = [first, ...this.#times(subject)].filter((time) => first <= time && time < last);
+    return [...times, last].map((time) => this.maxAt(subject, time)).reduce(most);
+  }
+
+  #times(subject: string): number[] {
+    return [...this.#changes, ...this.#plans.timeline(subject)].map(({ since }) => since);
   }
 
   /** How far a bucket drains between two times, if its rate is the limit but at least `rate`. */
   drained(subject: string, rate: bigint, from: number, until: number): bigint {
-    const change = this.#changes.find(({ since }) => from < since && since < until)?.since;
+    const change = this.#times(subject).find((since) => from < since && since < until);
     if (change !== undefined)
       return this.drained(subject, rate, from, change) + this.drained(subject, rate, change, until);
     const max = this.maxAt(subject, from);

@@ -22,6 +22,7 @@ import {
   extremeOperation,
   extremeOutcome,
   extremePayload,
+  extremePlanCommand,
   extremeProposingCommand,
 } from "./extreme-commands.ts";
 import type { MemoryTable } from "./memory-table.ts";
@@ -272,15 +273,18 @@ describe("release 0.4.0", () => {
     };
   }
 
-  const operations = (): current.Operation[] =>
+  const operations = (...others: fc.Arbitrary<current.Command>[]): current.Operation[] =>
     fc
-      .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand), { seed: SEED, numRuns: cases(2_000) })
+      .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
+        seed: SEED,
+        numRuns: cases(2_000),
+      })
       .filter((command) => current.commandProblem(command) === undefined)
       .map(({ operation }) => operation);
 
   it("reads the limits and rules of its version as this program does, and stops at all others", async (context) => {
     const released = await loadFourth(context);
-    for (const operation of operations()) {
+    for (const operation of operations(extremePlanCommand)) {
       const bytes = current.packOperation(operation);
       if (current.requiredVersion(operation) > FOURTH_RELEASE.clusterVersion)
         expect(() => released.unpackOperation(bytes)).toThrow(released.MalformedBytes);

@@ -24,6 +24,7 @@ import { Network } from "./network.ts";
 import { all, type Observer } from "./observer.ts";
 import { Operator } from "./operator.ts";
 import { Pipelines } from "./pipelines.ts";
+import { PlanClients } from "./plan-clients.ts";
 import {
   drawProfile,
   logCache,
@@ -111,6 +112,7 @@ export class World {
   readonly #revocations: Revocations;
   readonly #limiters: LimitClients;
   readonly #billers: UsageClients;
+  readonly #subscribers: PlanClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -173,6 +175,7 @@ export class World {
       revocations,
     });
     this.#limiters = new LimitClients({ ...known, prng: stream("limit clients") });
+    this.#subscribers = new PlanClients({ ...known, prng: stream("plan clients"), limiters: this.#limiters });
     this.#billers = new UsageClients({ ...known, prng: stream("usage clients"), limiters: this.#limiters });
     const views = this.#views;
     this.#operator = new Operator({ ...known, prng: stream("operator"), views, log: this.#log });
@@ -236,6 +239,7 @@ export class World {
       watchers.push((...entry) => this.#limiters.checker.applied(...entry));
       watchers.push((payload, executions) => this.#billers.checker.applied(payload, executions));
     }
+    const reference = new Reference(this.#log, limits, watchers);
     return all([
       ...extra,
       this.#standing.observer,
@@ -248,7 +252,7 @@ export class World {
         seed: this.#seed,
         profile: this.profile,
         log: this.#log,
-        reference: new Reference(this.#log, limits, watchers),
+        reference,
         nodes: () => this.#roster.nodes,
         everyone: () => [...this.#roster.nodes, ...this.#roster.lost],
         views: this.#views,
@@ -257,7 +261,7 @@ export class World {
         coverage: this.#coverage,
         standing: this.#standing,
       }),
-      { ended: () => this.#billers.checker.ended(this.#limiters.checker.ended()) },
+      { ended: () => this.#billers.checker.ended(this.#limiters.checker.ended(reference.table)) },
       { drained: (node, effects) => this.#hash(node, effects) },
     ]);
   }
@@ -342,6 +346,7 @@ export class World {
     this.#scripts.start();
     this.#limiters.start();
     this.#billers.start();
+    this.#subscribers.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
@@ -356,6 +361,7 @@ export class World {
     this.#revocations.stop();
     this.#limiters.stop();
     this.#billers.stop();
+    this.#subscribers.stop();
     this.#scripts.rest();
     this.#roster.keep();
     this.#tryMajority();

@@ -25,6 +25,7 @@ import { item } from "../counter/commands.ts";
 import { eventHistory } from "../counter/event-commands.ts";
 import { limiterHistory, usageHistory } from "../counter/limiter-commands.ts";
 import { MemoryTable } from "../counter/memory-table.ts";
+import { planHistory } from "../counter/plan-commands.ts";
 import { smallOperation } from "../counter/small-commands.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
@@ -178,6 +179,7 @@ it.for([
 it.for([
   ["policies and limit checks", limiterHistory],
   ["the events of limits", usageHistory],
+  ["plans, grants and slots", planHistory],
 ] as const)("keeps the stored periods of %s, through evictions, flushes and crashes", ([, makeHistory]) => {
   let periodRows = 0;
   for (let seed = 1; seed <= 4 + cases(8); seed++) {

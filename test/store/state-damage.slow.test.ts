@@ -8,6 +8,7 @@ import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
 import { add, item } from "../counter/commands.ts";
 import { check, putOverride, putPolicy } from "../counter/limiter-commands.ts";
+import { assign, putPlan } from "../counter/plan-commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 let directory = "";
@@ -32,6 +33,9 @@ function fill(): void {
     putPolicy("p", { max: 5n, algorithm: "sliding", windowMs: 1_000 }),
     putOverride("p", "s", { max: 6n }),
     check({ policy: "p", subject: "s", cost: 1n }),
+    putPlan("pro", { p: { max: 7n } }),
+    assign("s", { plan: "pro" }),
+    check({ key: "labelled", rule: { max: 5n, algorithm: "fixed" }, cost: 1n, event: "e", label: "model" }),
     ...[5n, 6n].map((max) => putPolicy("monthly", { max, unit: "month" })),
     ...Array.from({ length: 20 }, (_, at) => add("metered", 1n, { once: `${at}`, event: {} })),
   ];
@@ -83,6 +87,9 @@ describe("a damaged state", () => {
     ["a lost sliding window", "DELETE FROM limit_states"],
     ["an earlier limit", "UPDATE periods SET period = x'c0'"],
     ["a lost history of limits", "DELETE FROM periods"],
+    ["a plan", "UPDATE plans SET plan = x'c0' WHERE key = 'plans'"],
+    ["a lost assignment", "DELETE FROM plans WHERE key = 'subjects'"],
+    ["a lost subtotal", "DELETE FROM event_subtotals"],
     ["an event", "UPDATE event_log SET event = x'c0' WHERE serial = 3"],
     ["a lost event", "DELETE FROM event_log WHERE serial = 3"],
     ["the links of a chain", "UPDATE event_chains SET numbers = numbers || '.5'"],

@@ -17,6 +17,7 @@ import { anyHistoryOfAnyFormat } from "../../counter/billing-commands.ts";
 import { add, batch, decodeValid, OPEN, remove, set, setting } from "../../counter/commands.ts";
 import { putOverride, putPolicy } from "../../counter/limiter-commands.ts";
 import { MemoryTable } from "../../counter/memory-table.ts";
+import { assign, putGrant, putPlan } from "../../counter/plan-commands.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 
@@ -30,6 +31,9 @@ const OPERATIONS: readonly Operation[] = [
   setting("s", "1"),
   putPolicy("p", undefined),
   putOverride("p", "s"),
+  putPlan("pro"),
+  assign("s", {}),
+  putGrant("p", "s", "g"),
 ];
 
 export const payloads: Target = {

@@ -12,11 +12,14 @@ import {
   type Limits,
   type Outcome,
   type Payload,
+  type WorkingSet,
 } from "../../../src/counter/index.ts";
 import type { WriteResult } from "../../../src/service/index.ts";
 import { isLimiterOperation, LIMITER_CASES, type NaiveLimiter } from "../../counter/naive-limiter.ts";
 import { type Bare, bare, NaiveModel } from "../../counter/naive-model.ts";
 import { PERIOD_CASES } from "../../counter/naive-periods.ts";
+import { PLAN_CASES } from "../../counter/naive-plans.ts";
+import { PlanAudit } from "../../counter/plan-audit.ts";
 import { Violation } from "../violation.ts";
 import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
 
@@ -40,9 +43,10 @@ const CHECK_EVENTS = [
 export const LIMITER_EVENTS: readonly [
   ...typeof LIMITER_CASES,
   ...typeof PERIOD_CASES,
+  ...typeof PLAN_CASES,
   ...typeof SIMULATED_EVENT_CASES,
   ...typeof CHECK_EVENTS,
-] = [...LIMITER_CASES, ...PERIOD_CASES, ...SIMULATED_EVENT_CASES, ...CHECK_EVENTS];
+] = [...LIMITER_CASES, ...PERIOD_CASES, ...PLAN_CASES, ...SIMULATED_EVENT_CASES, ...CHECK_EVENTS];
 
 /** The cluster time runs at half speed while it is ahead, on a clock that may be slow. */
 const SLOWEST_RATE = 0.4;
@@ -136,8 +140,11 @@ export class LimitsHold {
     this.#reads.push({ call, result });
   }
 
-  /** Replays the log through the model, and compares each read with the model at its index. Returns the final state. */
-  ended(): NaiveLimiter {
+  /**
+   * Replays the log through the model, and compares each read with the model at its index. Returns the final state.
+   * @param table - the state after the last entry, whose plans, grants and notices are audited.
+   */
+  ended(table?: WorkingSet): NaiveLimiter {
     const count = (name: string): void => {
       for (const event of LIMITER_EVENTS) if (event === name) this.#options.count(event);
     };
@@ -160,6 +167,8 @@ export class LimitsHold {
       for (const [at, { outcome }] of performed.entries()) compare(`entry ${index}`, outcome, expected[at]);
     }
     checkReadsBefore(Number.POSITIVE_INFINITY);
+    const [problem] = table === undefined ? [] : new PlanAudit().inspect(table, model);
+    if (problem !== undefined) throw new Violation("limits match the model", problem);
     return model.limiter;
   }
 
@@ -224,9 +233,9 @@ function wasPerformed(outcome: Outcome): boolean {
   return !outcome.replayed && (outcome.kind === "done" || !/^(?:IDEMPOTENCY|SESSION)_/.test(outcome.code));
 }
 
-/** Ignores revisions, because this model sees no other writes. */
+/** Ignores revisions and the slot IDs made from them, because this model sees no other writes. */
 function toText(outcome: Bare | undefined): string {
-  return canonicalText(outcome ?? null).replaceAll(/"revision":\d+,/g, "");
+  return canonicalText(outcome ?? null).replaceAll(/"revision":\d+,|"id":"~\d+",/g, "");
 }
 
 function compare(where: string, outcome: Outcome, model: Bare | undefined): void {

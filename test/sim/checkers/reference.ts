@@ -233,7 +233,9 @@ export function canonicalText(value: unknown): string {
   return JSON.stringify(value, (_, part: unknown) => {
     if (typeof part === "bigint") return `${part}n`;
     if (typeof part !== "object" || part === null || Array.isArray(part)) return part;
-    return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
+    return Object.fromEntries(
+      (part instanceof Map ? [...part] : Object.entries(part)).sort(([a], [b]) => (a < b ? -1 : 1)),
+    );
   });
 }
 

@@ -1,0 +1,58 @@
+/** Clients that use plans, grants, slots and labels. limits-hold.ts compares each result with the naive model. */
+
+import type { Prng } from "../../src/base/index.ts";
+import type { Operation, Outcome } from "../../src/counter/index.ts";
+import { PlanDrawer } from "../counter/plan-commands.ts";
+import type { EventQueue } from "./event-queue.ts";
+import type { LimitClients } from "./limit-clients.ts";
+import type { Profile } from "./profile.ts";
+import { START_MS } from "./wall-clock.ts";
+
+const PAUSE_MS_MAX = 25;
+const STEP_MS = 200;
+
+interface PlanClientsOptions {
+  readonly queue: EventQueue;
+  readonly prng: Prng;
+  readonly profile: Profile;
+  readonly limiters: LimitClients;
+}
+
+export class PlanClients {
+  readonly #options: PlanClientsOptions;
+  readonly #drawer: PlanDrawer;
+  /** The policies and plans that no response has confirmed yet. */
+  readonly #missing: Set<Operation>;
+  /** The cluster time of the latest result. */
+  #time = START_MS;
+  #isStopped = false;
+
+  constructor(options: PlanClientsOptions) {
+    this.#options = options;
+    this.#drawer = new PlanDrawer(options.prng, START_MS, STEP_MS);
+    this.#missing = new Set(this.#drawer.setup());
+  }
+
+  start(): void {
+    if (this.#options.profile.billers > 0) this.#next();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #next(): void {
+    const { queue, prng, limiters } = this.#options;
+    if (this.#isStopped) return;
+    queue.after(prng.real() * PAUSE_MS_MAX, () => this.#next());
+    if (!limiters.isUpgraded) return;
+    const operation = this.#missing.size > 0 ? prng.pick([...this.#missing]) : this.#drawer.draw(this.#time);
+    const done = (outcome?: Outcome): void => {
+      if (outcome?.kind !== "done") return;
+      this.#missing.delete(operation);
+      this.#time = outcome.time ?? this.#time;
+    };
+    if (operation.kind === "limit") limiters.send(operation, done);
+    else limiters.write({ operation }, done);
+  }
+}
