@@ -34,7 +34,7 @@ function setUp(hasChecks: boolean) {
 
 it.each([
   { hasChecks: false, count: 32, bytes: 90_000, running: 32 },
-  { hasChecks: true, count: 4, bytes: 9_000, running: 4 },
+  { hasChecks: true, count: 4, bytes: 9_000, running: 2 },
   { hasChecks: true, count: 32, bytes: 90_000, running: 1 },
 ])(
   "starts $running of $count requests at once (checks: $hasChecks)",
@@ -61,12 +61,12 @@ it("lets callers take turns as requests finish or fail", async () => {
 it("gives only the minimum share while the flush is behind, and resumes with a narrow window", async () => {
   const { send, started, load } = setUp(false);
   load.isFlushBehind[0] = 1;
-  await send(20, 6_400);
-  await advance(250);
+  await send(20, 3_200);
+  await advance(120);
   expect(started).toHaveLength(3);
   load.isFlushBehind[0] = 0;
   await advance(10);
-  expect(started).toHaveLength(8);
+  expect(started).toHaveLength(6);
 });
 
 it("refuses the busiest caller when the queue is full, and requests that have waited too long", async () => {
