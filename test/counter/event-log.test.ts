@@ -1,5 +1,6 @@
 import { expect, it, vi } from "vitest";
 import { hash52, Prng } from "../../src/base/index.ts";
+import { CHAINS } from "../../src/counter/event-log/chains.ts";
 import { RUNS, SEGMENTS } from "../../src/counter/event-log/id-index.ts";
 import { EVENT_LOG } from "../../src/counter/event-log/log-rows.ts";
 import {
@@ -149,6 +150,7 @@ it("compares the ID and the counter of every candidate", () => {
 it.each([
   ["an event in a run", EVENT_LOG, 20, "e20"],
   ["an event of the open segment", EVENT_LOG, 35, "e35"],
+  ["a chain", CHAINS, "a", "e20"],
   ["a filter", RUNS, 16, "e20"],
   ["a bucket", RUNS, 17, "e20"],
   ["a segment", SEGMENTS, 16, "e20"],

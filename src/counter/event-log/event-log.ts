@@ -4,7 +4,7 @@
  */
 
 import { assert, defined, digestAdd, digestRemove } from "../../base/index.ts";
-import type { OpenTotals, Sum, Totals } from "../types.ts";
+import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../types.ts";
 import type { MapRows } from "../working-set/map-rows.ts";
 import { SUMS, type SumRows } from "../working-set/sum-rows.ts";
 import type { OpenRows, StoredRows } from "../working-set/table.ts";
@@ -88,6 +88,8 @@ export class EventLog {
     let serial = totals.eventSerial ?? 0;
     const known = this.chain(key);
     if (known !== undefined) countChain(totals, known, -1);
+    else if (this.#sums.sum("chains", key).count > 0) this.#stored.damaged(CHAINS);
+    else this.#sums.put(totals, "chains", key, { count: 1, amount: 0n });
     const chain = known ?? startChain(key, serial, this.#sums.sum("events", key));
     const { first, links } = chain;
     for (const { id, at, label, record } of events) {
@@ -111,6 +113,7 @@ export class EventLog {
     const chain = this.chain(key);
     if (chain === undefined) return;
     this.#chains.put(key, undefined);
+    this.#sums.put(totals, "chains", key, NO_AMOUNTS);
     countChain(totals, chain, -1);
     this.#addDead(totals, {
       first: chain.first,

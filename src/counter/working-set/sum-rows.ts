@@ -10,6 +10,8 @@ type Values = [count: number, amount: string];
 
 /** The sums of one kind form a set, in which the IDs are the keys of the counters. */
 export type SumKind = "holds" | "events";
+/** A row of `chains` says that the counter has a chain in the event log, so that the loss of the chain is noticed. */
+type StoredKind = SumKind | "chains";
 
 /** The memory of a row's values. */
 const VALUE_BYTES = 80;
@@ -39,12 +41,13 @@ const RECENT_MAX = 1_024;
 
 export class SumRows extends KeyedRows<Values> {
   /** Recent reads from the disk, because an entry reads a sum for each command, and again when it stores the sum. */
-  readonly #recent: Readonly<Record<SumKind, Map<string, Values | false>>> = {
+  readonly #recent: Readonly<Record<StoredKind, Map<string, Values | false>>> = {
     holds: new Map(),
     events: new Map(),
+    chains: new Map(),
   };
 
-  protected override read(kind: SumKind, key: string): Values | undefined {
+  protected override read(kind: StoredKind, key: string): Values | undefined {
     const recent = this.#recent[kind];
     const known = recent.get(key);
     if (known !== undefined) return known || undefined;
@@ -59,13 +62,13 @@ export class SumRows extends KeyedRows<Values> {
     super.endFlush();
   }
 
-  sum(kind: SumKind, key: string): Sum {
+  sum(kind: StoredKind, key: string): Sum {
     const values = this.get(kind, key);
     return values === undefined ? NO_AMOUNTS : { count: values[0], amount: BigInt(values[1]) };
   }
 
   /** Updates the digest and `heldCounters`. A sum of nothing has no row. */
-  put(totals: OpenTotals, kind: SumKind, key: string, { count, amount }: Sum): void {
+  put(totals: OpenTotals, kind: StoredKind, key: string, { count, amount }: Sum): void {
     const before = this.get(kind, key);
     if (before === undefined && count === 0) return;
     const hash = (values: Values): number => ROWS.hash({ set: kind, id: key, values });
