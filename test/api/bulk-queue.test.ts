@@ -97,16 +97,21 @@ it.each([
   },
 );
 
+function makeBusyNode() {
+  const metrics = new Metrics(makeBench().service);
+  const bench = makeBench({ metrics });
+  const { cluster } = bench.service;
+  const load = createStateLoad();
+  const view = { ...cluster.view, load };
+  vi.spyOn(cluster, "view", "get").mockReturnValue(view);
+  load.isFlushBehind[0] = 1;
+  return { bench, metrics };
+}
+
 it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
   "delays only large bodies, before it parses them: %s",
   async (path) => {
-    const metrics = new Metrics(makeBench().service);
-    const bench = makeBench({ metrics });
-    const { cluster } = bench.service;
-    const load = createStateLoad();
-    const view = { ...cluster.view, load };
-    vi.spyOn(cluster, "view", "get").mockReturnValue(view);
-    load.isFlushBehind[0] = 1;
+    const { bench, metrics } = makeBusyNode();
     const send = (bytes: number) => post(bench, path, { body: "{}".padEnd(bytes) });
     await send(5_000);
     const delayed = send(5_000);
@@ -117,3 +122,18 @@ it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
     expect((await delayed).status).toBe(400);
   },
 );
+
+it("delays the short lists of a backfill that share a request, but not a single event", async () => {
+  const { bench, metrics } = makeBusyNode();
+  const calls = [30, 30, 30, 1].map((length) => ({
+    path: "/v1/usage",
+    body: {
+      events: Array.from({ length }, (_, id) => ({ policy: "tokens", subject: "acme", event: `${id}` })),
+    },
+  }));
+  const response = post(bench, "/v1/calls", { body: JSON.stringify({ calls }) });
+  await advance(0);
+  expect(metrics.use().bulkWaiting).toBe(2);
+  await advance(100);
+  expect(JSON.parse(await (await response).text()).results).toHaveLength(4);
+});

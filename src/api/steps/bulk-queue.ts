@@ -10,6 +10,8 @@ import { ProblemError } from "../http/problem.ts";
 
 /** A smaller request never waits. */
 export const BULK_BYTES_MIN = 4_096;
+/** The same for a call in a shared request, which may bring hundreds more. One settlement is smaller. */
+export const SHARED_BULK_BYTES_MIN = 1_024;
 /** A request starts while fewer bytes than the window are running. The wide window fills even a slow link. */
 const WIDE_WINDOW_BYTES = 4_194_304;
 const NARROW_WINDOW_BYTES = 16_384;
