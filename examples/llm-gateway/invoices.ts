@@ -8,6 +8,7 @@ import { mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { printExact, type RaftallyClient, type UsageRow } from "../../src/client/index.ts";
 import { writeDurably } from "./files.ts";
+import { FREE_TOKENS } from "./plans.ts";
 
 export interface InvoiceJob {
   readonly client: RaftallyClient;
@@ -57,8 +58,8 @@ async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {
   const { subject, key, start, end, used, granted: prepaid = 0n, parts = [] } = row;
   const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: key });
   // Credits are paid for already. Only the total is rounded.
-  const cents =
-    ((used - prepaid) * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
+  const due = used > prepaid + FREE_TOKENS ? used - prepaid - FREE_TOKENS : 0n;
+  const cents = (due * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
   const models = Object.fromEntries(parts.map(({ label, used }) => [label ?? "other", used]));
   const statement = await readStatement(job, key);
   const invoice = {

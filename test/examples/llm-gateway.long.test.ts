@@ -265,7 +265,11 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
       own.sort(byId).map(({ id, at, tokens }) => ({ id, at, tokens })),
     );
     expect(models, key).toEqual({ small: sum(own) });
-    expect([tokens, cents, unexplained], key).toEqual([sum(own), Math.round((sum(own) * 15) / 100), 0]);
+    expect([tokens, cents, unexplained], key).toEqual([
+      sum(own),
+      Math.round((Math.max(0, sum(own) - 20) * 15) / 100),
+      0,
+    ]);
     expect(await shop.client.events(key, { limit: 0 }), key).toMatchObject({
       recorded: BigInt(tokens),
       count: calls.length,

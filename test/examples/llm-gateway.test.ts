@@ -85,5 +85,5 @@ it("spends the plan and then the credits, sends each notice once, and invoices b
   await client.increment("tick");
   await writeInvoices({ client, policy: "llm-tokens", directory, pageSize: 10 });
   const invoice = JSON.parse(readFileSync(join(directory, "1.json"), "utf8"));
-  expect(invoice).toMatchObject({ tokens: 30, models: { small: 17, large: 13 }, prepaid: 10, cents: 3 });
+  expect(invoice).toMatchObject({ tokens: 30, models: { small: 17, large: 13 }, prepaid: 10, cents: 0 });
 });
