@@ -39,6 +39,13 @@ describe("100 a month, a grant A of 50 until January 20, and a grant B of 200", 
     ["lose a refund to an expired A", [use(180), expireA, record(-40)], 200, [40, 0], [100, 40, 0]],
     ["spend nothing on a released hold", [hold(100), use(60), settle(0)], 290, [0, 0], [60, 0, 0]],
     ["settle from A after it expires", [hold(150), expireA, settle(140)], 200, [40, 0], [100, 40, 0]],
+    [
+      "settle from a later grant if February has spent the reserved one",
+      [expireA, hold(300), february, (api) => api.grant("C", 200), use(300), settle(300)],
+      0,
+      [0, 200, 200],
+      [100, 200, 0],
+    ],
     ["leave overage", [record(380)], 0, [50, 200], [100, 250, 30]],
     [
       "let a new grant pay overage",

@@ -153,6 +153,13 @@ it("starts a new period once, and shows its anchor in the policy", async () => {
   expect(usage).not.toHaveProperty("override");
 });
 
+it("removes the anchor from the policies that the subject leaves", async () => {
+  await api.ok("PUT", FREE, { limits: { api: { max: 1 } } });
+  await assign({ plan: "pro", anchor: "2030-01-05" });
+  await assign({ plan: "free", anchor: null });
+  expect(await api.limit(CALL)).toMatchObject({ resetAt: "2030-02-01T00:00:00.000Z" });
+});
+
 describe("a token's prefixes", () => {
   it.for<[object, string, string, string, object | undefined]>([
     [{}, "tokens:", "PUT", PRO, { limits: { tokens: {} } }],

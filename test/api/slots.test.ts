@@ -1,4 +1,5 @@
 import { beforeEach, expect, it } from "vitest";
+import { CreditBench } from "./credit-kit.ts";
 import { UsageBench } from "./usage-kit.ts";
 
 const JOBS = { policy: "jobs", subject: "acme" };
@@ -48,6 +49,38 @@ it("renews a slot until it has expired", async () => {
   });
   await api.passTo("2030-01-10T12:03:30Z");
   expect(await api.refusal("POST", "/v1/limit", renewal)).toBe("HOLD_NOT_FOUND");
+});
+
+it("makes a retried job wait for a new slot, although its other holds are left", async () => {
+  await api.put("api", { max: 9, window: "1h" });
+  const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "jobs" }] };
+  await api.limit(job);
+  await api.passTo("2030-01-10T12:02:00Z");
+  await api.limit({ ...JOBS, cost: 2 });
+  expect(await api.limit(job)).toMatchObject({ allowed: false });
+  await api.passTo("2030-01-10T12:04:00Z");
+  expect(await api.limit(job)).toMatchObject({ slot: { id: "a" }, limits: [{ used: 1 }, { used: 1 }] });
+});
+
+it("refuses to renew a reservation whose quota is no longer held", async () => {
+  await api.put("api", { max: 9, window: "1h" });
+  await api.put("tokens", { max: 9, per: "month" });
+  const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "tokens" }] };
+  await api.limit(job);
+  await api.passTo("2030-01-10T12:02:00Z");
+  expect(await api.refusal("POST", "/v1/limit", { ...job, renew: true })).toBe("HOLD_NOT_FOUND");
+});
+
+it("takes no slot for an event without a hold, whose repeats it could not recognize", async () => {
+  expect(await api.refusal("POST", "/v1/limit", JOB)).toBe("HOLD_NOT_FOUND");
+});
+
+it("lets a limit token renew a reservation that has a timestamp", async () => {
+  const bench = await CreditBench.start();
+  const { at } = await bench.reserve("a", 1, { hold: "1m" });
+  const renewal = { policy: "tokens", subject: "acme", event: "a", at, hold: "2m", renew: true };
+  const tokens = await bench.tokens({ limit: ["tokens:"] }, { limit: ["jobs:"] });
+  expect(await bench.statuses(tokens, "POST", "/v1/limit", renewal)).toEqual([200, 403]);
 });
 
 it("frees a slot with a usage event, and gives a repeat the same result", async () => {

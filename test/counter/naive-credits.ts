@@ -165,14 +165,14 @@ export class NaiveCredits {
     return { ...bill, included: bill.included + paid, overage: bill.overage - paid };
   }
 
-  #spend(bill: Bill, by: bigint, max: bigint, { at, notifyAt }: Call): Bill {
+  #spend(bill: Bill, by: bigint, max: bigint, { at, notifyAt, reservedAt }: Call): Bill {
     const reaches = (usage: bigint, percent: number): boolean => 100n * usage >= BigInt(percent) * max;
     bill.reached = notifyAt.filter(
       (percent) => max > 0n && !reaches(used(bill), percent) && reaches(used(bill) + by, percent),
     );
     const included = least(by, room(bill, max));
     bill.included += included;
-    bill.overage += this.#draw(bill, by - included, this.#qualifying(bill, at));
+    bill.overage += this.#draw(bill, by - included, this.#qualifying(bill, at, reservedAt !== undefined));
     return bill;
   }
 
@@ -231,9 +231,12 @@ export class NaiveCredits {
     return this.#grants.filter((grant) => grant.subject === subject);
   }
 
-  #qualifying({ subject, period }: Bill, at: number): NaiveGrant[] {
+  #qualifying({ subject, period }: Bill, at: number, settles = false): NaiveGrant[] {
     return this.#own(subject)
-      .filter((grant) => grant.since < period.until && isValid(grant, at) && isValid(grant, period.from))
+      .filter(
+        (grant) =>
+          (settles || grant.since < period.until) && isValid(grant, at) && isValid(grant, period.from),
+      )
       .sort((a, b) => (a.expiresAt ?? NEVER) - (b.expiresAt ?? NEVER));
   }
 

@@ -260,7 +260,8 @@ export class NaiveLimiter {
     if (after === before) return toPlanOutcome(result);
     const setsCalendar = patch.anchor !== undefined || patch.zone !== undefined;
     const replaced = { ...(patch.anchor && { anchor: null }), ...(patch.zone && { zone: null }) };
-    const moved = (setsCalendar ? this.plans.policiesOf(after.plan ?? before.plan) : []).flatMap((name) => {
+    const plans = patch.anchor || patch.zone ? [after.plan] : setsCalendar ? [after.plan, before.plan] : [];
+    const moved = [...new Set(plans.flatMap((plan) => this.plans.policiesOf(plan)))].flatMap((name) => {
       const policy = this.policies.get(name);
       if (policy === undefined || !isConsistent({ ...policy.settings, anchor: "" })) return [];
       const own = patched<OverrideSettings>(policy.overrides.get(subject) ?? {}, replaced);
@@ -481,7 +482,11 @@ export class NaiveLimiter {
       this.#reachedInEvents("checks with another amount");
       return refusal("EVENT_CONFLICT", charges.indexOf(other));
     }
-    if (deciding.some(({ id }) => isRepeat(id, hold))) {
+    const vacant = counters.filter(({ account, id }) => account.kind === "slots" && id?.state === "free");
+    if (!hold && !isUsage && vacant[0] && vacant.length === counters.length)
+      return refusal("HOLD_NOT_FOUND", charges.indexOf(vacant[0]));
+    const isRerun = hold && vacant.length > 0 && counters.every(({ id }) => id?.state !== "recorded");
+    if (!isRerun && deciding.some(({ id }) => isRepeat(id, hold))) {
       const verdicts = charges.map((charge) => this.#repeat(charge, hold));
       for (const { id, isElsewhere, savePeriods } of isDryRun ? [] : charges)
         if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
@@ -495,7 +500,7 @@ export class NaiveLimiter {
       if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)
         return refusal("EXPIRY_PASSED", position);
     }
-    const settles = deciding.some(({ id }) => id?.state === "held");
+    const settles = !hold && deciding.some(({ id }) => id?.state === "held");
     return this.#countAll(charges, check, { settles, isDryRun });
   }
 
@@ -504,7 +509,10 @@ export class NaiveLimiter {
     const now = this.#now;
     const until = hold ? holdExpiry(hold, now) : now;
     if (hold && until <= now) return refusal("EXPIRY_PASSED", 0);
-    const lost = charges.findIndex(({ account, id }) => account.kind === "slots" && id?.state !== "held");
+    const lost = charges.findIndex(
+      ({ account: { kind }, id, closesAt }) =>
+        id?.state === "free" && (kind === "slots" || (kind === "a period" && closesAt > now)),
+    );
     if (hold && (lost >= 0 || charges.every(({ id }) => id?.state !== "held")))
       return refusal("HOLD_NOT_FOUND", Math.max(0, lost));
     const results: Changed[] = [];

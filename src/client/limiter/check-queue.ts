@@ -130,9 +130,13 @@ export class CheckQueue {
           this.#isThrottled = error instanceof RaftallyError && error.code === "TOO_MANY_REQUESTS";
         }
       }
-      // If this fails too, the slot expires.
-      if (this.hasSlots(lane.policies)) this.#freeLostSlot(lane, cost, errors).catch(() => undefined);
-      return { ...this.#decideLocally(lane, cost, requests), error: errors.at(-1) };
+      const outcome = this.#decideLocally(lane, cost, requests);
+      // The repeat counts in the other limits too, which is right only if the request is served. Otherwise the slot expires.
+      const mayRepeat =
+        outcome.kind === "unchecked" || lane.policies.every((name) => this.#concurrentPolicies.has(name));
+      if (mayRepeat && this.hasSlots(lane.policies))
+        this.#freeLostSlot(lane, cost, errors).catch(() => undefined);
+      return { ...outcome, error: errors.at(-1) };
     } finally {
       this.#release(lane, cost);
     }

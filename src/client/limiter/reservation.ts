@@ -22,7 +22,7 @@ interface Client {
 /** A limit in which the reservation has a hold or a slot. */
 interface Held {
   readonly kind: "period" | "window" | "slot";
-  /** Only a period has `at`, which needs the `count` permission. */
+  /** Only a period has `at`. */
   readonly limit: ReservedLimit & { readonly event: string; readonly at?: string };
   readonly by: Int64;
 }

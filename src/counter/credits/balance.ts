@@ -90,8 +90,11 @@ export class Balance {
     return credit;
   }
 
-  /** @param at - the time at which a grant must not have expired. */
-  record(by: bigint, at: number): void {
+  /**
+   * @param at - the time at which a grant must not have expired.
+   * @param settlesHold - admits grants from after the period, because a later period may have spent the reserved one instead.
+   */
+  record(by: bigint, at: number, settlesHold = false): void {
     const excess = by - this.room;
     this.#recorded += by;
     if (by < 0n) return this.#refund(-by);
@@ -100,7 +103,7 @@ export class Balance {
     this.#hasChanged = true;
     this.#ledger.overage += this.#draw(
       excess,
-      this.#grants.filter((grant) => this.#qualifies(grant, at)),
+      this.#grants.filter((grant) => this.#qualifies(grant, at, settlesHold)),
     );
   }
 
@@ -138,11 +141,11 @@ export class Balance {
   }
 
   /** An event that `ifClosed` has moved here cannot use a grant that expired before this period. */
-  #qualifies(grant: Grant, at: number): boolean {
+  #qualifies(grant: Grant, at: number, mayBeLater = false): boolean {
     const { from, until } = this.#period;
     return (
       isLive(grant, Math.max(at, from)) &&
-      (grant.since < until || changeTime(this.#history.owner.policy, grant) < until)
+      (mayBeLater || grant.since < until || changeTime(this.#history.owner.policy, grant) < until)
     );
   }
 

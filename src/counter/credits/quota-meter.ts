@@ -79,7 +79,8 @@ export class QuotaMeter extends CounterMeter {
   override addEvent(event: NewEvent, isUsage: boolean): bigint {
     const by = super.addEvent(event, isUsage);
     const { at, reservedAt = isUsage ? at : this.#checkedAt } = this.#quota;
-    if (event.heldUntil === undefined) this.#balance.record(by, reservedAt);
+    if (event.heldUntil === undefined)
+      this.#balance.record(by, reservedAt, this.#quota.reservedAt !== undefined);
     return by;
   }
 

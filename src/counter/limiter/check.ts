@@ -28,6 +28,10 @@ const NOT_HELD: CommandRefusal = {
   code: "HOLD_NOT_FOUND",
   detail: "The hold has expired, or was settled or released.",
 };
+const NO_SLOT: CommandRefusal = {
+  code: "HOLD_NOT_FOUND",
+  detail: "No slot has this ID. To take a slot with your own ID, add hold.",
+};
 
 export type Decision =
   /** `changed` has the meters and periods that must be stored, in order. */
@@ -49,7 +53,7 @@ export function decide(view: LimitView, rules: RuleRows, check: Check): Decision
   if (check.change !== undefined) return changeHolds(view, charges, hold);
   if (hold !== undefined && limits[0]?.event === undefined && !charges.some(hasSlots))
     return { refusal: NO_EVENT, position: 0 };
-  const call = classifyCall(charges, hold !== undefined);
+  const call = classifyWithSlots(charges, check);
   if (typeof call === "object") return call;
   if (call === "duplicate") {
     const changed = charges
@@ -78,6 +82,20 @@ function hasSlots({ meter }: Charge): boolean {
   return meter instanceof SlotMeter;
 }
 
+function classifyWithSlots(
+  charges: readonly Charge[],
+  { hold, isUsage }: Check,
+): ReturnType<typeof classifyCall> {
+  const call = classifyCall(charges, hold !== undefined);
+  const position = charges.findIndex((charge) => hasSlots(charge) && charge.event?.state === "free");
+  if (position < 0 || isUsage === true) return call;
+  // A job that is retried after it has lost its slot needs a new one, although its other holds are left.
+  if (hold !== undefined) return charges.some(({ event }) => event?.state === "recorded") ? call : "new";
+  // No counter would remember the ID, so each repeat would take another slot.
+  const isForgotten = charges.every((charge) => hasSlots(charge) || charge.event === undefined);
+  return call === "new" && isForgotten ? { refusal: NO_SLOT, position } : call;
+}
+
 /** @param hold - renews the event's slots and holds. Without it, its slots are freed. */
 function changeHolds({ time }: LimitView, charges: readonly Charge[], hold: Check["hold"]): Decision {
   const changed: Pick<Meter, "store">[] = [];
@@ -85,8 +103,9 @@ function changeHolds({ time }: LimitView, charges: readonly Charge[], hold: Chec
   for (const [position, { meter, event }] of charges.entries()) {
     const until = hold === undefined ? time : holdExpiry(time, hold, event);
     const row = event?.state === "held" ? event.hold : undefined;
+    const mustBeHeld = meter instanceof SlotMeter || (event?.hasPeriod === true && event.closesAt > time);
+    if (hold !== undefined && mustBeHeld && event?.state === "free") return { refusal: NOT_HELD, position };
     if (meter instanceof SlotMeter) {
-      if (row === undefined && hold !== undefined) return { refusal: NOT_HELD, position };
       meter.renew(until);
       changed.push(meter);
     } else if (row?.hold !== undefined && hold !== undefined) {

@@ -82,7 +82,9 @@ export function decideAssignment(
   const after = assignmentAt(applyPatch(before, operation), stamp.since);
   if (after.plan === undefined && (patch.anchor ?? patch.zone)) return NO_PLAN;
   const movesCalendars = patch.anchor !== undefined || patch.zone !== undefined;
-  const moved = listPolicies(movesCalendars ? plans.plan(after.plan ?? before.plan)?.limits : undefined)
+  // A removal also reaches the policies that the subject leaves.
+  const reached = (patch.anchor ?? patch.zone) ? [after] : [after, before];
+  const moved = (movesCalendars ? listPolicies(...reached.map(({ plan }) => plans.plan(plan)?.limits)) : [])
     .flatMap((name) => rules.policy(name) ?? [])
     .filter(({ settings }) => takesAnchor(settings.unit));
   const calendars = moved.map((policy) =>
