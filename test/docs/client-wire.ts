@@ -155,10 +155,11 @@ function translateFields({ properties = {}, required = [] }: JsonSchema, indent:
   let types = "";
   let readers = "";
   for (const [name, field] of Object.entries(properties)) {
-    const { type, reader } = translate(field.anyOf?.[0] ?? field, inner);
+    const notNull = Array.isArray(field.type) ? { ...field, type: field.type[0] } : field.anyOf?.[0];
+    const { type, reader } = translate(notNull ?? field, inner);
     // The reader `optional` drops a field that is null.
-    const isRequired = required.includes(name) && field.anyOf === undefined;
-    const description = field.anyOf ? field.description?.replace(/\bnull\b/, "absent") : field.description;
+    const isRequired = required.includes(name) && notNull === undefined;
+    const description = notNull ? field.description?.replace(/\bnull\b/, "absent") : field.description;
     if (description !== undefined) types += `${inner}/** ${description} */\n`;
     types += `${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`;
     readers += `${inner}${name}: ${isRequired ? reader : `optional(${reader})`},\n`;

@@ -122,7 +122,7 @@ const putGrant = route({
         minimum: 1,
         description: "The credit, in the unit of the policy's `max`",
       }),
-      expires: expiry(undefined, "When the unspent part is forfeited").optional(),
+      expires: expiry<never>(undefined, "When the unspent part is forfeited").optional(),
     }),
     missing: 'a grant needs a body such as {"amount":500}',
     examples: { paid: { amount: 200_000 }, bonus: { amount: 5_000, expires: "90d" } },

@@ -1,6 +1,17 @@
 /** Generated from src/schemas by `npm run docs`. Do not edit. */
 
-import { boolean, int64, list, number, object, oneOf, optional, type Readers, string } from "./readers.ts";
+import {
+  boolean,
+  int64,
+  list,
+  number,
+  object,
+  oneOf,
+  optional,
+  type Readers,
+  record,
+  string,
+} from "./readers.ts";
 
 export interface CounterRow {
   /** The counter's key */
@@ -365,6 +376,7 @@ export const Holds: Readers<Holds> = {
 export interface RecordedEvent {
   /** The event's ID */
   readonly event: string;
+  readonly label?: string;
   /** The amount that was counted */
   readonly by: bigint;
   /** Only if a limit changed the amount: the amount in the request */
@@ -382,6 +394,7 @@ export interface RecordedEvent {
 }
 export const RecordedEvent: Readers<RecordedEvent> = {
   event: string,
+  label: optional(string),
   by: int64,
   requested: optional(int64),
   reserved: optional(int64),
@@ -437,6 +450,16 @@ export const Statement: Readers<Statement> = {
   ageMs: optional(number),
 };
 
+export interface Warning {
+  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, and `OTHER_PERIOD` for a history */
+  readonly code: string;
+  readonly detail: string;
+}
+export const Warning: Readers<Warning> = {
+  code: string,
+  detail: string,
+};
+
 export interface PeriodValue {
   /** The period's name. The key of the period's counter is the requested key, followed by a colon and this name */
   readonly period: string;
@@ -465,6 +488,8 @@ export interface History {
   readonly total: bigint;
   /** The part of the amount that is held. Absent if nothing is held */
   readonly held?: bigint;
+  /** Only if the history is empty, and the key's policy has another `per` */
+  readonly warnings?: readonly Warning[];
   readonly periods: readonly PeriodValue[];
   /** The index of the Raft log entry that this response reflects. Pass it as `minIndex` to make a read include that entry */
   readonly index: number;
@@ -479,6 +504,7 @@ export const History: Readers<History> = {
   to: string,
   total: int64,
   held: optional(int64),
+  warnings: optional(list(object(Warning))),
   periods: list(object(PeriodValue)),
   index: number,
   term: number,
@@ -535,6 +561,38 @@ export const Top: Readers<Top> = {
   ageMs: optional(number),
 };
 
+export interface Grant {
+  readonly id: string;
+  readonly state: "live" | "spent" | "expired" | "voided";
+  readonly amount: bigint;
+  /** The recorded usage that the grant has paid for */
+  readonly used: bigint;
+  /** What can still be spent, ignoring holds; 0 unless the grant is live */
+  readonly remaining: bigint;
+  readonly grantedAt: string;
+  /** Absent if the grant never expires */
+  readonly expiresAt?: string;
+}
+export const Grant: Readers<Grant> = {
+  id: string,
+  state: oneOf("live", "spent", "expired", "voided"),
+  amount: int64,
+  used: int64,
+  remaining: int64,
+  grantedAt: string,
+  expiresAt: optional(string),
+};
+
+export interface Slot {
+  /** Send it as `event` to renew or release the slot */
+  readonly id: string;
+  readonly expiresAt: string;
+}
+export const Slot: Readers<Slot> = {
+  id: string,
+  expiresAt: string,
+};
+
 export interface LimitVerdict {
   /** If false, nothing was counted */
   readonly allowed: boolean;
@@ -558,7 +616,7 @@ export interface LimitVerdict {
   readonly resetAfterMs?: number;
   /** The length of the window or period, or the time that a full bucket takes to drain */
   readonly windowMs?: number;
-  /** The key of the counter. Sliding windows and buckets have none */
+  /** The key of the counter. Only periods and fixed limits have one */
   readonly key?: string;
   /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
   readonly retryAfterMs?: number;
@@ -570,6 +628,9 @@ export interface LimitVerdict {
   readonly by?: bigint;
   /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
   readonly at?: string;
+  readonly slot?: Slot;
+  /** True if the request has freed a slot; otherwise absent */
+  readonly released?: boolean;
 }
 export const LimitVerdict: Readers<LimitVerdict> = {
   allowed: boolean,
@@ -589,6 +650,8 @@ export const LimitVerdict: Readers<LimitVerdict> = {
   duplicate: optional(boolean),
   by: optional(int64),
   at: optional(string),
+  slot: optional(object(Slot)),
+  released: optional(boolean),
 };
 
 export interface LimitResult {
@@ -614,7 +677,7 @@ export interface LimitResult {
   readonly resetAfterMs?: number;
   /** The length of the window or period, or the time that a full bucket takes to drain */
   readonly windowMs?: number;
-  /** The key of the counter. Sliding windows and buckets have none */
+  /** The key of the counter. Only periods and fixed limits have one */
   readonly key?: string;
   /** 0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or absent if it never fits */
   readonly retryAfterMs?: number;
@@ -626,6 +689,9 @@ export interface LimitResult {
   readonly by?: bigint;
   /** With `by`: the event's timestamp. Send it when you settle a reservation, to bill the same period */
   readonly at?: string;
+  readonly slot?: Slot;
+  /** True if the request has freed a slot; otherwise absent */
+  readonly released?: boolean;
   /** Only with `limits`: the index of the limit that the other fields describe. That is the limit with the longest wait if the call is refused, and otherwise the enforced limit with the least left */
   readonly position?: number;
   /** Only with `limits`: the result of each. Here, `allowed` says whether that limit had room */
@@ -649,24 +715,16 @@ export const LimitResult: Readers<LimitResult> = {
   duplicate: optional(boolean),
   by: optional(int64),
   at: optional(string),
+  slot: optional(object(Slot)),
+  released: optional(boolean),
   position: optional(number),
   limits: optional(list(object(LimitVerdict))),
-};
-
-export interface Warning {
-  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON` or `NEW_PERIOD_IGNORED` for a change of a rule, and `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage */
-  readonly code: string;
-  readonly detail: string;
-}
-export const Warning: Readers<Warning> = {
-  code: string,
-  detail: string,
 };
 
 export interface Policy {
   readonly name: string;
   readonly max: bigint;
-  readonly algorithm: "fixed" | "sliding" | "bucket";
+  readonly algorithm: "fixed" | "sliding" | "bucket" | "concurrent";
   readonly window?: string;
   readonly burst?: bigint;
   readonly per?: string;
@@ -674,6 +732,7 @@ export interface Policy {
   readonly anchor?: string;
   readonly expires?: string;
   readonly lateEvents?: string;
+  readonly notifyAt?: readonly number[];
   readonly subjects?: "ip";
   readonly enforce: boolean;
   /** The number of subjects that have an override */
@@ -686,7 +745,7 @@ export interface Policy {
 export const Policy: Readers<Policy> = {
   name: string,
   max: int64,
-  algorithm: oneOf("fixed", "sliding", "bucket"),
+  algorithm: oneOf("fixed", "sliding", "bucket", "concurrent"),
   window: optional(string),
   burst: optional(int64),
   per: optional(string),
@@ -694,6 +753,7 @@ export const Policy: Readers<Policy> = {
   anchor: optional(string),
   expires: optional(string),
   lateEvents: optional(string),
+  notifyAt: optional(list(number)),
   subjects: optional(oneOf("ip")),
   enforce: boolean,
   overrides: number,
@@ -772,10 +832,13 @@ export interface SubjectUsage {
   readonly resetAfterMs?: number;
   /** The length of the window or period, or the time that a full bucket takes to drain */
   readonly windowMs?: number;
-  /** The key of the counter. Sliding windows and buckets have none */
+  /** The key of the counter. Only periods and fixed limits have one */
   readonly key?: string;
   readonly enforce: boolean;
+  /** Absent if the subject has no override */
   readonly override?: OverrideFields;
+  /** The fields of the subject's plan, and the anchor and zone that were set with a plan. The override beats them. Absent if there are none */
+  readonly fromPlan?: OverrideFields;
 }
 export const SubjectUsage: Readers<SubjectUsage> = {
   subject: string,
@@ -789,6 +852,7 @@ export const SubjectUsage: Readers<SubjectUsage> = {
   key: optional(string),
   enforce: boolean,
   override: optional(object(OverrideFields)),
+  fromPlan: optional(object(OverrideFields)),
 };
 
 export interface PolicyActivity {
@@ -841,8 +905,8 @@ export const LimitActivity: Readers<LimitActivity> = {
 };
 
 export interface UsageResult {
-  /** `duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace */
-  readonly status: "counted" | "duplicate" | "conflict" | "tooLate" | "ignored";
+  /** `duplicate`: the event was recorded before. `conflict`: its ID was recorded with another amount, or the counter would overflow. `tooLate`: its period is closed or has expired. `ignored`: the policy has a fixed window, in which the ID has no hold to replace. `released`: the policy is a concurrency limit, in which the ID no longer has a slot */
+  readonly status: "counted" | "duplicate" | "conflict" | "tooLate" | "ignored" | "released";
   /** For `conflict` and `tooLate`: the error code */
   readonly code?: string;
   /** For `conflict`, `tooLate` and `ignored`: the reason */
@@ -861,7 +925,7 @@ export interface UsageResult {
   readonly remaining?: bigint;
 }
 export const UsageResult: Readers<UsageResult> = {
-  status: oneOf("counted", "duplicate", "conflict", "tooLate", "ignored"),
+  status: oneOf("counted", "duplicate", "conflict", "tooLate", "ignored", "released"),
   code: optional(string),
   detail: optional(string),
   expired: optional(boolean),
@@ -871,6 +935,19 @@ export const UsageResult: Readers<UsageResult> = {
   held: optional(int64),
   limit: optional(int64),
   remaining: optional(int64),
+};
+
+export interface UsagePart {
+  /** With `groupBy=label`; absent for the rest of `used` */
+  readonly label?: string;
+  /** With `groupBy=day`: the date in UTC; absent for the rest of `used` */
+  readonly day?: string;
+  readonly used: bigint;
+}
+export const UsagePart: Readers<UsagePart> = {
+  label: optional(string),
+  day: optional(string),
+  used: int64,
 };
 
 export interface UsageRow {
@@ -892,6 +969,14 @@ export interface UsageRow {
   readonly closed: boolean;
   /** When the period closes or closed; absent for never */
   readonly closesAt?: string;
+  /** The part of `used` that is neither `granted` nor `overage` */
+  readonly included: bigint;
+  /** The part of `used` that grants have paid for */
+  readonly granted: bigint;
+  /** The part of `used` that was recorded beyond the limit and the grants */
+  readonly overage: bigint;
+  /** Only with `groupBy`: subtotals that add up to `used` */
+  readonly parts?: readonly UsagePart[];
 }
 export const UsageRow: Readers<UsageRow> = {
   subject: string,
@@ -904,6 +989,10 @@ export const UsageRow: Readers<UsageRow> = {
   limit: int64,
   closed: boolean,
   closesAt: optional(string),
+  included: int64,
+  granted: int64,
+  overage: int64,
+  parts: optional(list(object(UsagePart))),
 };
 
 export interface UsagePage {
@@ -925,6 +1014,225 @@ export const UsagePage: Readers<UsagePage> = {
   closedTo: optional(string),
   warnings: optional(list(object(Warning))),
   next: optional(string),
+};
+
+export interface GrantChange {
+  readonly id: string;
+  readonly state: "live" | "spent" | "expired" | "voided";
+  readonly amount: bigint;
+  /** The recorded usage that the grant has paid for */
+  readonly used: bigint;
+  /** What can still be spent, ignoring holds; 0 unless the grant is live */
+  readonly remaining: bigint;
+  readonly grantedAt: string;
+  /** Absent if the grant never expires */
+  readonly expiresAt?: string;
+  /** False if the ID had already been granted, or already been voided */
+  readonly changed: boolean;
+}
+export const GrantChange: Readers<GrantChange> = {
+  id: string,
+  state: oneOf("live", "spent", "expired", "voided"),
+  amount: int64,
+  used: int64,
+  remaining: int64,
+  grantedAt: string,
+  expiresAt: optional(string),
+  changed: boolean,
+};
+
+export interface Grants {
+  readonly grants: readonly Grant[];
+  /** The `cursor` for the next page. Absent on the last page */
+  readonly next?: string;
+}
+export const Grants: Readers<Grants> = {
+  grants: list(object(Grant)),
+  next: optional(string),
+};
+
+export interface Notice {
+  /** Continues after this notice. It also identifies the notice */
+  readonly cursor: string;
+  /** `threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up */
+  readonly kind: "threshold" | "exhausted";
+  readonly policy: string;
+  readonly subject: string;
+  /** True if `subject` is only the beginning of a long subject; otherwise absent */
+  readonly shortened?: boolean;
+  /** The key of the period's counter. It identifies the period of this subject */
+  readonly key: string;
+  /** Only for `threshold`: the item of the policy's `notifyAt` */
+  readonly percent?: number;
+  /** The period's recorded usage right after the write */
+  readonly used: bigint;
+  /** The subject's `max` for the period at that time, without grants */
+  readonly limit: bigint;
+  readonly recordedAt: string;
+}
+export const Notice: Readers<Notice> = {
+  cursor: string,
+  kind: oneOf("threshold", "exhausted"),
+  policy: string,
+  subject: string,
+  shortened: optional(boolean),
+  key: string,
+  percent: optional(number),
+  used: int64,
+  limit: int64,
+  recordedAt: string,
+};
+
+export interface Notices {
+  readonly notices: readonly Notice[];
+  /** The `cursor` for the next request, even if this page is empty */
+  readonly cursor: string;
+  /** False if the page ends with the cluster's latest notice */
+  readonly more: boolean;
+  /** True if notices between the request's cursor and this page may be lost */
+  readonly gap: boolean;
+}
+export const Notices: Readers<Notices> = {
+  notices: list(object(Notice)),
+  cursor: string,
+  more: boolean,
+  gap: boolean,
+};
+
+export interface PlanLimit {
+  readonly max?: bigint;
+  readonly burst?: bigint;
+  readonly enforce?: boolean;
+}
+export const PlanLimit: Readers<PlanLimit> = {
+  max: optional(int64),
+  burst: optional(int64),
+  enforce: optional(boolean),
+};
+
+export interface Plan {
+  readonly name: string;
+  /** By the name of the policy */
+  readonly limits: Readonly<Record<string, PlanLimit>>;
+  /** The number of subjects that have the plan, or are scheduled to */
+  readonly subjects: number;
+  /** Only in the response to a change: false if everything was as requested already */
+  readonly changed?: boolean;
+}
+export const Plan: Readers<Plan> = {
+  name: string,
+  limits: record(object(PlanLimit)),
+  subjects: number,
+  changed: optional(boolean),
+};
+
+export interface Plans {
+  readonly plans: readonly Plan[];
+}
+export const Plans: Readers<Plans> = {
+  plans: list(object(Plan)),
+};
+
+export interface ScheduledChange {
+  /** The later plan, or absent if the subject will have none */
+  readonly plan?: string;
+  readonly from: string;
+}
+export const ScheduledChange: Readers<ScheduledChange> = {
+  plan: optional(string),
+  from: string,
+};
+
+export interface Assignment {
+  readonly subject: string;
+  /** Absent if the subject has no plan */
+  readonly plan?: string;
+  readonly next?: ScheduledChange;
+  /** The zone that was last set with the plan */
+  readonly zone?: string;
+  /** The anchor that was last set with the plan */
+  readonly anchor?: string;
+  /** Only in the response to a change: false if everything was as requested already */
+  readonly changed?: boolean;
+  /** Reasons why an invoice may be wrong or missing. Absent if there are none */
+  readonly warnings?: readonly Warning[];
+}
+export const Assignment: Readers<Assignment> = {
+  subject: string,
+  plan: optional(string),
+  next: optional(object(ScheduledChange)),
+  zone: optional(string),
+  anchor: optional(string),
+  changed: optional(boolean),
+  warnings: optional(list(object(Warning))),
+};
+
+export interface SubjectLimit {
+  readonly policy: string;
+  /** Where `limit` comes from */
+  readonly source: "override" | "plan" | "policy";
+  readonly subject: string;
+  /** The most that can be used at once: `max`, or the `burst` of a bucket */
+  readonly limit: bigint;
+  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
+  readonly used: bigint;
+  /** How much is reserved. Absent if nothing is held */
+  readonly held?: bigint;
+  /** How much is left; never negative. After a credit, it can exceed `limit` */
+  readonly remaining: bigint;
+  /** When the whole limit is available again if nothing more is counted; absent for never */
+  readonly resetAt?: string;
+  /** The time until `resetAt`, by the cluster's clock */
+  readonly resetAfterMs?: number;
+  /** The length of the window or period, or the time that a full bucket takes to drain */
+  readonly windowMs?: number;
+  /** The key of the counter. Only periods and fixed limits have one */
+  readonly key?: string;
+  readonly enforce: boolean;
+  /** Absent if the subject has no override */
+  readonly override?: OverrideFields;
+  /** The fields of the subject's plan, and the anchor and zone that were set with a plan. The override beats them. Absent if there are none */
+  readonly fromPlan?: OverrideFields;
+  /** The live grants, in the order in which they are spent */
+  readonly grants: readonly Grant[];
+}
+export const SubjectLimit: Readers<SubjectLimit> = {
+  policy: string,
+  source: oneOf("override", "plan", "policy"),
+  subject: string,
+  limit: int64,
+  used: int64,
+  held: optional(int64),
+  remaining: int64,
+  resetAt: optional(string),
+  resetAfterMs: optional(number),
+  windowMs: optional(number),
+  key: optional(string),
+  enforce: boolean,
+  override: optional(object(OverrideFields)),
+  fromPlan: optional(object(OverrideFields)),
+  grants: list(object(Grant)),
+};
+
+export interface Subject {
+  readonly subject: string;
+  /** Absent if the subject has no plan */
+  readonly plan?: string;
+  readonly next?: ScheduledChange;
+  /** The zone that was last set with the plan */
+  readonly zone?: string;
+  /** The anchor that was last set with the plan */
+  readonly anchor?: string;
+  /** Sorted by policy */
+  readonly limits: readonly SubjectLimit[];
+}
+export const Subject: Readers<Subject> = {
+  subject: string,
+  plan: optional(string),
+  next: optional(object(ScheduledChange)),
+  zone: optional(string),
+  anchor: optional(string),
+  limits: list(object(SubjectLimit)),
 };
 
 export interface Leader {
