@@ -179,7 +179,10 @@ it.for([
 it.for([
   ["policies and limit checks", limiterHistory],
   ["the events of limits", usageHistory],
-  ["plans, grants and slots", planHistory],
+  [
+    "plans, grants and slots",
+    (seed: number, entries: number, _legacyEntries: number) => planHistory(seed, entries),
+  ],
 ] as const)("keeps the stored periods of %s, through evictions, flushes and crashes", ([, makeHistory]) => {
   let periodRows = 0;
   for (let seed = 1; seed <= 4 + cases(8); seed++) {

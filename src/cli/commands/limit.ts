@@ -76,7 +76,9 @@ export const limitCommand = command({
     return explainingErrors(parsed, terminal, `check the limit "${parsed.positionals[0]}"`, async () => {
       const options = { dryRun, ...omitUndefined({ idempotencyKey }) };
       const { position, limits, ...result } = await createClient(parsed.values).limit(limit, options);
-      terminal.out(json ? printExact(result) : formatResult(result));
+      terminal.out(
+        json ? printExact({ ...result, slot: result.slot && { ...result.slot } }) : formatResult(result),
+      );
       if (!json) noteEvent(terminal, result);
       if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
       return result.allowed ? EXIT.done : EXIT.limited;
