@@ -116,9 +116,9 @@ it("shows each limit with its source, usage, holds and grants", async () => {
 it("shows the plan of an address's network", async () => {
   await api.put("a", { max: 1, window: "1m", subjects: "ip" });
   await api.ok("PUT", FREE, { limits: { a: { max: 9 } } });
-  await api.ok("PATCH", "/v1/subjects/2001:db8::%2F64", { plan: "free" });
+  await api.ok("PATCH", "/v1/subjects/2001:db8:0:0::%2F64", { plan: "free" });
   expect(await api.get("/v1/subjects/2001:db8::1")).toMatchObject({
-    limits: [{ subject: "2001:db8::/64", source: "plan", limit: 9 }, {}, {}],
+    limits: [{ subject: "2001:db8:0:0::/64", source: "plan", limit: 9 }, {}, {}],
   });
 });
 
@@ -137,6 +137,7 @@ it("starts a new period once, and shows its anchor in the policy", async () => {
   await api.limit({ ...CALL, cost: 10 });
   api.goTo("2030-01-10T13:00:00Z");
   await assign(SUBSCRIBED);
+  api.service.time += 1;
   await api.limit(CALL);
   await assign({ plan: "free" });
   expect(await assign(SUBSCRIBED)).toMatchObject({
