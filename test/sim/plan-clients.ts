@@ -8,8 +8,8 @@ import type { LimitClients } from "./limit-clients.ts";
 import type { Profile } from "./profile.ts";
 import { START_MS } from "./wall-clock.ts";
 
-const PAUSE_MS_MAX = 25;
-const STEP_MS = 200;
+const PAUSE_MS_MAX = 15;
+const STEP_MS = 300;
 
 interface PlanClientsOptions {
   readonly queue: EventQueue;

@@ -239,6 +239,7 @@ function decodeCheck([
     const events = wire.decodeArray(ids);
     for (const [at, limit] of limits.entries()) limit.event = wire.decodeString(events[at]);
   }
+  if (isChange && isRelease === true && wire.isSet(expiry)) throw new MalformedBytes("a release has no hold");
   if (isChange)
     return isRelease === true
       ? { kind: "limit", limits, change: "release" }
