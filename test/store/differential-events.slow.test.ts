@@ -77,7 +77,9 @@ function flushAndDump(machine: Current, path: string): unknown {
   machine.write();
   const database = openToRead(path);
   try {
-    return dump(database).rows;
+    const { rows } = dump(database);
+    // A node that has restarted leaves removed events out of its next run (see id-index.ts).
+    return { ...rows, event_runs: rows["event_runs"]?.length };
   } finally {
     database.close();
   }
