@@ -29,9 +29,13 @@ export { applyPayload } from "./apply/apply.ts";
 export { isExpiredPeriod } from "./apply/results.ts";
 export { ScratchView } from "./apply/scratch.ts";
 export { changeTime, readPast } from "./billing/past.ts";
-export type { ListedPeriod } from "./billing/queries.ts";
+export type { ListedPeriod, PeriodAmounts } from "./billing/queries.ts";
 export type { InferredPeriod, PeriodProposal } from "./billing/types.ts";
 export type { Command, DecodedPayload, IdempotencyToken, Item, Payload } from "./commands.ts";
+export { isLive } from "./credits/account.ts";
+export type { GrantResult, PutGrant } from "./credits/grant-changes.ts";
+export { NOTICE_KEPT_MS, NOTICES_KEPT } from "./credits/notices.ts";
+export { type Grant, LIVE_GRANTS_MAX, type Notice } from "./credits/types.ts";
 export { DATABASE_PREFIX } from "./databases.ts";
 export { type Bundle, countGrowingItems, encodeBundle, joinBundles, mayChange } from "./encoding/bundle.ts";
 export { type BundleTag, readTags } from "./encoding/bundle-tags.ts";
@@ -53,26 +57,8 @@ export {
   unpackOutcomes,
 } from "./encoding/outcome-columns.ts";
 export { MalformedBytes } from "./encoding/wire.ts";
-export type { PeriodAmounts } from "./billing/queries.ts";
-export { isLive } from "./credits/account.ts";
-export type { GrantResult, PutGrant } from "./credits/grant-changes.ts";
-export { NOTICE_KEPT_MS, NOTICES_KEPT } from "./credits/notices.ts";
-export { type Grant, LIVE_GRANTS_MAX, type Notice } from "./credits/types.ts";
-export { type Grouping, LABEL_BYTES_MAX, LABELS_MAX } from "./event-log/subtotals.ts";
-export { availableAmount } from "./limiter/verdict.ts";
-export { decodeGrantResult } from "./operations/grant.ts";
-export { decodeAssignmentResult, decodePlanResult } from "./operations/plan.ts";
-export type { Assign } from "./plans/assignments.ts";
-export { listPolicies, type PutPlan } from "./plans/plan-changes.ts";
-export {
-  type Assignment,
-  type AssignmentPatch,
-  PLAN_LIMITS_MAX,
-  type Plan,
-  type PlanLimit,
-  type PlanLimits,
-} from "./plans/types.ts";
 export { CHAINS } from "./event-log/chains.ts";
+export { type Grouping, LABEL_BYTES_MAX, LABELS_MAX } from "./event-log/subtotals.ts";
 export type { EventResult } from "./events/event-result.ts";
 export { idSetName } from "./events/id-sets.ts";
 export { type ListedEvent, readStatement, type Statement, type StatementQuery } from "./events/statement.ts";
@@ -115,7 +101,7 @@ export {
   type Rule,
   type RulePatch,
 } from "./limiter/types.ts";
-export { isRefusal, type Verdict } from "./limiter/verdict.ts";
+export { availableAmount, isRefusal, type Verdict } from "./limiter/verdict.ts";
 export { type Add, isPlain, parseExceededLimit } from "./operations/add.ts";
 export { changesOf, definitionOf, isListed, type Operation } from "./operations/all.ts";
 export type { Batch } from "./operations/batch.ts";
@@ -123,6 +109,7 @@ export type { Change } from "./operations/changes.ts";
 export type { Delete } from "./operations/delete.ts";
 export type { SetExpiry } from "./operations/expire.ts";
 export { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from "./operations/fields.ts";
+export { decodeGrantResult } from "./operations/grant.ts";
 export { type CheckLimits, isExtendedCheck } from "./operations/limit.ts";
 export {
   LIST_BYTES_MAX,
@@ -135,6 +122,7 @@ export {
   SMALL_READS_MAX,
   type Watched,
 } from "./operations/list.ts";
+export { decodeAssignmentResult, decodePlanResult } from "./operations/plan.ts";
 export { decodeRuleResult } from "./operations/policy.ts";
 export type { Read } from "./operations/read.ts";
 export type { ResizeHold } from "./operations/resize-hold.ts";
@@ -153,6 +141,16 @@ export {
   perOf,
   takesAnchor,
 } from "./periods/periods.ts";
+export type { Assign } from "./plans/assignments.ts";
+export { listPolicies, type PutPlan } from "./plans/plan-changes.ts";
+export {
+  type Assignment,
+  type AssignmentPatch,
+  PLAN_LIMITS_MAX,
+  type Plan,
+  type PlanLimit,
+  type PlanLimits,
+} from "./plans/types.ts";
 export {
   addsData,
   commandProblem,

@@ -10,9 +10,9 @@ import { SUMS, type SumRows } from "../working-set/sum-rows.ts";
 import type { OpenRows, StoredRows } from "../working-set/table.ts";
 import { CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
 import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
-import { type Grouping, SUBTOTALS, type SubtotalRows } from "./subtotals.ts";
 import { IdIndex } from "./id-index.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
+import { type Grouping, SUBTOTALS, type SubtotalRows } from "./subtotals.ts";
 
 export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "label" | "record">;
 

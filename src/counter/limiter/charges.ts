@@ -5,6 +5,8 @@ import type { CommandRefusal } from "../apply/transaction.ts";
 import { LimitHistory } from "../billing/limit-history.ts";
 import { PeriodCharge, type PeriodWrites } from "../billing/period-charge.ts";
 import { SubjectPeriods } from "../billing/subject-periods.ts";
+import type { StoredPeriod } from "../billing/types.ts";
+import { QuotaMeter } from "../credits/quota-meter.ts";
 import { chooseCandidate, periodKeys } from "../legacy-limits/period-target.ts";
 import { WeightedWindow } from "../legacy-limits/weighted-window.ts";
 import { keyInPeriod } from "../periods/periods.ts";
@@ -15,10 +17,8 @@ import { isSubjectOutdated } from "./ip-subjects.ts";
 import { findEvent, type OpenEvent } from "./limit-events.ts";
 import { Bucket, CounterMeter, type CounterTarget, type LimitView, type Meter } from "./meters.ts";
 import { calendarSerial, NO_POLICY, POLICY_CHANGED } from "./rules.ts";
-import type { StoredPeriod } from "../billing/types.ts";
-import { QuotaMeter } from "../credits/quota-meter.ts";
-import { SLOTS_SUFFIX, SlotMeter } from "./slots.ts";
 import { SlidingWindow } from "./sliding-window.ts";
+import { SLOTS_SUFFIX, SlotMeter } from "./slots.ts";
 import { type Limit, limitKey, type Rule } from "./types.ts";
 
 /** The last segment of the counter of a policy's fixed window. */

@@ -11,8 +11,8 @@ import type { RuleRows } from "../working-set/rule-rows.ts";
 import { type Charge, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall, type EventStep, holdExpiry } from "./limit-events.ts";
 import { CounterMeter, type LimitView, type Meter } from "./meters.ts";
-import type { Check } from "./types.ts";
 import { DEFAULT_SLOT_HOLD, SlotMeter } from "./slots.ts";
+import type { Check } from "./types.ts";
 import { availableAmount, type Verdict } from "./verdict.ts";
 
 const SHARED_COUNT: CommandRefusal = {

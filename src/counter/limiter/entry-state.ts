@@ -9,15 +9,15 @@ import type { Referral, StoredPeriod } from "../billing/types.ts";
 import { putNotice } from "../credits/notices.ts";
 import type { Notice } from "../credits/types.ts";
 import type { Wire } from "../encoding/wire.ts";
-import { PLANS, type PlanRows } from "../working-set/plan-rows.ts";
-import type { Slot } from "./verdict.ts";
 import { recordEvent } from "../events/events.ts";
 import type { Changed, SmallValue } from "../types.ts";
 import { PERIODS, type PeriodRows, type PolicySubject } from "../working-set/period-rows.ts";
+import { PLANS, type PlanRows } from "../working-set/plan-rows.ts";
 import type { CountedEvent, KnownId, LimitView, LimitWriter, Meter } from "./meters.ts";
 import { hasLegacyRules } from "./rules.ts";
 import { liveState, putState } from "./states.ts";
 import type { LimitState } from "./types.ts";
+import type { Slot } from "./verdict.ts";
 
 export class EntryState implements LimitView, LimitWriter {
   readonly time: number;

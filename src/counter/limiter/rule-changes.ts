@@ -4,19 +4,19 @@ import { fieldNames, POLICY_FIELDS } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import {
   DELETION_SERIES,
-  Series,
   type MaxChange,
   POLICY_SERIES,
+  Series,
   subjectSeries,
 } from "../billing/limit-history.ts";
 import { afterAdoption, lineageSet, withMaxChange, withPast } from "../billing/past.ts";
 import { endRunningPeriod } from "../billing/period-writes.ts";
-import type { OpenTotals } from "../types.ts";
 import { hasLiveGrants } from "../credits/account.ts";
 import type { AssignmentPatch } from "../plans/types.ts";
-import type { WorkingSet } from "../working-set/working-set.ts";
+import type { OpenTotals } from "../types.ts";
 import { PERIODS, type PolicySubject } from "../working-set/period-rows.ts";
 import { mayHaveOverrideRows, RULES, type RuleRows } from "../working-set/rule-rows.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
 import { withClosing } from "./closing.ts";
 import { isSubjectOutdated } from "./ip-subjects.ts";
 import {

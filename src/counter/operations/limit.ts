@@ -20,8 +20,8 @@ import { refused, type Transaction } from "../apply/transaction.ts";
 import { decodeProposal, encodeProposal, proposalBytes } from "../billing/proposal-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
-import { counterKeys, usageRefusal } from "../limiter/charges.ts";
 import { LABEL_BYTES_MAX } from "../event-log/subtotals.ts";
+import { counterKeys, usageRefusal } from "../limiter/charges.ts";
 import { decide } from "../limiter/check.ts";
 import {
   appendParts,
