@@ -13,7 +13,6 @@ import { refuseParameters } from "./http/target.ts";
 import type { Throttle } from "./http/throttle.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import type { PageOptions } from "./pages/page.ts";
-import { SharedCall } from "./request/shared-call.ts";
 import type { AuditLog } from "./steps/audit.ts";
 import { BULK_BYTES_MIN, type BulkQueue, SHARED_BULK_BYTES_MIN } from "./steps/bulk-queue.ts";
 import type { ToLeader } from "./steps/forward.ts";
@@ -235,7 +234,7 @@ function runInTurn<T>(
   bytes: number,
   work: () => T | Promise<T>,
 ): T | Promise<T> {
-  if (bytes < (call instanceof SharedCall ? SHARED_BULK_BYTES_MIN : BULK_BYTES_MIN)) return work();
+  if (bytes < (call.bodyText === undefined ? BULK_BYTES_MIN : SHARED_BULK_BYTES_MIN)) return work();
   const caller = fairnessKey(call.authorization?.caller, call.address);
   return queue.run({ bytes, caller, socket: call.socket }, work);
 }

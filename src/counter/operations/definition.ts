@@ -12,9 +12,9 @@ import type { Wire } from "../encoding/wire.ts";
 import * as wire from "../encoding/wire.ts";
 import { WireWriter } from "../encoding/wire-writer.ts";
 import type { Changed, KeyedChange, Outcome } from "../types.ts";
+import type { Parts } from "./fields.ts";
 
-/** The values that are hashed into a fingerprint. */
-export type Parts = (number | string)[];
+export type { Parts };
 
 /** A permission that an operation needs for the key `start`, or for no particular key. */
 export interface Access<Change> {

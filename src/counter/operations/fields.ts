@@ -11,7 +11,9 @@ import { MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { idProblem, keyProblem, utf8Bytes } from "../proposal/validate.ts";
 import type { Accepts } from "../small-value.ts";
 import type { ExpectedRevision, Expiry } from "../types.ts";
-import type { Parts } from "./definition.ts";
+
+/** The values that are hashed into a fingerprint. */
+export type Parts = (number | string)[];
 
 /**
  * The maximum for both a timestamp and a TTL, ms. The sum of the largest timestamp and the largest TTL is still a valid
