@@ -59,7 +59,10 @@ it("makes a retried job wait for a new slot, although its other holds are left",
   await api.limit({ ...JOBS, cost: 2 });
   expect(await api.limit(job)).toMatchObject({ allowed: false });
   await api.passTo("2030-01-10T12:04:00Z");
-  expect(await api.limit(job)).toMatchObject({ slot: { id: "a" }, limits: [{ used: 1 }, { used: 1 }] });
+  expect(await api.limit(job)).toMatchObject({
+    slot: { id: "a" },
+    limits: [{ used: 0, held: 1 }, { used: 1 }],
+  });
 });
 
 it("refuses to renew a reservation whose quota is no longer held", async () => {

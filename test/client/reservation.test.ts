@@ -79,8 +79,9 @@ it("renews and frees a slot with a limit token, and counts only the check", asyn
   expect((await call.renew("5m")).slot).toEqual({ id: call.event, expiresAt: "2030-03-10T12:20:00.000Z" });
   await call.settle();
   expect(await remaining(cluster, "window", "jobs")).toEqual([90n, 10n]);
-  expect((await cluster.client.policies.activity({ policy: "jobs" })).policies).toMatchObject([
-    { allowed: 1 },
+  expect((await cluster.client.policies.activity()).policies).toMatchObject([
+    { policy: "jobs", allowed: 1 },
+    { policy: "window", allowed: 1 },
   ]);
 });
 
