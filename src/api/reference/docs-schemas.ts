@@ -49,13 +49,16 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
     }
     if (words !== "") described.get(owner)?.add(identity);
     done.add(identity);
-    const inner = field.items ?? field;
+    const values = typeof field.additionalProperties === "object" ? field.additionalProperties : undefined;
+    const inner = field.items ?? values ?? field;
     const isNested = [inner, ...listVariants(inner)]
       .flatMap(listFields)
       .some((one) => schemaDescription(one.schema) !== "");
     const others = listVariants(inner).filter((one) => !isObject(one));
     const type = isNested
-      ? [...others.map(typeText), inner === field ? "object" : "list of objects"].join(" or ")
+      ? [...others.map(typeText), inner === field ? "object" : `${values ? "map" : "list"} of objects`].join(
+          " or ",
+        )
       : typeText(field);
     lines.push(`- ${label} (${type})${words && `: ${words}`}`, ...(isNested ? nest(inner) : []));
   }

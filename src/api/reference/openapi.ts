@@ -290,7 +290,8 @@ function refusalHeaders(codes: readonly ErrorCode[], isWrite: boolean): readonly
     codes.includes("TOKEN_REQUIRED") ? "WWW-Authenticate" : undefined,
     codes.some(
       (code) =>
-        REMEMBERED.includes(code) || (isWrite && /^(?:(?:COUNTER|HOLD)_NOT_FOUND|WRONG_TYPE)$/.test(code)),
+        REMEMBERED.includes(code) ||
+        (isWrite && /^(?:(?:COUNTER|HOLD|GRANT)_NOT_FOUND|WRONG_TYPE)$/.test(code)),
     )
       ? "Idempotency-Replayed"
       : undefined,

@@ -111,10 +111,10 @@ export const assignPlan = route({
   body: jsonBody({
     name: "SubjectPatch",
     schema: z.strictObject({
-      plan: PLAN_NAME.describe("The subject's plan from now on").optional(),
+      plan: PLAN_NAME.describe("The name of a plan, which applies from now on").optional(),
       next: z
         .strictObject({
-          plan: PLAN_NAME.describe("The later plan, or null for none"),
+          plan: PLAN_NAME.describe("The name of a plan, or null for none"),
           from: periodOptions.at
             .unwrap()
             .meta({ type: "string", description: "A timestamp. If it has passed, the change applies now" }),

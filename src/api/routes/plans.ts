@@ -75,7 +75,7 @@ const putPlan = route({
           (limits) => Object.keys(limits).length <= PLAN_LIMITS_MAX,
           `must name at most ${PLAN_LIMITS_MAX} policies`,
         )
-        .describe(`For each of 1 to ${PLAN_LIMITS_MAX} policies, any of \`max\`, \`burst\` and \`enforce\``),
+        .describe(`The name of a policy, and its limit in this plan. From 1 to ${PLAN_LIMITS_MAX} entries`),
     }),
     missing: 'a plan needs a body such as {"limits":{"api":{"max":600}}}',
     examples: { pro: { limits: LIMITS } },
