@@ -87,7 +87,6 @@ export {
   SUBJECT_BYTES_MAX,
 } from "./limiter/rules.ts";
 export {
-  ALGORITHMS,
   type Calendar,
   type CandidatePeriod,
   type Limit,

@@ -34,6 +34,8 @@ import { add, command, expire, keyed, OPEN, place, remove, set, WIDE } from "./c
 import { MemoryTable } from "./memory-table.ts";
 import { IPV4, MAPPED_IPV4, WIDE_NETWORK } from "./naive-rules.ts";
 
+export const WINDOW_ALGORITHMS = ["fixed", "sliding", "bucket"] as const;
+
 export const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
 /** 2026-01-10T10:00:00Z. */

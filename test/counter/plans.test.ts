@@ -1,7 +1,14 @@
 /** The cases of plans, grants, slots and labels that the random histories of limiter-model.test.ts seldom or never reach. */
 
-import { describe, expect, it } from "vitest";
-import { availableAmount, LABELS_MAX, LIVE_GRANTS_MAX, type Limit } from "../../src/counter/index.ts";
+import { describe, expect, it, vi } from "vitest";
+import { putNotice, readNotices } from "../../src/counter/credits/notices.ts";
+import {
+  availableAmount,
+  LABELS_MAX,
+  LIVE_GRANTS_MAX,
+  type Limit,
+  NOTICES_KEPT,
+} from "../../src/counter/index.ts";
 import { remove } from "./commands.ts";
 import { check, DAY_MS, putPolicy, START_MS } from "./limiter-commands.ts";
 import { firstVerdict, LimiterNode, nodeWith } from "./limiter-node.ts";
@@ -116,4 +123,13 @@ describe("labels", () => {
     const { subtotals } = readRow(node.table, JANUARY, "label");
     expect([subtotals?.size, subtotals?.get("m0")]).toEqual([LABELS_MAX, 2n]);
   });
+});
+
+it("removes the oldest notices beyond the stated number", () => {
+  const workingSet = new LimiterNode().table;
+  const totals = { ...workingSet.totals() };
+  const notice = { policy: "p", subject: "x", name: "2026-01", used: 1n, max: 1n, percent: 100 };
+  for (let time = 1; time <= NOTICES_KEPT + 2; time++) putNotice({ workingSet, totals }, { ...notice, time });
+  vi.spyOn(workingSet, "totals").mockReturnValue(totals);
+  expect(readNotices(workingSet, 0, 1)).toMatchObject({ removed: 2, notices: [{ serial: 3, time: 3 }] });
 });

@@ -3,15 +3,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
-import {
-  ALGORITHMS,
-  type CheckLimits,
-  LIMITS,
-  type Operation,
-  type Outcome,
-} from "../../src/counter/index.ts";
+import { type CheckLimits, LIMITS, type Operation, type Outcome } from "../../src/counter/index.ts";
 import { item } from "../counter/commands.ts";
-import { check, putPolicy } from "../counter/limiter-commands.ts";
+import { check, putPolicy, WINDOW_ALGORITHMS } from "../counter/limiter-commands.ts";
 import { type Bare, NaiveModel } from "../counter/naive-model.ts";
 import { until } from "../support/until.ts";
 
@@ -23,7 +17,7 @@ const CLIENTS = 4;
 const CALLS = 15;
 
 /** Each policy has the name of its algorithm. */
-type Policy = (typeof ALGORITHMS)[number];
+type Policy = (typeof WINDOW_ALGORITHMS)[number];
 
 interface Reply {
   readonly allowed: boolean;
@@ -148,11 +142,11 @@ it("admits the calls that the model admits, with each algorithm, through a leade
 }, async () => {
   const cluster = await Cluster.start();
   onTestFinished(() => cluster.stop());
-  for (const algorithm of ALGORITHMS) {
+  for (const algorithm of WINDOW_ALGORITHMS) {
     const body = { max: MAX, window: `${WINDOW_MS}ms`, algorithm };
     await until(() => send(`${cluster.urls[0]}/v1/policies/${algorithm}`, "PUT", body), "the policy exists");
   }
-  const loads = ALGORITHMS.map((policy) => new Load(policy, cluster.urls));
+  const loads = WINDOW_ALGORITHMS.map((policy) => new Load(policy, cluster.urls));
   const advance = (): Promise<unknown> => Promise.all(loads.map((load) => load.advance()));
   try {
     await advance();

@@ -5,11 +5,18 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
 import { expect, it } from "vitest";
-import { ALGORITHMS, type LimiterQuery, type Operation, runLimiterQuery } from "../../src/counter/index.ts";
+import { type LimiterQuery, type Operation, runLimiterQuery } from "../../src/counter/index.ts";
 import { openDirectory, restoreBackup, writeBackup } from "../../src/store/index.ts";
 import type { StateStore } from "../../src/store/state/state-store.ts";
 import { add, item } from "../counter/commands.ts";
-import { check, DAY_MS, putOverride, putPolicy, resetSubject } from "../counter/limiter-commands.ts";
+import {
+  check,
+  DAY_MS,
+  putOverride,
+  putPolicy,
+  resetSubject,
+  WINDOW_ALGORITHMS,
+} from "../counter/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, FOURTH_RELEASE } from "../support/released.ts";
 import { SELF } from "./backup-source.ts";
@@ -19,7 +26,7 @@ import { LogMaker, replay } from "./state-log.ts";
 prepareSnapshotHome();
 
 const SUBJECTS = ["", "acme", "größe"];
-const OPERATIONS: readonly Operation[] = ALGORITHMS.flatMap((policy) => [
+const OPERATIONS: readonly Operation[] = WINDOW_ALGORITHMS.flatMap((policy) => [
   putPolicy(policy, { max: 5n, algorithm: policy, windowMs: DAY_MS }),
   putOverride(policy, "acme", { max: 2n ** 63n - 1n, enforce: false }),
   putOverride(policy, "", { max: 4n }),
@@ -29,7 +36,7 @@ const OPERATIONS: readonly Operation[] = ALGORITHMS.flatMap((policy) => [
 ]);
 const QUERIES: readonly LimiterQuery[] = [
   { kind: "policies" },
-  ...ALGORITHMS.flatMap((policy): LimiterQuery[] => [
+  ...WINDOW_ALGORITHMS.flatMap((policy): LimiterQuery[] => [
     { kind: "overrides", policy, limit: 10 },
     {
       kind: "limit",

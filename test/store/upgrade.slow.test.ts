@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { crc32c, versionFormats } from "../../src/base/index.ts";
-import { ALGORITHMS, decodePayload, encodePayload } from "../../src/counter/index.ts";
+import { decodePayload, encodePayload } from "../../src/counter/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
@@ -13,7 +13,7 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
-import { check, DAY_MS } from "../counter/limiter-commands.ts";
+import { check, DAY_MS, WINDOW_ALGORITHMS } from "../counter/limiter-commands.ts";
 import { RELEASES } from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
@@ -105,7 +105,7 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
     expect((await countersOf(again))["hits"]?.[0]).toBe("5");
   });
 
-  it.each(ALGORITHMS)(
+  it.each(WINDOW_ALGORITHMS)(
     "data-v0.4.0 has a policy of the algorithm %s, with an override and usage",
     async (policy) => {
       cpSync(join(FIXTURES, "data-v0.4.0", "n1"), data, { recursive: true });

@@ -13,6 +13,8 @@ export const NOTICE_KEPT_MS = 2_592_000_000;
 
 const SET = ":notices";
 
+type Target = Pick<Transaction, "workingSet" | "totals">;
+
 export interface NoticePage {
   readonly notices: readonly (Notice & { readonly serial: number })[];
   /** The notices up to this serial are gone. */
@@ -28,7 +30,7 @@ function readNotice(rows: PeriodRows, serial: number): Notice {
   return decodeNotice(rows.fields(SET, rowId(serial)));
 }
 
-export function putNotice(transaction: Transaction, notice: Notice): void {
+export function putNotice(transaction: Target, notice: Notice): void {
   const { workingSet, totals } = transaction;
   totals.notices = (totals.notices ?? 0) + 1;
   totals.noticeExpiry ||= notice.time + NOTICE_KEPT_MS;
@@ -36,13 +38,13 @@ export function putNotice(transaction: Transaction, notice: Notice): void {
   if (totals.notices - (totals.noticesRemoved ?? 0) > NOTICES_KEPT) removeOldest(transaction);
 }
 
-export function expireNotices(transaction: Transaction, budget: number): void {
+export function expireNotices(transaction: Target, budget: number): void {
   const { totals } = transaction;
   for (let left = budget; left > 0 && totals.noticeExpiry && totals.noticeExpiry <= totals.time; left--)
     removeOldest(transaction);
 }
 
-function removeOldest({ workingSet, totals }: Transaction): void {
+function removeOldest({ workingSet, totals }: Target): void {
   const [rows, serial] = [workingSet.rows(PERIODS), (totals.noticesRemoved ?? 0) + 1];
   rows.replace(totals, SET, rowId(serial), undefined);
   totals.noticesRemoved = serial;

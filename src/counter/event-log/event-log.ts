@@ -40,7 +40,7 @@ export class EventLog {
 
   /** The memory beyond that of the tables' rows. */
   get bytes(): number {
-    return this.#index.bytes;
+    return this.#mayHaveChains ? this.#index.bytes : 0;
   }
 
   chain(key: string): Chain | undefined {
