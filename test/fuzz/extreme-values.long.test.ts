@@ -42,13 +42,16 @@ it("lets no extreme argument of any route or Redis command into the log that a n
 it("lets no extreme limit check, policy or override into the log that a node cannot apply", async () => {
   const prng = new Prng(SEED);
   const logged = new Set<string>();
-  for (let cluster = 0; cluster < 40; cluster++) {
+  for (let cluster = 0; cluster < 70; cluster++) {
     const steps = await runSteps(Array.from({ length: STEPS }, () => drawLimiterStep(prng)));
     for (const part of steps.flatMap(partsOf)) logged.add(part);
   }
   const ways = [
     "POST /v1/limit",
     "POST /v1/usage",
+    "PUT /v1/plans/:plan",
+    "PATCH /v1/subjects/:subject",
+    "PUT /v1/policies/:policy/subjects/:subject/grants/:grant",
     ...["PUT", "PATCH"].flatMap((method) =>
       ["", "/subjects/:subject"].map((rest) => `${method} /v1/policies/:policy${rest}`),
     ),

@@ -87,7 +87,10 @@ const ROUTES = OPERATIONS.filter(
     tag !== "Pages" && !(method === "GET" && /watch|cluster\/events|backup/.test(path)),
 );
 const COUNTING = ROUTES.filter(({ tag }) => tag === "Counting");
-const LIMITING = ROUTES.filter(({ tag, path }) => tag === "Limiting" || path === "/v1/usage");
+const LIMITING = ROUTES.filter(({ tag, path }) => tag === "Limiting" || /usage$|:grant$/.test(path));
+const SHARABLE = ROUTES.filter(
+  ({ method, path }) => method === "POST" && /(limit|usage|increment)$/.test(path),
+);
 
 /** Whether an object has an optional field. */
 type FieldChoice = (name: string) => boolean;
@@ -103,6 +106,7 @@ const LIMITER_FIELDS = [
   ["key", "max", "per", "event", "hold"],
   ["policy", "subject", "event", "at", "ifClosed", "max", "per", "adopt"],
   ["max", "per", "anchor", "newPeriod"],
+  ["policy", "subject", "event", "label", "max", "per", "notifyAt", "plan", "next"],
 ];
 
 /** A limit check, or a request for a policy or a subject. */
@@ -114,6 +118,7 @@ export function drawLimiterStep(prng: Prng): Step {
 
 function drawHttp(prng: Prng, routes: typeof ROUTES, has: FieldChoice): HttpRequest {
   const { method, path: route } = prng.pick(routes);
+  if (route === "/v1/calls") return share(drawHttp(prng, SHARABLE, has));
   const { parameters = [], requestBody } = DOCUMENT.paths[pathTemplate(route)]?.[method.toLowerCase()] ?? {};
   let path = route;
   const query = new URLSearchParams();
@@ -134,6 +139,12 @@ function drawHttp(prng: Prng, routes: typeof ROUTES, has: FieldChoice): HttpRequ
     headers: { ...headers, "Content-Type": "application/json" },
     body: json(prng, schema, "", has),
   };
+}
+
+function share({ path, body }: HttpRequest): HttpRequest {
+  const call = `{"path":${JSON.stringify(path)},"body":${body}}`;
+  const headers = { "Content-Type": "application/json" };
+  return { method: "POST", route: "/v1/calls", path: "/v1/calls", headers, body: `{"calls":[${call}]}` };
 }
 
 function quoted(text: string): string {
@@ -177,15 +188,17 @@ function object(
   has: FieldChoice,
 ): string {
   const fields = Object.entries(properties).filter(([name]) => required.includes(name) || has(name));
-  if (typeof additionalProperties === "object") fields.push([key(prng), additionalProperties]);
+  if (typeof additionalProperties === "object")
+    fields.push([prng.chance(0.5) ? "p" : key(prng), additionalProperties]);
   return `{${fields.map(([name, schema]) => `${JSON.stringify(name)}:${json(prng, schema, name, has)}`)}}`;
 }
 
 function text(prng: Prng, field: string): string {
   if (/^(expires|hold|next|window|lateEvents)$/.test(field))
     return prng.chance(0.3) ? "1h" : prng.pick(TIMES);
-  if (/^(anchor|at)$/.test(field)) return prng.pick(PERIOD_TIMES);
-  if (field === "policy") return prng.pick(["p", "p", "p", "p".repeat(64), "p".repeat(65)]);
+  if (/^(anchor|at|from)$/.test(field)) return prng.pick(PERIOD_TIMES);
+  if (field === "policy" || field === "plan")
+    return prng.pick(["p", "p", "p", "p".repeat(64), "p".repeat(65)]);
   if (field === "zone") return prng.pick(ZONES);
   if (field === "operation") return forwardedList(prng);
   return prng.chance(0.15) ? String(integer(prng)) : key(prng);
