@@ -55,6 +55,14 @@ async function copy(page: Page, text: string): Promise<string> {
   return page.locator("body > textarea").inputValue();
 }
 
+/** Replaces the query of the open search, and returns its status line. */
+async function search(page: Page, query: string): Promise<string> {
+  await page.getByRole("searchbox").fill("");
+  await page.locator("dialog p:empty").waitFor({ state: "attached" });
+  await page.getByRole("searchbox").fill(query);
+  return page.locator("dialog p:not(:empty)").innerText();
+}
+
 describe("the manual", { timeout: 120_000 }, () => {
   it.for(["/docs", "/docs/", "/docs/security"])(
     "is searched with the keyboard from %s",
@@ -84,6 +92,35 @@ describe("the manual", { timeout: 120_000 }, () => {
       expect(await page.getByRole("dialog").isVisible()).toBe(false);
     },
   );
+
+  it("lists the guide to a topic first", async (context) => {
+    const { page } = await visit(context, "/docs/errors");
+    await page.keyboard.press("/");
+    for (const [query, guide] of Object.entries({
+      tier: "how-to/paid-api",
+      tiers: "how-to/paid-api",
+      prepaid: "how-to/paid-api",
+      downgrade: "how-to/paid-api",
+      concurrency: "how-to/concurrency",
+    })) {
+      await search(page, query);
+      const first = await page.locator("dialog li a").first().getAttribute("href");
+      expect.soft(first?.split("#")[0], query).toBe(`${root}/docs/${guide}`);
+    }
+  });
+
+  it("takes no short word for a typo, and marks results that are only similar", async (context) => {
+    const { page } = await visit(context, "/docs/errors");
+    await page.keyboard.press("/");
+    for (const query of ["rift", "rifts", "mold"]) {
+      await search(page, query);
+      expect(await page.locator("dialog li").count(), query).toBe(0);
+    }
+    const exact = await search(page, "kubernetes");
+    const similar = await search(page, "kuberentes");
+    expect(await page.locator("dialog li").count()).toBeGreaterThan(0);
+    expect(similar.split(":")[0]).not.toBe(exact.split(":")[0]);
+  });
 
   it("reports a search index that fails to load, and loads it at the next key", async (context) => {
     const { page } = await visit(context, "/docs/errors");

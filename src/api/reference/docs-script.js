@@ -9,6 +9,8 @@ const ROOT = new URL("..", import.meta.url).href;
 /** Shared with the dashboard. */
 const THEME_KEY = "raftally-theme";
 const MAX_RESULTS = 20;
+/** One changed letter turns a shorter word into an unrelated word, such as "tier" into "timer". */
+const TYPO_MIN_CHARACTERS = 5;
 const EXCERPT_CHARACTERS = 200;
 const COPY_FEEDBACK_MS = 2_000;
 
@@ -80,14 +82,16 @@ async function search() {
   try {
     const index = await loading;
     const query = input.value.replace(/(?<!\S)(?:a|an|can|do|how|i|the|to)(?= )/gi, "").trim();
-    let found = index.search(query);
-    if (found.length === 0) found = index.search(query, { fuzzy: 0.25, combineWith: "OR" });
+    const exact = index.search(query);
+    const fuzzy = (/** @type {string} */ term) => term.length >= TYPO_MIN_CHARACTERS && 0.25;
+    const found = exact.length > 0 ? exact : index.search(query, { fuzzy, combineWith: "OR" });
+    const label = exact.length > 0 ? "Results" : "No exact match. Similar results";
     const shown = found.slice(0, MAX_RESULTS);
     select("dialog ol").replaceChildren(
       ...shown.map((result) => resultItem(/** @type {Entry & typeof result} */ (result))),
     );
     status.textContent =
-      query && (found.length === 0 ? "No results." : `Results: ${shown.length} of ${found.length}.`);
+      query && (found.length === 0 ? "No results." : `${label}: ${shown.length} of ${found.length}.`);
   } catch (error) {
     loading = undefined;
     status.textContent = `The search could not be loaded (${error}). Type to try again.`;
