@@ -13,6 +13,7 @@ const PROGRAMS = [
   "curl",
   "wrk",
   "gcc",
+  "jq",
   "nginx",
   "haproxy",
   "caddy",

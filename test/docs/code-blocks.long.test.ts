@@ -58,7 +58,7 @@ const NEEDS_CLUSTER =
 describe("the code blocks", () => {
   const files = [...ALL].filter(([, blocks]) => blocks.some(isRunnable)).map(([file]) => file);
   it.for(files)("of %s do and print what the document says", { timeout: 180_000 }, async (file, context) => {
-    requires(context, "curl", "redis-tools");
+    requires(context, "curl", "jq", "redis-tools");
     const blocks = (ALL.get(file) ?? []).filter(isRunnable);
     const text = blocks.map((block) => `${block.text}\n${block.answer ?? ""}`).join("\n");
     const flags = /raftally local /.test(text) ? ["--chaos"] : [];

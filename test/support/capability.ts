@@ -40,6 +40,7 @@ export type Capability =
   | "busybox"
   | "systemd"
   | "curl"
+  | "jq"
   | "wrk"
   | "nginx"
   | "nginx-stream"
@@ -111,6 +112,7 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     probe: () => probeCommand("systemd-analyze", ["--version"]),
   },
   curl: { lack: "curl", package: "curl", probe: () => probeCommand("curl", ["--version"]) },
+  jq: { lack: "jq", package: "jq", probe: () => probeCommand("jq", ["--version"]) },
   nginx: { lack: "nginx", package: "nginx", probe: () => probeCommand("nginx", ["-v"]) },
   "nginx-stream": {
     lack: "the stream module of nginx",
