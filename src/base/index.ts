@@ -98,5 +98,6 @@ export {
   TIMED_VERSION,
   TOKEN_LIMITS_VERSION,
   versionFormats,
+  WITHOUT_HOLDS_VERSION,
 } from "./versions.ts";
 export { visible } from "./visible.ts";

@@ -53,6 +53,8 @@ export const STORED_PERIODS_VERSION = 6;
 export const FINAL_REFUSALS_VERSION = 6;
 /** The first cluster version with plans, grants, slots, labels and notices. */
 export const PLANS_VERSION = 6;
+/** The first cluster version in which a set can give the value without the holds. */
+export const WITHOUT_HOLDS_VERSION = 6;
 export const NEWEST_VERSION = 6;
 
 /** The formats that the nodes of a cluster version write. */

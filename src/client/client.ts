@@ -791,9 +791,17 @@ function setRequest(key: string, value: Int64, options: SetOptions): HttpRequest
   if (ifAbsent === true || ifRevision === 0) headers["if-none-match"] = "*";
   else if (ifExists === true) headers["if-match"] = "*";
   else if (ifRevision !== undefined) headers["if-match"] = formatETag(ifRevision);
-  const expires = formatTime(options.expires);
-  const body = printExact({ value: int64("value", value), expires, ...periodFields(options) });
-  return { method: "PUT", path: counterPath(key), headers, body };
+  return { method: "PUT", path: counterPath(key), headers, body: printExact(setBody(value, options)) };
+}
+
+function setBody(value: Int64, options: Omit<SetOptions, "ifRevision">) {
+  return {
+    value: int64("value", value),
+    // Servers before 0.5.0 refuse the field even if it is false.
+    withoutHolds: options.withoutHolds || undefined,
+    expires: formatTime(options.expires),
+    ...periodFields(options),
+  };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_BODY, INVALID_HEADER. */
@@ -848,11 +856,8 @@ function operationBody(operation: BatchOperation): Json {
   const { op, key } = operation;
   checkKey(key);
   switch (op) {
-    case "set": {
-      const { value, expires, ifRevision } = operation;
-      const period = periodFields(operation);
-      return { op, key, value: int64("value", value), expires: formatTime(expires), ifRevision, ...period };
-    }
+    case "set":
+      return { op, key, ...setBody(operation.value, operation), ifRevision: operation.ifRevision };
     case "confirm":
     case "release":
     case "resize":

@@ -94,6 +94,8 @@ export interface WriteOptions extends CallOptions {
 
 /** Give at most one of `ifRevision`, `ifAbsent` and `ifExists`. Without a condition, the counter is always set. */
 export interface SetOptions extends WriteOptions, PeriodOptions {
+  /** The value excludes the holds, like a count of the items on a shelf. The counter becomes the value plus `held`. */
+  readonly withoutHolds?: boolean;
   /**
    * The counter's expiry, as in {@link Increment}, or `keep` to retain the current one. By default the expiry is
    * removed.
@@ -227,6 +229,8 @@ export type Operation =
       readonly op: "set";
       readonly key: string;
       readonly value: Int64;
+      /** As in {@link SetOptions}. */
+      readonly withoutHolds?: boolean;
       readonly expires?: string | Date;
       readonly ifRevision?: number | "any";
     } & PeriodOptions)

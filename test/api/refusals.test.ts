@@ -286,7 +286,7 @@ describe("a batch is refused", () => {
         "unknown nested field",
         '"val"',
         "operations[0]",
-        "op, key, value, expires, per, zone, anchor, at, ifRevision",
+        "op, key, value, withoutHolds, expires, per, zone, anchor, at, ifRevision",
       ),
       0,
     ],

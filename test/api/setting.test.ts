@@ -78,7 +78,7 @@ describe("setting a counter", () => {
     [
       '{"value":1,"ifRevision":2}',
       "INVALID_BODY",
-      message("unknown field", '"ifRevision"', "value, expires, per, zone, anchor, at"),
+      message("unknown field", '"ifRevision"', "value, withoutHolds, expires, per, zone, anchor, at"),
     ],
     ['{"value":1,"value":2}', "INVALID_JSON", message("repeated field", '"value"')],
   ] as const)("refuses %s", async (body, code, detail) => {

@@ -27,6 +27,12 @@ describe("raftally set", () => {
     expect(node.asked[0]).toMatchObject({ method: "PUT", path: "/v1/counters/k", body: '{"value":-5}' });
   });
 
+  it("sends --without-holds", async () => {
+    const node = await fakeNode(json(200, ROW));
+    await raftally(["set", "k", "10", "--without-holds", "--url", node.url]);
+    expect(node.asked[0]?.body).toBe('{"value":10,"withoutHolds":true}');
+  });
+
   it.each([
     ["--if-revision 12", "if-match", '"12"'],
     ["--if-exists", "if-match", "*"],

@@ -147,7 +147,7 @@ export const extremePeriodCommand: fc.Arbitrary<Command> = record(
       ),
       record(
         { kind: kind("set"), key, value: extremeInt64 },
-        { ifRevision, expiry: expiry(), refusesPast: yes, ...periodOptions },
+        { ifRevision, expiry: expiry(), refusesPast: yes, withoutHolds: yes, ...periodOptions },
       ),
       record(
         { kind: kind("add"), key, by: extremeInt64, event: record({}, { at: extremeCount, allocates: yes }) },

@@ -762,12 +762,15 @@ export class NaiveModel {
       const expiry = change.expiry === undefined ? kept : this.#momentOf(change.expiry);
       if (change.refusesPast && (this.#format ?? 1) >= 4 && (expiry ?? Infinity) <= this.time)
         return "EXPIRY_PASSED";
-      if (counter?.value === change.value && counter.expiry === expiry && !counter.small) return same;
+      let { value } = change;
+      if (change.withoutHolds) for (const { hold } of counter?.holds ?? []) value += hold?.by ?? 0n;
+      if (value !== clamped(value)) return "COUNTER_OVERFLOW";
+      if (counter?.value === value && counter.expiry === expiry && !counter.small) return same;
       const { small: _, ...plain } = counter ?? {};
       return this.#write(key, {
         ids: [],
         ...plain,
-        value: change.value,
+        value,
         revision: this.#next(key),
         expiry,
       });

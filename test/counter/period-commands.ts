@@ -1,6 +1,7 @@
 /** Generators for payload format 4: periods for set, expire and delete, holds that set their counter's expiry, and refused past expiries. */
 
 import fc from "fast-check";
+import { INT64_MAX } from "../../src/base/index.ts";
 import type { Change, Expiry, Item, Operation, Payload, PeriodChoice } from "../../src/counter/index.ts";
 import { anyBillingHistory } from "./billing-commands.ts";
 import { saidOnce } from "./commands.ts";
@@ -11,7 +12,7 @@ const expiry: fc.Arbitrary<Expiry> = fc.oneof(
   fc.constantFrom(10, 40, 200).map((afterMs) => ({ afterMs })),
 );
 
-const variant = fc.record({ dice: fc.nat(15), expiry });
+const variant = fc.record({ dice: fc.nat(17), expiry });
 type Variant = typeof variant extends fc.Arbitrary<infer Value> ? Value : never;
 
 /** Turns some changes into new ones for the same counter and period. */
@@ -25,6 +26,8 @@ function vary(change: Change, { dice, expiry }: Variant): Change {
   if (dice === 2) return { kind: "set", key, value: 2n, keepExpiry: true, ...period };
   if (dice === 3) return { kind: "set", key, value: 5n, expiry, refusesPast: true, ...period };
   if (dice === 4) return { kind: "set", key, value: 1n, expiry, ...period };
+  if (dice === 16) return { kind: "set", key, value: 3n, withoutHolds: true, ...period };
+  if (dice === 17) return { kind: "set", key, value: INT64_MAX, withoutHolds: true, expiry, ...period };
   const isHold = change.kind === "add" && change.expiry?.holds === true;
   return isHold && dice < 13 ? { ...change, counterExpiry: expiry } : change;
 }
@@ -34,7 +37,9 @@ function varyItem(item: Item, variants: readonly Variant[], format: Payload["for
   const next = (change: Change, at: number): Change => {
     const varied = vary(change, variants[at % variants.length] as Variant);
     // Only `refusesPast` can appear in an older format.
-    return format === 4 || (varied.kind === "set" && varied.per === undefined) ? varied : change;
+    return format === 4 || (varied.kind === "set" && varied.per === undefined && !varied.withoutHolds)
+      ? varied
+      : change;
   };
   const { operation } = item.command;
   let varied: Operation = operation;

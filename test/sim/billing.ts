@@ -28,13 +28,15 @@ export const SEATS = "seats";
 export class Billing {
   readonly #prng: Prng;
   readonly #now: () => number;
+  readonly #countsStock: boolean;
   /** Recent holds, to be confirmed, released, resized or repeated. */
   readonly #holds: (Add & { readonly once: string })[] = [];
   #ids = 0;
   #changes = 0;
 
   /** @param now - the cluster's time as the clients know it, ms since 1970. */
-  constructor(prng: Prng, now: () => number) {
+  constructor(prng: Prng, now: () => number, countsStock: boolean) {
+    this.#countsStock = countsStock;
     this.#prng = prng;
     this.#now = now;
   }
@@ -78,7 +80,14 @@ export class Billing {
       : change;
   }
 
+  #stockCount(): Change {
+    const per = this.#prng.pick([undefined, MINUTE, ANCHORED]);
+    const value = BigInt(this.#prng.between(-2, 6));
+    return { kind: "set", key: SEATS, value, withoutHolds: true, ...(per && this.#period(per)) };
+  }
+
   #drawChange(): Change {
+    if (this.#countsStock && this.#prng.chance(0.1)) return this.#stockCount();
     const dice = this.#prng.real();
     if (dice < 0.15) return this.#quota();
     if (dice < 0.35) return this.#event();

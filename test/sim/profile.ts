@@ -109,6 +109,8 @@ export interface Profile {
   readonly resetEveryMs: number;
   /** Chance that a write is one of billing.ts: a quota, an event or a reservation. */
   readonly billing: number;
+  /** Whether some of those writes set the counter that has the holds, with `withoutHolds`. */
+  readonly stockCounts: boolean;
   /** Whether two thirds of the clients belong to tenants. */
   readonly tenants: boolean;
   /** Mean ms between two changes of the access rules (revocations.ts); 0 for never. */
@@ -192,6 +194,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     scripts: 0,
     scriptWrites: false,
     billing: 0,
+    stockCounts: false,
     tenants: false,
     revokeEveryMs: 0,
     limiters: 0,
@@ -282,9 +285,14 @@ export function withDrawnScripts(prng: Prng, profile: Profile): Profile {
 const CHANCE_OF_RESETS = 0.15;
 
 /** On some seeds, clients use quotas, events and reservations, and may belong to tenants. */
-export function withDrawnBilling(prng: Prng, profile: Profile): Profile {
+export function withDrawnBilling(prng: Prng, profile: Profile, seed: number): Profile {
   if (!prng.chance(CHANCE_OF_BILLING)) return profile;
-  return { ...profile, billing: prng.pick([0.2, 0.6]), tenants: prng.chance(0.6) };
+  return {
+    ...profile,
+    billing: prng.pick([0.2, 0.6]),
+    tenants: prng.chance(0.6),
+    stockCounts: seed > HUNTING_SEEDS && prng.chance(0.5),
+  };
 }
 
 /** Mutants are hunted on the seeds up to this one, which therefore keep their runs. */

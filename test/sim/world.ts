@@ -197,7 +197,7 @@ export class World {
     });
     this.#observer = this.#watch(options.observers ?? []);
     this.#roster.form(initial);
-    const billing = new Billing(stream("billing clients"), () => this.#clusterTime);
+    const billing = new Billing(stream("billing clients"), () => this.#clusterTime, profile.stockCounts);
     const workload = new Workload(stream("clients"), profile, billing);
     this.#clients = new Clients({ ...known, workload, forwardingPrng: stream("forwarding clients") });
   }
@@ -212,7 +212,7 @@ export class World {
     const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts);
     const small = withDrawnSmallValues(this.#stream("small values"), limiters, this.#seed);
     const unloading = withDrawnUnloading(this.#stream("unloading"), small, this.#seed);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), unloading), ...profile };
+    const whole = { ...withDrawnBilling(this.#stream("billing"), unloading, this.#seed), ...profile };
     const raft = { ...whole.raft, ...logCache(whole.cachedEntries) };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, raft, node: { ...drawn.node, ...whole.node } };

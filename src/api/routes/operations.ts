@@ -99,7 +99,7 @@ function notRedisError(): ProblemError {
 
 /** Whether a Redis command can produce this change. Other changes must use their own routes, which validate them. */
 function isRedisChange(change: Change): boolean {
-  if (change.per !== undefined) return false;
+  if (change.per !== undefined || "withoutHolds" in change) return false;
   return change.kind === "add"
     ? change.once === undefined
     : ["set", "delete", "expire"].includes(change.kind);

@@ -35,6 +35,12 @@ export function revisionCondition(operation: { readonly ifRevision?: ExpectedRev
 
 export const setBody = z.strictObject({
   value: int64.describe("The new value"),
+  withoutHolds: z
+    .boolean()
+    .describe(
+      "`value` excludes the holds, like a count of the items on a shelf. The counter becomes `value` plus `held`",
+    )
+    .optional(),
   expires: expiry("keep").optional(),
   ...periodOptions,
 });
@@ -44,8 +50,14 @@ export function toSet(
   body: z.output<typeof setBody>,
   details?: { readonly position: number },
 ): SetValue {
-  const { value, expires } = body;
-  const set = { kind: "set", key, value, ...toPeriodChoice(key, body, details) } as const;
+  const { value, withoutHolds, expires } = body;
+  const set = {
+    kind: "set",
+    key,
+    value,
+    ...(withoutHolds && { withoutHolds }),
+    ...toPeriodChoice(key, body, details),
+  } as const;
   if (expires === undefined) return set;
   return expires === "keep" ? { ...set, keepExpiry: true } : { ...set, expiry: expires, refusesPast: true };
 }
@@ -78,13 +90,21 @@ const setCounter = route({
     examples: {
       five: { value: 5 },
       hour: { value: 5, expires: "1h" },
+      shelf: { value: 10, withoutHolds: true },
       today: { value: 0, per: "day", expires: "keep" },
     },
   }),
   responses: {
     200: counterDone("The counter is set.", "Changed", { set: { ...ROW, changed: true, ...POSITION } }),
   },
-  errors: ["WRONG_TYPE", "REVISION_MISMATCH", "EXPIRY_PASSED", "CLOCK_SKEW", "UPGRADE_PENDING"],
+  errors: [
+    "WRONG_TYPE",
+    "COUNTER_OVERFLOW",
+    "REVISION_MISMATCH",
+    "EXPIRY_PASSED",
+    "CLOCK_SKEW",
+    "UPGRADE_PENDING",
+  ],
   curl: { options: `-X PUT --json '{"value":5}'`, target: "/v1/counters/visits" },
   handle({ call, param: key, headers, body }, node) {
     const command = toCommand({ ...toSet(key, body), ...revisionCondition(headers) }, headers.idempotency);

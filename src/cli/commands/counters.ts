@@ -293,6 +293,7 @@ const set = command({
   ],
   positionals: ["KEY", "VALUE"],
   options: {
+    withoutHolds: toggle("without-holds", "VALUE is the count on the shelf: apply the open holds to it."),
     expires: SHARED.expires,
     ifRevision: SHARED.ifRevision,
     ifAbsent: toggle("if-absent", "Write only if the counter does not exist."),
@@ -317,14 +318,18 @@ const set = command({
   async run(parsed, terminal) {
     const [key = "", text = ""] = parsed.positionals;
     const value = parseInt64Argument(parsed, "VALUE", text);
-    const { ifRevision, ifAbsent, ifExists, expires, idempotencyKey } = parsed.values;
+    const { ifRevision, ifAbsent, ifExists, expires, withoutHolds, idempotencyKey } = parsed.values;
     if ([ifRevision !== undefined, ifAbsent, ifExists].filter((is) => is).length > 1) {
       throw new UsageError("specify only one of --if-revision, --if-absent and --if-exists", "set");
     }
     const period = periodOptions(parsed.values, "set");
     return explainingErrors(parsed, terminal, `set "${key}" to ${value}`, async () => {
       const condition = ifAbsent ? { ifAbsent } : ifExists ? { ifExists } : omitUndefined({ ifRevision });
-      const options = { ...condition, ...omitUndefined({ expires, idempotencyKey }), ...period };
+      const options = {
+        ...condition,
+        ...omitUndefined({ expires, withoutHolds, idempotencyKey }),
+        ...period,
+      };
       const result = await createClient(parsed.values).set(key, value, options);
       return printChanged(parsed, terminal, result);
     });

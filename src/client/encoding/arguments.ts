@@ -186,6 +186,7 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
     ...WRITE,
     expires: EXPIRY,
     ifRevision: CHECKED_LATER,
+    withoutHolds: BOOLEAN,
     ifAbsent: orNull(BOOLEAN),
     ifExists: orNull(BOOLEAN),
     ...PERIOD,
@@ -307,7 +308,11 @@ export const OPERATIONS: ReadonlyMap<unknown, Shape> = new Map([
   ["increment", body<OperationOf<"increment">>("an increment", { ...OPERATION, ...INCREMENT }, IN_BATCH)],
   [
     "set",
-    body<OperationOf<"set">>("a set", { ...CONDITIONAL, value: CHECKED_LATER, expires: EXPIRY }, IN_BATCH),
+    body<OperationOf<"set">>(
+      "a set",
+      { ...CONDITIONAL, value: CHECKED_LATER, withoutHolds: BOOLEAN, expires: EXPIRY },
+      IN_BATCH,
+    ),
   ],
   ["delete", body<OperationOf<"delete">>("a delete", CONDITIONAL, IN_BATCH)],
   ["expire", body<ExpireOperation>("an expire", { ...CONDITIONAL, expires: EXPIRY }, IN_BATCH)],

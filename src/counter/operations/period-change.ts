@@ -54,7 +54,7 @@ export function definePeriodChange<Change extends KeyedChange>(
   };
   return defineChange({
     tags: [...tags, periodTag],
-    version: (change) => (hasPer(change) ? PERIOD_CHANGES_VERSION : rules.version(change)),
+    version: (change) => Math.max(hasPer(change) ? PERIOD_CHANGES_VERSION : 0, rules.version(change)),
     permission: "write",
     addsData: rules.addsData,
     bytes(change) {

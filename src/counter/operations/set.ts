@@ -3,9 +3,10 @@
  *
  *     [1, key, value, ifRevision?, accepts?]
  *     [8, key, value, ifRevision?, expiry?, keepExpiry?, refusesPast?, accepts?]   sets or keeps an expiry
+ *     [38, ...as for 8]                                                            `withoutHolds`
  */
 
-import { assert, FIRST_VERSION, TIMED_VERSION } from "../../base/index.ts";
+import { assert, FIRST_VERSION, TIMED_VERSION, WITHOUT_HOLDS_VERSION } from "../../base/index.ts";
 import { expiryTime } from "../apply/expiry.ts";
 import { changedTo, EXPIRY_PASSED, isAt, mismatch, nextRevision, unchanged } from "../apply/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../apply/transaction.ts";
@@ -31,6 +32,8 @@ export interface SetValue extends PeriodChoice {
   readonly kind: "set";
   readonly key: string;
   readonly value: bigint;
+  /** The counter becomes `value` plus its holds, and so returns to `value` if they are all undone. */
+  readonly withoutHolds?: true;
   readonly expiry?: Expiry;
   readonly keepExpiry?: true;
   /**
@@ -47,31 +50,33 @@ export interface SetValue extends PeriodChoice {
 
 const BASIC_TAG = 1;
 const EXPIRY_TAG = 8;
+const WITHOUT_HOLDS_TAG = 38;
 
 export const SET: ChangeDefinition<SetValue> = definePeriodChange({
-  tags: [BASIC_TAG, EXPIRY_TAG],
+  tags: [BASIC_TAG, EXPIRY_TAG, WITHOUT_HOLDS_TAG],
   periodTag: 22,
-  version: (set) => (isBasic(set) ? FIRST_VERSION : TIMED_VERSION),
+  version: (set) => (isBasic(set) ? FIRST_VERSION : set.withoutHolds ? WITHOUT_HOLDS_VERSION : TIMED_VERSION),
   addsData: true,
   encode: encodeSet,
   decode: decodeSet,
   fingerprint(set) {
     const parts = ["set", set.key, set.value.toString(), set.ifRevision ?? "none"];
     if (isBasic(set)) return parts;
-    return ["ending", ...parts, ...expiryParts(set.expiry), set.keepExpiry === true ? "kept" : "new"];
+    const form = set.withoutHolds ? "without holds" : "ending";
+    return [form, ...parts, ...expiryParts(set.expiry), set.keepExpiry === true ? "kept" : "new"];
   },
   effect: trySet,
 });
 
-function isBasic({ expiry, keepExpiry }: SetValue): boolean {
-  return expiry === undefined && keepExpiry === undefined;
+function isBasic({ expiry, keepExpiry, withoutHolds }: SetValue): boolean {
+  return expiry === undefined && keepExpiry === undefined && withoutHolds === undefined;
 }
 
 function encodeSet(set: SetValue): Wire[] {
   const fields = [wire.wireString(set.key), wire.wireInt64(set.value), encodeExpected(set.ifRevision)];
   if (isBasic(set)) return [BASIC_TAG, ...fields, encodeAccepts(set.accepts)];
   return [
-    EXPIRY_TAG,
+    set.withoutHolds ? WITHOUT_HOLDS_TAG : EXPIRY_TAG,
     ...fields,
     encodeExpiry(set.expiry),
     set.keepExpiry,
@@ -86,6 +91,7 @@ function decodeSet(fields: readonly unknown[]): SetValue {
   if (isSet(ifRevision)) set.ifRevision = decodeExpected(ifRevision);
   Object.assign(set, decodeAccepts(fields[tag === BASIC_TAG ? 4 : 7]));
   if (tag === BASIC_TAG) return set;
+  if (tag === WITHOUT_HOLDS_TAG) set.withoutHolds = true;
   if (isSet(written)) set.expiry = decodeExpiry(written);
   if (keepExpiry === true) set.keepExpiry = true;
   if (refusesPast === true) set.refusesPast = true;
@@ -93,13 +99,18 @@ function decodeSet(fields: readonly unknown[]): SetValue {
   return set;
 }
 
+const HOLDS_OVERFLOW: CommandRefusal = {
+  code: "COUNTER_OVERFLOW",
+  detail: "With the counter's holds, the value would leave the signed 64-bit range.",
+};
+
 function trySet(
   transaction: CounterTransaction,
   { counter, period }: Target,
-  { value, ifRevision, expiry, keepExpiry, refusesPast, accepts }: SetValue,
+  { value: given, withoutHolds, ifRevision, expiry, keepExpiry, refusesPast, accepts }: SetValue,
   base: number,
 ): Changed | CommandRefusal {
-  assert(isInt64(value), "set: the value is in the range of a counter");
+  assert(isInt64(given), "set: the value is in the range of a counter");
   const wrongType = refuseType(counter.small, accepts);
   if (wrongType !== undefined) return wrongType;
   if (ifRevision !== undefined && !isAt(counter, ifRevision)) return mismatch(counter, ifRevision);
@@ -107,6 +118,9 @@ function trySet(
   const expiresAt = expiry === undefined ? kept : expiryTime(transaction, expiry, period);
   const hasPassed = expiresAt !== undefined && expiresAt <= transaction.totals.time;
   if (hasPassed && refusesPast === true && transaction.format >= 4) return EXPIRY_PASSED;
+  // The sum includes holds that have expired but are not undone yet, because their amounts will still be subtracted.
+  const value = withoutHolds ? given + transaction.writeSet.held(counter) : given;
+  if (!isInt64(value)) return HOLDS_OVERFLOW;
   const isCounter = counter.exists && counter.small === undefined;
   if (isCounter && counter.value === value && counter.expiry === expiresAt) return unchanged(counter);
   transaction.writeSet.write(counter, value, nextRevision(transaction, counter, base));

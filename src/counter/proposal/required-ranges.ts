@@ -122,7 +122,9 @@ function addLimits(transaction: Transaction, steps: readonly Step[], ranges: Ran
     for (const { change, counter } of steps) {
       const range = ranges.get(counter);
       if (range === undefined) continue;
-      if (change.kind === "set" || change.kind === "delete") overwritten.add(counter);
+      // An expiring hold moves the result of `withoutHolds` as far as it moves the counter, but a reset does not.
+      const followsHolds = "withoutHolds" in change && range.resetAt === NEVER;
+      if ((change.kind === "set" && !followsHolds) || change.kind === "delete") overwritten.add(counter);
       if (!isLimited(change)) {
         changeDefinition(change).effect(transaction, change, revision);
         continue;

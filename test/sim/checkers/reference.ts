@@ -206,7 +206,7 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
       case "add":
         return `add ${change.key} ${change.by} ${change.min} ${change.max} ${change.saturate} ${change.once} ${expiryText(change.expiry)} ${expiryText(change.counterExpiry)} ${periodText(change)} ${canonicalText(change.event)}`;
       case "set":
-        return `set ${change.key} ${change.value} ${change.ifRevision} ${expiryText(change.expiry)} ${change.keepExpiry} ${change.refusesPast} ${periodText(change)}`;
+        return `set ${change.key} ${change.value} ${change.ifRevision} ${expiryText(change.expiry)} ${change.keepExpiry} ${change.refusesPast} ${periodText(change)}${change.withoutHolds ? " without holds" : ""}`;
       case "expire":
         return `end ${change.key} ${expiryText(change.expiry)} ${change.ifRevision} ${periodText(change)}`;
       case "resolveHold":

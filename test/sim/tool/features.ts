@@ -66,6 +66,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   scripts: { scripts: 0 },
   scriptWrites: { scriptWrites: false },
   billing: { billing: 0 },
+  stockCounts: { stockCounts: false },
   tenants: { tenants: false },
   revokeEveryMs: { revokeEveryMs: 0 },
   limiters: { limiters: 0 },
