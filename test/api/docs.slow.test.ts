@@ -108,8 +108,8 @@ describe.each(PAGES)("%s", (path) => {
     expect(html.match(/<main\b/g)).toHaveLength(1);
   });
 
-  it("takes no parameters", async () => {
-    await expectRefusal(await get(makeBench(), `${path}?x=1`), "INVALID_QUERY");
+  it("ignores the query of a shared link", async () => {
+    expect(await pageAt(`${path}?utm_source=chat&next=/a/b`)).toBe(await pageAt(path));
   });
 });
 

@@ -76,6 +76,10 @@ describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/operations"])("t
 });
 
 describe("the root", () => {
+  it.each([BROWSER, "*/*"])("ignores the query of a shared link for %s", async (accept) => {
+    expect((await ask(pageBench(), "/?utm_source=chat", { accept })).status).toBe(200);
+  });
+
   it("is the page for a browser", async () => {
     const response = await ask(pageBench(), "/", { accept: BROWSER });
     expect(response.status).toBe(200);

@@ -509,7 +509,7 @@ describe("a target is refused", () => {
       "/readyz?exclude=leader",
       message("unknown query parameter", '"exclude"', "verbose, leader, node"),
     ],
-    ["GET", "/?page=1", message("no query parameters", '"page"')],
+    ["GET", "/v1/permissions?page=1", message("no query parameters", '"page"')],
   ])("%s %s for its query", async (method, path, detail) => {
     await refuses(() => bench.api.request(path, { method }), "INVALID_QUERY", detail);
   });

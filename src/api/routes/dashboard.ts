@@ -2,7 +2,7 @@
 
 import { defined } from "../../base/index.ts";
 import { ProblemError } from "../http/problem.ts";
-import { pathOf, refuseParameters } from "../http/target.ts";
+import { pathOf } from "../http/target.ts";
 import { isLocalRequest } from "../pages/control.ts";
 import { helpText } from "../pages/help.ts";
 import { acceptsHtml, assetResponse, contentSecurityPolicy, loadDashboard } from "../pages/page.ts";
@@ -36,13 +36,11 @@ const home = route({
     },
     304: { description: "The dashboard has not changed.", headers: ["ETag"] },
   },
-  errors: ["INVALID_QUERY"],
   curl: { target: "/" },
   async handle(request, node) {
     const { call } = request;
     const page = acceptsHtml(call.header("accept")) ? await pageResponse(request, node) : undefined;
     if (page !== undefined) return page;
-    refuseParameters(call.target);
     return uncached(
       call,
       helpText(node.routes, requestBaseUrl(call, "localhost")),

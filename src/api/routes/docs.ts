@@ -7,6 +7,7 @@ import type { Call } from "../http/call.ts";
 import { ERRORS_PATH, ProblemError } from "../http/problem.ts";
 import { pathOf } from "../http/target.ts";
 import { acceptsEncoding } from "../pages/page.ts";
+import { ANY_QUERY } from "../request/query.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../route.ts";
 import { HTML, TEXT } from "./content.ts";
 import { requestBaseUrl } from "./respond.ts";
@@ -73,6 +74,8 @@ function page({
     tag: "Pages",
     description: "",
     help: false,
+    // Chat and mail programs add parameters such as utm_source to links.
+    query: ANY_QUERY,
     responses: { 200: { description: "The page.", content: { "text/html": { schema: HTML } } } },
     curl: { target: declaration.path },
     ...declaration,
