@@ -17,11 +17,12 @@
 
 export { type ApiOptions, createApi } from "./app.ts";
 export type { Api } from "./http/call.ts";
+export { ProblemError, problemResponse } from "./http/problem.ts";
 export type { AnsweredRequest } from "./http/request-log.ts";
 export { type ApiServer, type ServeOptions, type ServerTls, serveApi } from "./http/server.ts";
 export { Metrics } from "./metrics/metrics.ts";
 export type { HttpUse } from "./metrics/node-metrics.ts";
 export type { PageControl } from "./pages/control.ts";
 export type { PageOptions } from "./pages/page.ts";
-export { parseExpiry } from "./request/expiry.ts";
-export type { OperatorRequest } from "./steps/access.ts";
+export { parseExpiry, parseTimestamp } from "./request/expiry.ts";
+export { type OperatorRequest, parseBearer } from "./steps/access.ts";

@@ -299,6 +299,11 @@ export const DEV_OPTIONS = {
     help: "The HTTP port, instead of the port in --listen. 0 selects free ports for HTTP and Redis.",
     read: wholeNumber(0, 65_535),
   }),
+  controlPort: optional("control-port", {
+    placeholder: "PORT",
+    help: "Serve POST /advance and POST /reset on this port, for the operator token. 0 selects a free port.",
+    read: wholeNumber(0, 65_535),
+  }),
   listen: SHARED.listen,
   listenRedis: SERVE_OPTIONS.listenRedis,
   advertise: SHARED.advertise,

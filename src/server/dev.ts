@@ -10,7 +10,9 @@ import {
   type Adapt,
   address,
   type DEV_OPTIONS,
+  EXIT,
   isWildcard,
+  onStopSignal,
   reservePort,
   resolveSecret,
   SERVE_OPTIONS,
@@ -21,6 +23,7 @@ import {
   version,
 } from "../cli-shared/index.ts";
 import { holdsNothing, type LocalService } from "../node/index.ts";
+import { superviseNode } from "../test-node/index.ts";
 import { buildPageIfOutdated } from "./page.ts";
 import { serve } from "./serve.ts";
 
@@ -31,6 +34,7 @@ export interface DevNode {
   readonly service: LocalService;
   readonly directory: string;
   readonly url: string;
+  readonly redisAddress: string | undefined;
   readonly token: string;
 }
 
@@ -38,17 +42,58 @@ const LOOPBACK = "127.0.0.1";
 
 export async function dev(values: DevValues, terminal: Terminal): Promise<number> {
   await buildPageIfOutdated((sentence) => terminal.error(sentence));
-  return await runDevNode(values, terminal, ({ service, url, token: derived }) => {
-    const redis = address(service.redisAddress ?? "");
-    const redisUrl = redis.ok ? `redis://${formatReachable(redis.value)}` : undefined;
-    // A secret that the user gave may also protect a real cluster, so its token is not printed.
-    const token = (values.secret ?? values.secretFile) === undefined ? derived : undefined;
-    if (values.json === true) return terminal.out(JSON.stringify({ url, redisUrl, token }));
-    terminal.out(`Raftally ${version()} is ready for development. Its data is deleted when it stops.`);
-    terminal.out(`HTTP and dashboard: ${url}`);
-    if (redisUrl !== undefined) terminal.out(`Redis:              ${redisUrl}`);
-    if (token !== undefined) terminal.out(`Operator token:     ${token}`);
-  });
+  if (values.controlPort !== undefined) return await runControlled(values, terminal);
+  return await runDevNode(values, terminal, (node) => printAddresses(values, terminal, node));
+}
+
+function printAddresses(
+  values: DevValues,
+  terminal: Terminal,
+  node: Omit<DevNode, "service">,
+  controlUrl?: string,
+): void {
+  const { url } = node;
+  const redis = address(node.redisAddress ?? "");
+  const redisUrl = redis.ok ? `redis://${formatReachable(redis.value)}` : undefined;
+  // A secret that the user gave may also protect a real cluster, so its token is not printed.
+  const token = (values.secret ?? values.secretFile) === undefined ? node.token : undefined;
+  if (values.json === true) {
+    terminal.out(JSON.stringify({ url, redisUrl, controlUrl, token }));
+    return;
+  }
+  terminal.out(`Raftally ${version()} is ready for development. Its data is deleted when it stops.`);
+  terminal.out(`HTTP and dashboard: ${url}`);
+  if (redisUrl !== undefined) terminal.out(`Redis:              ${redisUrl}`);
+  if (controlUrl !== undefined) terminal.out(`Advance and reset:  ${controlUrl}`);
+  if (token !== undefined) terminal.out(`Operator token:     ${token}`);
+}
+
+/** Runs the node in a child process, and the control port in this one. */
+async function runControlled(values: DevValues, terminal: Terminal): Promise<number> {
+  const refuse = ({ message }: Error): never => {
+    throw new StartRefusal(message);
+  };
+  const stopping = new Promise((resolve) => onStopSignal(resolve));
+  // The addresses and the secret are chosen here, so that they stay the same after a reset.
+  const { listen, listenRedis: redis, secret } = await completeValues(values, "");
+  const listenRedis =
+    typeof redis === "object" ? { ...redis, port: redis.port || (await reservePort()) } : redis;
+  const ports = [listen, listenRedis].flatMap((one) => (typeof one === "object" ? one.port : []));
+  const node = await superviseNode({ ...values, port: listen.port, listenRedis, secret }, ports).catch(
+    refuse,
+  );
+  try {
+    // Other nodes do not load the API in their main thread.
+    const { serveControl } = await import("./dev-control.ts");
+    const control = { host: listen.host, port: values.controlPort || (await reservePort()) };
+    const server = await serveControl(node, control).catch(refuse);
+    printAddresses(values, terminal, node.state, `http://${formatReachable(control)}`);
+    await stopping;
+    server.close().closeAllConnections();
+    return EXIT.done;
+  } finally {
+    await node.stop();
+  }
 }
 
 /** @throws {StartRefusal} (rejects) if the node is configured as a real member, which must not lose its counters. */
@@ -76,7 +121,13 @@ export async function runDevNode(
     const unsubscribe = service?.cluster.subscribe(({ isLeader, clusterVersion }) => {
       if (!isLeader || clusterVersion < NEWEST_VERSION) return;
       unsubscribe?.();
-      setImmediate(onReady, { service, directory, url: members[0]?.api ?? "", token });
+      setImmediate(onReady, {
+        service,
+        directory,
+        url: members[0]?.api ?? "",
+        redisAddress: service.redisAddress,
+        token,
+      });
     });
     return options;
   };

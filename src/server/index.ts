@@ -1,6 +1,6 @@
 /** The server: configures, starts and stops one node (`raftally serve` and `raftally dev`), and takes scheduled backups. */
 
-export { type DevNode, dev, runDevNode, serveDev } from "./dev.ts";
+export { type DevNode, type DevValues, dev, runDevNode, serveDev } from "./dev.ts";
 export { buildPageIfOutdated, hasPage } from "./page.ts";
 export { readReport } from "./report.ts";
 export { runScheduledBackups } from "./scheduled-backups.ts";

@@ -3,9 +3,9 @@
 import { CONSOLE, parseCommandLine } from "../cli/index.ts";
 import { type Command, LIMITS, type Totals } from "../counter/index.ts";
 import type { LocalService } from "../node/index.ts";
-import { type DevNode, runDevNode } from "../server/index.ts";
+import { type DevNode, type DevValues, runDevNode } from "../server/index.ts";
+import { type Reply, type Request, TIME_MS_MAX } from "../test-node/index.ts";
 import { createSharedClock } from "../threads/index.ts";
-import { type Reply, type Request, TIME_MS_MAX } from "./protocol.ts";
 
 /** The number of session IDs that one log entry uses up. */
 const SESSIONS_PER_ENTRY = 1_000;
@@ -14,7 +14,9 @@ const moveClock = createSharedClock();
 let node: DevNode | undefined;
 
 process.on("message", (request: Request) => {
-  handle(request).then(reply, (error: Error) => reply({ kind: "refused", sentence: error.message }));
+  handle(request).then(reply, (error: Error) =>
+    reply({ kind: error instanceof RangeError ? "invalid" : "refused", sentence: error.message }),
+  );
 });
 
 function reply(message: Reply): void {
@@ -25,25 +27,24 @@ function reply(message: Reply): void {
 async function handle(request: Request): Promise<Reply> {
   if (request.kind === "start") node = await start(request);
   if (node === undefined) throw new Error("the node has not started");
-  const { service, directory, token } = node;
+  const { service, ...details } = node;
   if (request.kind === "advance") {
     const nowMs = Date.now();
     const byMs = "byMs" in request ? request.byMs : request.toMs - nowMs;
-    if (byMs < 0) throw new Error(`the clock cannot go back from ${new Date(nowMs).toISOString()}`);
-    if (nowMs + byMs > TIME_MS_MAX) throw new Error("the clock cannot pass the year 9000");
+    if (byMs < 0) throw new RangeError(`the clock cannot go back from ${new Date(nowMs).toISOString()}`);
+    if (nowMs + byMs > TIME_MS_MAX) throw new RangeError("the clock cannot pass the year 9000");
     moveClock(byMs);
     service.skipTime(byMs);
   }
   const { time, sessionsOpened } = await applyExpiries(service);
-  return { kind: "state", directory, token, timeMs: time, sessionsOpened };
+  return { kind: "state", ...details, timeMs: time, sessionsOpened };
 }
 
 async function start(request: Extract<Request, { readonly kind: "start" }>): Promise<DevNode> {
-  const line = parseCommandLine(["dev", ...request.args], {});
-  if (line.kind !== "run") throw new Error(`--${line.kind} does not start a node`);
+  const values = "args" in request.settings ? parseArguments(request.settings.args) : request.settings;
   if (request.timeMs !== undefined) moveClock(request.timeMs - Date.now());
   const started = await new Promise<DevNode>((resolve, reject) => {
-    runDevNode(line.parsed.values, CONSOLE, resolve).catch(reject);
+    runDevNode(values, CONSOLE, resolve).catch(reject);
   });
   // Clients keep their sessions across a reset. If a new session got the same ID, one client's write could be answered
   // with the result of another's. So open as many sessions as before, and let them expire.
@@ -53,6 +54,12 @@ async function start(request: Extract<Request, { readonly kind: "start" }>): Pro
     started.service.skipTime(LIMITS.windowMs + 1);
   }
   return started;
+}
+
+function parseArguments(args: readonly string[]): DevValues {
+  const line = parseCommandLine(["dev", ...args], {});
+  if (line.kind !== "run") throw new Error(`--${line.kind} does not start a node`);
+  return line.parsed.values;
 }
 
 /** The state machine learns the time from log entries, and each entry applies a limited number of expiries. */

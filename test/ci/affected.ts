@@ -78,7 +78,9 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     commands: [FUZZ],
   },
   "src/schemas": { tests: ["api/*", "client/*", "docs/code-blocks"] },
-  "src/server": { tests: [...PACKAGES, "cli/https", "examples/*-life", "docs/runbook", "e2e/breakdown"] },
+  "src/server": {
+    tests: [...PACKAGES, "cli/https", "testing/*", "examples/*-life", "docs/runbook", "e2e/breakdown"],
+  },
   "src/service": {
     tests: ["billing/*", "sim/*", "api/*", "examples/llm-gateway", "e2e/limits", ...UPGRADES],
   },
@@ -87,6 +89,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     commands: [FUZZ, ...chaos("kill-all", "back-up")],
   },
   "src/survey": { tests: ["cli/doctor*", "local/*"] },
+  "src/test-node": { tests: [...PACKAGES, "testing/*"] },
   "src/testing": { tests: PACKAGES },
   "src/threads": { tests: ["client-threads/*", "store/state-*", "e2e/breakdown"] },
   "src/transport": { tests: ["node/*", ...UPGRADES], commands: [FUZZ, ...MORE_CHAOS] },

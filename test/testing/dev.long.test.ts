@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Redis } from "ioredis";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { freePortRange } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/access/index.ts";
 import { COMPOSE_SECRET, reservePort } from "../../src/cli-shared/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
@@ -15,10 +16,13 @@ function temporaryDirectory(): string {
   return directory;
 }
 
-async function startDev(env: Readonly<Record<string, string>>) {
-  const node = start(["dev", "--port", "0", "--json"], { env });
+async function startDev(env: Readonly<Record<string, string>>, ...flags: readonly string[]) {
+  const node = start(["dev", "--port", "0", "--json", ...flags], { env });
   const [line] = await node.until(/\{"url".*\}/);
-  return { node, ...(JSON.parse(line) as { url: string; redisUrl: string; token?: string }) };
+  return {
+    node,
+    ...(JSON.parse(line) as { url: string; redisUrl: string; controlUrl?: string; token?: string }),
+  };
 }
 
 describe("raftally dev", () => {
@@ -69,6 +73,89 @@ describe("raftally dev", () => {
     real.child.kill("SIGTERM");
     await real.ended;
     expect(await run(serve, { env })).toMatchObject({ exitCode: 2, error: expect.stringContaining(data) });
+  });
+});
+
+async function post(url: string, token: string | undefined, body = "") {
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const response = await fetch(url, { method: "POST", headers, body });
+  return { ...((await response.json()) as { now?: string; code?: string }), status: response.status };
+}
+
+describe("raftally dev --control-port", () => {
+  it("moves the clock, resets the node at the same addresses, and deletes its data", async () => {
+    const TMPDIR = temporaryDirectory();
+    const { node, url, redisUrl, controlUrl, token = "" } = await startDev({ TMPDIR }, "--control-port", "0");
+    const now = async (path: string, body?: object) =>
+      (await post(controlUrl + path, token, JSON.stringify(body))).now;
+    const client = new RaftallyClient({ urls: [url], token });
+    expect(await now("/reset", { now: "2020-01-31T12:00:00+02:00" })).toMatch(/^2020-01-31T10/);
+    await client.increment("kept");
+    await client.increment("brief", { by: 1, expires: "1h" });
+    expect(await now("/advance", { by: "1d" })).toMatch(/^2020-02-01T10/);
+    expect(await client.get("brief")).toBeUndefined();
+    expect(await now("/advance", { to: "2021-01-01 00:00:00.000001+00:00" })).toMatch(/^2021-01-01T00/);
+    const before = Date.now();
+    expect(Date.parse((await now("/reset")) ?? "")).toBeGreaterThanOrEqual(before);
+    const redis = new Redis(redisUrl, { password: token });
+    expect(await redis.incr("kept")).toBe(1);
+    redis.disconnect();
+    node.child.kill("SIGTERM");
+    expect(await node.ended).toMatchObject({ exitCode: 0 });
+    expect(readdirSync(TMPDIR)).toEqual([]);
+  });
+
+  it("changes nothing without the operator token, or for an invalid request", async () => {
+    const TMPDIR = temporaryDirectory();
+    const { node, url, controlUrl, token = "" } = await startDev({ TMPDIR }, "--control-port", "0");
+    const client = new RaftallyClient({ urls: [url], token });
+    await client.increment("kept", { by: 1, expires: "1h" });
+    const app = await client.createToken("app", { write: [""] });
+    for (const other of [undefined, app.token, operatorToken(COMPOSE_SECRET)]) {
+      expect((await post(`${controlUrl}/reset`, other)).status).toBe(401);
+      expect((await post(`${controlUrl}/advance`, other, '{"by":"1d"}')).status).toBe(401);
+    }
+    const invalid = {
+      advance: ["", '{"by":"1M"}', '{"by":-1}', '{"by":"1d","x":1}', '{"to":"2020-01-01T00:00:00Z"}'],
+      reset: [
+        "{",
+        "null",
+        "[]",
+        '{"by":"1d"}',
+        '{"now":"2030-01-01T00:00:00"}',
+        '{"now":"9999-01-01T00:00:00Z"}',
+      ],
+    };
+    for (const [path, bodies] of Object.entries(invalid))
+      for (const body of bodies)
+        expect((await post(`${controlUrl}/${path}`, token, body)).code, body).toBe("INVALID_BODY");
+    expect(
+      (await fetch(`${controlUrl}/reset`, { headers: { authorization: `Bearer ${token}` } })).status,
+    ).toBe(405);
+    expect((await client.get("kept"))?.value).toBe(1n);
+    const { port } = new URL(url);
+    const second = await run(["dev", "--port", "0", "--control-port", port], { env: { TMPDIR } });
+    expect(second).toMatchObject({ exitCode: 2, error: expect.stringContaining(port) });
+    node.child.kill("SIGKILL");
+    await node.ended;
+    expect(readdirSync(TMPDIR)).toEqual([]);
+  });
+
+  it.each(["serve", "cluster"])("has no counterpart in raftally %s", async (command) => {
+    const [data, port, peer] = [temporaryDirectory(), await freePortRange(1), await reservePort()];
+    const flags =
+      command === "serve"
+        ? `--id n1 --cluster-id c --new-cluster --listen 127.0.0.1:${port} --listen-peer 127.0.0.1:${peer}`
+        : `--nodes 1 --port ${port}`;
+    const line = [command, "--data", data, ...flags.split(" ")];
+    const refused = await run([...line, "--control-port", "0"]);
+    expect(refused).toMatchObject({ exitCode: 2, error: expect.stringContaining("--control-port") });
+    const node = start(line, { env: { RAFTALLY_SECRET: COMPOSE_SECRET, RAFTALLY_LISTEN_REDIS: "off" } });
+    const [url] = await node.until(/http:\/\/127\.0\.0\.1:\d+/);
+    for (const path of ["/advance", "/reset"])
+      expect((await post(url + path, operatorToken(COMPOSE_SECRET))).code).toBe("ROUTE_NOT_FOUND");
+    node.child.kill("SIGTERM");
+    await node.ended;
   });
 });
 

@@ -14,7 +14,7 @@ const devCommand = command({
   about: [
     "Starts a single node that needs no configuration, and prints its addresses when it is ready. The data " +
       "is in a temporary directory, which is deleted when the node stops.",
-    "To reset a node or move its clock from a test, import raftally/testing instead.",
+    "To reset the node or move its clock from a test, add --control-port, or import raftally/testing.",
   ],
   positionals: [],
   options: DEV_OPTIONS,

@@ -7,7 +7,7 @@ import { NODE_FLAGS } from "../base/index.ts";
 import type { NodeState, Reply, Request } from "./protocol.ts";
 
 // The entry module is a .ts file in the repository, and a .js file in an installed package.
-const ENTRY = new URL(`./child.${import.meta.url.endsWith(".ts") ? "ts" : "js"}`, import.meta.url);
+const ENTRY = new URL(`../testing/child.${import.meta.url.endsWith(".ts") ? "ts" : "js"}`, import.meta.url);
 /** The compile cache of bin/raftally.js. */
 const CACHE = fileURLToPath(new URL("../../node_modules/.cache/node-compile", import.meta.url));
 
@@ -28,7 +28,7 @@ export class NodeProcess {
     let reason: string | undefined;
     this.#child.on("message", (reply: Reply) => {
       if (reply.kind === "stopping") reason = reply.sentence;
-      else if (reply.kind === "state" || reply.kind === "refused") this.#onReply(reply);
+      else if (["state", "invalid", "refused"].includes(reply.kind)) this.#onReply(reply);
     });
     this.#ended = new Promise((resolve) => {
       this.#child.on("error", ({ message }) => resolve(message));
@@ -46,6 +46,7 @@ export class NodeProcess {
       this.#child.send(request, () => {});
     });
     this.#keepAlive("unref");
+    if (reply.kind === "invalid") throw new RangeError(`test node: ${reply.sentence}`);
     if (reply.kind !== "state") throw new Error(`test node: ${reply.sentence}`);
     this.#directory = reply.directory;
     return reply;
