@@ -56,6 +56,7 @@ export type Capability =
   | "limits"
   | "django-redis"
   | "rest-framework"
+  | "fastapi"
   | "php-limiters"
   | "litellm"
   | "rack-attack"
@@ -166,6 +167,16 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     lack: "Django REST framework",
     package: "python3-djangorestframework",
     probe: () => probeModule("/usr/bin/python3", ["-c", "import rest_framework"]),
+  },
+  fastapi: {
+    lack: "FastAPI, with python3-httpx, python3-uvicorn, python3-pytest, python3-flake8 and python3-mypy",
+    package: "python3-fastapi",
+    probe: () =>
+      ["fastapi", "httpx", "uvicorn", "pytest", "flake8", "mypy"].every((name) =>
+        existsSync(`/usr/lib/python3/dist-packages/${name}`),
+      )
+        ? "present"
+        : "absent",
   },
   "php-limiters": {
     lack: "Laravel's Redis component, with php-redis, php-symfony-cache and php-symfony-rate-limiter",
