@@ -6,21 +6,32 @@ import { choice, duration, encoding, text, wholeNumber } from "./values.ts";
 
 /** The options of `import` that say how to read a file. */
 export const IMPORT_FILE_OPTIONS = {
-  keyColumn: optional("key-column", {
-    placeholder: "COLUMN",
-    help: "The column or JSON field with the keys: its name, or its position from 1.",
+  usage: optional("usage", {
+    placeholder: "POLICY",
+    help: "Record the rows as usage events of this policy.",
     read: text,
   }),
-  valueColumn: optional("value-column", {
-    placeholder: "COLUMN",
-    help: "The column or JSON field with the values.",
+  subjects: toggle("subjects", "Give the subjects in the file their plans, anchors and time zones."),
+  withoutHolds: toggle("without-holds", "The values are the counts on the shelf. Apply open holds to them."),
+  keyColumn: column(
+    "key",
+    "the keys: its name, or its position from 1. sku+warehouse joins two with a colon",
+  ),
+  valueColumn: column("value", "the values. For --usage, a+b adds two, and none counts each row as 1"),
+  subjectColumn: column("subject", "the subjects, for --usage and --subjects"),
+  timeColumn: column("time", "the events' timestamps"),
+  idColumn: column("id", "the events' IDs, or none to make IDs from the rows"),
+  labelColumn: column("label", "the events' labels, or none"),
+  planColumn: column("plan", "the subjects' plans"),
+  anchorColumn: column("anchor", "the subjects' anchors, or none"),
+  zoneColumn: column("zone", "the subjects' time zones, or none"),
+  where: optional("where", {
+    placeholder: "COLUMN=VALUE",
+    help: "For --usage and --subjects: import only these rows. VALUE can be a list with commas, or * for all.",
+    isList: true,
     read: text,
   }),
-  expiresColumn: optional("expires-column", {
-    placeholder: "COLUMN",
-    help: "The column or JSON field with the expiry times or TTLs.",
-    read: text,
-  }),
+  expiresColumn: column("expires", "the expiry times or TTLs"),
   noExpiry: toggle("no-expiry", "Ignore the expiry times and TTLs in the file."),
   expiresFormat: optional("expires-format", {
     placeholder: "FORMAT",
@@ -29,7 +40,7 @@ export const IMPORT_FILE_OPTIONS = {
   }),
   zone: optional("zone", {
     placeholder: "ZONE",
-    help: "The time zone of expiry times that do not state one, such as UTC or Europe/Berlin.",
+    help: "The time zone of times that do not state one, such as UTC or Europe/Berlin.",
     read: text,
   }),
   headerLine: optional("header-line", {
@@ -48,10 +59,7 @@ export const IMPORT_FILE_OPTIONS = {
     help: "What to do with rows that look like totals: skip them, or keep them as counters.",
     read: choice("skip", "keep"),
   }),
-  skipBadRows: toggle(
-    "skip-bad-rows",
-    "Skip the rows with an invalid key, value or expiry, and report each.",
-  ),
+  skipBadRows: toggle("skip-bad-rows", "Skip the invalid rows, and report each."),
   decimalMark: optional("decimal-mark", {
     placeholder: "MARK",
     help: "The decimal mark of the values: point or comma. With comma, 1.234 means 1234.",
@@ -68,6 +76,11 @@ export const IMPORT_FILE_OPTIONS = {
     read: choice(...FORMATS),
   }),
 };
+
+function column(role: string, content: string) {
+  const help = `The column or JSON field with ${content}.`;
+  return optional(`${role}-column`, { placeholder: "COLUMN", help, read: text });
+}
 
 export const IMPORT_OPTIONS = {
   add: toggle("add", "Add the values to the counters instead of overwriting the counters."),

@@ -19,12 +19,24 @@ import type { Terminal } from "./terminal.ts";
 
 /** @param exactlyOnce - `keys` by default, because the user cannot repeat a write of a session. */
 export function createClient(
-  { url, timeout, token, data = DEFAULT_DATA, consistency }: ClientValues,
+  {
+    url,
+    timeout,
+    token,
+    data = DEFAULT_DATA,
+    consistency,
+    attemptTimeoutMs,
+  }: ClientValues & { readonly attemptTimeoutMs?: number },
   exactlyOnce: "keys" | "sessions" = "keys",
 ): RaftallyClient {
   // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
   const urls = consistency === "stale" ? url : withLocalNodes(url, data);
-  return new RaftallyClient({ urls, timeoutMs: timeout, exactlyOnce, ...omitUndefined({ token }) });
+  return new RaftallyClient({
+    urls,
+    timeoutMs: timeout,
+    exactlyOnce,
+    ...omitUndefined({ token, attemptTimeoutMs }),
+  });
 }
 
 /** Unless the user has set a timeout, this client lets a scan use the node's default time limit. */

@@ -4,6 +4,8 @@ import { type ClientValues, createClient, type Terminal } from "../cli-shared/in
 import { type RaftallyClient, Unavailable } from "../client/index.ts";
 
 const FIRST_ANSWER_MS = 5_000;
+/** A node may queue a bulk request for 5 s. An earlier retry would lose its place in the queue. */
+const ATTEMPT_MS = 7_000;
 
 /**
  * Checks with a short timeout that the cluster responds, so that a wrong URL fails quickly. Returns a client with the
@@ -16,7 +18,7 @@ export async function reached(values: ClientValues): Promise<RaftallyClient> {
   } catch (error) {
     if (error instanceof Unavailable) throw error;
   }
-  return createClient(values);
+  return createClient({ ...values, attemptTimeoutMs: ATTEMPT_MS });
 }
 
 export async function agreed(terminal: Terminal, file: string): Promise<boolean> {

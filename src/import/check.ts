@@ -4,9 +4,10 @@
  */
 
 import { createHash } from "node:crypto";
-import { findMark } from "./decimal-mark.ts";
+import { describeAssumption, findMark } from "./decimal-mark.ts";
 import { KeyHashes } from "./duplicates.ts";
 import {
+  DAMAGED_KEY,
   type Entry,
   type EntryOptions,
   formatExpiry,
@@ -61,7 +62,7 @@ export async function check(layout: Layout, options: CheckOptions): Promise<Chec
   for await (const rows of layout.rows()) {
     // Most files have only plain digits, and need no extra pass to find the decimal mark.
     if (options.mark === undefined && !checker.hasSearchedMark && rows.some(hasMark))
-      checker.useMark(await findMark(layout));
+      checker.useMark(await findMark(layout, (row) => (row.kind === "data" && row.value) || []));
     for (const row of rows) checker.add(row);
   }
   return await checker.finish();
@@ -71,8 +72,6 @@ function hasMark(row: Row): boolean {
   return row.kind === "data" && /[.,]/.test(row.value ?? "");
 }
 
-/** Matches a key that a spreadsheet has taken for a number and shortened, or that has lost characters in decoding. */
-const DAMAGED_KEY = /^[0-9][.,][0-9]+E\+[0-9]{2}$|\ufffd/;
 const WHICH_TOTALS = "--totals skip to leave out total rows, or --totals keep to import them as counters";
 const WHICH_DUPLICATES =
   "--add to add up rows with the same key, --duplicates first or --duplicates last to keep one, or another --key-column";
@@ -109,10 +108,7 @@ class Checker {
   }
 
   useMark({ mark, assumed }: Awaited<ReturnType<typeof findMark>>): void {
-    if (assumed !== undefined)
-      this.#notes.doubts.add(
-        `${quote(assumed)} is read as ${parseValue(assumed, mark)}. If that is wrong, use --decimal-mark ${mark === "." ? "comma" : "point"}.`,
-      );
+    if (assumed !== undefined) this.#notes.doubts.add(describeAssumption(assumed, mark));
     this.hasSearchedMark = true;
     this.#options = { ...this.#options, mark };
   }
@@ -238,6 +234,10 @@ class Checker {
     const isSuspect = this.#hashes.suspects();
     if (isSuspect === undefined) return;
     const { duplicates } = this.#options;
+    const { longerKeys } = this.#layout.columns();
+    const advice = longerKeys
+      ? `${longerKeys} for keys of both columns, ${WHICH_DUPLICATES}`
+      : WHICH_DUPLICATES;
     const kept = new Map<string, number>();
     for await (const entries of this.#entries()) {
       for (const { key, line } of entries) {
@@ -247,7 +247,7 @@ class Checker {
         if (earlier === undefined) continue;
         const [loser, winner] = duplicates === "last" ? [earlier, line] : [line, earlier];
         const why = `duplicate key ${quote(key)}, also in ${this.#at(winner).toLowerCase()}`;
-        if (duplicates === undefined) this.#fail(line, { why, advice: WHICH_DUPLICATES });
+        if (duplicates === undefined) this.#fail(line, { why, advice });
         else {
           this.#dropped.add(loser);
           this.#notes.duplicates.add(`${this.#at(loser)} is skipped: ${why}.`);

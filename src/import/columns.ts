@@ -17,6 +17,8 @@ export interface Column extends Partial<Content> {
 
 export interface Roles {
   readonly key: Column;
+  /** The further columns of a key that the user has combined from several. */
+  readonly keyRest?: readonly Column[];
   readonly value: Column;
   readonly expires: Column | undefined;
   /** Whether only the order of two numeric columns made the first one the key. */
@@ -69,6 +71,13 @@ export function isSameName(a: string, b: string): boolean {
   return a.trim().toLowerCase() === b.trim().toLowerCase();
 }
 
+/** Whether an option such as `sku` or `sku+warehouse` has this name. */
+export function isChosen(name: string, choice: string): boolean {
+  return (
+    isSameName(name, choice) || choice.split("+").some((part) => !isPosition(part) && isSameName(name, part))
+  );
+}
+
 export function label({ name, index }: Column): string {
   return name === "" ? `column ${index + 1}` : name;
 }
@@ -76,11 +85,12 @@ export function label({ name, index }: Column): string {
 /** @throws {ImportError} if no column or several columns fit a role. */
 export function assignRoles(all: readonly Column[], options: LayoutOptions, noun: "column" | "field"): Roles {
   if (all.length > COLUMNS_MAX) throw tooWide("The file", noun);
-  const key = findChosen(all, options.keyColumn, "--key-column");
+  const keyParts = options.keyColumn === undefined ? [] : findParts(all, options.keyColumn, "--key-column");
+  const [key, ...keyRest] = keyParts;
   const value = findChosen(all, options.valueColumn, "--value-column");
-  const free = all.filter((column) => column !== key && column !== value);
+  const free = all.filter((column) => !keyParts.includes(column) && column !== value);
   const expires = findChosen(all, options.expiresColumn, "--expires-column") ?? findExpiry(free, options);
-  const chosen = [key, value, expires].filter((column) => column !== undefined);
+  const chosen = [...keyParts, value, expires].filter((column) => column !== undefined);
   if (new Set(chosen).size < chosen.length)
     throw new ImportError(
       `The same ${noun} was chosen twice.`,
@@ -89,14 +99,14 @@ export function assignRoles(all: readonly Column[], options: LayoutOptions, noun
   const rest = free.filter((column) => column !== expires);
   const [first, second] = rest;
   if (first !== undefined && rest.length === 1 && (key === undefined) !== (value === undefined))
-    return { key: key ?? first, value: value ?? first, expires, isByOrder: false };
+    return { key: key ?? first, keyRest, value: value ?? first, expires, isByOrder: false };
   if (noun === "column" && first && second && rest.length === 2 && key === undefined && value === undefined)
     return { ...assignPair(first, second), expires };
   const keys = key === undefined ? keyCandidates(rest) : [key];
   const values = value === undefined ? valueCandidates(rest, keys) : [value];
   if (keys[0] === undefined || values[0] === undefined || keys.length > 1 || values.length > 1)
     throw unclear(all, { key: keys, value: values }, noun);
-  return { key: keys[0], value: values[0], expires, isByOrder: false };
+  return { key: keys[0], keyRest, value: values[0], expires, isByOrder: false };
 }
 
 export function tooWide(subject: string, noun: string): ImportError {
@@ -109,6 +119,29 @@ export function describeDoubts({ key, isByOrder }: Roles, { keyColumn }: LayoutO
   if (keyColumn === undefined && key.isRowNumber === true)
     return [`The keys look like row numbers. ${advice}`];
   return isByOrder ? [`Both columns have numbers. ${advice}`] : [];
+}
+
+export function describeKey({ key, keyRest = [], value, expires }: Roles, all: readonly Column[]) {
+  const parts = [key, ...keyRest];
+  const longer = all
+    .filter((column) => ![...parts, value, expires].includes(column) && !NEVER_A_KEY.test(words(column.name)))
+    .filter(({ kind, name }) => kind === "text" || / (?:id|no|code)$/.test(words(name)))
+    .map((column) => ({
+      ...column,
+      name: [...parts, column].map(({ name, index }) => name || index + 1).join("+"),
+    }));
+  return { key: parts.map(label).join("+"), longerKeys: suggest("--key-column", longer) };
+}
+
+/** Returns undefined if a part is missing. */
+export function joinKey(parts: readonly (string | undefined)[]): string | undefined {
+  return parts.includes(undefined) ? undefined : parts.join(":");
+}
+
+/** Finds the columns of a choice such as `sku+warehouse`, unless one column has that name. */
+export function findParts(all: readonly Column[], choice: string, option: string): readonly Column[] {
+  const parts = all.some(({ name }) => isSameName(name, choice)) ? [choice] : choice.split("+");
+  return parts.flatMap((part) => findChosen(all, part, option) ?? []);
 }
 
 /** A name takes precedence over a position, so that a column can be named 2026. */
@@ -238,13 +271,13 @@ function unclear(
   return new ImportError(sentences.join(" "), advice.join(", and "));
 }
 
-function listNames(columns: readonly Column[]): string {
+export function listNames(columns: readonly Column[]): string {
   return formatList(columns.map((column) => quote(label(column))));
 }
 
 const SUGGESTED_MAX = 4;
 
-function suggest(option: string, columns: readonly Column[]): string {
+export function suggest(option: string, columns: readonly Column[]): string {
   const argument = ({ name, index }: Column): string =>
     name === "" || columns.some((other) => other.index !== index && other.name === name)
       ? String(index + 1)

@@ -1,19 +1,36 @@
 /** Finds out whether the values of a file use a point or a comma as their decimal mark. */
 
+import { parseValue } from "./entries.ts";
+import { quote } from "./findings.ts";
 import type { Layout } from "./layout.ts";
 import { type DecimalMark, FRACTION, readNumber } from "./numbers.ts";
+
+export function chosenMark({
+  decimalMark,
+}: {
+  readonly decimalMark: string | undefined;
+}): DecimalMark | undefined {
+  return decimalMark === undefined ? undefined : decimalMark === "comma" ? "," : ".";
+}
+
+export function describeAssumption(text: string, mark: DecimalMark | undefined): string {
+  return `${quote(text)} is read as ${parseValue(text, mark)}. If that is wrong, use --decimal-mark ${mark === "." ? "comma" : "point"}.`;
+}
 
 /**
  * The first number that is valid with only one decimal mark, such as `1,234.00`, decides for the whole column.
  * Otherwise `1,200` is assumed to have a thousands separator, unless the file suggests that it is a fraction.
  * @returns the mark, and the first number that was read by this assumption.
  */
-export async function findMark(layout: Layout): Promise<{ mark?: DecimalMark; assumed?: string }> {
+export async function findMark<Row>(
+  layout: Pick<Layout, "unlikelyMark"> & { readonly rows: () => AsyncIterable<readonly Row[]> },
+  readValues: (row: Row) => string | readonly string[],
+): Promise<{ mark?: DecimalMark; assumed?: string }> {
   const marks = new Set<DecimalMark>();
   let assumed: string | undefined;
   let [hasPlain, hasFraction, hasZero] = [false, false, false];
   for await (const rows of layout.rows()) {
-    for (const text of rows.flatMap((row) => (row.kind === "data" && row.value) || [])) {
+    for (const text of rows.flatMap(readValues)) {
       const written = readNumber(text);
       const last = text.lastIndexOf(",") > text.lastIndexOf(".") ? "," : ".";
       if (written.kind === "whole" && written.proves !== undefined) return { mark: written.proves };

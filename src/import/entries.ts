@@ -1,7 +1,7 @@
 /** Converts the text of a row to the key, the value and the expiry of a counter. */
 
 import { INT64_MAX, INT64_MIN } from "../base/index.ts";
-import { keyProblem } from "../counter/index.ts";
+import { idProblem, keyProblem } from "../counter/index.ts";
 import { type ExpiryOptions, parseExpiry } from "./expiries.ts";
 import { quote } from "./findings.ts";
 import type { DataRow } from "./layout.ts";
@@ -31,7 +31,18 @@ export interface Invalid {
   readonly advice: string;
 }
 
-const FIX = "fix or remove the line";
+export const FIX = "fix or remove the line";
+
+/** Matches a key that a spreadsheet has taken for a number and shortened, or that has lost characters in decoding. */
+export const DAMAGED_KEY = /^[0-9][.,][0-9]+E\+[0-9]{2}$|\ufffd/;
+
+/** Checks a subject, an ID or a label. A damaged name is refused, because recorded usage cannot be overwritten. */
+export function nameProblem(noun: string, name: string | undefined): Invalid | undefined {
+  if (name === undefined) return undefined;
+  if (name === "") return { why: `the ${noun} is missing`, advice: FIX };
+  const problem = DAMAGED_KEY.test(name) ? "has lost characters when it was saved" : idProblem(name);
+  return problem === undefined ? undefined : { why: `the ${noun} ${quote(name)} ${problem}`, advice: FIX };
+}
 
 export function parseEntry(row: DataRow, options: EntryOptions): Entry | Invalid {
   const { line } = row;

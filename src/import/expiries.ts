@@ -1,8 +1,9 @@
-/** Parses the expiry of a row: a timestamp as databases and spreadsheets write it, a duration, or a plain number. */
+/** Parses timestamps as databases and spreadsheets write them, and expiries, which may also be durations or plain numbers. */
 
 import { DURATION_MS_MAX, durationMs, isAmbiguousDuration, TIMESTAMP_MS_MAX } from "../base/index.ts";
 import { findZone } from "../service/index.ts";
 import { words } from "./columns.ts";
+import { quote } from "./findings.ts";
 
 export interface ExpiryOptions {
   /** The time zone of timestamps that have none. */
@@ -37,6 +38,11 @@ const UNKNOWN = invalid(
   "write expiries like 2030-01-31T12:00:00Z or 90s, or use --no-expiry to ignore them",
 );
 const OUT_OF_RANGE = invalid("is too far in the future", "leave the cell empty if the counter never expires");
+const DAY_OR_MONTH = invalid(
+  "could start with the day or with the month",
+  "save the dates in the form 2030-01-31",
+);
+const NO_ZONE = invalid("has no time zone", "--zone with the file's time zone, such as UTC or Europe/Berlin");
 const WHICH_NUMBER = "--expires-format with ttl (seconds), ttl-ms, unix (seconds since 1970) or unix-ms";
 
 function invalid(why: string, advice: string): ParsedExpiry {
@@ -51,13 +57,34 @@ export function parseExpiry(cell: string, column: string, options: ExpiryOptions
   if (NUMBER.test(text)) return parseNumber(Number(text), column, options);
   const date = YEAR_FIRST.exec(text) ?? DAY_FIRST.exec(text);
   if (date !== null) return parseTimestamp(date, text.slice(date[0].length), options);
-  if (/^[0-9]{1,2}[-/][0-9]{1,2}[-/][0-9]{2}/.test(text))
-    return invalid("could start with the day or with the month", "save the dates in the form 2030-01-31");
+  if (/^[0-9]{1,2}[-/][0-9]{1,2}[-/][0-9]{2}/.test(text)) return DAY_OR_MONTH;
   if (isAmbiguousDuration(text))
     return invalid("could mean minutes or months", 'write "1m" for a minute, or "30d" for about a month');
   const ms = durationMs(text);
   if (ms > DURATION_MS_MAX) return OUT_OF_RANGE;
   return ms >= 1 ? { kind: "duration", text } : UNKNOWN;
+}
+
+/** The API takes the times of events and anchors until this one. */
+const TIME_MS_MAX = Date.UTC(9999, 0) - 1;
+
+/** Parses the time of an event or an anchor. If the text has no zone, `local` is the result as if the zone were UTC. */
+export function parseTime(
+  cell: string | undefined,
+  zone: string | undefined,
+): { readonly at: number; readonly local?: number } | { readonly why: string; readonly advice: string } {
+  const advice = "write times like 2026-01-31T12:00:00Z, or as Unix times";
+  if (cell === undefined) return { why: "the time is missing", advice };
+  // Microseconds and nanoseconds are cut to milliseconds.
+  const text = cell.replace(/^([0-9]{13})(?:[0-9]{3}){1,2}$/, "$1");
+  const written = parseExpiry(text, "", {});
+  const time = written === NO_ZONE ? parseExpiry(text, "", { zone }) : written;
+  if (time.kind === "invalid" && (time === NO_ZONE || time === DAY_OR_MONTH))
+    return { why: `${quote(cell)} ${time.why}`, advice: time.advice };
+  if (time.kind !== "timestamp" || time.at <= 0 || time.at > TIME_MS_MAX)
+    return { why: `${quote(cell)} is not a valid date or timestamp`, advice };
+  const local = written === NO_ZONE ? parseExpiry(text, "", { zone: "UTC" }) : undefined;
+  return local?.kind === "timestamp" ? { at: time.at, local: local.at } : time;
 }
 
 function parseTimestamp(date: RegExpExecArray, rest: string, { zone }: ExpiryOptions): ParsedExpiry {
@@ -87,8 +114,7 @@ function parseTimestamp(date: RegExpExecArray, rest: string, { zone }: ExpiryOpt
     return timestamp(
       local - (sign === "-" ? -60_000 : 60_000) * (Number(aheadHours) * 60 + Number(aheadMinutes)),
     );
-  if (zone === undefined)
-    return invalid("has no time zone", "--zone with the file's time zone, such as UTC or Europe/Berlin");
+  if (zone === undefined) return NO_ZONE;
   // `findZone` computes with `Date`, whose range ends in the year 275760.
   if (local > TIMESTAMP_MS_MAX + DAY_MS) return timestamp(local);
   const clocks = findZone(zone);

@@ -2,87 +2,51 @@
 
 import { createHash } from "node:crypto";
 import { countOf, visible } from "../base/index.ts";
-import {
-  commandFailure,
-  EXIT,
-  explainingErrors,
-  type IMPORT_OPTIONS,
-  onStopSignal,
-  type ParsedBy,
-  printable,
-  systemReason,
-  type Terminal,
-  table,
-} from "../cli-shared/index.ts";
-import { type RaftallyClient, RaftallyError } from "../client/index.ts";
+import { createClient, EXIT, printable, type Terminal, table } from "../cli-shared/index.ts";
+import type { RaftallyClient } from "../client/index.ts";
 import { agreed, reached } from "./before-writing.ts";
 import { type Checked, check } from "./check.ts";
+import { chosenMark } from "./decimal-mark.ts";
 import { formatExpiry, hasExpired } from "./entries.ts";
-import { Findings, formatList, ImportError, quote } from "./findings.ts";
+import { Findings, formatList, quote } from "./findings.ts";
 import type { Layout } from "./layout.ts";
-import { Progress } from "./progress.ts";
 import { detectLayout } from "./read.ts";
 import { send, type WriteMode } from "./send.ts";
-import { openSource, type Source } from "./source.ts";
+import { type Run, withProgress } from "./steps.ts";
+import { findWarnings } from "./warnings.ts";
 
-type Parsed = ParsedBy<typeof IMPORT_OPTIONS>;
-
-interface Plan {
-  readonly source: Source;
+interface Plan extends Run {
   readonly layout: Layout;
   readonly checked: Checked;
   readonly mode: WriteMode;
-  readonly values: Parsed["values"];
 }
 
-export async function importFile(file: string, parsed: Parsed, terminal: Terminal): Promise<number> {
-  const { values } = parsed;
-  const mode: WriteMode = values.add ? "add" : values.ifAbsent ? "absent" : "set";
-  const mark = values.decimalMark === undefined ? undefined : values.decimalMark === "comma" ? "," : ".";
-  const name = file === "-" ? "Standard input" : file;
-  return explainingErrors(parsed, terminal, `import ${file}`, async () => {
-    let source: Source | undefined;
-    try {
-      source = await openSource(file, values.encoding).catch((error: unknown) => {
-        if (error instanceof ImportError) throw error;
-        throw commandFailure(
-          `${name} cannot be read.`,
-          systemReason(error),
-          "another file, or - for standard input",
-        );
-      });
-      // A wrong encoding may be the cause of the errors that follow, so its warning comes first.
-      for (const note of source.notes) terminal.error(printable(note));
-      const layout = await detectLayout(source, values);
-      const onBadRow = values.skipBadRows
-        ? (sentence: string) => terminal.error(printable(sentence))
-        : undefined;
-      const plan: Plan = {
-        source,
-        layout,
-        checked: await check(layout, { ...values, mark, onBadRow }),
-        mode,
-        values,
-      };
-      for (const line of summarize(plan)) terminal.error(line);
-      if (values.dryRun) return EXIT.done;
-      const client = await reached(values);
-      if (!values.yes && !(await agreed(terminal, file))) return EXIT.refused;
-      printResult(plan, await write(plan, client, terminal), terminal);
-      return EXIT.done;
-    } catch (error) {
-      if (!(error instanceof ImportError)) throw error;
-      for (const line of error.details) terminal.error(printable(line));
-      throw commandFailure(`${name} was not imported.`, error.message, error.advice);
-    } finally {
-      source?.close();
-    }
-  });
+/** A dry run also works without a cluster, so it does not wait long for one. */
+const DRY_RUN_TIMEOUT_MS = 1_000;
+
+export async function importFile(run: Run): Promise<number> {
+  const { source, values, terminal } = run;
+  const mode = values.add ? "add" : values.ifAbsent ? "absent" : values.withoutHolds ? "shelf" : "set";
+  const report = (sentence: string): void => terminal.error(printable(sentence));
+  const layout = await detectLayout(source, values);
+  const onBadRow = values.skipBadRows ? report : undefined;
+  const checked = await check(layout, { ...values, mark: chosenMark(values), onBadRow });
+  const plan: Plan = { ...run, layout, checked, mode };
+  for (const line of summarize(plan)) terminal.error(line);
+  const client = values.dryRun
+    ? createClient({ ...values, timeout: DRY_RUN_TIMEOUT_MS })
+    : await reached(values);
+  for (const warning of await findWarnings(client, checked, layout.columns().key, values)) report(warning);
+  if (values.dryRun) return EXIT.done;
+  if (!values.yes && !(await agreed(terminal, source.name))) return EXIT.refused;
+  printResult(plan, await write(plan, client), terminal);
+  return EXIT.done;
 }
 
 const MODE_DESCRIPTIONS: Readonly<Record<WriteMode, string>> = {
   add: "The import adds these values to the counters.",
   set: "The import sets the counters to these values, and overwrites existing counters.",
+  shelf: "The import sets the counters to these values, and then applies their open holds.",
   absent: "The import creates the counters that do not exist, and leaves existing counters unchanged.",
 };
 
@@ -144,47 +108,27 @@ interface Unwritten {
   readonly expired: number;
 }
 
-async function write(plan: Plan, client: RaftallyClient, terminal: Terminal): Promise<Unwritten> {
-  const { source, layout, checked, mode } = plan;
+async function write(plan: Plan, client: RaftallyClient): Promise<Unwritten> {
+  const { terminal, layout, checked, mode } = plan;
   const { totals, duplicates, bad } = checked.skipped;
-  const progress = new Progress(checked.rows - totals - duplicates - bad);
-  const ignoreSignals = onStopSignal((signal) => {
-    ignoreSignals();
-    progress.end();
-    source.close();
-    terminal.error("Stopped. Run the same command again to resume the import.");
-    process.kill(process.pid, signal);
-  });
   const expired = new Findings();
-  let [existing, sent] = [0, 0];
-  const earlier = await send(checked.entries(), {
-    ...{ client, mode, marker: markerPrefix(plan), unit: layout.unit },
-    onDone: (entries) => {
-      sent = entries;
-      progress.show(entries);
-    },
-    onExisting: (entries) => {
-      existing += entries;
-    },
-    onExpired: (entry) => {
-      if (hasExpired(entry, checked.checkedAt)) return;
-      expired.add(
-        `${layout.unit} ${entry.line} was skipped: ${quote(entry.key)} expired before it could be written.`,
-      );
-    },
-  })
-    .catch((error: unknown) => {
-      if (error instanceof ImportError)
-        throw commandFailure("The import is incomplete.", error.message, error.advice);
-      if (!(error instanceof RaftallyError) || sent === 0) throw error;
-      const advice = "the same command with the same file, which resumes the import and counts no row twice";
-      throw commandFailure("The import is incomplete.", error.message, advice);
-    })
-    .finally(() => {
-      ignoreSignals();
-      progress.end();
-      for (const line of expired.lines()) terminal.error(printable(line));
-    });
+  let existing = 0;
+  const earlier = await withProgress(plan, checked.rows - totals - duplicates - bad, (onDone) =>
+    send(checked.entries(), {
+      ...{ client, mode, marker: markerPrefix(plan), unit: layout.unit, onDone },
+      onExisting: (entries) => {
+        existing += entries;
+      },
+      onExpired: (entry) => {
+        if (hasExpired(entry, checked.checkedAt)) return;
+        expired.add(
+          `${layout.unit} ${entry.line} was skipped: ${quote(entry.key)} expired before it could be written.`,
+        );
+      },
+    }),
+  ).finally(() => {
+    for (const line of expired.lines()) terminal.error(printable(line));
+  });
   if (earlier > 0) terminal.error(`An earlier run had already processed ${countOf(earlier, "row")}.`);
   return { existing, expired: expired.count };
 }

@@ -1,7 +1,7 @@
 /** Finds the header of a table, or finds that the table has none. */
 
 import type { Cells } from "./cells.ts";
-import { isKeyName, isPosition, isSameName, isValueName } from "./columns.ts";
+import { isChosen, isKeyName, isPosition, isValueName } from "./columns.ts";
 import { PLACEHOLDER } from "./content.ts";
 import { ImportError, quote } from "./findings.ts";
 import type { LayoutOptions } from "./layout.ts";
@@ -64,7 +64,7 @@ function findNamedHeader(
   { keyColumn, valueColumn }: LayoutOptions,
 ): Cells | undefined {
   const has = ({ cells }: Cells, choice: string | undefined, isUsual: (name: string) => boolean): boolean =>
-    cells.some((cell) => (choice === undefined ? isUsual(cell) : isSameName(cell, choice)));
+    cells.some((cell) => (choice === undefined ? isUsual(cell) : isChosen(cell, choice)));
   if ([keyColumn, valueColumn].every((choice) => choice !== undefined && isPosition(choice)))
     return undefined;
   const header = rows.find((row) => has(row, keyColumn, isKeyName) && has(row, valueColumn, isValueName));
@@ -84,7 +84,7 @@ function findNamedHeader(
   );
 }
 
-function countFilled({ cells }: Cells): number {
+export function countFilled({ cells }: Cells): number {
   return cells.filter((cell) => cell.trim() !== "").length;
 }
 
@@ -117,7 +117,7 @@ function isNumbered({ cells }: Cells, next: Cells | undefined): boolean {
 
 function hasChosenName({ cells }: Cells, { keyColumn, valueColumn }: LayoutOptions): boolean {
   return [keyColumn, valueColumn].some(
-    (choice) => choice !== undefined && !isPosition(choice) && cells.some((cell) => isSameName(cell, choice)),
+    (choice) => choice !== undefined && !isPosition(choice) && cells.some((cell) => isChosen(cell, choice)),
   );
 }
 

@@ -2,7 +2,7 @@
 
 import {
   IMPORT_FILE_OPTIONS,
-  type IMPORT_OPTIONS,
+  IMPORT_OPTIONS,
   type ParsedBy,
   type Terminal,
   UsageError,
@@ -11,22 +11,59 @@ import { keyProblem } from "../counter/index.ts";
 import { isTimeZone, likelyZones } from "../service/index.ts";
 import { importFile } from "./file-import.ts";
 import { importRedis } from "./redis-import.ts";
+import { type Values, withFile } from "./steps.ts";
+import { importSubjects } from "./subjects-import.ts";
+import { importUsage } from "./usage-import.ts";
 
-type Values = ParsedBy<typeof IMPORT_OPTIONS>["values"];
-
-export async function importCounters(
+export async function runImport(
   parsed: ParsedBy<typeof IMPORT_OPTIONS>,
   terminal: Terminal,
 ): Promise<number> {
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
   const isRedis = /^rediss?:/.test(file);
-  const problem = commonProblem(values) ?? (isRedis ? redisProblem(values) : fileProblem(values));
+  const kind = values.usage !== undefined ? "--usage" : values.subjects ? "--subjects" : "counters";
+  const problem =
+    kindProblem(kind, values) ??
+    commonProblem(values) ??
+    (isRedis ? redisProblem(values) : fileProblem(values));
   if (problem !== undefined) throw new UsageError(problem, "import");
-  return await (isRedis ? importRedis : importFile)(file, parsed, terminal);
+  if (isRedis) return await importRedis(file, parsed, terminal);
+  return await withFile(file, parsed, terminal, IMPORTERS[kind]);
 }
 
-function commonProblem({ add, ifAbsent, keyPrefix = "" }: Values): string | undefined {
+const IMPORTERS = { counters: importFile, "--usage": importUsage, "--subjects": importSubjects };
+type Kind = keyof typeof IMPORTERS;
+
+/** The options that only some kinds of import have. */
+const RESTRICTED: readonly (readonly [readonly Kind[], readonly (keyof Values)[]])[] = [
+  [["counters"], ["add", "ifAbsent", "withoutHolds", "keyPrefix", "keyColumn", "duplicates", "totals"]],
+  [["counters"], ["expiresColumn", "noExpiry", "expiresFormat"]],
+  [
+    ["counters", "--usage"],
+    ["valueColumn", "decimalMark"],
+  ],
+  [
+    ["--usage", "--subjects"],
+    ["subjectColumn", "where"],
+  ],
+  [["--usage"], ["timeColumn", "idColumn", "labelColumn"]],
+  [["--subjects"], ["planColumn", "anchorColumn", "zoneColumn"]],
+];
+
+function kindProblem(kind: Kind, values: Values): string | undefined {
+  if (kind === "--usage" && values.subjects) return "give either --usage or --subjects, not both";
+  for (const [kinds, names] of RESTRICTED) {
+    const given = names.find((name) => values[name] !== IMPORT_OPTIONS[name].fallback);
+    if (given !== undefined && !kinds.includes(kind))
+      return `--${IMPORT_OPTIONS[given].flag} is for ${kinds.join(" and ")}, not for ${kind}`;
+  }
+  return values.where?.includes("=") === false ? "--where must have the form COLUMN=VALUE" : undefined;
+}
+
+function commonProblem({ add, ifAbsent, withoutHolds, keyPrefix = "" }: Values): string | undefined {
+  if (withoutHolds && (add || ifAbsent))
+    return "--without-holds cannot be combined with --add or --if-absent";
   if (add && ifAbsent) return "give either --add or --if-absent, not both";
   const problem = keyProblem(`${keyPrefix}a`);
   return problem === undefined ? undefined : `--key-prefix is not valid: a key ${problem}`;

@@ -1,3 +1,3 @@
-/** The importer: loads counters from a file or from Redis. It validates a whole file before it writes anything. */
+/** The importer: loads counters, usage or subjects from a file, or counters from Redis. It validates a whole file before it writes anything. */
 
-export { importCounters } from "./import.ts";
+export { runImport } from "./import.ts";

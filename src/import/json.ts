@@ -6,10 +6,13 @@ import {
   COLUMNS_MAX,
   type Column,
   describeDoubts,
+  describeKey,
   findExpiry,
+  isChosen,
   isKeyName,
   isSameName,
   isValueName,
+  joinKey,
   words,
 } from "./columns.ts";
 import { describeContent } from "./content.ts";
@@ -26,12 +29,37 @@ export const JSON_START = /^\s*(?:\{\s*["}]|\[\s*["[{\]0-9])/;
 /** The rows of a document are parsed in chunks of about this size. */
 const CHUNK_CHARACTERS = 262_144;
 
+interface Items extends Pick<Layout, "name" | "unit" | "notes"> {
+  /** Yields the text of each line, or of each item of a list. */
+  readonly chunks: () => AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
+  /** Set if the only item is the whole document, which may instead map keys to values. */
+  readonly single?: {
+    readonly text: string;
+    readonly document: Fields;
+    readonly nested: readonly string[];
+    readonly hasLists: boolean;
+  };
+}
+
 /** @throws {ImportError} if the structure is ambiguous. */
 export async function jsonLayout(source: Source, beginning: string, options: LayoutOptions): Promise<Layout> {
+  const items = await splitItems(source, beginning, options);
+  const { single } = items;
+  if (single === undefined || (!single.hasLists && isOneCounter(single.document, options)))
+    return itemsLayout(items, new ObjectReader(options, [...items.notes]));
+  if (options.format !== "json") refuseRecord(single.document, source, options);
+  if (single.nested.length === 0) return mapLayout(single.text);
+  throw new ImportError(
+    `These fields have a list or an object instead of a number: ${formatList(single.nested.map(quote))}.`,
+    `one list of ${EXAMPLE}`,
+  );
+}
+
+export async function splitItems(source: Source, beginning: string, options: LayoutOptions): Promise<Items> {
   // Refuse deep nesting in the first line before the whole file is loaded.
   parseMember(beginning.split("\n", 1).join(""));
   if (options.format === "jsonl" || (await hasSeveralObjects(source)))
-    return itemsLayout(() => splitLines(source.text()), "Line", new ObjectReader(options, []));
+    return { chunks: () => splitLines(source.text()), name: "JSON Lines", unit: "Line", notes: [] };
   if (source.bytes > TEXT_BYTES_MAX)
     throw new ImportError(
       `A JSON document can have at most ${TEXT_BYTES_MAX / 1_048_576} MB.`,
@@ -40,8 +68,12 @@ export async function jsonLayout(source: Source, beginning: string, options: Lay
   let text = "";
   for await (const part of source.text()) text += part;
   text = text.trim();
-  const list = (items: string, notes: string[] = []): Layout =>
-    itemsLayout(() => inChunks(splitMembers(items)), "Item", new ObjectReader(options, notes));
+  const list = (items: string, notes: string[] = []): Items => ({
+    chunks: () => inChunks(splitMembers(items)),
+    name: "JSON",
+    unit: "Item",
+    notes,
+  });
   if (!text.startsWith("{")) return list(text);
   // The first fields show the kind of object. Nested values stay unparsed, and count as null.
   const fields: (readonly [string, string])[] = [];
@@ -52,13 +84,8 @@ export async function jsonLayout(source: Source, beginning: string, options: Lay
   );
   const [first, second] = nested.filter(([, value]) => /^\[\s*\{/.test(value));
   if (first !== undefined && second === undefined) return list(first[1], describeWrapper(document, first[0]));
-  if (first === undefined && isOneCounter(document, options)) return list(`[${text}]`);
-  if (options.format !== "json") refuseRecord(document, source, options);
-  if (nested.length === 0) return mapLayout(text);
-  throw new ImportError(
-    `These fields have a list or an object instead of a number: ${formatList(nested.map(([name]) => quote(name)))}.`,
-    `one list of ${EXAMPLE}`,
-  );
+  const single = { text, document, nested: nested.map(([name]) => name), hasLists: first !== undefined };
+  return { ...list(`[${text}]`), single };
 }
 
 function* inChunks<T>(items: Iterable<T>): Generator<readonly T[], void, void> {
@@ -74,7 +101,7 @@ function* inChunks<T>(items: Iterable<T>): Generator<readonly T[], void, void> {
   yield chunk;
 }
 
-function isObject(value: Json | undefined): value is Fields & Json {
+export function isObject(value: Json | undefined): value is Fields & Json {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
@@ -102,7 +129,7 @@ const RECORD_FIELDS_MAX = 8;
 function isOneCounter(fields: Fields, { keyColumn, valueColumn, format }: LayoutOptions): boolean {
   const names = Object.keys(fields);
   const find = (choice: string | undefined, isUsual: (name: string) => boolean): string | undefined =>
-    names.find((name) => (choice === undefined ? isUsual(name) : isSameName(name, choice)));
+    names.find((name) => (choice === undefined ? isUsual(name) : isChosen(name, choice)));
   const [key, value] = [find(keyColumn, isKeyName), find(valueColumn, isValueName)];
   if (key === undefined || value === undefined) return false;
   if (keyColumn !== undefined || names.some((name) => isKeyName(name) && typeof fields[name] === "string"))
@@ -135,10 +162,7 @@ function describeWrapper(document: Fields, list: string): string[] {
   return isPage ? [...notes, 'The file has a "next" field, so it is only one page of a longer list.'] : notes;
 }
 
-type Chunks = AsyncIterable<readonly string[]> | Iterable<readonly string[]>;
-
-/** @param chunks - yields the text of each line, or of each item of a list. */
-function itemsLayout(chunks: () => Chunks, unit: Layout["unit"], reader: ObjectReader): Layout {
+function itemsLayout({ chunks, name, unit }: Items, reader: ObjectReader): Layout {
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     let line = 0;
     for await (const texts of chunks()) {
@@ -157,7 +181,6 @@ function itemsLayout(chunks: () => Chunks, unit: Layout["unit"], reader: ObjectR
       });
     }
   }
-  const name = unit === "Line" ? "JSON Lines" : "JSON";
   return { name, unit, origin: "json", columns: () => reader.columns(), notes: reader.notes, rows };
 }
 
@@ -191,8 +214,10 @@ class ObjectReader {
   readonly notes: string[];
   readonly #options: LayoutOptions;
   #names: Readonly<Record<"key" | "value", string>> | undefined;
+  #keyRest: readonly string[] = [];
+  #key: ReturnType<typeof describeKey> | undefined;
   /** The role of each field name that has occurred. */
-  readonly #roles = new Map<string, "key" | "value" | "expires" | "ignored">();
+  readonly #roles = new Map<string, "key" | "keyRest" | "value" | "expires" | "ignored">();
   /** For each expiry field, whether its objects take their expiry from it or from another field. */
   readonly #isExpiryUsed = new Map<string, boolean>();
 
@@ -213,7 +238,7 @@ class ObjectReader {
         `No object has the field ${quote(expiresColumn)}.`,
         "another name for --expires-column",
       );
-    return { key: "key", value: "value", ...this.#names, expires, ignored };
+    return { key: "key", value: "value", ...this.#names, ...this.#key, expires, ignored };
   }
 
   read(item: Json, line: number): Row {
@@ -224,8 +249,8 @@ class ObjectReader {
       Object.hasOwn(item, name)
         ? item[name]
         : item[Object.keys(item).find((own) => this.#role(own) === role) ?? name];
-    const key = field(names.key, "key");
-    if (typeof key === "object" && key !== null)
+    const parts = [field(names.key, "key"), ...this.#keyRest.map((name) => item[name])];
+    if (parts.some((part) => typeof part === "object" && part !== null))
       return { kind: "invalid", line, why: "the key is a list or an object", advice: EXAMPLE };
     const expiries = Object.keys(item).filter((name) => this.#role(name) === "expires");
     const column =
@@ -233,7 +258,8 @@ class ObjectReader {
     for (const name of expiries) this.#noteExpiryField(name, name === column);
     const text = column === undefined ? undefined : cellText(item[column]);
     const expires = column === undefined || text === undefined ? undefined : { text, column };
-    return { kind: "data", line, key: cellText(key), value: valueText(field(names.value, "value")), expires };
+    const key = joinKey(parts.map(cellText));
+    return { kind: "data", line, key, value: valueText(field(names.value, "value")), expires };
   }
 
   /** @throws {ImportError} if the field is the expiry of some objects, and would be ignored in others. */
@@ -268,13 +294,16 @@ class ObjectReader {
       "field",
     );
     this.#names = { key: roles.key.name, value: roles.value.name };
+    this.#key = describeKey(roles, others);
+    this.#keyRest = roles.keyRest?.map(({ name }) => name) ?? [];
+    for (const name of this.#keyRest) this.#roles.set(name, "keyRest");
     if (roles.key.name !== "key") this.notes.push(...describeDoubts(roles, this.#options));
   }
 
   #isExpiry(name: string): boolean {
     const { keyColumn, valueColumn, expiresColumn } = this.#options;
     if (expiresColumn !== undefined) return isSameName(name, expiresColumn);
-    if ([keyColumn, valueColumn].some((choice) => choice !== undefined && isSameName(name, choice)))
+    if ([keyColumn, valueColumn].some((choice) => choice !== undefined && isChosen(name, choice)))
       return false;
     return findExpiry([unnumbered(name)], this.#options) !== undefined;
   }
@@ -298,7 +327,7 @@ function cellText(value: Json | undefined): string | undefined {
   return typeof value === "object" ? printExact(value) : String(value);
 }
 
-function valueText(value: Json | undefined): string | undefined {
+export function valueText(value: Json | undefined): string | undefined {
   if (typeof value !== "number" || Number.isSafeInteger(value)) return cellText(value);
   // Long integers are parsed as bigints, so a `number` this large was written with a fraction or an exponent and has
   // lost precision. `readNumber` rejects its exponent form as rounded.

@@ -25,7 +25,7 @@ export interface DataRow {
 }
 
 /** A line that is not empty and has no counter. `why` completes a sentence that starts with the line number. */
-type OtherRow =
+export type OtherRow =
   | { readonly kind: "skipped"; readonly line: number; readonly why: string }
   | { readonly kind: "invalid"; readonly line: number; readonly why: string; readonly advice: string };
 
@@ -45,6 +45,8 @@ export interface Layout {
   /** The names of the columns, or their positions if the file has no header. Complete once all rows have been read. */
   readonly columns: () => {
     readonly key: string;
+    /** The options for keys of two columns, which may resolve duplicates. */
+    readonly longerKeys?: string;
     readonly value: string;
     readonly expires: readonly string[];
     readonly ignored: readonly string[];

@@ -7,8 +7,21 @@ import type { Layout, LayoutOptions } from "./layout.ts";
 import type { Source } from "./source.ts";
 import { tableLayout } from "./table.ts";
 
+/** Matches the version of a CloudEvent, in JSON or in the header of a table. */
+const CLOUD_EVENTS = /"specversion"\s*:\s*"|^(?=.*\bspecversion\b)(?=.*\bsource\b)/;
+
 /** @throws {ImportError} if the format or the columns are ambiguous. */
 export async function detectLayout(source: Source, options: LayoutOptions): Promise<Layout> {
+  const { beginning, isJson } = await readBeginning(source, options);
+  if (options.valueColumn === undefined && CLOUD_EVENTS.test(beginning))
+    throw new ImportError(
+      "The file has CloudEvents, not counters.",
+      "--usage POLICY to record them as usage, or --key-column and --value-column to import counters",
+    );
+  return await (isJson ? jsonLayout : tableLayout)(source, beginning, options);
+}
+
+export async function readBeginning(source: Source, { format }: LayoutOptions) {
   let text = "";
   for await (const part of source.text()) {
     text += part;
@@ -20,6 +33,5 @@ export async function detectLayout(source: Source, options: LayoutOptions): Prom
       `The file is empty${text.length < SAMPLE_LENGTH ? "" : " in its first 64 KB"}.`,
       "check that it is the right file",
     );
-  const isJson = options.format?.startsWith("json") ?? JSON_START.test(beginning);
-  return await (isJson ? jsonLayout : tableLayout)(source, beginning, options);
+  return { beginning, isJson: format?.startsWith("json") ?? JSON_START.test(beginning) };
 }

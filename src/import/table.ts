@@ -15,15 +15,17 @@ import {
   assignRoles,
   type Column,
   describeDoubts,
+  describeKey,
   isSameName,
   isValueName,
+  joinKey,
   label,
   type Roles,
 } from "./columns.ts";
 import { describeContent } from "./content.ts";
 import { quote } from "./findings.ts";
 import { findStart, type Start } from "./header.ts";
-import type { Layout, LayoutOptions, Row } from "./layout.ts";
+import type { Layout, LayoutOptions, OtherRow, Row } from "./layout.ts";
 import type { Source } from "./source.ts";
 import { isTotalLabel } from "./totals.ts";
 
@@ -52,10 +54,7 @@ export async function tableLayout(
   options: LayoutOptions,
 ): Promise<Layout> {
   const exported = EXPORTED.exec(beginning);
-  const known = options.format === "tsv" ? "\t" : (exported ?? DECLARED.exec(beginning))?.[1];
-  const separator = (known as Separator | undefined) ?? (await detectSeparator(beginning));
-  const sample = await sampleRows(beginning, separator);
-  refuseWide(sample);
+  const { separator, sample } = await sampleTable(beginning, options);
   const start = findStart(sample, options);
   const all = describeColumns(sample, start);
   const used = all.filter((column) => column.isUsed);
@@ -67,8 +66,8 @@ export async function tableLayout(
   );
   const isTrimmed = source.hasQuotes && isDelimiter(separator);
   const table: Table = { ...start, ...roles, separator, width: all.length, isTrimmed };
-  const { key, value, expires } = roles;
-  const ignored = new Set(used.filter((column) => ![key, value, expires].includes(column)));
+  const { key, keyRest = [], value, expires } = roles;
+  const ignored = new Set(used.filter((column) => ![key, ...keyRest, value, expires].includes(column)));
   const unused = new Set(all.filter((column) => !column.isUsed && column !== key && column !== value));
   async function* rows(): AsyncGenerator<readonly Row[], void, void> {
     for await (const some of readCells(source, separator)) {
@@ -79,33 +78,47 @@ export async function tableLayout(
       yield some.flatMap((row) => readRow(row, table) ?? []);
     }
   }
-  const format = SEPARATORS[separator];
-  const assumed = start.isAssumed === true && start.header !== undefined ? [start.header] : [];
+  const format = describeTable(start, separator);
   return {
-    name: start.header === undefined ? `${format}, no header` : format,
-    unit: "Line",
+    ...format,
     origin: exported === null ? "table" : "export",
     assumedDataLine: start.header === undefined && options.noHeader !== true ? start.dataLine : undefined,
     columns: () => ({
-      key: label(key),
+      ...describeKey(roles, used),
       value: label(value),
       expires: expires === undefined ? [] : [label(expires)],
       ignored: [...ignored].map(label),
     }),
-    unlikelyMark: separator === "," ? "," : separator === ";" ? "." : undefined,
-    notes: [
-      ...assumed.map(
-        (row) =>
-          `Line ${row.line} is taken as the header: ${quoteRow(row, separator)}. If it is data, use --no-header.`,
-      ),
-      ...(exported === null && !isCounted ? describeDoubts(roles, options) : []),
-    ],
+    notes: [...format.notes, ...(exported === null && !isCounted ? describeDoubts(roles, options) : [])],
     rows,
   };
 }
 
+export async function sampleTable(beginning: string, { format }: LayoutOptions) {
+  const known = format === "tsv" ? "\t" : (EXPORTED.exec(beginning) ?? DECLARED.exec(beginning))?.[1];
+  const separator = (known as Separator | undefined) ?? (await detectSeparator(beginning));
+  const sample = await sampleRows(beginning, separator);
+  refuseWide(sample);
+  return { separator, sample };
+}
+
+export function describeTable(
+  { header, isAssumed }: Start,
+  separator: Separator,
+): Pick<Layout, "name" | "unit" | "unlikelyMark" | "notes"> {
+  return {
+    name: SEPARATORS[separator] + (header === undefined ? ", no header" : ""),
+    unit: "Line",
+    unlikelyMark: separator === "," ? "," : separator === ";" ? "." : undefined,
+    notes: (isAssumed === true && header !== undefined ? [header] : []).map(
+      (row) =>
+        `Line ${row.line} is taken as the header: ${quoteRow(row, separator)}. If it is data, use --no-header.`,
+    ),
+  };
+}
+
 /** A column is unused if it has neither a name nor content. Spreadsheets save such columns around a table. */
-function describeColumns(
+export function describeColumns(
   sample: readonly Cells[],
   { header, dataLine }: Start,
 ): readonly (Column & { readonly isUsed: boolean })[] {
@@ -132,14 +145,20 @@ function cellAt({ cells }: Cells, { index }: Pick<Column, "index">): string | un
 function readRow(row: Cells, table: Table): Row | undefined {
   const { cells, line } = row;
   if (line === table.header?.line) return undefined;
-  const key = table.isTrimmed ? cells[table.key.index] || undefined : cellAt(row, table.key);
+  const keyCell = (column: Column) =>
+    table.isTrimmed ? cells[column.index] || undefined : cellAt(row, column);
+  const key = table.keyRest?.length
+    ? joinKey([table.key, ...table.keyRest].map(keyCell))
+    : keyCell(table.key);
   const value = cellAt(row, table.value);
   const isUsual =
     line >= table.dataLine && key !== undefined && value !== undefined && /^-?[0-9]/.test(value);
   if (!isUsual) {
     // Spreadsheets save a cleared row as a line of separators.
     if (key === undefined && cells.every((cell) => cell.trim() === "")) return undefined;
-    const what = describeNonData(row, table, { key, value });
+    const remark = findRemark(row, table, table.separator);
+    if (remark !== undefined) return remark;
+    const what = key === undefined ? describeKeyless(row, value) : undefined;
     const text = quoteRow(row, table.separator);
     if (what !== undefined) return { kind: "skipped", line, why: `${text} ${what}` };
     if (value !== undefined && isValueName(value)) {
@@ -147,27 +166,35 @@ function readRow(row: Cells, table: Table): Row | undefined {
       return { kind: "invalid", line, why: `${text} looks like a second header`, advice };
     }
   }
-  // Refuse extra cells, or `apples,1,234` would be imported as 1.
-  if (cells.length > table.width && cells.slice(table.width).some((more) => more.trim() !== "")) {
-    const why = `the row has ${cells.length} cells, but the table has ${table.width} columns`;
-    return { kind: "invalid", line, why, advice: "put quotes around cells that contain the separator" };
-  }
   const text = table.expires && cellAt(row, table.expires);
   const expires = text === undefined ? undefined : { text, column: table.expires?.name ?? "" };
-  return { kind: "data", line, key: withoutGuard(key), value, expires };
+  return findExtraCells(row, table.width) ?? { kind: "data", line, key: withoutGuard(key), value, expires };
 }
 
-/** Says why a line is certainly not a counter. Returns undefined if it may be one. */
-function describeNonData(
-  { cells, line }: Cells,
-  { header, dataLine }: Table,
-  { key, value }: Readonly<Record<"key" | "value", string | undefined>>,
-): string | undefined {
+/** Extra cells are refused, or `apples,1,234` would be imported as 1. */
+export function findExtraCells({ cells, line }: Cells, width: number): OtherRow | undefined {
+  if (cells.length <= width || cells.slice(width).every((more) => more.trim() === "")) return undefined;
+  const why = `the row has ${cells.length} cells, but the table has ${width} columns`;
+  return { kind: "invalid", line, why, advice: "put quotes around cells that contain the separator" };
+}
+
+/** Skips a line that is certainly not data. */
+export function findRemark(row: Cells, start: Start, separator: Separator): OtherRow | undefined {
+  const what = describeRemark(row, start);
+  return what === undefined
+    ? undefined
+    : { kind: "skipped", line: row.line, why: `${quoteRow(row, separator)} ${what}` };
+}
+
+function describeRemark({ cells, line }: Cells, { header, dataLine }: Start): string | undefined {
   if (line < dataLine) return "is above the table";
   if (cells.length === 1 && FOOTER.test(cells[0]?.trim() ?? "")) return "is a row count";
   if (cells.length === 1 && cells[0]?.startsWith("# ")) return "is a comment";
   if (header?.cells.every((name, index) => isSameName(name, cells[index] ?? ""))) return "repeats the header";
-  if (key !== undefined) return undefined;
+  return undefined;
+}
+
+function describeKeyless({ cells }: Cells, value: string | undefined): string | undefined {
   if (value === undefined) return "has no key and no value";
   return cells.some((cell) => isTotalLabel(cell.trim())) ? "is a total without a key" : undefined;
 }

@@ -365,7 +365,7 @@ describe("a small gzip file that expands to 15 MB is refused within a heap of 12
   ])("%s", { timeout: 120_000 }, async (kind, content) => {
     const file = join(directory.path, "counts");
     writeFileSync(file, gzipSync(content(), { level: 1 }));
-    const args = ["--max-old-space-size=128", EXECUTABLE, "import", file, "--dry-run"];
+    const args = ["--max-old-space-size=128", EXECUTABLE, "import", file, "--dry-run", "--url", url];
     await expect(promisify(execFile)(process.execPath, args, { env: {} })).rejects.toMatchObject({
       code: 1,
       stderr: expect.toBeMessage(`too large: ${kind}`),

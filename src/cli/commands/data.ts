@@ -12,12 +12,14 @@ import { EXPORT_OPTIONS, RECOVER_OPTIONS, RESTORE_OPTIONS, SKIP_ENTRY_OPTIONS } 
 
 const importCommand = command({
   name: "import",
-  summary: "load counters from a CSV or JSON file, or from Redis",
+  summary: "load counters, usage or customers from a file, or counters from Redis",
   about: [
     "FILE is CSV, TSV, JSON Lines or JSON, and may be compressed with gzip. Use - for standard input. The command finds the " +
       "key, value and expiry columns by their names, shows a preview, and asks before it writes.",
     "The whole file is checked first. If the file is invalid or ambiguous, nothing is written, and the error names the lines " +
       "and the option that resolves it. Skipped rows and ignored columns are reported.",
+    "--usage backfills events with a subject, a timestamp and a value, including CloudEvents. It stops at closed periods, so " +
+      "import before you set --late-events. Import the customers' plans and anchors first, with --subjects.",
     "To resume an interrupted import of a file, run the same command again. No row is counted twice.",
     "redis://HOST:PORT/DATABASE copies the integer keys of one Redis database with their TTLs, and lists the keys that it " +
       "skips. A repeated run writes only the counters that differ, and lists the counters that Redis no longer has.",
@@ -27,6 +29,8 @@ const importCommand = command({
   defaults: LONG_TIMEOUT_DEFAULTS,
   examples: [
     { description: "set counters to the values in a spreadsheet", line: "raftally import stock.csv" },
+    { description: "assign plans and billing dates", line: "raftally import customers.csv --subjects" },
+    { description: "backfill usage", line: "raftally import events.jsonl --usage tokens" },
     {
       description: "migrate counters from Redis",
       line: "raftally import redis://127.0.0.1:6379 --match 'visits:*'",
@@ -41,7 +45,7 @@ const importCommand = command({
     },
   ],
   exits: USUAL_EXITS,
-  run: async (parsed, terminal) => (await import("../../import/index.ts")).importCounters(parsed, terminal),
+  run: async (parsed, terminal) => (await import("../../import/index.ts")).runImport(parsed, terminal),
 });
 
 const exportCommand = command({

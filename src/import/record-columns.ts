@@ -1,0 +1,93 @@
+/** Finds the columns of usage events and subjects by the names that billing systems and databases give them. */
+
+import { type Column, findParts, isChosen, listNames, suggest, words } from "./columns.ts";
+import { ImportError } from "./findings.ts";
+import type { RecordRow } from "./records.ts";
+import type { Values } from "./steps.ts";
+
+/** The first pattern that matches a column decides. Each role has the option `--ROLE-column`. */
+const NAMES = {
+  subject: [
+    /^subject$/,
+    /^(?:external |stripe )?(?:subject|customer|tenant|account|org|organi[sz]ation|team|workspace|client|user) ?(?:id|ref|key)?$/,
+    /^external subscription id$/,
+  ],
+  time: [
+    /^(?:(?:event|usage) ?)?(?:time ?stamp|time|date|date ?time|day|ts|at|occurred at)(?: utc| ms)?$/,
+    /^(?:created(?: ?at)?|start ?(?:time|date))(?: utc)?$/,
+  ],
+  value: [
+    /^(?:by|value|amount|quantity|qty|count|usage|used)$|(?:^| )(?:units|tokens|requests|calls|credits|bytes)$/,
+  ],
+  id: [/^(?:event ?id|identifier|idempotency ?key|transaction ?id)$/, /^(?:id|uuid|request ?id|event)$/],
+  label: [/^label$/, /^model(?: name| id)?$/],
+  plan: [/^(?:plan|tier)(?: ?(?:name|code|id))?$/],
+  anchor: [
+    /^(?:billing (?:cycle )?)?anchor(?: date)?(?: utc)?$/,
+    /^(?:subscription )?(?:start|started|subscribed) ?(?:at|on|date)?(?: utc)?$/,
+  ],
+  zone: [/^(?:(?:time ?)?zone|tz)$/],
+} as const;
+type Role = keyof typeof NAMES;
+
+/** Matches the object in which an event has its own fields, as in `data.tokens`. */
+const ENVELOPE = /^(?:data|payload|properties|metadata|event(?=\.))[._]/i;
+
+/** Prefers the top level, so that `data.id` does not compete with `id`. */
+export function findNamed<Named extends Pick<Column, "name">>(
+  columns: readonly Named[],
+  patterns: readonly RegExp[],
+): readonly Named[] {
+  const matches = (envelope: RegExp | "") =>
+    patterns.map((pattern) => columns.filter(({ name }) => pattern.test(words(name.replace(envelope, "")))));
+  return [...matches(""), ...matches(ENVELOPE)].find((found) => found.length > 0) ?? [];
+}
+
+export function fitsRole(name: string, role: Role, values: Values): boolean {
+  const choice = values[`${role}Column`];
+  return (choice !== undefined && isChosen(name, choice)) || findNamed([{ name }], NAMES[role]).length > 0;
+}
+
+/** @throws {ImportError} if several columns fit. */
+export function findRole(columns: readonly Column[], role: Role, values: Values): readonly Column[] {
+  const [choice, option] = [values[`${role}Column`], `--${role}-column`];
+  if (choice !== undefined) return choice === "none" ? [] : findParts(columns, choice, option);
+  const found = findNamed(columns, NAMES[role]);
+  if (found.length < 2) return found;
+  throw new ImportError(
+    `Several columns could be the ${role}: ${listNames(found)}.`,
+    `${suggest(option, found)}. Combine columns with +`,
+  );
+}
+
+/** @throws {ImportError} if no column or several columns fit. */
+export function requireRole(
+  columns: readonly Column[],
+  role: Role,
+  values: Values,
+  alternative = "",
+): readonly Column[] {
+  const found = findRole(columns, role, values);
+  if (found.length > 0) return found;
+  throw new ImportError(
+    `The names do not show where to find the ${role}. The columns are ${listNames(columns) || "missing"}.`,
+    `--${role}-column with a name or a position${alternative}`,
+  );
+}
+
+/** Joins the cells of a role. Returns undefined if one of them is empty or SQL's NULL. */
+export function readCell(
+  { cells }: RecordRow,
+  columns: readonly Column[],
+  separator = " ",
+): string | undefined {
+  const parts = columns.map(({ index }) => cells[index] ?? "");
+  return parts.some((part) => /^(?:|NULL|null|\\N)$/.test(part))
+    ? undefined
+    : parts.join(separator) || undefined;
+}
+
+/** Returns the zone in a name such as `Start Date (UTC)`. */
+export function findNamedZone(columns: readonly Column[]): string | undefined {
+  return columns.some(({ name }) => words(name).endsWith(" utc")) ? "UTC" : undefined;
+}

@@ -1,0 +1,104 @@
+/** `raftally import FILE --subjects`: gives subjects their plans, anchors and time zones. */
+
+import { omitUndefined, printable } from "../cli-shared/index.ts";
+import { type RaftallyClient, Refused } from "../client/index.ts";
+import { isTimeZone, likelyZones } from "../service/index.ts";
+import { reached } from "./before-writing.ts";
+import { type Column, isSameName } from "./columns.ts";
+import { FIX, type Invalid, nameProblem } from "./entries.ts";
+import { parseTime } from "./expiries.ts";
+import { formatList, quote } from "./findings.ts";
+import { findNamed, findNamedZone, findRole, fitsRole, readCell, requireRole } from "./record-columns.ts";
+import { type Item, RecordImport, type Written } from "./record-import.ts";
+import { type RecordRow, readRecords } from "./records.ts";
+import type { Run } from "./steps.ts";
+
+/** Its `identity` is the subject. */
+interface Subscription extends Item {
+  readonly plan: string;
+  readonly anchor?: string;
+  readonly zone: string | undefined;
+}
+
+/** Each subject takes its own requests. */
+const CONCURRENT_SUBJECTS = 32;
+
+export async function importSubjects(run: Run): Promise<number> {
+  const { source, values } = run;
+  const records = await readRecords(source, values, (cells) =>
+    (["subject", "plan"] as const).every((role) => cells.some((cell) => fitsRole(cell, role, values))),
+  );
+  const columns = {
+    subject: requireRole(records.columns, "subject", values),
+    plan: requireRole(records.columns, "plan", values),
+    anchor: findRole(records.columns, "anchor", values),
+    zone: findRole(records.columns, "zone", values),
+  };
+  const client = await reached(values);
+  const plans = (await client.plans.list()).map(({ name }) => name);
+  const fileZone = values.zone ?? findNamedZone(columns.anchor);
+  const subscriptions = new RecordImport<Subscription>(run, records, {
+    columns,
+    category: findNamed(records.columns, [/^(?:subscription )?status$/]),
+    parse: (row) => parseSubscription(row, columns, plans, fileZone),
+    format: ({ identity, plan, anchor = "", zone = "" }) => [identity, plan, anchor, zone],
+    repeats: {
+      why: "has the same subject, but another plan, anchor or zone",
+      advice: "--where COLUMN=VALUE to select the current subscriptions, or remove the others",
+    },
+    batchRows: CONCURRENT_SUBJECTS,
+    describe: () => [
+      "The import assigns these plans. It selects only rows with a plan, and an empty cell changes nothing.",
+    ],
+    write: (batch) => Promise.all(batch.map((subscription) => assign(client, subscription, run))),
+  });
+  await subscriptions.check();
+  return subscriptions.finish();
+}
+
+function parseSubscription(
+  row: RecordRow,
+  columns: Readonly<Record<"subject" | "plan" | "anchor" | "zone", readonly Column[]>>,
+  plans: readonly string[],
+  fileZone: string | undefined,
+): Subscription | Invalid | undefined {
+  const identity = readCell(row, columns.subject, ":") ?? "";
+  const [name, anchor, zone] = [columns.plan, columns.anchor, columns.zone].map((own) => readCell(row, own));
+  const problem = nameProblem("subject", identity);
+  if (name === undefined || problem !== undefined) return problem;
+  const plan = plans.includes(name) ? name : plans.find((own) => isSameName(own, name));
+  if (plan === undefined)
+    return {
+      why: `there is no plan ${quote(name)}`,
+      advice: `create the plan first (the cluster has ${formatList(plans) || "none"})`,
+    };
+  if (zone !== undefined && (likelyZones(zone) !== undefined || !isTimeZone(zone)))
+    return { why: `${quote(zone)} is not a time zone such as UTC or Europe/Berlin`, advice: FIX };
+  const subscription = { line: row.line, identity, plan, zone };
+  if (anchor === undefined) return subscription;
+  // A date stays a date, which means midnight in the zone of each policy.
+  const mayBeDate = !anchor.includes(":");
+  const time = parseTime(anchor, mayBeDate ? "UTC" : (fileZone ?? zone));
+  if ("why" in time) return time;
+  const text = new Date(time.at).toISOString();
+  return { ...subscription, anchor: mayBeDate && time.local !== undefined ? text.slice(0, 10) : text };
+}
+
+async function assign(
+  client: RaftallyClient,
+  { identity, plan, anchor, zone }: Subscription,
+  { terminal }: Run,
+): Promise<Written> {
+  try {
+    const before = await client.subjects.get(identity);
+    // Setting even the same plan would cancel a scheduled change.
+    const patch = omitUndefined({ plan: plan === before.plan ? undefined : plan, anchor, zone });
+    const { changed, warnings = [] } = await client.subjects.update(identity, patch);
+    for (const { detail } of warnings) terminal.error(printable(`${quote(identity)}: ${detail}`));
+    return changed ? "imported" : "existing";
+  } catch (error) {
+    if (error instanceof Refused && /^(?:PLAN|POLICY|INVALID)_/.test(error.code))
+      return { refusal: error.message };
+    throw error;
+  }
+}
