@@ -15,6 +15,7 @@ export {
 export { fairnessKey } from "./fairness.ts";
 export type { IdempotencyKeyCounts, KeysByToken } from "./idempotency-key-counts.ts";
 export {
+  allowedPrefixes,
   COUNT_ANY_KEY,
   EVERYTHING,
   mayReadStatus,

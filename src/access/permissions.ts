@@ -67,8 +67,21 @@ function has(permissions: Permissions, permission: Permission, start: string | u
   const prefixes = permissions[permission];
   if (prefixes !== undefined && (start === undefined ? prefixes.length > 0 : covers(prefixes, start)))
     return true;
-  if (permission === "increment" || permission === "limit") return has(permissions, "count", start);
-  return permission === "count" && has(permissions, "write", start);
+  const wider = includedIn(permission);
+  return wider !== undefined && has(permissions, wider, start);
+}
+
+function includedIn(permission: Permission): Permission | undefined {
+  if (permission === "increment" || permission === "limit") return "count";
+  return permission === "count" ? "write" : undefined;
+}
+
+/** The prefixes of a permission, and of the permissions that include it. */
+export function allowedPrefixes(permissions: Permissions, permission: Permission): string[] {
+  const wider = includedIn(permission);
+  return [
+    ...new Set([...(permissions[permission] ?? []), ...(wider ? allowedPrefixes(permissions, wider) : [])]),
+  ];
 }
 
 function covers(prefixes: readonly string[], start: string): boolean {
@@ -102,7 +115,9 @@ export function refusalText(
   // A caller who may not even increment is told about `count`, the usual permission for applications.
   const permission = need.permission === "increment" ? "count" : need.permission;
   const related: readonly Permission[] =
-    permission === "count" || permission === "limit" ? ["count", "increment", "limit"] : [permission];
+    permission === "count" || permission === "limit"
+      ? ["write", "count", "increment", "limit"]
+      : [permission];
   const allowed = related.flatMap((one) => {
     const prefixes = permissions[one] ?? [];
     return one === "operate" || prefixes.length === 0 ? [] : [`${VERBS[one]} ${keysText(prefixes)}`];

@@ -79,7 +79,6 @@ export {
 export type { PutOverride, PutPolicy, RuleResult } from "./limiter/rule-changes.ts";
 export {
   calendarSerial,
-  NO_POLICY,
   POLICIES_MAX,
   POLICY_NAME,
   policyProblem,
@@ -125,7 +124,7 @@ export { decodeAssignmentResult, decodePlanResult } from "./operations/plan.ts";
 export { decodeRuleResult } from "./operations/policy.ts";
 export type { Read } from "./operations/read.ts";
 export type { ResizeHold } from "./operations/resize-hold.ts";
-export type { ResolveHold } from "./operations/resolve-hold.ts";
+export { NOT_RELEASABLE, type ResolveHold } from "./operations/resolve-hold.ts";
 export type { SetValue } from "./operations/set.ts";
 export type { SetSetting } from "./operations/setting.ts";
 export type { SetSmall } from "./operations/small.ts";

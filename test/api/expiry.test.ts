@@ -262,7 +262,7 @@ describe("a hold whose time is over before it begins", () => {
 describe("an invalid expiry", () => {
   it.each([
     [{ expires: "60" }, message("invalid expiry", "expires", GOT)],
-    [{ expires: 60 }, message("not a string", "expires", "60")],
+    [{ expires: 60 }, message("invalid expiry", "expires", "60")],
     [{ expires: "0s" }, message("invalid expiry", "expires", GOT)],
     [{ expires: "40000d" }, message("invalid expiry", "expires", GOT)],
     [{ expires: "2030-01-31" }, message("invalid expiry", "expires", GOT)],

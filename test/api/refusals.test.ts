@@ -86,7 +86,7 @@ describe("a body of an increment is refused", () => {
     ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
     ["a huge exponent", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
     ["text", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
-    ["null for a number", '{"by":null}', "INVALID_BODY", message("not an integer", "by", "null")],
+    ["false for a number", '{"by":false}', "INVALID_BODY", message("not an integer", "by", "false")],
     ["a list", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
     [
       "one more than fits",
@@ -129,7 +129,7 @@ describe("a body of an increment is refused", () => {
       message("unknown field", '"constructor"', /by, min, .*$/),
     ],
     ["bounds the wrong way round", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
-    ["a member that is no text", '{"once":5}', "INVALID_BODY", message("not a string", "once", "5")],
+    ["a fraction as an ID", '{"once":5.5}', "INVALID_BODY", message("invalid item ID", "once", "5.5")],
     ["an empty member", '{"once":""}', "INVALID_BODY", "once must not be empty"],
     ["a long member", `{"once":"${"é".repeat(257)}"}`, "INVALID_BODY", /^once must take at most 512 bytes/],
     ["half a character", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],

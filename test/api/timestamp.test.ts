@@ -23,8 +23,36 @@ describe("a moment", () => {
     );
   });
 
+  it("is what Python, Go and PostgreSQL print", () => {
+    const nanos = fc.tuple(fc.nat(999_999_999), fc.nat(9)).map(([ns, zeros]) => ns - (ns % 10 ** zeros));
+    const quarters = fc.integer({ min: -48, max: 56 });
+    fc.assert(
+      fc.property(fc.integer({ min: 0, max: 2e11 }), nanos, quarters, (seconds, ns, zone) => {
+        const [date, time] = new Date((seconds + zone * 900) * 1_000).toISOString().split(/[T.]/);
+        const offset =
+          (zone < 0 ? "-" : "+") + new Date(Math.abs(zone) * 900_000).toISOString().slice(11, 16);
+        const [compact, short] = [offset.replace(":", ""), offset.replace(":00", "")];
+        const fraction = `.${`${ns}`.padStart(9, "0")}`;
+        const python = ns < 1_000 ? "" : fraction.slice(0, 7);
+        const [go, postgres] = [fraction, python].map((digits) => digits.replace(/\.?0*$/, ""));
+        for (const text of [
+          `${date} ${time}${python}${offset}`,
+          `${date}T${time}${python}${offset}`,
+          `${date}T${time}${python}${compact}`,
+          `${date}T${time}${go}${zone === 0 ? "Z" : offset}`,
+          `${date} ${time}${go} ${compact} ${short.replace(":", "")}`,
+          `${date} ${time}${go} ${compact} ChST m=+31536000.000640668`,
+          `${date} ${time}${postgres}${short}`,
+        ])
+          expect(parseTimestamp(text), text).toBe(seconds * 1_000 + Math.floor(ns / 1e6));
+      }),
+      { numRuns: cases(500), seed: ownSeed(1) },
+    );
+  });
+
   it.each([
     ["2024-02-29T00:00:00Z", 1_709_164_800_000],
+    ["1970-01-01 00:00:00-00:44:30", 2_670_000],
     ["2024-02-29 00:00:00z", 1_709_164_800_000],
   ])("%s", (text, ms) => {
     expect(parseTimestamp(text)).toBe(ms);
@@ -38,6 +66,14 @@ describe("a moment", () => {
     "2024-01-01T00:00:00",
     "2024-01-01",
     "1969-12-31T23:59:59Z",
+    "2024-01-01 00:00:00 CET",
+    "2024-01-01 00:00:00+00 BC",
+    "2024-01-01 00:00:00 01",
+    "2024-01-01 00:00:00+1",
+    "2024-01-01 00:00:00+24",
+    "2024-01-01 00:00:00+01:60",
+    "1970-01-01 00:00:00 +0100 CET",
+    "1704067200",
     "tomorrow",
     "",
   ])("is not %j", (text) => {

@@ -176,7 +176,8 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   EVENT_CONFLICT: explain(
     "The `event` was recorded with another amount, is new for only some of the operations that share it in a " +
-      "batch, or cannot name an allocation because it is held or was counted by `once`.",
+      "batch, occurs twice for one counter in a batch, " +
+      "or cannot name an allocation because it is held or was counted by `once`.",
     "Give each event its own ID. To correct an amount, record the difference as a new event.",
     "The event was recorded with the amount 1234.",
   ),
@@ -190,7 +191,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   POLICY_NOT_FOUND: explain(
     "No policy has this name.",
     "Create the policy with `PUT /v1/policies/{policy}`, or correct its name.",
-    "There is no such policy.",
+    "There is no policy api.",
   ),
   POLICY_CONFLICT: explain(
     "The request would change the `per`, `window`, `algorithm` or `subjects` of a policy, create a policy over existing " +
@@ -230,7 +231,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
       "of a policy that does not exist or limits concurrent calls. The status is 500, " +
       "because the gateway's client is not at fault.",
     "Correct the gateway's configuration, or create the policy. `detail` names the cause.",
-    "POLICY_NOT_FOUND: There is no such policy.",
+    "POLICY_NOT_FOUND: There is no policy api.",
   ),
   SETTINGS_LIMIT: explain(
     "The cluster already has 1,000 settings, or the name or value of the new setting is too long. Each API " +

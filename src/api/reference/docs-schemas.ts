@@ -31,7 +31,7 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
     return variants.flatMap((one, index) => [index === 0 ? "- Either:" : "- Or:", ...nest(one)]);
   const fields = listFields(variants[0] ?? schema).map(({ name, required, schema: field }) => ({
     label: `\`${name}${required ? "" : "?"}\``,
-    identity: JSON.stringify([name, field]),
+    identity: JSON.stringify([name, Object.entries(field).sort()]),
     field,
   }));
   const lines: string[] = [];

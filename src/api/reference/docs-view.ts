@@ -1,5 +1,6 @@
 import { defined, type ErrorCode } from "../../base/index.ts";
 import { ERRORS_PATH } from "../http/problem.ts";
+import { withoutAbsentNull } from "./null-fields.ts";
 import type {
   JsonSchema,
   MediaTypeObject,
@@ -59,7 +60,7 @@ export function listFields(schema: JsonSchema): readonly Field[] {
   return Object.entries(schema.properties ?? {}).map(([name, field]) => ({
     name,
     required: schema.required?.includes(name) === true,
-    schema: field,
+    schema: withoutAbsentNull(field),
   }));
 }
 

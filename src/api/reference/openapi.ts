@@ -14,6 +14,7 @@ import {
   type Tag,
 } from "../route.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
+import { allowNulls } from "./null-fields.ts";
 import type {
   ExampleObject,
   JsonSchema,
@@ -74,9 +75,15 @@ stream. It also cancels a scan or a queued bulk request that is more than 300 ms
 
 **Integers.** Counter values are plain JSON integers in the signed 64-bit range, and sums can be larger. If your JSON
 parser uses floating-point numbers, it rounds integers beyond 2^53. The TypeScript client does not round them.
+A subject, an \`event\` or a \`once\` ID can be an integer: \`42\` is the same as \`"42"\`, which responses contain.
+
+**Null.** In a body, \`null\` is the same as omitting an optional field. There are two exceptions: a PATCH of a policy,
+an override or a subject removes the setting, and \`ifRevision\` must not be null.
 
 **Times.** A duration looks like \`90s\` or \`1h30m\`, and is at most 100 years. A timestamp looks like
-\`2030-01-31T00:00:00Z\`.
+\`2030-01-31T00:00:00Z\`, and needs \`Z\` or a UTC offset. The default formats of Python (\`2030-01-31 01:00:00+01:00\`), Go
+(\`2030-01-31 01:00:00 +0100 CET\`) and PostgreSQL (\`2030-01-31 01:00:00+01\`) work too. Digits beyond milliseconds
+are dropped. A Unix time is refused, because its unit is ambiguous.
 
 **Keys.** A key is 1 to 512 bytes of UTF-8 without control characters. In a path, percent-encode the key as one
 segment, with a slash as \`%2F\`. In a query string, \`+\` means a space, so write a plus sign as \`%2B\`. Keys are
@@ -384,7 +391,9 @@ function schemas(operations: readonly RouteOperation[]): Readonly<Record<string,
   for (const [id, schema] of Object.entries(all)) registry.add(schema, { id });
   const uri = (id: string): string => `#/components/schemas/${id}`;
   const converted = z.toJSONSchema(registry, { ...CONVERSION, uri }).schemas;
-  return Object.fromEntries(Object.entries(converted).map(([name, schema]) => [name, bare(schema)]));
+  return mapValues(converted, (schema, name) =>
+    bodies.some(([body]) => body === name) ? allowNulls(bare(schema)) : bare(schema),
+  );
 }
 
 function toJsonSchema(schema: z.ZodType): JsonSchema {

@@ -6,6 +6,7 @@ import { andThen, readJsonText, readUntypedJsonText } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import type { BodyDescription, BodyInput } from "../route.ts";
 import { describeJson, ownProperty, parseJson } from "./json.ts";
+import { deleteNulls } from "./nulls.ts";
 
 const JSON_ERRORS: readonly ErrorCode[] = [
   "INVALID_JSON",
@@ -84,13 +85,15 @@ const WITH_KNOWN_FIELDS: z.core.ParseContext<Issue> = {
 };
 
 /**
- * Validates parsed JSON against a schema.
+ * Validates parsed JSON against a schema, and deletes the nulls that stand for absent fields.
  * @throws {ProblemError} INVALID_BODY or INVALID_KEY, with a sentence about the first issue.
  */
 export function check<T>(schema: z.ZodType<T>, input: unknown): T {
   // Zod copies its options for each call, which takes longer than checking a small body.
   const first = schema.safeParse(input);
-  const result = first.success ? first : schema.safeParse(input, WITH_KNOWN_FIELDS);
+  if (first.success) return first.data;
+  deleteNulls(schema, input);
+  const result = schema.safeParse(input, WITH_KNOWN_FIELDS);
   if (result.success) return result.data;
   const issues = result.error.issues.flatMap(unwrapUnion);
   // A misspelt field name usually causes two issues: an unknown field and a missing field. Report the unknown field,

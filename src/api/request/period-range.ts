@@ -5,7 +5,7 @@ import { type NodeService, periodAt } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { quote } from "../http/target.ts";
 import type { PeriodRange } from "../steps/response-bodies.ts";
-import { parseTimestamp } from "./expiry.ts";
+import { parseTimestamp, timestampHint } from "./expiry.ts";
 import { encodePeriod, type PeriodOptions, periodParameters } from "./period.ts";
 import { wholeNumber } from "./query.ts";
 
@@ -110,9 +110,7 @@ function parseTime(
   if (!(time < TIME_MS_MAX)) {
     const form =
       'a date such as "2026-12-01" or a timestamp such as "2026-12-01T00:00:00Z", in the years 1970 to 8999';
-    throw invalid(
-      `${name} must be ${form}; got ${quote(text)}${text.includes(" ") ? ". A plus sign is written %2B" : ""}`,
-    );
+    throw invalid(`${name} must be ${form}; got ${quote(text)}${timestampHint(text)}`);
   }
   if (unit === undefined) return { from: time, until: time };
   const per = perOf(unit, zone);

@@ -21,7 +21,7 @@ import {
 } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { parseTimestamp } from "./expiry.ts";
-import { oneOf, parsedString } from "./fields.ts";
+import { oneOf, parsedString, parsedTime } from "./fields.ts";
 import { choice } from "./query.ts";
 
 /** The start of a subscription: a timestamp, or midnight of a date in the request's time zone. */
@@ -71,7 +71,7 @@ export const periodOptions = {
       type: "string",
       description: "The time zone of the periods, such as `Europe/Berlin`. The default is UTC.",
     }),
-  anchor: parsedString(parseAnchor, `a date such as "2026-01-31", or ${TIME_FORM}`)
+  anchor: parsedTime(parseAnchor, `a date such as "2026-01-31", or ${TIME_FORM}`)
     .optional()
     .meta({
       type: "string",
@@ -80,7 +80,7 @@ export const periodOptions = {
         "week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, " +
         "`month` or `year`.",
     }),
-  at: parsedString(parseTime, TIME_FORM).optional().meta({
+  at: parsedTime(parseTime, TIME_FORM).optional().meta({
     type: "string",
     description: "Instead of the current period, use the period that contains this timestamp.",
   }),

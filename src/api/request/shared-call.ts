@@ -55,7 +55,7 @@ export function splitUsualCalls(text: string): unknown[] | undefined {
 function parseCall(item: unknown): ParsedCall {
   if (item instanceof ParsedCall) return item;
   const { path, headers, body } = check(sharedCall, item);
-  return new ParsedCall(path, headers, body === undefined ? undefined : printJson(body));
+  return new ParsedCall(path, headers, body === undefined || body === null ? undefined : printJson(body));
 }
 
 export class SharedCall extends Call {

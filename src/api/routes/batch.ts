@@ -7,6 +7,7 @@ import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
 import { counterKey, exactInteger } from "../request/fields.ts";
 import { describeJson, ownProperty, parseJson } from "../request/json.ts";
+import { NOT_NULL } from "../request/nulls.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { checkPeriod, periodOptions, toPeriodChoice } from "../request/period.ts";
 import { route } from "../route.ts";
@@ -43,7 +44,8 @@ const revisionSchema: z.ZodType<ExpectedRevision> = z
       "that it exists",
   });
 
-const ifRevision = revisionSchema.optional();
+/** Null may be meant as "must not exist", or come from NaN. Ignoring it would overwrite the counter. */
+const ifRevision = revisionSchema.optional().meta(NOT_NULL);
 
 const operationSchema = z.discriminatedUnion(
   "op",

@@ -16,9 +16,9 @@ import { ProblemError } from "../http/problem.ts";
 import { parseKey, pathOf } from "../http/target.ts";
 import { check, customBody, jsonBody, problemsByField } from "../request/body.ts";
 import { encodeCursor } from "../request/cursor.ts";
-import { checkedString, counterKey, exactInteger, int64 } from "../request/fields.ts";
+import { checkedString, counterKey, identifier, int64 } from "../request/fields.ts";
 import { parseIdempotencyToken, refuseConditions } from "../request/headers.ts";
-import { describeJson, parseJson } from "../request/json.ts";
+import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT, KEY } from "../request/parameters.ts";
 import { query } from "../request/query.ts";
 import { type Input, type RouteServices, route } from "../route.ts";
@@ -189,22 +189,7 @@ function itemsKey(tenant: string): string {
   return `items:${tenant}`;
 }
 
-/** An item's id is a string or an integer. The integer 17 and the string "17" are the same id. */
-const itemId: z.ZodType<string> = z
-  .unknown()
-  .transform((value, context): string => {
-    const text = typeof value === "string" ? value : exactInteger(value)?.toString();
-    const got =
-      value === undefined ? "is missing" : `must be a string or an integer; got ${describeJson(value)}`;
-    const message = text === undefined ? got : idProblem(text);
-    if (text !== undefined && message === undefined) return text;
-    context.issues.push({ code: "custom", input: value, message: message ?? got });
-    return z.NEVER;
-  })
-  .meta({
-    oneOf: [{ type: "string" }, { type: "integer" }],
-    description: "The item's ID: 1 to 512 bytes of UTF-8",
-  });
+const itemId = identifier(idProblem).describe("The item's ID: 1 to 512 bytes of UTF-8");
 
 const tenantName = checkedString((text) => {
   if (text === "") return "must not be empty";

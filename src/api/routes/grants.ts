@@ -198,7 +198,7 @@ const listGrants = route({
     await requireClusterVersion(node.service, PLANS_VERSION, "a grant");
     const { policy, subject } = (await readOverride(call, node, param, "inspect")).named;
     const { answer } = await readState(node.service, { kind: "grants", policy, subject, page }, LINEARIZABLE);
-    const found = requirePolicy(answer.grants);
+    const found = requirePolicy(answer.grants, policy);
     const grants = found.slice(0, limit).map((grant) => describeGrant(grant, answer.time));
     const last = found.length > limit ? grants.at(-1) : undefined;
     return uncached(call, exactJson({ grants, next: last && pageCursor.encode(["grant", last.id]) }));

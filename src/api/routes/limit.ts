@@ -4,7 +4,7 @@ import { type CheckLimits, type Limit, POLICY_NAME, ruleProblem } from "../../co
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
-import { counterKey, eventId, eventLabel, expiry, int64 } from "../request/fields.ts";
+import { counterKey, eventId, eventLabel, expiry, identifier, int64 } from "../request/fields.ts";
 import { parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { encodePeriod, type PeriodOptions, periodOptions, periodProblem } from "../request/period.ts";
@@ -16,8 +16,7 @@ import { jsonContent } from "./content.ts";
 
 const limitFields = z.strictObject({
   policy: policyName.optional(),
-  subject: z
-    .string()
+  subject: identifier()
     .describe("Whom the policy limits: any text, such as a customer's ID or an IP address")
     .optional(),
   cost: int64.describe("How much the call uses, 1 by default. A negative cost is a refund").optional(),
@@ -53,12 +52,12 @@ const limitBody = limitFields.extend({
 
 /** Matches the usual body: a policy, a subject without escapes, and perhaps a cost. */
 const COMMON_BODY =
-  /^\{"policy": ?"([\w.-]+)", ?"subject": ?"([ !#-[\]-~]*)"(?:, ?"cost": ?(0|[1-9][0-9]{0,14}))?\}$/;
+  /^\{"policy": ?"([\w.-]+)", ?"subject": ?(?:"([ !#-[\]-~]*)"|([1-9][0-9]*))(?:, ?"cost": ?(0|[1-9][0-9]{0,14}))?\}$/;
 
 function parseLimitBody(text: string): z.output<typeof limitBody> {
   const common = COMMON_BODY.exec(text);
   if (common === null || !POLICY_NAME.test(common[1] ?? "")) return check(limitBody, parseJson(text));
-  return { policy: common[1], subject: common[2], cost: BigInt(common[3] ?? 1) };
+  return { policy: common[1], subject: common[2] ?? common[3], cost: BigInt(common[4] ?? 1) };
 }
 
 type LimitFields = z.output<typeof limitFields>;

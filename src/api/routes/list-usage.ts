@@ -112,7 +112,7 @@ async function readPolicy(call: Call, service: NodeService, given: Given, closed
   for (let polls = 0; ; polls++) {
     const { answer } = await read(toPrefix(named));
     const { time, appliedTime } = answer;
-    const policy = requirePolicy(answer.rules[0]?.policy);
+    const policy = requirePolicy(answer.rules[0]?.policy, given.policy);
     const prefix = toPrefix(named && withNetwork(policy.settings, named));
     // The caller needs the permission for both an address and its network.
     if (prefix !== toPrefix(named)) await read(prefix);

@@ -4,6 +4,7 @@ import { type Policy, type PolicySettings, policyProblem, type RuleResult } from
 import type { NodeService } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { jsonBody, noBody } from "../request/body.ts";
+import { NOT_NULL } from "../request/nulls.ts";
 import {
   describeSettings,
   fieldSchemas,
@@ -119,7 +120,7 @@ const patchPolicy = route({
   param: POLICY,
   body: jsonBody({
     name: "PolicyPatch",
-    schema: z.strictObject({ ...patchSchemas("policy"), max: FIELDS.max }),
+    schema: z.strictObject({ ...patchSchemas("policy"), max: FIELDS.max.meta(NOT_NULL) }),
     missing: 'a change needs a body such as {"max":500}',
     examples: { raised: { max: 500 }, keptForever: { expires: null } },
   }),
@@ -186,7 +187,7 @@ const readPolicy = route({
   curl: { target: "/v1/policies/api" },
   async handle({ call, param: name }, node) {
     const { policy } = await readRules(call, node, { policy: name }, "inspect");
-    return uncached(call, exactJson(describePolicy(requirePolicy(policy))));
+    return uncached(call, exactJson(describePolicy(requirePolicy(policy, name))));
   },
 });
 

@@ -4,7 +4,7 @@ import { isExpiredPeriod, type Limit, type Outcome } from "../../counter/index.t
 import { escapeSubject } from "../../service/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { check, customBody } from "../request/body.ts";
-import { eventId, eventLabel, int64, oneOf } from "../request/fields.ts";
+import { eventId, eventLabel, identifier, int64, oneOf } from "../request/fields.ts";
 import { ownProperty, parseJson } from "../request/json.ts";
 import { IDEMPOTENT } from "../request/parameters.ts";
 import { periodOptions } from "../request/period.ts";
@@ -17,7 +17,7 @@ import { jsonContent } from "./content.ts";
 
 const usageEvent = z.strictObject({
   policy: policyName,
-  subject: z.string().describe("Whose usage this is: any text, such as a customer's ID"),
+  subject: identifier().describe("Whose usage this is: any text, such as a customer's ID"),
   by: int64.describe("The amount that was used, 1 by default. A negative amount is a credit").optional(),
   event: eventId,
   label: eventLabel.optional(),

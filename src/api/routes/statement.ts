@@ -1,10 +1,10 @@
 import { z } from "zod";
 import { PAGE_MAX } from "../../base/index.ts";
-import type { ListedEvent } from "../../counter/index.ts";
+import { idProblem, type ListedEvent } from "../../counter/index.ts";
 import type { ResponseBody } from "../../schemas/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { pageCursor } from "../request/cursor.ts";
-import { eventId } from "../request/fields.ts";
+import { checkedString } from "../request/fields.ts";
 import { KEY } from "../request/parameters.ts";
 import { periodParameters } from "../request/period.ts";
 import { choice, query, wholeNumber } from "../request/query.ts";
@@ -54,7 +54,9 @@ export const listEvents = route({
   param: KEY,
   query: query({
     ...periodParameters,
-    event: eventId.optional().meta({ type: "string", description: "Read only the event with this ID." }),
+    event: checkedString(idProblem, "INVALID_QUERY")
+      .optional()
+      .meta({ type: "string", description: "Read only the event with this ID." }),
     order: choice(["oldest", "newest"]).default("oldest").meta({ description: "Which events come first." }),
     limit: wholeNumber(0, PAGE_MAX).default(PAGE_DEFAULT).meta({
       example: 100,

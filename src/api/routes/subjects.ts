@@ -58,11 +58,18 @@ export async function readOverride(
 ) {
   const given = { policy: path.policy, subject: escapeSubject(path.subject) };
   const first = await readRules(call, node, given, to);
-  const named = withNetwork(requirePolicy(first.policy).settings, given);
+  const named = withNetwork(requirePolicy(first.policy, path.policy).settings, given);
   const rules = named === given ? first : await readRules(call, node, named, to);
   const { policy, override, time } = rules;
   const shown = named === given ? path.subject : unescapeSubject(named.subject);
-  return { policy: requirePolicy(policy), named, shown, before: override?.settings, time, rules };
+  return {
+    policy: requirePolicy(policy, path.policy),
+    named,
+    shown,
+    before: override?.settings,
+    time,
+    rules,
+  };
 }
 
 type OverrideBody = Partial<Record<FieldName<"override"> | "newPeriod", unknown>>;
@@ -295,7 +302,7 @@ const listOverrides = route({
     await requireLimiter(service);
     const read = { ...LINEARIZABLE, needs: () => [inspectionNeed(call, `${policy}:`)] };
     const { answer } = await readAsCaller(call, service, { kind: "overrides", policy, after, limit }, read);
-    const page = requirePolicy(answer.page);
+    const page = requirePolicy(answer.page, policy);
     const overrides = page.overrides.map(({ subject, settings }) => ({
       subject: settings.fullSubject ?? unescapeSubject(subject),
       ...describeSettings(settings),

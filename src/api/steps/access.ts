@@ -4,6 +4,7 @@ import type { ServerResponse } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   type Authenticator,
+  allowedPrefixes,
   type Caller,
   EVERYTHING,
   type Identified,
@@ -368,7 +369,7 @@ function permissionError(
 ): ProblemError {
   const code = caller.token === undefined ? "TOKEN_REQUIRED" : "NOT_ALLOWED";
   return new ProblemError(code, refusalText(caller, missing), {
-    prefixes: caller.permissions[missing.permission] ?? [],
+    prefixes: allowedPrefixes(caller.permissions, missing.permission),
     ...where,
   });
 }

@@ -19,6 +19,7 @@ import { describeSettings } from "../request/rules.ts";
 import type { ParsedRequest, RouteServices } from "../route.ts";
 import type { AuditedChange } from "./audit.ts";
 import { LINEARIZABLE, readState } from "./read.ts";
+import { explainRefusal } from "./refusal-text.ts";
 import { type DoneOutcome, exactJson } from "./response-bodies.ts";
 import { performWrite, toCommand, writeHeaders } from "./write.ts";
 
@@ -96,7 +97,7 @@ export async function changeRule(
       node,
     );
   const { outcome } = (await readState(node.service, { kind: "ruleChange", operation }, LINEARIZABLE)).answer;
-  if (outcome.kind === "refused") throw new ProblemError(outcome.code, outcome.detail);
+  if (outcome.kind === "refused") throw new ProblemError(outcome.code, explainRefusal(outcome, operation));
   return done(call, outcome);
 }
 

@@ -52,7 +52,7 @@ function submitLimit(
         return typeof body === "string" ? textResponse(body, writeHeaders(call, result)) : body;
       }
       if (caller !== undefined) authorizeWrite(caller, command, isList);
-      const details = result.kind === "refused" ? refusalDetails(result, isList) : result;
+      const details = result.kind === "refused" ? refusalDetails(result, operation, isList) : result;
       return problemResponse(result.code, details, call.requestId());
     },
     repeatable: command.idempotency !== undefined,

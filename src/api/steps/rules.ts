@@ -2,12 +2,13 @@
 
 import { type Need, unmet } from "../../access/index.ts";
 import type { ErrorCode } from "../../base/index.ts";
-import { NO_POLICY, type Policy, type SubjectRules } from "../../counter/index.ts";
+import type { Policy, SubjectRules } from "../../counter/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import type { RouteServices } from "../route.ts";
 import { requireLimiter } from "./check-limits.ts";
 import { LINEARIZABLE, READ_ERRORS, readAsCaller } from "./read.ts";
+import { noPolicyText } from "./refusal-text.ts";
 
 export const RULE_ERRORS: readonly ErrorCode[] = [...READ_ERRORS, "UPGRADE_PENDING"];
 
@@ -57,7 +58,7 @@ export async function readRules(
 }
 
 /** @throws {ProblemError} POLICY_NOT_FOUND. */
-export function requirePolicy<Found = Policy>(found: Found | undefined): Found {
-  if (found === undefined) throw new ProblemError(NO_POLICY.code, NO_POLICY.detail);
+export function requirePolicy<Found = Policy>(found: Found | undefined, name: string): Found {
+  if (found === undefined) throw new ProblemError("POLICY_NOT_FOUND", noPolicyText(name));
   return found;
 }

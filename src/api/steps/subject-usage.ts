@@ -10,6 +10,7 @@ import type { RouteServices } from "../route.ts";
 import { toProblemError } from "./access.ts";
 import { type Checked, runCheck, toChecked } from "./check-limits.ts";
 import { usageFields } from "./limit.ts";
+import { explainRefusal } from "./refusal-text.ts";
 import { exactJson } from "./response-bodies.ts";
 import { mayInspect } from "./rules.ts";
 
@@ -27,7 +28,8 @@ export async function readUsage(call: Call, node: RouteServices, path: SubjectPa
   const result = await runCheck(node.service, check);
   assert(result.kind !== "redirect", "limit: every node serves a dry run");
   if (result.kind === "failed") throw toProblemError(result);
-  if (result.outcome.kind === "refused") throw new ProblemError(result.outcome.code, result.outcome.detail);
+  if (result.outcome.kind === "refused")
+    throw new ProblemError(result.outcome.code, explainRefusal(result.outcome, usageCheck(path)));
   return toChecked(result.outcome);
 }
 

@@ -20,6 +20,7 @@ import { prefersText } from "../request/headers.ts";
 import { checkRoutePermission, requirePermissions, requireSessionToken } from "./access.ts";
 import { type AuditedChange, findOverwrites } from "./audit.ts";
 import type { NodeAccess } from "./forward.ts";
+import { explainRefusal } from "./refusal-text.ts";
 import { changedText, type DoneOutcome, type Position } from "./response-bodies.ts";
 import { waitForRanges, waitForReset } from "./retry-after.ts";
 
@@ -127,7 +128,9 @@ const WHOLE_REQUEST_ERROR = /^(?:IDEMPOTENCY|SESSION)_/;
 export type RefusedOutcome = Extract<Outcome, { readonly kind: "refused" }>;
 
 /** An error about the idempotency key or the session concerns the whole batch, so it reports no `position`. */
-export function refusalDetails({ code, detail, replayed, position }: RefusedOutcome, positions: boolean) {
+export function refusalDetails(outcome: RefusedOutcome, operation: Operation, positions: boolean) {
+  const { code, replayed, position } = outcome;
+  const detail = explainRefusal(outcome, operation);
   return { detail, replayed, ...(positions && !WHOLE_REQUEST_ERROR.test(code) && { position }) };
 }
 
@@ -138,7 +141,7 @@ function respondToRefusal(
   service: NodeService,
 ): Response | Promise<Response> {
   const { code, detail, position, limit } = outcome;
-  const details = refusalDetails(outcome, responder.positions);
+  const details = refusalDetails(outcome, command.operation, responder.positions);
   if (limit === undefined) return problemResponse(code, details, call.requestId());
   const change = changesOf(command.operation)[position];
   const { held } = limit.required?.ranges.find(({ key }) => isCounterOf(change, key)) ?? {};

@@ -513,7 +513,7 @@ export function batchDecoder(operations: number): (response: HttpResponse) => Ba
   return (response) => {
     const done = decodeBatchDone(response);
     if (done.results.length === operations) return done;
-    throw new Malformed(`"results" has ${done.results.length} members for ${operations} operations`);
+    throw new Malformed(`"results" has ${done.results.length} items for ${operations} operations`);
   };
 }
 

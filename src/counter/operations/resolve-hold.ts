@@ -72,7 +72,7 @@ function decodeResolveHold([tag, key, id, confirms, by, ...period]: readonly unk
   return change;
 }
 
-const NOT_RELEASABLE: CommandRefusal = {
+export const NOT_RELEASABLE: CommandRefusal = {
   code: "HOLD_NOT_FOUND",
   detail: "This member was confirmed, or never held anything, so it cannot be given back.",
 };

@@ -1,0 +1,34 @@
+/** Many serializers write an absent field as null. reference/null-fields.ts describes this rule in the OpenAPI document. */
+
+import { z } from "zod";
+import { ownProperty } from "./json.ts";
+
+/** The `meta` of an optional field that refuses null, because the client may mean something other than its absence. */
+export const NOT_NULL = { not: { type: "null" } } as const;
+
+/** Deletes the nulls of optional fields from parsed JSON, unless the schema gives them a meaning. */
+export function deleteNulls(schema: z.core.$ZodType, input: unknown): void {
+  if (typeof input !== "object" || input === null) return;
+  if (schema instanceof z.ZodObject) {
+    for (const [name, field] of Object.entries<z.ZodType>(schema.shape)) {
+      const value = ownProperty(input, name);
+      if (value === null && isAbsentIfNull(field)) Reflect.deleteProperty(input, name);
+      else deleteNulls(field, value);
+    }
+  } else if (schema instanceof z.ZodUnion) for (const option of schema.options) deleteNulls(option, input);
+  else if (schema instanceof z.ZodPipe) deleteNulls(schema.in, input);
+  else if (schema instanceof z.ZodOptional || schema instanceof z.ZodNullable)
+    deleteNulls(schema.unwrap(), input);
+  else if (schema instanceof z.ZodArray || schema instanceof z.ZodRecord) {
+    const item = "element" in schema ? schema.element : schema.valueType;
+    for (const value of Object.values(input)) deleteNulls(item, value);
+  }
+}
+
+function isAbsentIfNull(field: z.ZodType): boolean {
+  return (
+    field instanceof z.ZodOptional &&
+    !(field.unwrap() instanceof z.ZodNullable) &&
+    field.meta()?.["not"] === undefined
+  );
+}
