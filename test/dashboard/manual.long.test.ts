@@ -100,6 +100,7 @@ describe("the manual", { timeout: 120_000 }, () => {
       tier: "how-to/paid-api",
       tiers: "how-to/paid-api",
       prepaid: "how-to/paid-api",
+      backfill: "how-to/import-export",
       downgrade: "how-to/paid-api",
       concurrency: "how-to/concurrency",
     })) {
