@@ -2,7 +2,14 @@
 
 import { countOf, type FieldName, fieldNames } from "../base/index.ts";
 import { printable, type Terminal } from "../cli-shared/index.ts";
-import { type Json, type Override, type Policy, type PolicyChange, printExact } from "../client/index.ts";
+import {
+  type Assignment,
+  type Json,
+  type Override,
+  type Policy,
+  type PolicyChange,
+  printExact,
+} from "../client/index.ts";
 import { confirmDeletion } from "./confirm.ts";
 
 /** The rate comes first. */
@@ -74,4 +81,11 @@ function settingsJson(settings: Settings): Readonly<Record<string, Json>> {
   return Object.fromEntries(
     FIELDS.flatMap((name) => (settings[name] === undefined ? [] : [[name, settings[name]]])),
   );
+}
+
+export function formatAssignment({ subject, plan, next, anchor, zone }: Assignment): string {
+  const formatPlan = (name?: string): string => (name === undefined ? "no plan" : `plan ${name}`);
+  const later = next && `${formatPlan(next.plan)} from ${next.from}`;
+  const parts = [formatPlan(plan), later, anchor && `anchor ${anchor}`, zone && `zone ${zone}`];
+  return printable(`subject "${subject}": ${parts.filter(Boolean).join(", ")}`);
 }

@@ -21,6 +21,8 @@ import type {
   NodeMeasures,
   NodeRefusal,
   NodeService,
+  RefusalQuery,
+  ThreadRefusals,
   Throttling,
 } from "../service/index.ts";
 
@@ -101,6 +103,7 @@ export interface FrontEndCalls {
   readonly setView: (view: ClusterView) => void;
   readonly ping: () => void;
   readonly use: () => HttpUse;
+  readonly refusals: (query: RefusalQuery) => ThreadRefusals;
   readonly tokenUses: () => TokenUses;
   readonly metrics: (withCounters: boolean) => Promise<string>;
   readonly writeResult: (id: number, result: BundleResult) => void;

@@ -85,6 +85,7 @@ export async function startFrontEnd(service: LocalService, options: FrontEndOpti
   };
   service.collectLimitActivity = () =>
     Promise.all(shared.links.map(async (link) => (await link.call("use")).limits));
+  service.collectRefusals = (query) => Promise.all(shared.links.map((link) => link.call("refusals", query)));
   const opening = Array.from({ length: threads }, (_, threadIndex) => {
     const reportsRequests = hooks.onRequest !== undefined;
     const settings: FrontEndSettings = {

@@ -117,6 +117,7 @@ node.serve<FrontEndCalls>({
   },
   ping: () => undefined,
   use: () => metrics.use(),
+  refusals: (query) => metrics.limits.refusals.find(query),
   tokenUses: () => access.used,
   metrics: (withCounters) => metrics.text(withCounters),
   close: async (graceMs) => {

@@ -104,6 +104,7 @@ export { fetchRateLimit, honoRateLimit, nodeRateLimit } from "./limiter/middlewa
 export type { Notices } from "./limiter/notices.ts";
 export type {
   Assignment,
+  FoundSubjects,
   Plan,
   PlanLimit,
   PlanSettings,
@@ -111,6 +112,7 @@ export type {
   Subject,
   SubjectLimit,
   SubjectPatch,
+  SubjectRefusals,
 } from "./limiter/plan-types.ts";
 export type { Plans, Subjects } from "./limiter/plans.ts";
 export type { Policies } from "./limiter/policies.ts";

@@ -86,6 +86,14 @@ export {
   SUBJECT_BYTES_MAX,
 } from "./limiter/rules.ts";
 export {
+  type FoundSubjects,
+  type SubjectKeys,
+  type SubjectSearch,
+  searchSubjects,
+  subjectMatcher,
+  subjectRanges,
+} from "./limiter/subject-search.ts";
+export {
   type Calendar,
   type CandidatePeriod,
   type Limit,

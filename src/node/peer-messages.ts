@@ -1,7 +1,7 @@
 /** The operator requests and queries that one node sends to another, and their validation. */
 
 import { isNodeId, type NodeId } from "../raft/index.ts";
-import type { FollowOptions, MembershipRequest, ScriptSources } from "../service/index.ts";
+import type { FollowOptions, MembershipRequest, RefusalQuery, ScriptSources } from "../service/index.ts";
 
 /** Each message stands for a call of the receiver's `NodeService`, and the response is the result of that call. */
 export type PeerMessage =
@@ -14,6 +14,7 @@ export type PeerMessage =
   | { readonly kind: "report" | "leaderReport" | "limitActivity" }
   | { readonly kind: "metrics"; readonly withCounters: boolean }
   | ({ readonly kind: "follow" } & FollowOptions)
+  | ({ readonly kind: "refusalLogs" } & RefusalQuery)
   | ScriptCacheMessage;
 
 /** A request to the receiver's own script cache. */
@@ -48,6 +49,8 @@ export function isPeerMessage(body: PeerRequest): body is PeerRequest & PeerMess
       return isObject(body["sources"]) && Object.values(body["sources"]).every(isString);
     case "findScripts":
       return Array.isArray(body["hashes"]) && body["hashes"].every(isString);
+    case "refusalLogs":
+      return Array.isArray(body["prefixes"]) && [body["prefixes"], body["wanted"]].flat().every(isString);
     case "metrics":
       return typeof body["withCounters"] === "boolean";
     case "follow": {

@@ -55,6 +55,8 @@ export class PeerRequests {
         return respond(service.memberMetrics(service.id, message.withCounters));
       case "limitActivity":
         return respond(service.memberLimitActivity(service.id));
+      case "refusalLogs":
+        return respond(service.memberRefusalLogs(service.id, message));
       case "storeScripts":
       case "findScripts":
       case "flushScripts":

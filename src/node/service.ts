@@ -23,6 +23,7 @@ import type {
   MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
+  MemberRefusalLogs,
   MemberReport,
   MemberStatus,
   MembershipRequest,
@@ -35,10 +36,12 @@ import type {
   PlanResult,
   ReadResult,
   RedisRefusal,
+  RefusalQuery,
   ScriptEngine,
   ScriptJob,
   ScriptResult,
   ScriptSources,
+  ThreadRefusals,
   TransferResult,
   WriteResult,
   WritesResult,
@@ -84,6 +87,7 @@ export class LocalService implements NodeService, NodeView {
   renderMetrics: ((withCounters: boolean) => Promise<string>) | undefined;
   /** Collects the limit checks of the front-end threads for other members. It is set by the front end. */
   collectLimitActivity: (() => Promise<readonly LimitActivity[]>) | undefined;
+  collectRefusals: ((query: RefusalQuery) => Promise<readonly ThreadRefusals[]>) | undefined;
   /** The address of the Redis port. It is set by the front end once that port is open. */
   redisAddress: string | undefined;
   /** The value of `--advertise-redis`. It is set by the front end. */
@@ -251,6 +255,13 @@ export class LocalService implements NodeService, NodeView {
     if (node !== this.id) return await this.peers.query<MemberLimitActivity>(node, { kind: "limitActivity" });
     const threads = await this.collectLimitActivity?.().catch(() => undefined);
     return threads === undefined ? this.#noFrontEndRefusal() : { kind: "limitActivity", threads };
+  }
+
+  async memberRefusalLogs(node: NodeId, query: RefusalQuery): Promise<MemberRefusalLogs | MemberRefusal> {
+    const kind = "refusalLogs";
+    if (node !== this.id) return await this.peers.query<MemberRefusalLogs>(node, { kind, ...query });
+    const threads = await this.collectRefusals?.(query).catch(() => undefined);
+    return threads === undefined ? this.#noFrontEndRefusal() : { kind, threads };
   }
 
   #noFrontEndRefusal(): MemberRefusal {

@@ -1,10 +1,10 @@
 /** The responses about plans, and about a subject in all policies. */
 
 import { z } from "zod";
-import { whole } from "./fields.ts";
+import { int64, whole } from "./fields.ts";
 import { grant } from "./grants.ts";
 import { changed, fields, LIMIT_SCHEMAS } from "./limits.ts";
-import { warnings } from "./usage.ts";
+import { periodOwner, warnings } from "./usage.ts";
 
 const plan = z.object({
   name: z.string(),
@@ -29,8 +29,21 @@ const assignment = z.object({
 const subjectLimit = z.object({
   policy: z.string(),
   source: z.enum(["override", "plan", "policy"]).describe("Where `limit` comes from"),
+  per: z.string().describe("As in the policy").optional(),
+  window: z.string().describe("As in the policy").optional(),
   ...LIMIT_SCHEMAS.SubjectUsage.shape,
   grants: z.array(grant).describe("The live grants, in the order in which they are spent"),
+});
+
+const refusedCall = z.object({
+  policy: z.string(),
+  at: z.iso
+    .datetime()
+    .describe("The time of the last of these calls, by the clock of the node that answered"),
+  calls: whole.describe("The number of equal refusals in a row, within a minute"),
+  cost: int64.describe("The cost of each call"),
+  limit: int64.describe("The limit at that time"),
+  remaining: int64.describe("How much was left at that time, including grants"),
 });
 
 export const PLAN_SCHEMAS = {
@@ -39,4 +52,13 @@ export const PLAN_SCHEMAS = {
   Assignment: assignment.extend({ changed, warnings }),
   SubjectLimit: subjectLimit,
   Subject: assignment.extend({ limits: z.array(subjectLimit).describe("Sorted by policy") }),
+  FoundSubjects: z.object({
+    subjects: z.array(z.object(periodOwner).omit({ key: true })),
+    more: z.boolean().describe("True if the search has stopped early, so that more subjects may match"),
+  }),
+  SubjectRefusals: z.object({
+    refusals: z.array(refusedCall).describe("Newest first"),
+    since: z.iso.datetime().describe("The list has every later refusal of the members that have reported"),
+    missing: z.array(z.string()).describe("The IDs of the members that did not report"),
+  }),
 };

@@ -75,6 +75,7 @@ export interface NodeService {
   memberMetrics(node: NodeId, withCounters: boolean): Promise<MemberMetrics | MemberRefusal>;
   /** The limit checks that any member has answered. */
   memberLimitActivity(node: NodeId): Promise<MemberLimitActivity | MemberRefusal>;
+  memberRefusalLogs(node: NodeId, query: RefusalQuery): Promise<MemberRefusalLogs | MemberRefusal>;
   /** Like `telemetry.follow`, for any member. A refusal is the last update, and may come synchronously. */
   followMember(node: NodeId, options: FollowOptions, listener: (update: MemberUpdate) => void): () => void;
   /** Takes a snapshot of this node's state. @throws {StorageFailure} (rejects) the disk failed. */
@@ -104,6 +105,7 @@ export const FORWARDED_METHODS = [
   "memberReport",
   "memberMetrics",
   "memberLimitActivity",
+  "memberRefusalLogs",
   "countRedisRefusals",
   "status",
   "members",
@@ -351,6 +353,28 @@ export interface LimitActivity {
 export interface MemberLimitActivity {
   readonly kind: "limitActivity";
   readonly threads: readonly LimitActivity[];
+}
+
+export interface RefusalQuery {
+  /** `POLICY:SUBJECT:` must begin with one of these. */
+  readonly prefixes: readonly string[];
+  /** Escaped subjects. A text instead selects the subjects that contain it, without their refusals. */
+  readonly wanted: readonly string[] | string;
+}
+
+/** Equal calls that a policy has refused. Amounts are decimal, and times are ms since 1970 by the node's clock. */
+export type LoggedRefusal = Record<"firstAt" | "at" | "calls", number> &
+  Record<"cost" | "limit" | "remaining", string>;
+
+/** A front-end thread has all of a subject's refusals that are later than both values of `since`. */
+export interface ThreadRefusals {
+  readonly since: number;
+  readonly logs: readonly { policy: string; subject: string; since: number; refusals: LoggedRefusal[] }[];
+}
+
+export interface MemberRefusalLogs {
+  readonly kind: "refusalLogs";
+  readonly threads: readonly ThreadRefusals[];
 }
 
 /** Why a node cannot report on another member. UPGRADE_PENDING means that the member runs an older release. */

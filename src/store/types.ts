@@ -4,6 +4,7 @@ import type { IdentityFormat } from "../base/index.ts";
 import type {
   CounterChange,
   CounterRow,
+  FoundSubjects,
   ItemOutcome,
   LimiterAnswer,
   LimiterQuery,
@@ -13,6 +14,7 @@ import type {
   SmallValue,
   Statement,
   StatementQuery,
+  SubjectSearch,
   Totals,
 } from "../counter/index.ts";
 import type {
@@ -189,6 +191,7 @@ type Scan =
       readonly neighbors?: readonly [before: string, after: string];
       readonly limit: number;
     }
+  | SubjectSearch
   /** Examines up to `limit` counters with the prefix, and returns those whose key is `POLICY:SUBJECT:` and a name between `low` and `high`. */
   | {
       readonly kind: "periodCounters";
@@ -318,6 +321,7 @@ export type QueryAnswer =
       readonly since: number;
     }
   | LimiterAnswer
+  | FoundSubjects
   | Statement
   | {
       readonly kind: "periodCounters";

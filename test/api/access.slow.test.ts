@@ -68,7 +68,8 @@ describe("the table of what routes need is what nodes do", () => {
   // The views exist only with a built dashboard. page.test.ts loads them without a token.
   // The route for gateways has no 401 or 403. forward-auth.test.ts checks its permissions.
   const served = OPERATIONS.filter(
-    ({ path, forwardAuth }) => !["/counters", "/limits", "/operations"].includes(path) && !forwardAuth,
+    ({ path, forwardAuth }) =>
+      !["/counters", "/limits", "/subjects", "/operations"].includes(path) && !forwardAuth,
   );
   it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
     "%s",

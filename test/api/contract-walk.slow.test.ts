@@ -19,7 +19,14 @@ import { OPERATIONS } from "./operations-list.ts";
 import { requestOf, type Sent, send } from "./requests.ts";
 
 /** The page has to be built and a backup to be there; both have tests of their own. */
-const APART = ["GET /assets/:name", "GET /counters", "GET /limits", "GET /operations", "GET /v1/backup"];
+const APART = [
+  "GET /assets/:name",
+  "GET /counters",
+  "GET /limits",
+  "GET /subjects",
+  "GET /operations",
+  "GET /v1/backup",
+];
 const GRANT = { kind: "grant", policy: "api", subject: "acme", id: "order-7", amount: 1n } as const;
 /** 404 until somebody counts. */
 const EMPTY = [
@@ -342,7 +349,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
 };
 
 /** These routes exist only if the dashboard is built. */
-const DASHBOARD = ["/assets/:name", "/counters", "/limits", "/operations"];
+const DASHBOARD = ["/assets/:name", "/counters", "/limits", "/subjects", "/operations"];
 
 const EVERY_PAIR = OPERATIONS.filter(({ path }) => !DASHBOARD.includes(path)).flatMap((operation) =>
   operation.errors.map((code) => [`${operation.method} ${operation.path}`, code, operation] as const),

@@ -70,6 +70,9 @@ export function answerMany(
       };
       return { kind: "top", rows: summed.slice(0, query.limit), ...totals };
     }
+    // The search reads the tables of state.db, so subject-lookup.slow.test.ts tests it on a real node.
+    case "subjects":
+      return { kind: "subjects", subjects: [], more: false };
     case "periodCounters":
       return periodCounters(query, (after) =>
         rows.filter(({ key }) => key.startsWith(query.prefix) && isAfter(key, after)),

@@ -34,6 +34,7 @@ import type {
   MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
+  MemberRefusalLogs,
   MemberReport,
   MemberStatus,
   MembershipRequest,
@@ -329,6 +330,10 @@ export class MemoryService implements NodeService {
 
   /** What every other member reports about its limit checks. */
   othersActivity: readonly LimitActivity[] = [];
+
+  async memberRefusalLogs(): Promise<MemberRefusalLogs> {
+    return { kind: "refusalLogs", threads: [] };
+  }
 
   async memberLimitActivity(): Promise<MemberLimitActivity | MemberRefusal> {
     return this.refuseMembers ?? { kind: "limitActivity", threads: this.othersActivity };

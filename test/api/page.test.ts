@@ -58,22 +58,25 @@ async function fetchPage(
   };
 }
 
-describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/operations"])("the view %s", (path) => {
-  it("is the same page as the root, with the same policy", async () => {
-    const bench = pageBench();
-    const [view, root] = [await ask(bench, path), await ask(bench, "/", { accept: BROWSER })];
-    expect(await view.text()).toBe(await root.text());
-    expect(view.headers.get("content-security-policy")).toBe(root.headers.get("content-security-policy"));
-    expect((await ask(bench, path, { "if-none-match": view.headers.get("etag") ?? "" })).status).toBe(304);
-  });
+describe.each(["/counters", "/counters?key=a%2Fb", "/limits", "/subjects", "/operations"])(
+  "the view %s",
+  (path) => {
+    it("is the same page as the root, with the same policy", async () => {
+      const bench = pageBench();
+      const [view, root] = [await ask(bench, path), await ask(bench, "/", { accept: BROWSER })];
+      expect(await view.text()).toBe(await root.text());
+      expect(view.headers.get("content-security-policy")).toBe(root.headers.get("content-security-policy"));
+      expect((await ask(bench, path, { "if-none-match": view.headers.get("etag") ?? "" })).status).toBe(304);
+    });
 
-  it("needs no token", async () => {
-    const bench = pageBench();
-    await bench.service.write({ operation: { kind: "setting", name: "access", value: '{"may":{}}' } });
-    expect((await ask(bench, "/v1/counters")).status).toBe(401);
-    expect((await ask(bench, path)).status).toBe(200);
-  });
-});
+    it("needs no token", async () => {
+      const bench = pageBench();
+      await bench.service.write({ operation: { kind: "setting", name: "access", value: '{"may":{}}' } });
+      expect((await ask(bench, "/v1/counters")).status).toBe(401);
+      expect((await ask(bench, path)).status).toBe(200);
+    });
+  },
+);
 
 describe("the root", () => {
   it.each([BROWSER, "*/*"])("ignores the query of a shared link for %s", async (accept) => {

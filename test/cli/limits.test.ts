@@ -393,11 +393,11 @@ describe("policy apply", () => {
       ]);
       await json("plan assign acme --none --dry-run");
       expect((await run("plan list")).out).toMatch(/^pro +1 +api +max 600$/m);
-      expect((await run("plan usage acme")).out).toMatch(/^api +600 +plan +0 +0 +600$/m);
+      expect((await run("subject acme")).out).toMatch(/^api +600 +1m +plan +0 +0 +600 +true$/m);
       for (const words of ["acme", "acme pro --none", "acme pro --next team"])
         expect(await run(`plan assign ${words}`)).toMatchObject({ exitCode: 2 });
       expect((await run("plan assign acme --none")).error).toContain(from);
-      expect(await json("plan usage acme")).toMatchObject([{ limits: [{ source: "policy" }] }]);
+      expect(await json("subject acme")).toMatchObject([{ limits: [{ source: "policy" }] }]);
     });
   });
 

@@ -70,6 +70,8 @@ it("adds up all nodes and threads through one address, and names a node that is 
   const { page } = await stage.open(`${url}/limits`);
   for (const node of nodes) await check(node.url, { policy: "api", subject: "acme" }, 10);
   await expect.poll(() => readRows(page, "refused"), WAIT).toEqual([["acme", "api", "30", "0"]]);
+  const { refusals } = await operator(url).subjects.refusals("acme");
+  expect(refusals.reduce((sum, { calls }) => sum + calls, 0)).toBe(30);
   nodes[2]?.process.child.kill("SIGKILL");
   await page.locator("#policies-card .notice", { hasText: "raftally-2" }).waitFor(WAIT);
   await expect.poll(() => readRows(page, "refused"), WAIT).toEqual([["acme", "api", "20", "0"]]);
@@ -108,6 +110,7 @@ it("explains the first policy, and then shows rates and subjects as text", {
       ["logins:ada", expect.any(String), "1", "0"],
     ]);
   await page.locator("#refused-card tbody").getByRole("link").click();
+  await page.locator("#subject-overview").getByRole("link", { name: "api" }).click();
   await expectUsage(page, "6 of 6");
 
   for (const options of [{}, { scheme: "dark" }, { width: 320, height: 640 }] as const) {

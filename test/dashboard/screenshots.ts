@@ -1,6 +1,6 @@
 /**
  * Takes the pictures in docs/images from a real cluster: `npm run screenshots`. Needs Chromium and takes two minutes.
- * The arguments `light`, `killed`, `others`, `chart` and `no-quorum` select some of them, because on a busy machine not all
+ * The arguments `light`, `killed`, `others`, `chart`, `subject` and `no-quorum` select some of them, because on a busy machine not all
  * succeed at once.
  *
  * Tests never write these files, so they change only on purpose.
@@ -13,8 +13,10 @@ import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
 import type { LocalCluster } from "../../chaos/index.ts";
 import { Prng } from "../../src/base/index.ts";
+import { startTestNode } from "../../src/testing/index.ts";
 import { buildPage } from "../support/bundle.ts";
 import { launch } from "../support/chromium.ts";
+import { CUSTOMER_NOW, createCustomer } from "../support/customer.ts";
 import { open, type PageOptions, verdict } from "./browser.ts";
 import { Film } from "./film.ts";
 import { npmStart } from "./stage.ts";
@@ -46,6 +48,7 @@ try {
   if (wants("killed")) await killTheLeader(page);
   if (wants("others")) await takeOthers(browser);
   if (wants("chart")) await takeChart(browser);
+  if (wants("subject")) await takeSubject(browser);
   if (wants("no-quorum")) await loseTheMajority(page);
 } finally {
   await browser.close();
@@ -163,6 +166,19 @@ async function takeChart(chromium: Browser): Promise<void> {
   const clip = { x: 0, y: 0, width: 1_000, height: (box?.y ?? 0) + (box?.height ?? 0) + 12 };
   await page.screenshot({ path: join(IMAGES, "counter-chart.png"), clip });
   await context.close();
+}
+
+async function takeSubject(chromium: Browser): Promise<void> {
+  const node = await startTestNode({ now: CUSTOMER_NOW });
+  try {
+    await createCustomer(node);
+    const { page, context } = await open(chromium, `${node.url}/subjects?name=acme`, { width: 1_100 });
+    await page.locator(".subject-label").first().waitFor();
+    await page.locator("main").screenshot({ path: join(IMAGES, "subject.png") });
+    await context.close();
+  } finally {
+    await node.stop();
+  }
 }
 
 async function loseTheMajority(page: Page): Promise<void> {

@@ -3,6 +3,7 @@
 import { defined } from "../../base/index.ts";
 import { isRefusal, type Limit, POLICIES_MAX, type Verdict } from "../../counter/index.ts";
 import type { CheckCounts, LimitActivity, RefusedSubject } from "../../service/index.ts";
+import { RefusalLog } from "./refusal-log.ts";
 
 /** Stands for the policy of a rule in the request. No policy can have this name. */
 export const INLINE_RULE = "(rule)";
@@ -61,6 +62,7 @@ interface PolicyCounts {
 type HeavyHitters = Map<string, { weight: number; refused: number; exceeded: number }>;
 
 export class LimitCounts {
+  readonly refusals: RefusalLog = new RefusalLog();
   readonly #policies: Map<string, PolicyCounts> = new Map();
   readonly #subjects: Intervals<HeavyHitters> = new Intervals(60_000, SUBJECT_MINUTES, () => new Map());
 
@@ -79,6 +81,7 @@ export class LimitCounts {
       counts.total[outcome]++;
       counts.seconds.current(nowMs)[outcome]++;
       if (outcome === "allowed") continue;
+      if (isRefused && "policy" in limit) this.refusals.add(policy, limit.subject, limit.cost, verdict);
       const name = `${policy}:${"policy" in limit ? limit.subject : limit.key}`;
       countSubject(this.#subjects.current(nowMs), name, outcome);
     }

@@ -32,6 +32,7 @@ import { openSession } from "./sessions.ts";
 import { SMALL_VALUE_ROUTES } from "./small-values.ts";
 import { listEvents } from "./statement.ts";
 import { readSubjectLimits } from "./subject-limits.ts";
+import { findSubjects, listRefusals } from "./subject-lookup.ts";
 import { SUBJECT_ROUTES } from "./subjects.ts";
 import { TOKEN_ROUTES } from "./tokens.ts";
 import { watchCounters } from "./watch.ts";
@@ -52,6 +53,8 @@ export const ROUTES: readonly RouteDeclaration[] = [
   ...PLAN_ROUTES,
   assignPlan,
   readSubjectLimits,
+  findSubjects,
+  listRefusals,
   readLimitActivity,
   recordUsage,
   listUsage,

@@ -171,6 +171,7 @@ export const DASHBOARD_ROUTES = [
   home,
   viewRoute("/counters", "countersView", "Show the dashboard's counters view"),
   viewRoute("/limits", "limitsView", "Show the dashboard's limits view"),
+  viewRoute("/subjects", "subjectsView", "Show the dashboard's subjects view"),
   viewRoute("/operations", "operationsView", "Show the dashboard's operations view"),
   readAsset,
   readControl,

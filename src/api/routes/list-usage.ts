@@ -60,6 +60,7 @@ const PARAMETERS = {
     .optional()
     .meta({ description: "Each subject's current period (the default), or the period before it." }),
   at: timestamp("Take this timestamp as the current time when `period` is selected."),
+  since: timestamp("Instead of `period`: the periods that end after this timestamp, up to the current one."),
   closedFrom: timestamp("Instead of `period`: the periods that closed at this timestamp or later."),
   closedTo: timestamp(
     "Instead of `period`: the periods that closed before this timestamp, which must not be in the future. With " +
@@ -201,11 +202,13 @@ export const listUsage = route({
   errors: [...RULE_ERRORS, "POLICY_NOT_FOUND"],
   curl: { target: "/v1/usage?policy=tokens&period=previous" },
   async handle({ call, query: given }, { service }) {
-    const { period, at, closedFrom, closedTo, groupBy } = given;
+    const { period, at, since, closedFrom, closedTo, groupBy } = given;
     const limit = groupBy ? Math.min(given.limit, GROUPED_ROWS_MAX) : given.limit;
     const isByClosing = closedFrom !== undefined || closedTo !== undefined;
     if (isByClosing && (period ?? at) !== undefined)
       throw invalid("specify either period and at, or closedFrom and closedTo");
+    if (since !== undefined && (isByClosing || period !== undefined))
+      throw invalid("since cannot be combined with period, closedFrom or closedTo");
     if ((closedFrom ?? 0) > (closedTo ?? Number.POSITIVE_INFINITY))
       throw invalid("closedFrom must not be after closedTo");
     const { time: firstTime, after } = decodeCursor(given);
@@ -223,7 +226,7 @@ export const listUsage = route({
     const time = isByClosing ? Math.max(closedFrom ?? 0, closedUpTo) : (at ?? firstTime ?? now);
     const selection: UsageSelection = isByClosing
       ? { kind: "closed", from: closedFrom ?? 0, to: time }
-      : { kind: period === "previous" ? "previous" : "containing", time };
+      : { kind: period === "previous" ? "previous" : "containing", time, since };
     const steps = usagePage({ policy, unit, appliedTime, selection, prefix, groupBy, after, limit });
     let step = steps.next();
     while (step.done !== true)

@@ -8,7 +8,7 @@ import {
 import { escapeSubject, unescapeSubject } from "../../service/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
-import { SUBJECT_ALONE } from "../request/rules.ts";
+import { describeSettings, SUBJECT_ALONE } from "../request/rules.ts";
 import { type RouteServices, route } from "../route.ts";
 import { describeGrant } from "../steps/grants.ts";
 import { describeAssignment, type PlansRead, readPlans } from "../steps/plans.ts";
@@ -24,6 +24,7 @@ const CONCURRENT_POLICIES_MAX = 32;
 const LIMIT = {
   policy: "api",
   source: "plan",
+  window: "1m",
   subject: "acme",
   limit: 600,
   used: 73,
@@ -61,7 +62,9 @@ async function readLimit(
     ]);
     const grants = credit?.answer.grants?.map((grant) => describeGrant(grant, credit.answer.time)) ?? [];
     const usage = subjectFields(named === given ? subject : unescapeSubject(named.subject), checked, rules);
-    return [`{"policy":"${policy}","source":"${findSource(rules)}",${usage},"grants":${exactJson(grants)}}`];
+    const { per, window } = describeSettings(settings) as { per?: string; window?: string };
+    const rule = exactJson({ policy, source: findSource(rules), per, window });
+    return [`${rule.slice(0, -1)},${usage},"grants":${exactJson(grants)}}`];
   } catch (error) {
     if (error instanceof ProblemError && error.code === "POLICY_NOT_FOUND") return [];
     throw error;

@@ -1,4 +1,4 @@
-/** `raftally plan`: lists plans, and gives them to subjects. */
+/** The commands that list plans, give them to subjects, and show a subject. */
 
 import {
   CLIENT_OPTIONS,
@@ -18,8 +18,8 @@ import {
   UsageError,
   WRITE_EXITS,
 } from "../../cli-shared/index.ts";
-import { type Assignment, type Json, printExact, type SubjectPatch } from "../../client/index.ts";
-import { formatSettings } from "../policy-changes.ts";
+import { type Json, printExact, type SubjectPatch } from "../../client/index.ts";
+import { formatAssignment, formatSettings } from "../policy-changes.ts";
 import { fieldOptions, NEW_PERIOD } from "../rule-options.ts";
 
 export const PLAN_GROUP: CommandGroup = {
@@ -33,13 +33,6 @@ export const PLAN_GROUP: CommandGroup = {
 
 const formatJson = (result: object): string => printExact(result as Json);
 const toColumns = (...titles: string[]) => titles.map((title) => ({ title }));
-
-function formatAssignment({ subject, plan, next, anchor, zone }: Assignment): string {
-  const formatPlan = (name?: string): string => (name === undefined ? "no plan" : `plan ${name}`);
-  const later = next && `${formatPlan(next.plan)} from ${next.from}`;
-  const parts = [formatPlan(plan), later, anchor && `anchor ${anchor}`, zone && `zone ${zone}`];
-  return printable(`subject "${subject}": ${parts.filter(Boolean).join(", ")}`);
-}
 
 const list = command({
   name: "plan list",
@@ -67,25 +60,18 @@ const list = command({
     }),
 });
 
-const usage = command({
-  name: "plan usage",
-  summary: "show the plan, limits and usage of a subject",
-  about: ["Prints the subject's plan, and a line for each policy that the token may read."],
-  positionals: ["SUBJECT"],
+const show = command({
+  name: "subject",
+  summary: "show a subject's plan, limits, refusals and usage",
+  about: [
+    "Covers each policy that the token may read, with its grants and the last 12 periods. For the statement of a " +
+      "period, pass its key to raftally events. The nodes keep refusals only in memory.",
+  ],
+  positionals: ["NAME"],
   options: CLIENT_OPTIONS,
-  examples: [{ description: "show what acme has left", line: "raftally plan usage acme" }],
+  examples: [{ description: "find out why acme was refused", line: "raftally subject acme" }],
   exits: USUAL_EXITS,
-  run: (parsed, terminal) =>
-    explainingErrors(parsed, terminal, "read the subject", async () => {
-      const subject = await createClient(parsed.values).subjects.get(parsed.positionals[0] ?? "");
-      const names = ["policy", "limit", "source", "used", "held", "remaining"] as const;
-      const rows = subject.limits.map((limit) => names.map((name) => `${limit[name] ?? 0}`));
-      if (parsed.values.json) terminal.out(formatJson(subject));
-      else
-        for (const line of [formatAssignment(subject), ...table(toColumns(...names), rows)])
-          terminal.out(line);
-      return EXIT.done;
-    }),
+  run: async (parsed, terminal) => (await import("../subject.ts")).printSubject(parsed, terminal),
 });
 
 const CALENDAR = fieldOptions("override");
@@ -135,4 +121,4 @@ const assign = command({
   },
 });
 
-export const PLAN_COMMANDS: readonly Command[] = [list, assign, usage];
+export const PLAN_COMMANDS: readonly Command[] = [list, assign, show];

@@ -87,6 +87,7 @@ const USAGE = {
   groupBy: STRING,
   period: STRING,
   at: PERIOD.at,
+  since: PERIOD.at,
   closedFrom: PERIOD.at,
   closedTo: PERIOD.at,
 };

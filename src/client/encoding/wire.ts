@@ -1171,6 +1171,10 @@ export interface SubjectLimit {
   readonly policy: string;
   /** Where `limit` comes from */
   readonly source: "override" | "plan" | "policy";
+  /** As in the policy */
+  readonly per?: string;
+  /** As in the policy */
+  readonly window?: string;
   readonly subject: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
@@ -1199,6 +1203,8 @@ export interface SubjectLimit {
 export const SubjectLimit: Readers<SubjectLimit> = {
   policy: string,
   source: oneOf("override", "plan", "policy"),
+  per: optional(string),
+  window: optional(string),
   subject: string,
   limit: int64,
   used: int64,
@@ -1233,6 +1239,62 @@ export const Subject: Readers<Subject> = {
   zone: optional(string),
   anchor: optional(string),
   limits: list(object(SubjectLimit)),
+};
+
+export interface FoundSubject {
+  readonly subject: string;
+  /** True if `subject` is only the beginning of a long subject; otherwise absent */
+  readonly shortened?: boolean;
+}
+export const FoundSubject: Readers<FoundSubject> = {
+  subject: string,
+  shortened: optional(boolean),
+};
+
+export interface FoundSubjects {
+  readonly subjects: readonly FoundSubject[];
+  /** True if the search has stopped early, so that more subjects may match */
+  readonly more: boolean;
+}
+export const FoundSubjects: Readers<FoundSubjects> = {
+  subjects: list(object(FoundSubject)),
+  more: boolean,
+};
+
+export interface RefusedCall {
+  readonly policy: string;
+  /** The time of the last of these calls, by the clock of the node that answered */
+  readonly at: string;
+  /** The number of equal refusals in a row, within a minute */
+  readonly calls: number;
+  /** The cost of each call */
+  readonly cost: bigint;
+  /** The limit at that time */
+  readonly limit: bigint;
+  /** How much was left at that time, including grants */
+  readonly remaining: bigint;
+}
+export const RefusedCall: Readers<RefusedCall> = {
+  policy: string,
+  at: string,
+  calls: number,
+  cost: int64,
+  limit: int64,
+  remaining: int64,
+};
+
+export interface SubjectRefusals {
+  /** Newest first */
+  readonly refusals: readonly RefusedCall[];
+  /** The list has every later refusal of the members that have reported */
+  readonly since: string;
+  /** The IDs of the members that did not report */
+  readonly missing: readonly string[];
+}
+export const SubjectRefusals: Readers<SubjectRefusals> = {
+  refusals: list(object(RefusedCall)),
+  since: string,
+  missing: list(string),
 };
 
 export interface Leader {

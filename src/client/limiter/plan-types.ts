@@ -30,3 +30,5 @@ export type Plan = Omit<wire.Plan, keyof PolicyChange>;
 export type Assignment = Omit<wire.Assignment, keyof PolicyChange>;
 export type Subject = wire.Subject;
 export type SubjectLimit = wire.SubjectLimit;
+export type FoundSubjects = wire.FoundSubjects;
+export type SubjectRefusals = wire.SubjectRefusals;

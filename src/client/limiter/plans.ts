@@ -7,14 +7,22 @@ import {
   SCHEDULED_CHANGE,
   SUBJECT_PATCH,
 } from "../encoding/arguments.ts";
-import { formatTime } from "../encoding/checks.ts";
+import { formatQuery, formatTime } from "../encoding/checks.ts";
 import { printExact } from "../encoding/json.ts";
 import { boolean } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { Refused } from "../errors.ts";
 import type { CallOptions } from "../types.ts";
 import { encodeFields } from "./fields.ts";
-import type { Assignment, Plan, PlanSettings, Subject, SubjectPatch } from "./plan-types.ts";
+import type {
+  Assignment,
+  FoundSubjects,
+  Plan,
+  PlanSettings,
+  Subject,
+  SubjectPatch,
+  SubjectRefusals,
+} from "./plan-types.ts";
 import { decoder, pathSegment, type Requests, sendChange } from "./policies.ts";
 import type { PolicyChange, PolicyChangeOptions } from "./policy-types.ts";
 
@@ -23,6 +31,8 @@ const decodePlans = decoder(wire.Plans);
 const decodeStored = decoder<Plan & Pick<PolicyChange, "changed">>({ ...wire.Plan, changed: boolean });
 const decodeDeleted = decoder({ changed: boolean });
 const decodeSubject = decoder(wire.Subject);
+const decodeFound = decoder(wire.FoundSubjects);
+const decodeRefusals = decoder(wire.SubjectRefusals);
 const decodeAssignment = decoder<Assignment & PolicyChange>({ ...wire.Assignment, changed: boolean });
 
 /** A change needs the `policies` permission for each policy of the plan. Reads leave out the policies that the caller may not read. */
@@ -88,6 +98,20 @@ export class Subjects {
   async get(subject: string, options: CallOptions = {}): Promise<Subject> {
     OPTIONS.call.check(options);
     return this.#requests.read({ method: "GET", ...subjectTarget(subject) }, options, decodeSubject);
+  }
+
+  /** Finds up to 20 subjects whose names contain the text, in any case. */
+  async search(text: string, options: CallOptions = {}): Promise<FoundSubjects> {
+    OPTIONS.call.check(options);
+    const path = `/v1/subjects${formatQuery({ search: text })}`;
+    return this.#requests.read({ method: "GET", path, headers: {} }, options, decodeFound);
+  }
+
+  /** Lists the subject's refused calls that the nodes still have in memory. */
+  async refusals(subject: string, options: CallOptions = {}): Promise<SubjectRefusals> {
+    OPTIONS.call.check(options);
+    const path = `${subjectTarget(subject).path}/refusals`;
+    return this.#requests.read({ method: "GET", path, headers: {} }, options, decodeRefusals);
   }
 
   /**

@@ -31,6 +31,8 @@ export interface UsageQuery extends CallOptions {
   readonly period?: "current" | "previous";
   /** Takes this time as the current time. */
   readonly at?: string | Date | undefined;
+  /** Instead of `period`: selects the periods that end after this time, up to the current one. */
+  readonly since?: string | Date | undefined;
   /** Selects the periods that closed at this time or later. Pass the `closedTo` of the previous run. */
   readonly closedFrom?: string | Date | undefined;
   /** Selects the periods that closed before this time. With `closedFrom`, the default is now. */

@@ -66,7 +66,7 @@ export class Usage {
   async page(query: UsageQuery): Promise<UsagePage> {
     OPTIONS.usage.check(query);
     const { policy, subject, groupBy, period, cursor } = query;
-    const times = (["at", "closedFrom", "closedTo"] as const).map((name) => [
+    const times = (["at", "since", "closedFrom", "closedTo"] as const).map((name) => [
       name,
       formatTime(query[name], name),
     ]);

@@ -7,6 +7,7 @@ import { CounterPage } from "../views/counter.tsx";
 import { CountersPage } from "../views/counters.tsx";
 import { LimitsPage } from "../views/limits.tsx";
 import { OperationsPage } from "../views/operations.tsx";
+import { SubjectsPage } from "../views/subjects.tsx";
 import { Footer } from "./footer.tsx";
 import { Header } from "./header.tsx";
 import { usePermissions } from "./permissions.ts";
@@ -82,6 +83,7 @@ function View({ route }: { readonly route: Route }): VNode {
     return <CounterPage key={route.key} counterKey={route.key} query={route.query} />;
   if (route.view === "counters") return <CountersPage query={route.query} />;
   if (route.view === "limits") return <LimitsPage query={route.query} />;
+  if (route.view === "subjects") return <SubjectsPage query={route.query} />;
   return route.view === "operations" ? <OperationsPage /> : <ClusterPage />;
 }
 
@@ -90,5 +92,6 @@ const TITLES = { counters: "Counters", operations: "Operations", limits: "Limits
 function pageTitle(route: Route): string {
   if (route.view === "cluster") return "Raftally";
   if (route.view === "counter") return `${visible(route.key)} · Raftally`;
+  if (route.view === "subjects") return `${visible(route.query.get("name") || "Subjects")} · Raftally`;
   return `${TITLES[route.view]} · Raftally`;
 }

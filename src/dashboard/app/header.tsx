@@ -46,11 +46,18 @@ const VIEWS = [
   { view: "counters", address: "/counters", label: "Counters", key: "2" },
   { view: "operations", address: "/operations", label: "Operations", key: "3" },
   { view: "limits", address: "/limits", label: "Limits", key: "4" },
+  { view: "subjects", address: "/subjects", label: "Subjects", key: "5" },
 ] as const;
 
 function Navigation({ route }: { readonly route: Route }): VNode {
   const { isOperator = false, seesLimits = false } = usePermissions() ?? {};
-  const isOffered = { cluster: true, counters: true, operations: isOperator, limits: seesLimits };
+  const isOffered = {
+    cluster: true,
+    counters: true,
+    operations: isOperator,
+    limits: seesLimits,
+    subjects: seesLimits,
+  };
   const current = route.view === "counter" ? "counters" : route.view;
   const views = VIEWS.filter(({ view }) => isOffered[view] || view === current);
   useShortcuts(

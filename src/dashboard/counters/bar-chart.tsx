@@ -2,17 +2,16 @@
 
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { PeriodValue } from "../../client/index.ts";
 import { formatInteger } from "../format.ts";
-import { layOut } from "./bar-layout.ts";
+import { type Bar, layOut } from "./bar-layout.ts";
 
 interface BarChartProps {
   /** At least one period. */
-  readonly periods: readonly PeriodValue[];
+  readonly periods: readonly Bar[];
   /** The name of the period to highlight. */
   readonly marked: string | undefined;
   readonly label: string;
-  readonly onChoose: (period: string) => void;
+  readonly onChoose?: (period: string) => void;
 }
 
 const TICK = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
@@ -40,7 +39,7 @@ export function BarChart({ periods, marked, label, onChoose }: BarChartProps): V
   const heldText = held === undefined ? "" : `, including ${formatInteger(held)} held`;
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = STEPS[event.key];
-    if (event.key === "Enter") onChoose(period);
+    if (event.key === "Enter") onChoose?.(period);
     if (step === undefined || event.altKey || event.metaKey) return;
     event.preventDefault();
     setHovered(Math.max(0, Math.min(count - 1, describedAt + step)));
@@ -70,7 +69,7 @@ export function BarChart({ periods, marked, label, onChoose }: BarChartProps): V
         aria-valuetext={`${period}: ${formatInteger(value)}${heldText}`}
         onPointerMove={(event) => setHovered(indexAt(event))}
         onPointerLeave={() => setHovered(undefined)}
-        onClick={(event) => onChoose(periods[indexAt(event)]?.period ?? "")}
+        onClick={(event) => onChoose?.(periods[indexAt(event)]?.period ?? "")}
         onKeyDown={onKeyDown}
       >
         <svg viewBox={`0 0 ${count} 100`} preserveAspectRatio="none" aria-hidden="true">

@@ -3,6 +3,8 @@ import type { PeriodValue } from "../../client/index.ts";
 /** With more bars than this, there is no room for gaps between them. */
 const SPACED_BARS_MAX = 200;
 
+export type Bar = Pick<PeriodValue, "period" | "value" | "held">;
+
 interface Layout {
   readonly ticks: readonly number[];
   /** The distance of a value from the top, in percent. */
@@ -13,7 +15,7 @@ interface Layout {
 }
 
 /** The axis includes 0, and its ticks are 1, 2 or 5 times a power of ten apart. */
-export function layOut(periods: readonly PeriodValue[]): Layout {
+export function layOut(periods: readonly Bar[]): Layout {
   const values = periods.map(({ value }) => Number(value));
   const settled = periods.map(({ value, held = 0n }) => Number(value - held));
   const low = Math.min(0, ...values, ...settled);

@@ -56,7 +56,7 @@ export async function findQuota(
     const { base: counted, period } = splitKey(key);
     // The keys differ if the segment is a shortened subject, or is not escaped as the policy would escape it.
     if (period === undefined || counted !== base) return null;
-    const zone = usage.override?.zone ?? (rule && (rule.zone ?? "UTC"));
+    const zone = usage.override?.zone ?? usage.fromPlan?.zone ?? (rule && (rule.zone ?? "UTC"));
     return { policy, subject, key, period, zone, limit, remaining, enforce };
   };
   const orNull = (error: unknown): null | Promise<never> =>

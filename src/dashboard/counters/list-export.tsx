@@ -1,9 +1,9 @@
 /** A button that downloads all counters of the current search as CSV, in the format of `raftally export --held`. */
 
 import type { VNode } from "preact";
-import { useEffect, useMemo, useState } from "preact/hooks";
 import { PAGE_MAX, TABLE_HEAD, tableRow } from "../../base/index.ts";
 import type { Counter, RaftallyClient } from "../../client/index.ts";
+import { CsvButton } from "../app/csv-button.tsx";
 import { useServices } from "../app/services.ts";
 import { formatInteger } from "../format.ts";
 import type { Order, Scope } from "./list-query.ts";
@@ -16,39 +16,11 @@ const SAVED =
 
 export function ExportButton({ scope, order }: { readonly scope: Scope; readonly order: Order }): VNode {
   const { writer } = useServices();
-  const [status, setStatus] = useState({ text: "", isBusy: false });
-  const stop = useMemo(() => new AbortController(), [scope]);
-  useEffect(() => {
-    setStatus({ text: "", isBusy: false });
-    return () => stop.abort();
-  }, [stop]);
-  const run = async (): Promise<void> => {
-    if (status.isBusy) return;
-    setStatus({ text: "Exporting…", isBusy: true });
-    try {
-      const rows = await readAll(writer.client("follower"), scope, stop.signal);
-      save(order === "largest" || order === "smallest" ? sortByValue(rows, order) : rows);
-      setStatus({ text: SAVED, isBusy: false });
-    } catch (error) {
-      if (stop.signal.aborted) return;
-      setStatus({ text: `Not saved: ${error instanceof Error ? error.message : error}`, isBusy: false });
-    }
+  const readLines = async (signal: AbortSignal): Promise<string[]> => {
+    const rows = await readAll(writer.client("follower"), scope, signal);
+    return formatLines(order === "largest" || order === "smallest" ? sortByValue(rows, order) : rows);
   };
-  return (
-    <div class="list-export">
-      <button
-        class="button quiet small"
-        type="button"
-        aria-disabled={status.isBusy}
-        onClick={() => void run()}
-      >
-        Save as CSV
-      </button>
-      <span class="faint small" role="status">
-        {status.text}
-      </span>
-    </div>
-  );
+  return <CsvButton id={scope} file="counters.csv" saved={SAVED} readLines={readLines} />;
 }
 
 /** @throws {Error} if more than {@link ROWS_MAX} counters match. */
@@ -69,15 +41,9 @@ async function readAll(
   return rows;
 }
 
-function save(rows: readonly Counter[]): void {
+function formatLines(rows: readonly Counter[]): string[] {
   const lines = rows.map(
     ({ key, value, expiresAt: expires, held = 0n }) => `${tableRow({ key, value, expires }, ",")},${held}`,
   );
-  const text = [[...TABLE_HEAD, "held"].join(","), ...lines, ""].join("\n");
-  const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([text], { type: "text/csv" }));
-  link.download = "counters.csv";
-  link.click();
-  // The browser reads the blob only after the click, so the URL must stay valid for a while.
-  setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
+  return [[...TABLE_HEAD, "held"].join(","), ...lines];
 }

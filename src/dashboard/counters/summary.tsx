@@ -10,6 +10,7 @@ import { type Edit, formatTimestamp } from "./change.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
 import type { Quota } from "./current-period.ts";
 import { type Selection, selectionParameters, splitKey } from "./periods.ts";
+import { useEnded } from "./use-ended.ts";
 import type { Read } from "./use-read.ts";
 
 interface SummaryProps {
@@ -31,11 +32,19 @@ const CAUTIONS = {
   ended: "This period is no longer the current one. To change the current period, cancel and start again.",
 };
 
+const PAST_CAUTIONS = {
+  ended:
+    "This period has ended. A change alters the usage on its invoice, and not what the subject has left now.",
+  closed:
+    "This period is closed, and may have been invoiced. After a change, its usage will differ from the invoice.",
+};
+
 export function Summary(props: SummaryProps): VNode {
   const { counterKey, counter, isLive, isReadable, selection, quota } = props;
   const { base, period } = splitKey(counterKey);
   const { data, error } = counter;
   const isCurrent = isLive && error === undefined;
+  const ended = useEnded(counterKey, quota);
   return (
     <section class="card one-summary" id="one-summary" aria-labelledby="one-key">
       <div class="one-title">
@@ -62,8 +71,8 @@ export function Summary(props: SummaryProps): VNode {
             <Scope {...props} shownKey={data.key} />
             {(data.revision > 0 || data.key !== counterKey) && <Value value={data.value} />}
             <p class="one-facts">
-              <span class="tag" data-tone={isCurrent ? "good" : "warn"}>
-                {isCurrent ? "live" : "connecting"}
+              <span class="tag" data-tone={isCurrent && !ended ? "good" : "warn"}>
+                {isCurrent ? (ended ?? "live") : "connecting"}
               </span>
               {data.held !== undefined && <span>including {formatInteger(data.held)} held</span>}
               {quota?.key === data.key && <Limit {...quota} />}
@@ -77,7 +86,7 @@ export function Summary(props: SummaryProps): VNode {
           </p>
         )}
       </div>
-      <Actions {...props} />
+      <Actions {...props} caution={ended && PAST_CAUTIONS[ended]} />
     </section>
   );
 }
@@ -162,7 +171,8 @@ function Actions({
   permissions,
   onSwitch,
   onChanged,
-}: SummaryProps): VNode | null {
+  caution,
+}: SummaryProps & { readonly caution: string | undefined }): VNode | null {
   // An open dialog keeps its counter when the next period begins, so that it changes only what it has previewed.
   const [open, setOpen] = useState<{ readonly kind: Edit["kind"]; readonly key: string }>();
   const [outcome, setOutcome] = useState<string>();
@@ -207,7 +217,7 @@ function Actions({
           counterKey={key}
           kind={open.kind}
           guard={guard}
-          caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : undefined}
+          caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : caution}
           onClose={onClose}
         />
       )}

@@ -32,7 +32,7 @@ export async function saveOverride(
 }
 
 /** Accepts thousands separators, because the page shows numbers with them. */
-function parseAmount(name: string, text: string): bigint {
+export function parseAmount(name: string, text: string): bigint {
   if (/^(?:\d+|\d{1,3}(?:,\d{3})+)$/.test(text)) return BigInt(text.replaceAll(",", ""));
   throw new Error(`The ${name} must be a whole number, such as 500.`);
 }

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import type { LimitActivity, Policy } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
+import { ReadStatus } from "../app/read-status.tsx";
 import { limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import { useAccess } from "../app/services.ts";
@@ -28,12 +29,7 @@ export function PoliciesCard({ policies: { data, error }, activity, seesAll }: P
   const hasRows = data !== undefined && (data.length > 0 || hasInlineRules);
   return (
     <Card name="policies" title="Policies" actions={hasRows && <p>Calls in the last minute</p>}>
-      {error !== undefined && (
-        <p class="ops-problem" role="alert">
-          {error}
-        </p>
-      )}
-      {data === undefined && error === undefined && <p class="faint">Loading…</p>}
+      <ReadStatus data={data} error={error} />
       {data?.length === 0 && (seesAll ? <FirstPolicy /> : <p>There is no policy that your token may see.</p>)}
       {hasRows && (
         <table class="ops-table" aria-labelledby="policies-heading">

@@ -1,9 +1,11 @@
 import type { VNode } from "preact";
 import { visible } from "../../base/index.ts";
-import type { LimitActivity } from "../../client/index.ts";
+import type { FoundSubjects, LimitActivity } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
-import { limitsAddress } from "../app/route.ts";
+import { ReadStatus } from "../app/read-status.tsx";
+import { subjectAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
+import { Table } from "../app/table.tsx";
 import type { Read } from "../counters/use-read.ts";
 import { formatInteger, formatSubject } from "../format.ts";
 
@@ -30,39 +32,22 @@ export function RefusedCard({ activity: { data, error }, policy }: RefusedProps)
   );
   return (
     <Card name="refused" title="Most refused subjects" span={7} actions={scope}>
-      {error !== undefined && (
-        <p class="ops-problem" role="alert">
-          {error}
+      <ReadStatus data={data} error={error} />
+      {data?.subjects.length === 0 && (
+        <p class="list-status">
+          No refusals in the last 5 minutes. For earlier ones, <Link href="/subjects">find the subject</Link>.
         </p>
       )}
-      {data === undefined && error === undefined && <p class="faint">Loading…</p>}
-      {data?.subjects.length === 0 && <p class="list-status">No subject has been refused.</p>}
-      {subjects.length > 0 && (
-        <table class="ops-table" aria-labelledby="refused-heading">
-          <thead>
-            <tr>
-              {["Subject", "Policy", "Refused", "Exceeded"].map((name) => (
-                <th key={name} scope="col">
-                  {name}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {subjects.map((row, at) => (
-              // Two shortened subjects can have the same beginning.
-              <tr key={`${row.policy}:${row.shortened ? at : `:${row.subject}`}`}>
-                <th scope="row">
-                  <SubjectName {...row} />
-                </th>
-                <td data-label="Policy">{row.policy ?? "rule in the request"}</td>
-                <td data-label="Refused">{formatInteger(row.refused)}</td>
-                <td data-label="Exceeded">{formatInteger(row.exceeded)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      )}
+      <Table
+        label="Most refused subjects"
+        rows={subjects}
+        columns={{
+          Subject: (row) => <SubjectName key={row.subject} {...row} isKey={row.policy === undefined} />,
+          Policy: (row) => row.policy ?? "rule in the request",
+          Refused: (row) => formatInteger(row.refused),
+          Exceeded: (row) => formatInteger(row.exceeded),
+        }}
+      />
       {subjects.some(({ shortened }) => shortened) && (
         <p class="faint small">
           The nodes keep only the beginning of a long subject. To see its usage, look up the whole subject.
@@ -72,10 +57,12 @@ export function RefusedCard({ activity: { data, error }, policy }: RefusedProps)
   );
 }
 
-function SubjectName({ policy, subject, shortened }: LimitActivity["subjects"][number]): VNode {
+type NameProps = FoundSubjects["subjects"][number] & { readonly isKey?: boolean };
+
+export function SubjectName({ subject, shortened, isKey }: NameProps): VNode {
   const name = <bdi>{formatSubject(subject)}</bdi>;
-  if (policy !== undefined && !shortened && !UNADDRESSABLE.test(subject))
-    return <Link href={limitsAddress(policy, subject)}>{name}</Link>;
+  if (!isKey && !shortened && !UNADDRESSABLE.test(subject))
+    return <Link href={subjectAddress(subject)}>{name}</Link>;
   return (
     <>
       {name} {shortened && <span class="tag">shortened</span>}

@@ -5,7 +5,7 @@ import type { Policy, SubjectUsage } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { formatSubject } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
-import { Field, readField } from "../operations/field.tsx";
+import { Field, readField, Select } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
 import { fillForm, saveOverride } from "./override-form.ts";
 
@@ -84,25 +84,12 @@ export function SubjectDialog({ target, change, override, onDone, ...callbacks }
 type FieldProps = Pick<Target, "rule"> & { readonly name: FieldName; readonly initial: string };
 
 function OverrideField({ name, rule, initial }: FieldProps): VNode | null {
-  const [value, setValue] = useState(initial);
   const { kind, label = name, help, needs: [other, ...values] = [] } = POLICY_FIELDS[name];
   if (rule && other && !(values.length > 0 ? values.includes(rule[other] ?? "") : rule[other])) return null;
   const hint = `${help.replaceAll("`max`", "the limit").replaceAll("`", "")}.`;
   if (kind !== "boolean")
     return <Field {...{ name, label, hint }} defaultValue={initial} placeholder={`${rule?.[name] ?? ""}`} />;
-  const id = `field-${name}`;
-  return (
-    <div class="ops-field">
-      <label for={id}>{label}</label>
-      <select
-        class="field"
-        {...{ id, name, value }}
-        onChange={(event) => setValue(event.currentTarget.value)}
-      >
-        <option value="">As in the plan or policy</option>
-        <option value="true">{name === "enforce" ? "Refuse" : "Yes"}</option>
-        <option value="false">{name === "enforce" ? "Allow and count" : "No"}</option>
-      </select>
-    </div>
-  );
+  const [yes, no] = name === "enforce" ? ["Refuse", "Allow and count"] : ["Yes", "No"];
+  const options = Object.entries({ "": "As in the plan or policy", true: yes, false: no });
+  return <Select {...{ label, name, initial, options }} />;
 }

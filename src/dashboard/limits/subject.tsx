@@ -4,7 +4,8 @@ import { formatTimeSpan } from "../../base/index.ts";
 import type { Policy, SubjectUsage } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
-import { counterAddress, limitsAddress } from "../app/route.ts";
+import { ReadStatus } from "../app/read-status.tsx";
+import { counterAddress, limitsAddress, subjectAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { useShortcuts } from "../app/shortcuts.tsx";
 import { formatInteger, formatSubject } from "../format.ts";
@@ -81,12 +82,9 @@ function Subject(target: Target): VNode {
   return (
     <div class="limits-subject">
       <h3 class="mono">{formatSubject(data?.subject ?? subject)}</h3>
-      {error !== undefined && (
-        <p class="ops-problem" role="alert">
-          {error}
-        </p>
-      )}
-      {data === undefined ? error === undefined && <p class="faint">Loading…</p> : <Usage {...data} />}
+      <ReadStatus data={data} error={error} />
+      {data !== undefined && <Usage {...data} />}
+      <Link href={subjectAddress(subject)}>Refusals, plan, credit and past periods</Link>
       {data !== undefined && mayChange && (
         <div class="one-pager">
           {button("override", "Override…")}
@@ -110,13 +108,13 @@ function Subject(target: Target): VNode {
 }
 
 /** The prefix that the permissions for a subject must cover. The subject is escaped as in `service/limiter/subjects.ts`. */
-function keyPrefix({ policy, subject }: Target): string {
+export function keyPrefix({ policy, subject }: Omit<Target, "rule">): string {
   const hex = (character: string): string =>
     character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");
   return `${policy}:${subject.replace(/[:%\p{Cc}]/gu, (character) => `%${hex(character)}`)}:`;
 }
 
-function Usage(usage: SubjectUsage): VNode {
+export function Usage(usage: SubjectUsage): VNode {
   const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, fromPlan, key } = usage;
   // After a credit, `used` is negative, and more than the limit can remain.
   const share = remaining === 0n ? 1 : Math.max(0, 1 - Number(remaining) / Number(limit));
@@ -135,8 +133,11 @@ function Usage(usage: SubjectUsage): VNode {
       </div>
       <p class="one-facts">
         {held !== 0n && <span>{formatInteger(held)} held</span>}
-        <span>{formatInteger(remaining)} left</span>
-        {used + held > 0n && typeof resetAfterMs === "number" && (
+        <span>
+          {formatInteger(remaining)} left
+          {remaining > 0n && remaining > limit - used - held && ", with credit"}
+        </span>
+        {used + held > 0n && usage.windowMs !== undefined && typeof resetAfterMs === "number" && (
           <span>resets in {formatTimeSpan(resetAfterMs)}</span>
         )}
         {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}

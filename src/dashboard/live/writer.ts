@@ -205,12 +205,13 @@ export class Writer {
 
 /**
  * The kind of node to try first. Streams that may lag a little use a follower, to leave the browser's few connections
- * to the leader free for writes.
+ * to the leader free for writes. `home` is only the address of the page.
  */
-export type Preference = "leader" | "follower";
+export type Preference = "leader" | "follower" | "home";
 
 /** The URLs at which nodes have responded: first the preferred kind of node, then other live nodes, then silent nodes. */
 export function rankUrls({ nodes, home }: ClusterView, prefer: Preference): readonly string[] {
+  if (prefer === "home") return [home.url];
   const rank = (node: ClusterView["nodes"][number]): number => {
     const alone = node.reachedBy.length === 0;
     if (!node.fresh) return 3;

@@ -1,8 +1,9 @@
 import type { ComponentProps, VNode } from "preact";
+import { useState } from "preact/hooks";
 
 type FieldProps = Pick<
   ComponentProps<"input">,
-  "required" | "maxLength" | "min" | "placeholder" | "defaultValue"
+  "required" | "maxLength" | "min" | "placeholder" | "defaultValue" | "value" | "onInput"
 > & {
   readonly label: string;
   readonly name: string;
@@ -35,6 +36,32 @@ export function Field({ label, name, hint, type, list, ...rest }: FieldProps): V
           {hint}
         </p>
       )}
+    </div>
+  );
+}
+
+interface SelectProps extends Pick<FieldProps, "label" | "name"> {
+  readonly initial: string;
+  readonly options: readonly (readonly [value: string, text: string])[];
+}
+
+export function Select({ label, name, initial, options }: SelectProps): VNode {
+  const [value, setValue] = useState(initial);
+  const id = `field-${name}`;
+  return (
+    <div class="ops-field">
+      <label for={id}>{label}</label>
+      <select
+        class="field"
+        {...{ id, name, value }}
+        onChange={(event) => setValue(event.currentTarget.value)}
+      >
+        {options.map(([option, text]) => (
+          <option key={option} value={option}>
+            {text}
+          </option>
+        ))}
+      </select>
     </div>
   );
 }

@@ -344,6 +344,7 @@ const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   notices: false,
   statement: false,
   periodCounters: true,
+  subjects: true,
   scanHolds: true,
   top: true,
   scan: true,

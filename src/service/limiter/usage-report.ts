@@ -28,8 +28,8 @@ import { type Schedule, subjectSchedule } from "./schedule.ts";
 
 /** All times are in ms since 1970. */
 export type UsageSelection =
-  /** Each subject's period that contains `time`, or the period before that one. */
-  | { readonly kind: "containing" | "previous"; readonly time: number }
+  /** Each subject's period that contains `time`, or the period before that one. `since` adds the earlier periods that end after it. */
+  | { readonly kind: "containing" | "previous"; readonly time: number; readonly since?: number | undefined }
   /** The periods that closed at `from` or later, and before `to`. `to` must not be later than `appliedTime`. */
   | { readonly kind: "closed"; readonly from: number; readonly to: number };
 
@@ -157,9 +157,9 @@ function* scanPage(
 
 function isSelected(selection: UsageSelection, period: UsagePeriod, closesAt: number): boolean {
   if (selection.kind === "closed") return selection.from <= closesAt && closesAt < selection.to;
-  const { kind, time } = selection;
+  const { kind, time, since = time } = selection;
   const { from, until, nextUntil = until } = period;
-  return kind === "containing" ? from <= time && time < until : until <= time && time < nextUntil;
+  return kind === "containing" ? from <= time && since < until : until <= time && time < nextUntil;
 }
 
 interface ResolvedCounter extends Pick<UsageRow, "subject" | "override"> {
@@ -218,9 +218,9 @@ function findNextEnd({ until, next }: ListedPeriod, schedule: Schedule): number 
 function selectedEnds({ policy, unit, selection }: UsageRequest): readonly [number, number] {
   if (selection.kind === "closed")
     return [firstEndClosingAt(policy, selection.from), firstEndClosingAt(policy, selection.to) - 1];
-  const { kind, time } = selection;
+  const { kind, time, since = time } = selection;
   const longest = LONGEST_PERIOD_MS[unit];
-  return [kind === "previous" ? time - longest : time + 1, time + longest];
+  return [kind === "previous" ? time - longest : since + 1, time + longest];
 }
 
 /** Bounds for the names of the selected periods. Every name begins with the local time at which its period starts. */
@@ -232,7 +232,10 @@ function nameRange({ policy, unit, selection }: UsageRequest): {
   const [first, last] =
     selection.kind === "closed"
       ? [firstEndClosingAt(policy, selection.from) - longest, firstEndClosingAt(policy, selection.to)]
-      : [selection.time - (selection.kind === "previous" ? 2 : 1) * longest, selection.time];
+      : [
+          (selection.since ?? selection.time) - (selection.kind === "previous" ? 2 : 1) * longest,
+          selection.time,
+        ];
   const [only, other] = policy.hasSubjectCalendars
     ? []
     : (subjectSchedule(policy, undefined)?.calendars ?? []);

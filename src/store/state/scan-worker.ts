@@ -12,6 +12,7 @@ import { isCancelled, realEnvironment, type ScanLimit, watchLimits } from "./sca
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
 import type { ScanRows } from "./state-protocol.ts";
+import { subjectKeys } from "./subject-keys.ts";
 import { VisibleCounters } from "./visible-counters.ts";
 
 export interface ScanWorkerOptions {
@@ -68,6 +69,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
         rows: (prefix, after) => counters.rows(prefix, after, totals),
         manyRows: (prefix, after) => packedCounters({ database, counters, totals }, prefix, after),
         smallKeys: (prefix) => counters.smallKeys(prefix, totals),
+        subjectKeys: () => subjectKeys(database),
         holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };
       const source = totals.heldCounters

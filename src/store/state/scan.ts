@@ -5,7 +5,13 @@
  */
 
 import { assert, assertNever, compileGlob, defined, type Glob } from "../../base/index.ts";
-import { type CounterRow, compareKeys, type WorkingSet } from "../../counter/index.ts";
+import {
+  type CounterRow,
+  compareKeys,
+  type SubjectKeys,
+  searchSubjects,
+  type WorkingSet,
+} from "../../counter/index.ts";
 import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
 import { type HoldSource, pageOfHolds } from "./holds.ts";
 import { periodCounters } from "./period-counters.ts";
@@ -22,6 +28,7 @@ export interface RowSource {
   smallKeys?(prefix: string): Iterable<string>;
   /** Missing if the source has only counters. */
   holds?(key: string): Omit<HoldSource, "row">;
+  subjectKeys?(): SubjectKeys;
 }
 
 /**
@@ -30,7 +37,15 @@ export interface RowSource {
  */
 const ROWS_PER_CHECK = 32;
 
-const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top", "periodCounters"];
+const SCANS: readonly Query["kind"][] = [
+  "scan",
+  "sum",
+  "select",
+  "scanHolds",
+  "top",
+  "periodCounters",
+  "subjects",
+];
 
 class ScanStopped extends Error {}
 
@@ -93,6 +108,10 @@ function stoppable(source: RowSource, whyStop: () => string | undefined): Source
     rows: (prefix, after) => limited(source.rows(prefix, after)),
     manyRows: (prefix, after) => limited(source.manyRows?.(prefix, after) ?? source.rows(prefix, after)),
     smallKeys: (prefix) => limited(source.smallKeys?.(prefix) ?? []),
+    subjectKeys() {
+      const keys = defined(source.subjectKeys?.(), "scan: subjects are read from state.db");
+      return { ...keys, page: (...range) => [...limited(keys.page(...range))] };
+    },
     holds(key) {
       const { holds, time } = defined(source.holds?.(key), "scan: holds are read from state.db");
       return { holds: limited(holds), time };
@@ -127,6 +146,8 @@ function evaluate(query: ScanQuery, source: Source): QueryAnswer {
       return topKeys(query, source.manyRows(query.prefix, undefined));
     case "periodCounters":
       return periodCounters(query, (after) => source.rows(query.prefix, after));
+    case "subjects":
+      return searchSubjects(query, source.subjectKeys());
     default:
       return assertNever(query);
   }

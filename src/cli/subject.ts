@@ -1,0 +1,108 @@
+/** `raftally subject`: prints what the dashboard's page of a subject shows. */
+
+import {
+  type CLIENT_OPTIONS,
+  createClient,
+  EXIT,
+  explainingErrors,
+  type ParsedBy,
+  printable,
+  type Terminal,
+  table,
+} from "../cli-shared/index.ts";
+import {
+  type Json,
+  printExact,
+  type RaftallyClient,
+  Refused,
+  type SubjectLimit,
+  type UsageRow,
+} from "../client/index.ts";
+import { formatAssignment } from "./policy-changes.ts";
+
+const PAST_PERIODS = 12;
+
+async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit, terminal: Terminal) {
+  const { policy, subject, windowMs = 0, resetAt } = limit;
+  const warn = (detail: string): void => terminal.error(`Warning: ${policy}: ${printable(detail)}`);
+  const named = <Row>(rows: readonly Row[] = []) => rows.map((row) => ({ policy, ...row }));
+  const parts = async (groupBy: "day" | "label") =>
+    (await usage.page({ policy, subject, groupBy })).usage[0]?.parts;
+  const since = new Date(new Date(resetAt ?? Date.now()).getTime() - (PAST_PERIODS + 1) * windowMs);
+  const periods: UsageRow[] = [];
+  try {
+    for await (const row of usage.list({ policy, subject, since, onWarning: ({ detail }) => warn(detail) }))
+      periods.unshift(row);
+  } catch (error) {
+    // The policies permission shows limits and grants, but no usage.
+    if (!(error instanceof Refused && error.code === "NOT_ALLOWED")) throw error;
+    warn(error.message);
+  }
+  const [days, labels] = periods.length > 0 ? await Promise.all([parts("day"), parts("label")]) : [];
+  return {
+    grants: named(await grants.list(policy, subject)),
+    periods: named(periods),
+    days: named(days),
+    labels: named(labels),
+  };
+}
+
+export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: Terminal): Promise<number> {
+  const [name = ""] = parsed.positionals;
+  const print = <Row>(heading: string, rows: readonly Row[], ...names: (keyof Row & string)[]): void => {
+    const [columns, cells] = [
+      names.map((title) => ({ title })),
+      rows.map((row) => names.map((one) => `${row[one] ?? "-"}`)),
+    ];
+    for (const line of ["", heading, ...(rows.length > 0 ? table(columns, cells) : ["none"])])
+      terminal.out(line);
+  };
+  return explainingErrors(parsed, terminal, "read the subject", async () => {
+    const client = createClient(parsed.values);
+    const { refusals, since, missing } = await client.subjects.refusals(name);
+    const printRefusals = (): void => {
+      print(
+        `Refusals, complete since ${since}:`,
+        refusals,
+        "at",
+        "policy",
+        "cost",
+        "remaining",
+        "limit",
+        "calls",
+      );
+      if (missing.length > 0) terminal.error(`Warning: the refusals of ${missing.join(", ")} are missing.`);
+    };
+    const subject = await client.subjects.get(name).catch((error: unknown) => {
+      // During an upgrade, refusals are available before plans are.
+      if (!parsed.values.json) printRefusals();
+      throw error;
+    });
+    const quotas: Awaited<ReturnType<typeof readQuota>>[] = [];
+    for (const limit of subject.limits) if (limit.per) quotas.push(await readQuota(client, limit, terminal));
+    const [grants, periods] = [quotas.flatMap((one) => one.grants), quotas.flatMap((one) => one.periods)];
+    const [days, labels] = [quotas.flatMap((one) => one.days), quotas.flatMap((one) => one.labels)];
+    if (parsed.values.json) {
+      terminal.out(
+        printExact({ ...subject, refusals, since, missing, grants, periods, days, labels } as object as Json),
+      );
+      return EXIT.done;
+    }
+    const limits = subject.limits.map((one) => ({ ...one, per: one.per ?? one.window, held: one.held ?? 0 }));
+    terminal.out(formatAssignment(subject));
+    print("Limits:", limits, "policy", "limit", "per", "source", "used", "held", "remaining", "enforce");
+    printRefusals();
+    print("Grants:", grants, "policy", "id", "state", "amount", "remaining", "expiresAt");
+    print("Periods:", periods, "key", "used", "limit", "included", "granted", "overage", "closed");
+    print("Running periods by day:", days, "policy", "day", "used");
+    print("Running periods by label:", labels, "policy", "label", "used");
+    if (subject.plan !== undefined || refusals.length + periods.length > 0) return EXIT.done;
+    // Every name has the limits of the policies, so a mistyped name looks like an idle subject.
+    const similar = (await client.subjects.search([...name].slice(0, 100).join(""))).subjects.map(
+      (one) => one.subject,
+    );
+    if (similar.length > 0 && !similar.includes(name))
+      terminal.error(printable(`Did you mean: ${similar.join(", ")}`));
+    return EXIT.done;
+  });
+}

@@ -1,0 +1,97 @@
+/** The dialogs that change a subject's plan, and grant it credit. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { Subject } from "../../client/index.ts";
+import { ReadStatus } from "../app/read-status.tsx";
+import { useServices } from "../app/services.ts";
+import { formatInteger, formatSubject } from "../format.ts";
+import { parseAmount } from "../limits/override-form.ts";
+import { useLimits } from "../limits/use-limits.ts";
+import { randomKey } from "../live/writer.ts";
+import { Dialog } from "../operations/dialog.tsx";
+import { Field, readField, Select } from "../operations/field.tsx";
+import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+
+interface DialogProps extends RequestCallbacks {
+  readonly of: Subject;
+  readonly onDone: (outcome: string) => void;
+}
+
+const FORM = {
+  tone: "primary",
+  ifUnknown: "The cluster did not confirm the change. It is safe to send this form again.",
+} as const;
+
+export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callbacks }: DialogProps): VNode {
+  const { writer } = useServices();
+  const [plans] = useLimits("plans", (client, options) => client.plans.list(options), null);
+  const send = async (fields: FormData): Promise<void> => {
+    const { changed } = await writer
+      .client()
+      .subjects.update(subject, { plan: readField(fields, "plan") || null });
+    onDone(changed ? "Changed the plan." : "The plan stays the same.");
+  };
+  const names = new Set(["", plan, ...(plans.data ?? []).map(({ name }) => name)]);
+  return (
+    <Dialog title={`Change the plan of ${formatSubject(subject)}`} onClose={callbacks.onClose}>
+      <RequestForm send={send} action="Change" {...FORM} {...callbacks}>
+        <p>The plan applies at once. The subject keeps its usage, grants and overrides.</p>
+        {next && <p class="change-caution">This cancels the scheduled change to {next.plan ?? "no plan"}.</p>}
+        <Select
+          label="Plan"
+          name="plan"
+          initial={plan}
+          options={[...names].map((name) => [name, name || "No plan"])}
+        />
+        <ReadStatus {...plans} />
+      </RequestForm>
+    </Dialog>
+  );
+}
+
+export function GrantDialog(props: DialogProps & { readonly policies: readonly string[] }): VNode {
+  const { of, policies, onDone, ...callbacks } = props;
+  const { writer } = useServices();
+  // Every submission of this dialog has the same ID, so that a double click or a retry grants once.
+  const [ownId] = useState(() => `dashboard-${randomKey().slice(0, 12)}`);
+  const send = async (fields: FormData): Promise<void> => {
+    const text = (name: string): string => readField(fields, name);
+    const settings = { amount: parseAmount("amount", text("amount")), expires: text("expires") || undefined };
+    const { changed, id } = await writer
+      .client()
+      .grants.put(text("policy"), of.subject, text("grant"), settings);
+    onDone(
+      changed || id === ownId
+        ? `Granted ${formatInteger(settings.amount)}.`
+        : "Nothing was added, because this ID was granted before.",
+    );
+  };
+  return (
+    <Dialog title={`Grant credit to ${formatSubject(of.subject)}`} onClose={callbacks.onClose}>
+      <RequestForm send={send} action="Grant" {...FORM} {...callbacks}>
+        <p>Credit pays for usage beyond the limit, starting with the running period's overage.</p>
+        <Select
+          label="Policy"
+          name="policy"
+          initial={policies[0] ?? ""}
+          options={policies.map((name) => [name, name])}
+        />
+        <Field label="Amount" name="amount" required />
+        <Field
+          label="Expires"
+          name="expires"
+          placeholder="never"
+          hint="A duration such as 90d, or a timestamp."
+        />
+        <Field
+          label="ID"
+          name="grant"
+          required
+          defaultValue={ownId}
+          hint="Each ID, such as a ticket's number, grants once."
+        />
+      </RequestForm>
+    </Dialog>
+  );
+}

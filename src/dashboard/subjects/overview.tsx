@@ -1,0 +1,81 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { Subject, SubjectLimit } from "../../client/index.ts";
+import { usePermissions } from "../app/permissions.ts";
+import { ReadStatus } from "../app/read-status.tsx";
+import { limitsAddress } from "../app/route.ts";
+import { Link } from "../app/router.tsx";
+import { formatTimestamp } from "../counters/change.ts";
+import type { Read } from "../counters/use-read.ts";
+import { formatSubject } from "../format.ts";
+import { keyPrefix, Usage } from "../limits/subject.tsx";
+import { GrantDialog, PlanDialog } from "./dialogs.tsx";
+
+interface OverviewProps extends Read<Subject> {
+  readonly name: string;
+  readonly onSettled: () => void;
+}
+
+export function Overview({ name, data, error, onSettled }: OverviewProps): VNode {
+  const permissions = usePermissions();
+  const [dialog, setDialog] = useState<"plan" | "grant">();
+  const [outcome, onDone] = useState<string>();
+  const { plan, next, anchor, zone, limits } = data ?? {};
+  const changeable = limits?.filter((limit) => permissions?.may("policies", keyPrefix(limit))) ?? [];
+  const quotas = changeable.filter(({ per }) => per).map(({ policy }) => policy);
+  const callbacks = { onDone, onSettled, onClose: () => setDialog(undefined) };
+  const button = (kind: typeof dialog, label: string): VNode => (
+    <button class="button" type="button" aria-haspopup="dialog" onClick={() => setDialog(kind)}>
+      {label}
+    </button>
+  );
+  return (
+    <section class="card one-summary" id="subject-overview" aria-labelledby="subject-name">
+      <div class="one-title">
+        <h2 id="subject-name" class="mono">
+          {formatSubject(name)}
+        </h2>
+        <ReadStatus data={data} error={error} />
+        <p class="one-facts">
+          {limits?.length === 0
+            ? "There is no policy that you may see for this subject."
+            : data && <strong>{plan ? `Plan ${plan}` : "No plan"}</strong>}
+          {next && <span>{`${next.plan ?? "no plan"} from ${formatTimestamp(next.from)}`}</span>}
+          {anchor && <span>periods from {anchor}</span>}
+          {zone && <span>{zone}</span>}
+        </p>
+      </div>
+      <div class="one-actions">
+        <div>
+          {changeable.length > 0 && button("plan", "Change plan…")}
+          {quotas.length > 0 && button("grant", "Grant credit…")}
+        </div>
+        <p class="small" role="status">
+          {outcome}
+        </p>
+      </div>
+      <div class="subject-limits">
+        {limits?.map((limit) => (
+          <Limit key={limit.policy} {...limit} />
+        ))}
+      </div>
+      {data && dialog === "plan" && <PlanDialog of={data} {...callbacks} />}
+      {data && dialog === "grant" && <GrantDialog of={data} policies={quotas} {...callbacks} />}
+    </section>
+  );
+}
+
+/** `source` replaces the tags for a plan and an override, which need not have set the limit. */
+function Limit({ policy, source, per, window, fromPlan, override, ...usage }: SubjectLimit): VNode {
+  return (
+    <div class="limits-subject">
+      <h3>
+        <Link href={limitsAddress(policy, usage.subject)}>{policy}</Link>{" "}
+        <span class="faint small">
+          {(per ?? window) ? `per ${per ?? window}` : "at once"}, set by the {source}
+        </span>
+      </h3>
+      <Usage {...usage} />
+    </div>
+  );
+}

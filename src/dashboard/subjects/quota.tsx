@@ -1,0 +1,123 @@
+/** A subject's periods and grants in one policy. */
+
+import type { VNode } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { PAGE_MAX, visible } from "../../base/index.ts";
+import type { SubjectLimit, UsageRow } from "../../client/index.ts";
+import { Card } from "../app/card.tsx";
+import { CsvButton } from "../app/csv-button.tsx";
+import { usePermissions } from "../app/permissions.ts";
+import { ReadStatus } from "../app/read-status.tsx";
+import { useServices } from "../app/services.ts";
+import { Table } from "../app/table.tsx";
+import { formatTimestamp } from "../counters/change.ts";
+import { formatInteger } from "../format.ts";
+import { keyPrefix } from "../limits/subject.tsx";
+import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
+import { Breakdown } from "./breakdown.tsx";
+import { readStatementLines } from "./statement-csv.ts";
+
+/** The numbers of past periods that the card offers. The largest fits one page. */
+const RANGES = [12, 60, 600];
+
+type QuotaProps = { readonly limit: SubjectLimit };
+
+export function QuotaCard({ limit }: QuotaProps): VNode {
+  const { policy, subject } = limit;
+  const mayRead = usePermissions()?.may("read", keyPrefix(limit));
+  const [grants, refresh] = useLimits(
+    policy,
+    (client, options) => client.grants.list(policy, subject, options),
+    SLOW_POLL_MS,
+  );
+  useLayoutEffect(refresh, [limit.grants.length]);
+  const rows = grants.data?.toSorted((a, b) => b.grantedAt.localeCompare(a.grantedAt)) ?? [];
+  return (
+    <Card name={`quota-${policy}`} title={`Usage of ${policy}`}>
+      {mayRead ? (
+        <Periods limit={limit} />
+      ) : (
+        <p class="faint">You need the read permission to see periods.</p>
+      )}
+      <ReadStatus {...grants} />
+      <Table
+        label={`Grants of ${policy}`}
+        rows={rows}
+        columns={{
+          Grant: ({ id }) => <bdi>{visible(id)}</bdi>,
+          State: ({ state }) => state,
+          Amount: ({ amount }) => formatInteger(amount),
+          Left: ({ remaining }) => formatInteger(remaining),
+          Granted: ({ grantedAt }) => formatTimestamp(grantedAt),
+          Expires: ({ expiresAt }) => (expiresAt ? formatTimestamp(expiresAt) : "never"),
+        }}
+      />
+    </Card>
+  );
+}
+
+function Periods({ limit: current }: QuotaProps): VNode {
+  const { policy, subject, per, windowMs = 0, resetAt = Date.now() } = current;
+  const { writer } = useServices();
+  const [[range = 0, ...longer], setRanges] = useState(RANGES);
+  const [chosen, choose] = useState<string>();
+  const since = new Date(Math.max(0, new Date(resetAt).getTime() - (range + 1) * windowMs));
+  const query = { policy, subject, since, limit: PAGE_MAX };
+  const [read, refresh] = useLimits(
+    `${range} ${current.key}`,
+    ({ usage }, options) => usage.page({ ...query, ...options }),
+    SLOW_POLL_MS,
+  );
+  useLayoutEffect(refresh, [current.limit, current.grants.length]);
+  const rows = read.data?.usage.toSorted((a, b) => b.start.localeCompare(a.start)) ?? [];
+  const shown = rows.find(({ key }) => key === chosen) ?? rows[0];
+  const describeState = ({ key, closed, closesAt }: UsageRow): string => {
+    if (closed || key === current.key) return closed ? "closed" : "running";
+    return closesAt ? `closes ${formatTimestamp(closesAt)}` : "ended, never closes";
+  };
+  return (
+    <>
+      <ReadStatus {...read} />
+      {shown && <Breakdown policy={policy} subject={subject} start={shown.start} end={shown.end} />}
+      <Table
+        label={`Periods of ${policy}`}
+        rows={rows}
+        columns={{
+          Period: ({ key }) => (
+            <button
+              class="button small"
+              type="button"
+              aria-pressed={key === shown?.key}
+              onClick={() => choose(key)}
+            >
+              {key.split(":")[2]}
+            </button>
+          ),
+          State: describeState,
+          Used: ({ used }) => <strong>{formatInteger(used)}</strong>,
+          Limit: ({ limit }) => formatInteger(limit),
+          Included: ({ included }) => formatInteger(included),
+          "From credit": ({ granted }) => formatInteger(granted),
+          Overage: ({ overage }) => formatInteger(overage),
+          Statement: ({ key }) => (
+            <CsvButton
+              id={key}
+              file={`${key}.csv`}
+              saved="Saved."
+              readLines={(signal) => readStatementLines(writer.client(), key, signal)}
+            />
+          ),
+        }}
+      />
+      <p class="one-facts">
+        {read.data?.usage.length === 0 ? "No usage" : "Periods with usage"} in the last {range} {per}s.
+        {read.data?.warnings && " Some periods may have expired."}
+        {longer.length > 0 && (
+          <button class="button small" type="button" onClick={() => setRanges(longer)}>
+            Look further back
+          </button>
+        )}
+      </p>
+    </>
+  );
+}

@@ -1,0 +1,54 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { Card } from "../app/card.tsx";
+import { ReadStatus } from "../app/read-status.tsx";
+import { Table } from "../app/table.tsx";
+import { formatTimestamp } from "../counters/change.ts";
+import { formatInteger, formatList } from "../format.ts";
+import { useLimits } from "../limits/use-limits.ts";
+
+const FIRST_ROWS = 5;
+
+export function RefusalsCard({ subject }: { readonly subject: string }): VNode {
+  const [read] = useLimits(subject, (client, options) => client.subjects.refusals(subject, options));
+  const [showsAll, setShowsAll] = useState(false);
+  const { refusals = [], missing = [], since } = read.data ?? {};
+  // The latest refusal of each policy stays in view during a flood in another.
+  const first = refusals.filter(
+    (one, at) => at < FIRST_ROWS || one === refusals.find(({ policy }) => policy === one.policy),
+  );
+  const toggle = first.length < refusals.length && (
+    <button class="button small" type="button" onClick={() => setShowsAll(!showsAll)}>
+      {showsAll ? "Show fewer" : `Show all ${refusals.length}`}
+    </button>
+  );
+  return (
+    <Card name="subject-refusals" title="Recent refusals" actions={toggle}>
+      <ReadStatus {...read} />
+      {missing.length > 0 && (
+        <p class="notice" role="status">
+          The refusals of {formatList(missing)} are missing. A node reports none if it is unreachable or not
+          upgraded.
+        </p>
+      )}
+      <Table
+        label="Refusals, newest first"
+        rows={showsAll ? refusals : first}
+        columns={{
+          Time: ({ at }) => formatTimestamp(at),
+          Policy: ({ policy }) => policy,
+          Cost: ({ cost }) => <strong class="limits-refused">{formatInteger(cost)}</strong>,
+          "Left then": ({ remaining }) => formatInteger(remaining),
+          "Limit then": ({ limit }) => formatInteger(limit),
+          Calls: ({ calls }) => formatInteger(calls),
+        }}
+      />
+      {since && (
+        <p class="faint small">
+          {refusals.length === 0 ? "None" : "Complete"} since {formatTimestamp(since)}. The nodes may have
+          forgotten earlier refusals.
+        </p>
+      )}
+    </Card>
+  );
+}

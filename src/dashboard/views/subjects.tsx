@@ -1,0 +1,24 @@
+/** The search for a subject, and the page of one subject. */
+
+import type { VNode } from "preact";
+import { useLimits } from "../limits/use-limits.ts";
+import { Overview } from "../subjects/overview.tsx";
+import { QuotaCard } from "../subjects/quota.tsx";
+import { RefusalsCard } from "../subjects/refusals.tsx";
+import { SearchCard } from "../subjects/search.tsx";
+
+export function SubjectsPage({ query }: { readonly query: URLSearchParams }): VNode {
+  const name = query.get("name");
+  return name ? <SubjectPage key={name} name={name} /> : <SearchCard search={query.get("search") ?? ""} />;
+}
+
+function SubjectPage({ name }: { readonly name: string }): VNode {
+  const [read, refresh] = useLimits(name, (client, options) => client.subjects.get(name, options));
+  return (
+    <>
+      <Overview name={name} {...read} onSettled={refresh} />
+      <RefusalsCard subject={name} />
+      {read.data?.limits.map((limit) => limit.per && <QuotaCard key={limit.policy} limit={limit} />)}
+    </>
+  );
+}

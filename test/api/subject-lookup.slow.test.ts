@@ -1,0 +1,94 @@
+/** The search for subjects, their refusals and `raftally subject`, on a real node. */
+
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { RaftallyClient, type Rights } from "../../src/client/index.ts";
+import { startTestNode, type TestNode } from "../../src/testing/index.ts";
+import { raftally } from "../cli/terminal.ts";
+import { CUSTOMER_NOW, createCustomer } from "../support/customer.ts";
+
+let node: TestNode;
+let client: RaftallyClient;
+let tokens = 0;
+
+beforeAll(async () => {
+  node = await startTestNode({ now: CUSTOMER_NOW });
+  client = await createCustomer(node);
+  await client.policies.put("ip", { max: 1, window: "1d", algorithm: "bucket", subjects: "ip" });
+  await client.subjects.update("x-plan", { plan: "pro" });
+  await client.policies.override("api", "x-override", { max: 1 });
+  await client.grants.put("tokens", "x-grant", "g", { amount: 1 });
+  await client.limit({ policy: "ip", subject: "x-bucket" });
+  await client.limit({ policy: "tokens", subject: "x-Ü:%" });
+  await client.limit({ policy: "api", subject: "x-refused", cost: 61 });
+  await client.increment("api:x-plain");
+  await client.setAccess({});
+}, 120_000);
+afterAll(() => node.stop());
+
+async function search(text: string, may: Rights = { read: [""] }): Promise<string[]> {
+  const { token } = await client.createToken(`t${tokens++}`, may);
+  const { subjects } = await new RaftallyClient({ urls: [node.url], token, discoverMs: 0 }).subjects.search(
+    text,
+  );
+  return subjects.map(({ subject }) => subject);
+}
+
+it.each([
+  [{ read: [""] }, ["x-bucket", "x-grant", "x-override", "x-plan", "x-refused", "x-Ü:%"]],
+  [{ policies: ["ap"] }, ["x-override", "x-refused"]],
+  [{ read: ["tokens:x-p", "api:x-override:"] }, ["x-override", "x-plan"]],
+  [{ read: ["tokens:x-:", "tokens:x-grant:2030"], write: [""] }, []],
+])("finds the subjects that a token with %j may see", async (may, found) => {
+  expect(await search("-", may)).toEqual(found);
+});
+
+it("matches the name in any case, and neither its escapes nor its periods", async () => {
+  expect([await search("ü:"), await search("3A"), await search("2030")]).toEqual([["x-Ü:%"], [], []]);
+});
+
+it("finds an exact name and a late name among many", async () => {
+  const names = ["b", ...Array.from({ length: 100 }, (_, at) => [`ab${at}`, `b${at}`]).flat()];
+  await client.usage.record(names.map((subject) => ({ policy: "tokens", subject, event: "e" })));
+  const { subjects, more } = await client.subjects.search("b");
+  expect([subjects[0]?.subject, subjects.length, more]).toEqual(["b", 20, true]);
+  expect(await search("99")).toEqual(["ab99", "b99"]);
+});
+
+it("lists an address's refusals by its network, and says from when it has them all", async () => {
+  const check = { policy: "ip", subject: "fd00::1" };
+  await client.limit({ ...check, cost: 2 });
+  const [dropped] = (await client.subjects.refusals("fd00::2")).refusals;
+  for (let cost = 3; cost <= 12; cost++) await client.limit({ ...check, cost });
+  const { refusals, since } = await client.subjects.refusals("fd00::2");
+  expect([refusals.length, since]).toEqual([10, dropped?.at]);
+});
+
+it("selects the periods that end after since", async () => {
+  const query = { policy: "tokens", subject: "acme", since: "2030-02-01T00:00:00Z" };
+  expect((await client.usage.page(query)).usage.map(({ used }) => used)).toEqual([10_500n, 52_600n]);
+  await expect(client.usage.page({ ...query, period: "previous" })).rejects.toMatchObject({
+    code: "INVALID_QUERY",
+  });
+});
+
+it("prints a subject's facts on the command line", async () => {
+  const run = (line: string, token = node.token) =>
+    raftally(line.split(" "), { RAFTALLY_URL: node.url, RAFTALLY_TOKEN: token });
+  const { out } = await run("subject acme");
+  for (const line of [
+    /tokens +3000 +2400 +50000 +10$/m,
+    /order-7 +live +5000 +2400/,
+    /2030-02 +10500 .* 500 +true/,
+    /2030-03-01 +1230/,
+    /embeddings +\d/,
+  ])
+    expect(out).toMatch(line);
+  expect((await run("subject CME")).error).toContain("acme");
+  const { token } = await client.createToken("support", { policies: ["tokens:"] });
+  expect(JSON.parse((await run("subject acme --json", token)).out)).toMatchObject({
+    plan: "pro",
+    refusals: [{ cost: 3_000 }],
+    grants: [{ id: "order-7" }],
+    periods: [],
+  });
+});

@@ -1,0 +1,143 @@
+/** The page of a subject, in a browser with real nodes. */
+
+import { readFileSync } from "node:fs";
+import type { Page } from "playwright-core";
+import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
+import { startTestNode } from "../../src/testing/index.ts";
+import { raftally } from "../cli/terminal.ts";
+import { makeLeader, operator, programOf, startMixed, untilVersion } from "../e2e/mixed-cluster.ts";
+import { CUSTOMER_NOW, createCustomer } from "../support/customer.ts";
+import { FOURTH_RELEASE } from "../support/released.ts";
+import { violations } from "./axe.ts";
+import { Stage } from "./stage.ts";
+
+const stage = new Stage();
+afterEach(() => stage.closePages());
+afterAll(() => stage.close(), 60_000);
+
+const WAIT = { timeout: 30_000 };
+const SLOW = { timeout: 300_000 };
+const ANY = expect.any(String);
+
+async function expectRows(page: Page, name: string, rows: readonly unknown[]): Promise<void> {
+  const found = page.getByRole("table", { name }).locator("tbody tr");
+  const read = () =>
+    found.evaluateAll((all) => all.map((row) => [...row.children].map((cell) => cell.textContent)));
+  await expect.poll(read, WAIT).toEqual(rows);
+}
+
+async function expectTexts(page: Page, selector: string, texts: readonly unknown[]): Promise<void> {
+  await expect.poll(() => page.locator(selector).allTextContents(), WAIT).toEqual(texts);
+}
+
+async function startCustomer() {
+  const node = await startTestNode({ now: CUSTOMER_NOW });
+  onTestFinished(() => node.stop());
+  return { node, client: await createCustomer(node) };
+}
+
+it("shows why acme was blocked six minutes ago, and what is on its invoice", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node } = await startCustomer();
+  await node.advance("6m");
+  const { page, complaints } = await stage.open(`${node.url}/limits`);
+  await page.getByRole("link", { name: "Subjects" }).click();
+  await page.getByRole("search").getByRole("textbox").fill("CM");
+  await page.waitForURL(/search=CM/);
+  await page.getByRole("link", { name: "acme" }).click();
+  await expectRows(page, "Refusals", [
+    [expect.stringMatching(/^2030-03-21 09:3[01]/), "tokens", "3,000", "2,400", "50,000", "10"],
+  ]);
+  await expectTexts(
+    page,
+    ".limits-subject h3",
+    [/^api.*policy$/, /^jobs.*override$/, /^tokens.*plan$/].map((one) => expect.stringMatching(one)),
+  );
+  await expectTexts(page, ".limits-used", ["0 of 60", "2 of 5", "52,600 of 50,000"]);
+  await expectRows(page, "Periods", [
+    ["2030-03", "running", "52,600", "50,000", "50,000", "2,600", "0", ANY],
+    ["2030-02", "closed", "10,500", "10,000", "10,000", "0", "500", ANY],
+    ["2030-01", "closed", "8,200", "10,000", "8,200", "0", "0", ANY],
+  ]);
+  await page.getByRole("button", { name: "2030-02" }).click();
+  await expectTexts(page, ".subject-label bdi", ['@<b>a,"b"']);
+  expect(await page.getByRole("slider").getAttribute("aria-valuetext")).toBe("2030-02-10: 11,000");
+  const download = page.waitForEvent("download");
+  await page.getByRole("row", { name: "2030-02" }).getByRole("button", { name: "CSV" }).click();
+  expect(readFileSync(await (await download).path(), "utf8").split("\n")).toEqual([
+    "event,label,by,at,recordedAt",
+    expect.stringContaining(`'=1+1,"'@<b>a,""b""",11000,2030-02-10T12:00:00.000Z,`),
+    ",(no event),-500,,",
+    "",
+  ]);
+  for (const options of [{}, { scheme: "dark", width: 320 }] as const) {
+    const { page: other } = await stage.open(page.url(), options);
+    await other.locator(".subject-label").first().waitFor();
+    expect(await violations(other)).toEqual([]);
+    expect(await other.evaluate("document.documentElement.scrollWidth - window.innerWidth")).toBe(0);
+    await other.close();
+  }
+  await page.goto(`${node.url}/counters?key=tokens:acme:2030-02`);
+  await expectTexts(page, "#one-summary .tag", ["closed"]);
+  await page.getByRole("button", { name: "Set…" }).click();
+  await page.locator(".change-caution", { hasText: "closed" }).waitFor();
+  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+});
+
+it("changes the plan, grants once, and shows a token only its prefixes", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  const { page } = await stage.open(`${node.url}/subjects?name=acme`);
+  await page.getByRole("button", { name: "Grant credit…" }).click();
+  await page.getByLabel("Amount").fill("1,000");
+  // Both clicks come before the form can render itself as busy.
+  await page
+    .locator("dialog.ops-dialog [type=submit]")
+    .evaluate((button: HTMLElement) => [button.click(), button.click()]);
+  await page.getByRole("button", { name: "Change plan…" }).click();
+  await page.getByLabel("Plan", { exact: true }).selectOption("team");
+  await page.getByRole("dialog").getByRole("button", { name: "Change" }).click();
+  await page.getByText("52,600 of 200,000").waitFor();
+  await expectRows(
+    page,
+    "Grants",
+    ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY]),
+  );
+
+  await client.limit({ policy: "jobs", subject: "acme", cost: 4 });
+  const { token } = await client.createToken("reader", { read: ["jobs:acme:"] });
+  await client.setAccess({});
+  await page.reload();
+  await page.getByLabel("Token", { exact: true }).fill(token);
+  await page.keyboard.press("Enter");
+  await expectTexts(page, ".limits-subject h3 a", ["jobs"]);
+  await expectRows(page, "Refusals", [[ANY, "jobs", "4", "3", "5", "1"]]);
+  expect(await page.locator("#subject-overview button").count()).toBe(0);
+});
+
+it("lists the refusals of the upgraded nodes under an older leader", SLOW, async (context) => {
+  await stage.begin(context, ["history"]);
+  const cluster = await startMixed(new Map([["n3", programOf(FOURTH_RELEASE)]]));
+  await untilVersion(cluster, FOURTH_RELEASE.clusterVersion);
+  await makeLeader(cluster, "n3");
+  await operator(cluster).policies.put("api", { max: 0, window: "1h" });
+  for (const cost of [1, 2, 3]) {
+    const body = JSON.stringify({ policy: "api", subject: "acme", cost });
+    await fetch(`${cluster.node(`n${cost}`).url}/v1/limit`, {
+      method: "POST",
+      headers: { "Content-Type": "application/json", Prefer: "forward" },
+      body,
+    });
+  }
+  const { url } = cluster.node("n1");
+  const { page } = await stage.open(`${url}/subjects?search=cm`);
+  await page.getByRole("link", { name: "acme" }).click();
+  await expectRows(
+    page,
+    "Refusals",
+    ["2", "1"].map((cost) => [ANY, "api", cost, "0", "0", "1"]),
+  );
+  await page.locator("#subject-refusals-card .notice", { hasText: "n3" }).waitFor();
+  const { out, error } = await raftally(["subject", "acme"], { RAFTALLY_URL: url });
+  expect([out, error]).toEqual([expect.stringMatching(/api +2 +0/), expect.stringContaining("n3")]);
+});
