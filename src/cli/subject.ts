@@ -18,17 +18,18 @@ import {
   type SubjectLimit,
   type UsageRow,
 } from "../client/index.ts";
+import { LONGEST_PERIOD_MS, type PeriodUnit } from "../counter/index.ts";
 import { formatAssignment } from "./policy-changes.ts";
 
 const PAST_PERIODS = 12;
 
 async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit, terminal: Terminal) {
-  const { policy, subject, windowMs = 0, resetAt } = limit;
+  const { policy, subject, per, resetAt } = limit;
   const warn = (detail: string): void => terminal.error(`Warning: ${policy}: ${printable(detail)}`);
   const named = <Row>(rows: readonly Row[] = []) => rows.map((row) => ({ policy, ...row }));
   const parts = async (groupBy: "day" | "label") =>
     (await usage.page({ policy, subject, groupBy })).usage[0]?.parts;
-  const since = new Date(new Date(resetAt ?? Date.now()).getTime() - (PAST_PERIODS + 1) * windowMs);
+  const since = new Date(new Date(resetAt ?? Date.now()).getTime() - (PAST_PERIODS + 1) * LONGEST_PERIOD_MS[per as PeriodUnit]);
   const periods: UsageRow[] = [];
   try {
     for await (const row of usage.list({ policy, subject, since, onWarning: ({ detail }) => warn(detail) }))

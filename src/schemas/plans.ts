@@ -30,7 +30,7 @@ const subjectLimit = z.object({
   policy: z.string(),
   source: z.enum(["override", "plan", "policy"]).describe("Where `limit` comes from"),
   per: z.string().describe("As in the policy").optional(),
-  window: z.string().describe("As in the policy").optional(),
+  window: z.string().describe("As in the policy. Absent for a bucket, whose `limit` is no rate").optional(),
   ...LIMIT_SCHEMAS.SubjectUsage.shape,
   grants: z.array(grant).describe("The live grants, in the order in which they are spent"),
 });

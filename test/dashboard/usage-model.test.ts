@@ -114,7 +114,7 @@ describe("the periods of a key without a policy", () => {
 });
 
 describe("the held part of a bar", () => {
-  const layOutOne = (value: bigint, held: bigint) => layOut([{ period: "2030", start: "", value, held }]);
+  const layOutOne = (value: bigint, held: bigint) => layOut([{ period: "2030", value, held }]);
 
   it("is the top of the bar", () => {
     const { bars, heldBars } = layOutOne(100n, 25n);

@@ -30,7 +30,7 @@ export function CsvButton({ id, file, saved, readLines }: CsvButtonProps): VNode
   return (
     <div class="list-export">
       <button
-        class="button quiet small"
+        class="button small"
         type="button"
         aria-disabled={status.isBusy}
         onClick={() => void run()}

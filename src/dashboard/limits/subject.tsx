@@ -117,7 +117,8 @@ export function keyPrefix({ policy, subject }: Omit<Target, "rule">): string {
 export function Usage(usage: SubjectUsage): VNode {
   const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, fromPlan, key } = usage;
   // After a credit, `used` is negative, and more than the limit can remain.
-  const share = remaining === 0n ? 1 : Math.max(0, 1 - Number(remaining) / Number(limit));
+  const taken = Math.max(0, Number(used + held));
+  const share = remaining === 0n ? 1 : taken / (taken + Number(remaining));
   const heldShare = used > 0n ? Number(held) / Number(used + held) : 1;
   const characters = Math.max(formatInteger(used).length, formatInteger(limit).length);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;

@@ -8,10 +8,20 @@ import { UNITS } from "../counters/periods.ts";
 import { formatInteger } from "../format.ts";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 
-type BreakdownProps = Pick<UsageRow, "subject" | "start" | "end"> & { readonly policy: string };
+interface BreakdownProps {
+readonly policy: string;
+readonly subject: string;
+readonly shown: UsageRow;
+/** All listed periods, newest first. */
+readonly rows: readonly UsageRow[];
+}
 
-/** The usage of one period by day and by label. */
-export function Breakdown({ policy, subject, start, end }: BreakdownProps): VNode {
+const toBar = ({ key, used }: UsageRow) => ({ period: key.split(":")[2] ?? "", value: used });
+
+/** The usage of one period by day and by label. A period of a day or less is charted beside the other periods. */
+export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNode {
+const { start, end } = shown;
+const isShort = Date.parse(end) - Date.parse(start) < 2 * UNITS.day.ms;
   const query = (groupBy: "day" | "label") => ({ policy, subject, at: start, groupBy });
   const [read] = useLimits(
     start,
@@ -28,17 +38,17 @@ export function Breakdown({ policy, subject, start, end }: BreakdownProps): VNod
     names.add(new Date(ms).toISOString().slice(0, 10));
   const bars = [...names].sort().map((period) => ({ period, value: byDay.get(period) ?? 0n }));
   const ranked = labels.toSorted((a, b) => Number(b.used - a.used));
-  const undated = byDay.get(undefined);
+  const undated = isShort ? undefined : byDay.get(undefined);
   return (
     <div class="subject-breakdown">
       <div>
         <h3>
-          By day, {formatTimestamp(start)} to {formatTimestamp(end)}
+          {isShort ? "Periods with usage" : `By day, ${formatTimestamp(start)} to ${formatTimestamp(end)}`}
         </h3>
         <BarChart
-          periods={bars}
-          marked={days.findLast(({ day }) => day)?.day}
-          label={`Usage of ${policy} by day`}
+          periods={isShort ? rows.map(toBar).reverse() : bars}
+          marked={isShort ? toBar(shown).period : days.findLast(({ day }) => day)?.day}
+          label={`Usage of ${policy}`}
         />
         {undated !== undefined && (
           <p class="faint small">

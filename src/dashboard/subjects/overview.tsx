@@ -23,6 +23,7 @@ export function Overview({ name, data, error, onSettled }: OverviewProps): VNode
   const { plan, next, anchor, zone, limits } = data ?? {};
   const changeable = limits?.filter((limit) => permissions?.may("policies", keyPrefix(limit))) ?? [];
   const quotas = changeable.filter(({ per }) => per).map(({ policy }) => policy);
+  const noPlan = permissions?.may("read", "") ? "No plan" : "No plan that you may see";
   const callbacks = { onDone, onSettled, onClose: () => setDialog(undefined) };
   const button = (kind: typeof dialog, label: string): VNode => (
     <button class="button" type="button" aria-haspopup="dialog" onClick={() => setDialog(kind)}>
@@ -39,7 +40,7 @@ export function Overview({ name, data, error, onSettled }: OverviewProps): VNode
         <p class="one-facts">
           {limits?.length === 0
             ? "There is no policy that you may see for this subject."
-            : data && <strong>{plan ? `Plan ${plan}` : "No plan"}</strong>}
+            : data && <strong>{plan ? `Plan ${plan}` : noPlan}</strong>}
           {next && <span>{`${next.plan ?? "no plan"} from ${formatTimestamp(next.from)}`}</span>}
           {anchor && <span>periods from {anchor}</span>}
           {zone && <span>{zone}</span>}

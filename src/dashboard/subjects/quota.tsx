@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { PAGE_MAX, visible } from "../../base/index.ts";
-import type { SubjectLimit, UsageRow } from "../../client/index.ts";
+import type { PeriodUnit, SubjectLimit, UsageRow } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { CsvButton } from "../app/csv-button.tsx";
 import { usePermissions } from "../app/permissions.ts";
@@ -11,6 +11,7 @@ import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { Table } from "../app/table.tsx";
 import { formatTimestamp } from "../counters/change.ts";
+import { UNITS } from "../counters/periods.ts";
 import { formatInteger } from "../format.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
@@ -40,6 +41,7 @@ export function QuotaCard({ limit }: QuotaProps): VNode {
         <p class="faint">You need the read permission to see periods.</p>
       )}
       <ReadStatus {...grants} />
+{rows.length > 0 && <h3>Grants</h3>}
       <Table
         label={`Grants of ${policy}`}
         rows={rows}
@@ -57,11 +59,11 @@ export function QuotaCard({ limit }: QuotaProps): VNode {
 }
 
 function Periods({ limit: current }: QuotaProps): VNode {
-  const { policy, subject, per, windowMs = 0, resetAt = Date.now() } = current;
+  const { policy, subject, per, resetAt = Date.now() } = current;
   const { writer } = useServices();
   const [[range = 0, ...longer], setRanges] = useState(RANGES);
   const [chosen, choose] = useState<string>();
-  const since = new Date(Math.max(0, new Date(resetAt).getTime() - (range + 1) * windowMs));
+  const since = new Date(Math.max(0, new Date(resetAt).getTime() - (range + 1) * UNITS[per as PeriodUnit].ms));
   const query = { policy, subject, since, limit: PAGE_MAX };
   const [read, refresh] = useLimits(
     `${range} ${current.key}`,
@@ -78,7 +80,7 @@ function Periods({ limit: current }: QuotaProps): VNode {
   return (
     <>
       <ReadStatus {...read} />
-      {shown && <Breakdown policy={policy} subject={subject} start={shown.start} end={shown.end} />}
+      {shown && <Breakdown policy={policy} subject={subject} shown={shown} rows={rows} />}
       <Table
         label={`Periods of ${policy}`}
         rows={rows}
