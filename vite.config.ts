@@ -22,6 +22,17 @@ function compress(): Plugin {
   };
 }
 
+/** The charts have only straight lines. uPlot assigns its other renderers to `uPlot.paths`, which keeps them in the script. */
+function dropUnusedRenderers(): Plugin {
+  return {
+    name: "drop-unused-renderers",
+    transform: {
+      filter: { id: /uPlot\.esm\.js$/ },
+      handler: (code) => code.replace(/\(paths\.(?:stepped|bars|spline) *= \w+\);/g, ""),
+    },
+  };
+}
+
 const DIST = join(import.meta.dirname, "dist");
 const PLACE = join(DIST, "dashboard");
 const BESIDE = join(DIST, `.dashboard-${process.pid}`);
@@ -67,7 +78,7 @@ const config: UserConfig = {
   // Relative URLs also work under a sub-path of a proxy.
   base: "./",
   publicDir: false,
-  plugins: [compress(), putInPlace()],
+  plugins: [dropUnusedRenderers(), compress(), putInPlace()],
   // Otherwise NODE_ENV decides, and a development build contains the absolute paths of the sources.
   oxc: { jsx: { development: false } },
   build: {
