@@ -29,7 +29,9 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
   const named = <Row>(rows: readonly Row[] = []) => rows.map((row) => ({ policy, ...row }));
   const parts = async (groupBy: "day" | "label") =>
     (await usage.page({ policy, subject, groupBy })).usage[0]?.parts;
-  const since = new Date(new Date(resetAt ?? Date.now()).getTime() - (PAST_PERIODS + 1) * LONGEST_PERIOD_MS[per as PeriodUnit]);
+  const since = new Date(
+    new Date(resetAt ?? Date.now()).getTime() - (PAST_PERIODS + 1) * LONGEST_PERIOD_MS[per as PeriodUnit],
+  );
   const periods: UsageRow[] = [];
   try {
     for await (const row of usage.list({ policy, subject, since, onWarning: ({ detail }) => warn(detail) }))

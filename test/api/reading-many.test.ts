@@ -70,14 +70,17 @@ describe("every read", () => {
     await expectRefusal(late, "READ_TIMEOUT", "not yet");
   });
 
-  it.each(READS.slice(2))("of many is refused if it takes too much: %s", async (path) => {
-    bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "it took longer than 2,000 ms" };
-    const response = await get(bench, path);
-    expect(response.status).toBe(422);
-    await expectRefusal(response, "QUERY_TOO_LARGE", "it took longer than 2,000 ms");
-    bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "many wait", busy: true };
-    await expectRefusal(await get(bench, "/v1/sum"), "OVERLOADED", "many wait");
-  });
+  it.each([...READS.slice(2), "/v1/subjects"])(
+    "of many is refused if it takes too much: %s",
+    async (path) => {
+      bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "it took longer than 2,000 ms" };
+      const response = await get(bench, path);
+      expect(response.status).toBe(422);
+      await expectRefusal(response, "QUERY_TOO_LARGE", "it took longer than 2,000 ms");
+      bench.service.insteadOfAnswers = { kind: "tooMuch", detail: "many wait", busy: true };
+      await expectRefusal(await get(bench, "/v1/sum"), "OVERLOADED", "many wait");
+    },
+  );
 });
 
 describe("a plus sign in a query", () => {

@@ -157,7 +157,7 @@ it(
     for (const cost of [HUGE, 1]) await client.limit({ policy: "bytes", subject: KEY, cost });
     await client.createToken("narrow", { read: [KEY] });
     const { page } = await stage.open(url + counterAddress(KEY), { width: 320, height: 640 });
-    await page.locator(".one-holds td, .one-events td, .bars").nth(7).waitFor();
+    await page.locator(".one-holds td, #one-statement-card td, .bars").nth(7).waitFor();
     await expectLegible(page);
     expect(await page.title()).toContain(ESCAPED);
     for (const tool of ["curl", "TypeScript", "redis-cli"] as const)

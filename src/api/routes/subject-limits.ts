@@ -63,7 +63,12 @@ async function readLimit(
     const grants = credit?.answer.grants?.map((grant) => describeGrant(grant, credit.answer.time)) ?? [];
     const usage = subjectFields(named === given ? subject : unescapeSubject(named.subject), checked, rules);
     const { per, window } = describeSettings(settings) as { per?: string; window?: string };
-    const rule = exactJson({ policy, source: findSource(rules), per, ...(settings.algorithm !== "bucket" && { window }) });
+    const rule = exactJson({
+      policy,
+      source: findSource(rules),
+      per,
+      ...(settings.algorithm !== "bucket" && { window }),
+    });
     return [`${rule.slice(0, -1)},${usage},"grants":${exactJson(grants)}}`];
   } catch (error) {
     if (error instanceof ProblemError && error.code === "POLICY_NOT_FOUND") return [];

@@ -52,7 +52,7 @@ export const findSubjects = route({
     `Returns up to ${FOUND_MAX} subjects that have a plan, an override, a grant, stored usage or a recent refusal in a ` +
     "policy for which the caller's permissions cover `POLICY:SUBJECT:`. The search stops after a million names, " +
     "but first reads those that begin with exactly the text.",
-  help: false,
+  help: "?search=acm; GET /v1/subjects/{subject}/refusals lists recent refusals",
   query: query({
     search: limitedText(KEY_BYTES_MAX)
       .optional()

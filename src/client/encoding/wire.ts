@@ -1173,7 +1173,7 @@ export interface SubjectLimit {
   readonly source: "override" | "plan" | "policy";
   /** As in the policy */
   readonly per?: string;
-  /** As in the policy */
+  /** As in the policy. Absent for a bucket, whose `limit` is no rate */
   readonly window?: string;
   readonly subject: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */

@@ -29,12 +29,7 @@ export function CsvButton({ id, file, saved, readLines }: CsvButtonProps): VNode
   };
   return (
     <div class="list-export">
-      <button
-        class="button small"
-        type="button"
-        aria-disabled={status.isBusy}
-        onClick={() => void run()}
-      >
+      <button class="button small" type="button" aria-disabled={status.isBusy} onClick={() => void run()}>
         Save as CSV
       </button>
       <span class="faint small" role="status">

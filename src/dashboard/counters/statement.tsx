@@ -1,7 +1,8 @@
 import type { VNode } from "preact";
 import { visible } from "../../base/index.ts";
-import type { Counter, Statement } from "../../client/index.ts";
+import type { Counter } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
+import { Table } from "../app/table.tsx";
 import { formatInteger } from "../format.ts";
 import { formatTimestamp } from "./change.ts";
 import { isUnsupported } from "./current-period.ts";
@@ -28,38 +29,19 @@ export function StatementCard({ counter: { key, revision } }: { readonly counter
       {data && data.unexplained !== 0n && (
         <p class="small faint">The unexplained part comes from sets, and from increments without an event.</p>
       )}
-      {data && data.events.length > 0 && <EventsTable events={data.events} />}
+      <Table
+        label="Events, newest first"
+        rows={data?.events ?? []}
+        columns={{
+          Event: ({ event }) => <span class="mono">{visible(event)}</span>,
+          Amount: ({ by }) => formatInteger(by),
+          Reserved: ({ reserved }) => (reserved === undefined ? "–" : formatInteger(reserved)),
+          "Value after": ({ value }) => formatInteger(value),
+          Time: ({ at }) => formatTimestamp(at),
+          Recorded: ({ recordedAt }) => formatTimestamp(recordedAt),
+        }}
+      />
       {pager}
     </Card>
-  );
-}
-
-function EventsTable({ events }: Pick<Statement, "events">): VNode {
-  return (
-    <table class="ops-table one-events" aria-label="Events, newest first">
-      <thead>
-        <tr>
-          {["Event", "Amount", "Reserved", "Value after", "Time", "Recorded"].map((name) => (
-            <th key={name} scope="col">
-              {name}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>
-        {events.map(({ event, by, reserved, value, at, recordedAt }) => (
-          <tr key={event}>
-            <th scope="row" class="mono">
-              {visible(event)}
-            </th>
-            <td data-label="Amount">{formatInteger(by)}</td>
-            <td data-label="Reserved">{reserved === undefined ? "–" : formatInteger(reserved)}</td>
-            <td data-label="Value after">{formatInteger(value)}</td>
-            <td data-label="Time">{formatTimestamp(at)}</td>
-            <td data-label="Recorded">{formatTimestamp(recordedAt)}</td>
-          </tr>
-        ))}
-      </tbody>
-    </table>
   );
 }

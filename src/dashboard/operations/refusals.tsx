@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
+import { Table } from "../app/table.tsx";
 import type { Polled } from "../app/use-poll.ts";
 import { formatInteger, formatList } from "../format.ts";
 import type { Examination } from "./examine.ts";
@@ -26,35 +27,19 @@ export function RefusalsCard({ examination }: { readonly examination: Polled<Exa
     <Card name="refusals" title="Refused Redis commands" actions={scope}>
       {value === undefined && <p class="faint">{error?.message ?? "Loading…"}</p>}
       {value !== undefined && rows.length === 0 && <p class="faint">No Redis command has been refused.</p>}
-      {rows.length > 0 && (
-        <table class="ops-table">
-          <thead>
-            <tr>
-              {["Command", "Reason", "Node", "Count", "Last refused", "Last client"].map((name) => (
-                <th key={name} scope="col">
-                  {name}
-                </th>
-              ))}
-            </tr>
-          </thead>
-          <tbody>
-            {rows.map(({ id, kind, command, count, ageMs, client }) => (
-              <tr key={`${id} ${kind} ${command}`}>
-                <th scope="row">
-                  {command === "other" ? "Unknown commands" : <code>{command.toUpperCase()}</code>}
-                </th>
-                <td data-label="Reason">{REASONS[kind]}</td>
-                <td data-label="Node">{id}</td>
-                <td data-label="Count">{formatInteger(count)}</td>
-                <td data-label="Last refused">
-                  <Time at={atMs - ageMs} />
-                </td>
-                <td data-label="Last client">{client ?? "–"}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      )}
+      <Table
+        label="Refused commands"
+        rows={rows}
+        columns={{
+          Command: ({ command }) =>
+            command === "other" ? "Unknown commands" : <code>{command.toUpperCase()}</code>,
+          Reason: ({ kind }) => REASONS[kind],
+          Node: ({ id }) => id,
+          Count: ({ count }) => formatInteger(count),
+          "Last refused": ({ ageMs }) => <Time at={atMs - ageMs} />,
+          "Last client": ({ client }) => client ?? "–",
+        }}
+      />
     </Card>
   );
 }

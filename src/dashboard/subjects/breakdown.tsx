@@ -9,19 +9,19 @@ import { formatInteger } from "../format.ts";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 
 interface BreakdownProps {
-readonly policy: string;
-readonly subject: string;
-readonly shown: UsageRow;
-/** All listed periods, newest first. */
-readonly rows: readonly UsageRow[];
+  readonly policy: string;
+  readonly subject: string;
+  readonly shown: UsageRow;
+  /** All listed periods, newest first. */
+  readonly rows: readonly UsageRow[];
 }
 
 const toBar = ({ key, used }: UsageRow) => ({ period: key.split(":")[2] ?? "", value: used });
 
 /** The usage of one period by day and by label. A period of a day or less is charted beside the other periods. */
 export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNode {
-const { start, end } = shown;
-const isShort = Date.parse(end) - Date.parse(start) < 2 * UNITS.day.ms;
+  const { start, end } = shown;
+  const isShort = Date.parse(end) - Date.parse(start) < 2 * UNITS.day.ms;
   const query = (groupBy: "day" | "label") => ({ policy, subject, at: start, groupBy });
   const [read] = useLimits(
     start,

@@ -41,7 +41,7 @@ export function QuotaCard({ limit }: QuotaProps): VNode {
         <p class="faint">You need the read permission to see periods.</p>
       )}
       <ReadStatus {...grants} />
-{rows.length > 0 && <h3>Grants</h3>}
+      {rows.length > 0 && <h3>Grants</h3>}
       <Table
         label={`Grants of ${policy}`}
         rows={rows}
@@ -63,7 +63,9 @@ function Periods({ limit: current }: QuotaProps): VNode {
   const { writer } = useServices();
   const [[range = 0, ...longer], setRanges] = useState(RANGES);
   const [chosen, choose] = useState<string>();
-  const since = new Date(Math.max(0, new Date(resetAt).getTime() - (range + 1) * UNITS[per as PeriodUnit].ms));
+  const since = new Date(
+    Math.max(0, new Date(resetAt).getTime() - (range + 1) * UNITS[per as PeriodUnit].ms),
+  );
   const query = { policy, subject, since, limit: PAGE_MAX };
   const [read, refresh] = useLimits(
     `${range} ${current.key}`,
