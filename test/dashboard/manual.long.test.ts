@@ -103,6 +103,7 @@ describe("the manual", { timeout: 120_000 }, () => {
       backfill: "how-to/import-export",
       downgrade: "how-to/paid-api",
       concurrency: "how-to/concurrency",
+      Python: "how-to/python",
     })) {
       await search(page, query);
       const first = await page.locator("dialog li a").first().getAttribute("href");
