@@ -140,7 +140,9 @@ it("removes the events of several counters in the order of the log, within a bud
 it("compares the ID and the counter of every candidate", () => {
   const node = new Node();
   node.apply(ids(8).flatMap((id) => [event("a", `a${id}`), event("b", id)]));
-  const collisions = vi.spyOn(OpenSegment.prototype, "findSerials").mockImplementation(() => [0, 1]);
+  const collisions = vi
+    .spyOn(OpenSegment.prototype, "findSerials")
+    .mockImplementation(() => [...Array(16).keys()]);
   node.apply([event("a", "next")]);
   node.apply([event("a", "e0")]);
   collisions.mockRestore();

@@ -12,6 +12,7 @@ import {
 import { remove } from "./commands.ts";
 import { check, DAY_MS, putPolicy, START_MS } from "./limiter-commands.ts";
 import { firstVerdict, LimiterNode, nodeWith } from "./limiter-node.ts";
+import { MAPPED_IPV4 } from "./naive-rules.ts";
 import { readRow } from "./plan-audit.ts";
 import { assign, putGrant, putPlan, startPeriod } from "./plan-commands.ts";
 
@@ -32,6 +33,11 @@ describe("grants", () => {
   it("cannot be spent by two periods of one check", () => {
     const outcome = prepaidNode(5n).run(check(limit(5n), limit(5n, { at: START_MS + MONTH_MS })));
     expect(outcome).toMatchObject({ code: "INVALID_BODY", position: 1 });
+  });
+
+  it("are refused for an address that the policy counts under another name", () => {
+    const node = nodeWith({ max: 0n, unit: "month", subjects: "ip" });
+    expect(node.apply(putGrant("p", MAPPED_IPV4, "g", 1n))).toMatchObject({ code: "POLICY_CHANGED" });
   });
 
   it("stay reserved for a hold of the previous period", () => {
