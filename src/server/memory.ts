@@ -71,6 +71,9 @@ export function planMemory(
       "--no-allocation-site-pretenuring",
       // V8's helper threads do not make a collection cheaper, and they take cores from the log and the state machine.
       "--no-parallel-scavenge",
+      // V8 collects short-lived buffers when they reach four times this size (Heap::AllocateExternalBackingStore). With the
+      // default, each thread that streams a snapshot or a backup grows by about 70 MiB.
+      "--scavenger-max-new-space-capacity-mb=2",
       // By default, the old generation may grow fourfold between two collections.
       `--heap-growing-percent=${share < 1 ? 50 : 100}`,
     ],

@@ -20,7 +20,7 @@ export interface DiskFile {
 export interface Disk {
   /** Names in a directory, in no particular order; undefined if there is no such directory. */
   list(directory: string): Promise<readonly string[] | undefined>;
-  /** Reads the whole file. Returns undefined if the file does not exist. */
+  /** Reads the whole file into a new buffer. Returns undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
   /** Creates a file, or truncates an existing one. */
   create(path: string): Promise<DiskFile>;

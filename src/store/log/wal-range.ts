@@ -23,10 +23,12 @@ export async function readRange(log: LogFiles, from: Index, through: Index): Pro
   if (content === undefined || content.length < bytes) return [];
   const range = { from, through: minIndex(through, found.through) };
   const reading = readEntries(content.subarray(0, bytes), range);
-  for (let step = reading.next(); ; step = reading.next()) {
-    if (step.done === true) return step.value;
-    await nextTurn();
-  }
+  let step = reading.next();
+  for (; step.done !== true; step = reading.next()) await nextTurn();
+  // The entries are copies. V8 would free the segment only in a full collection, after several more have been read.
+  const { buffer } = content;
+  if (buffer instanceof ArrayBuffer && buffer.byteLength === content.length) buffer.transfer(0);
+  return step.value;
 }
 
 async function readSegment({ disk, directory }: LogFiles, segment: number): Promise<Uint8Array | undefined> {

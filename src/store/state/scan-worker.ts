@@ -44,8 +44,6 @@ let opened: Opened | undefined;
 function open(): Opened {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
-  // A scan reads most pages only once, and each flush empties this cache.
-  database.pragma("cache_size = -1024");
   // RowReader checks every row against its hash, so that a damaged row cannot end up in a scan's result.
   return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
 }

@@ -119,6 +119,8 @@ const PAGE_CACHE_BYTES_MAX = 67_108_864;
 export function openToRead(file: string): Database {
   const database = new Sqlite(file, { readonly: true, fileMustExist: true, timeout: BUSY_MS });
   database.pragma("trusted_schema = OFF");
+  // Scans, copies and verifications read most pages only once.
+  database.pragma("cache_size = -1024");
   return database;
 }
 
