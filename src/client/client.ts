@@ -817,7 +817,7 @@ function expireRequest(key: string, expires: string | Date, options: ExpireOptio
 function holdRequest(key: string, action: string, id: HoldId, change: Partial<Resize>): HttpRequest {
   if (typeof id === "object") EVENT_HOLD.check(id);
   const body = printExact(holdBody(typeof id === "object" ? id : { once: id }, change));
-  return { method: "POST", path: `${counterPath(key)}/${action}`, headers: {}, body };
+  return { method: "POST", path: `${counterPath(key)}/${action}`, headers: {}, body, shareable: "keyed" };
 }
 
 /** @throws {Refused} INVALID_KEY, INVALID_HEADER. */

@@ -65,8 +65,9 @@ export interface ClientOptions {
    */
   readonly exactlyOnce?: "keys" | "sessions";
   /**
-   * Whether concurrent limit checks, usage and increments share one HTTP request, if the node supports that. By default they
-   * do, but increments only at the URL of a member, because a proxy may choose the cluster by the key in the path.
+   * Whether concurrent limit checks, usage, increments and changes of holds share one HTTP request, if the node supports
+   * that. By default they do, but calls with a key in their path only at the URL of a member, because a proxy may choose
+   * the cluster by that key.
    */
   readonly shareRequests?: boolean;
 }

@@ -56,6 +56,19 @@ it("sends the calls of one turn together, and a lone call on its own route", asy
   expect(takeLines()).toEqual([CALLS, LIMIT]);
 });
 
+it("confirms, releases and resizes holds in one request", async () => {
+  const { cluster, client, takeLines } = await startSharing({ shareRequests: true });
+  await Promise.all(["a", "b", "c"].map((once) => client.increment("seats", { by: 4, once, hold: "1m" })));
+  const [missing] = await Promise.all([
+    failure(client.confirm("seats", "d")),
+    client.confirm("seats", "a", { by: 1 }),
+    client.release("seats", "b"),
+    client.resize("seats", "c", { by: 20 }),
+  ]);
+  expect(missing).toMatchObject({ code: "HOLD_NOT_FOUND" });
+  expect([takeLines(), cluster.service.counter("seats")?.value]).toEqual([[CALLS, CALLS], 21n]);
+});
+
 it("splits calls that exceed the route's limits", async () => {
   const { client, takeLines, used } = await startSharing({ exactlyOnce: "keys" });
   await check(client, 600);

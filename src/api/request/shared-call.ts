@@ -15,7 +15,9 @@ const callHeaders = z.strictObject({
 export const sharedCall = z.strictObject({
   path: z
     .string()
-    .describe("`/v1/limit`, `/v1/usage` or `/v1/counters/{key}/increment`, with the key percent-encoded"),
+    .describe(
+      "`/v1/limit`, `/v1/usage`, or `/v1/counters/{key}/increment`, `/confirm`, `/release` or `/resize`, with the key percent-encoded",
+    ),
   headers: callHeaders.describe("The call's own headers, with their names in lower case").optional(),
   body: z.unknown().meta({ type: "object", description: "The body that the call's route takes" }).optional(),
 });

@@ -13,6 +13,7 @@ import { callHandler, perNode, type RouteServices, route } from "../route.ts";
 import { checkRoutePermission } from "../steps/access.ts";
 import { CallResults } from "../streams/call-results.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
+import { confirmHold, releaseHold, resizeHold } from "./hold-changes.ts";
 import { incrementCounter } from "./increment.ts";
 import { checkLimit } from "./limit.ts";
 import { recordUsage } from "./record-usage.ts";
@@ -24,7 +25,7 @@ const callList = <Item extends z.ZodType>(item: Item) =>
 const uncheckedList = callList(z.unknown());
 
 const sharedRoutes = perNode((node) =>
-  [checkLimit, recordUsage, incrementCounter].map((declaration) => ({
+  [checkLimit, recordUsage, incrementCounter, confirmHold, releaseHold, resizeHold].map((declaration) => ({
     pattern: new RegExp(`^${declaration.path.replace(":key", "[!-.0-~]+")}$`),
     permission: declaration.permission,
     handler: callHandler(declaration, node),
@@ -56,7 +57,7 @@ async function runCall(
     if (found === undefined)
       throw new ProblemError(
         "ROUTE_NOT_FOUND",
-        "path must be /v1/limit, /v1/usage or /v1/counters/KEY/increment",
+        "path must be /v1/limit, /v1/usage, or /v1/counters/KEY/increment, /confirm, /release or /resize",
       );
     if (caller !== undefined) checkRoutePermission(caller, found.permission);
     response = await found.handler(context, call);
@@ -87,7 +88,7 @@ export const runCalls = route({
   permission: "calls",
   id: "runCalls",
   tag: "Counting",
-  summary: "Send independent limit checks, usage and increments in one request",
+  summary: "Send independent limit checks, usage, increments and changes of holds in one request",
   description:
     `Runs up to ${CALLS_MAX} calls concurrently, in no particular order. Unlike in a batch, each call succeeds or fails ` +
     "alone. It has the permission check, status and body that its own route would give it, and counts as one request " +
