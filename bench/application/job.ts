@@ -1,16 +1,19 @@
 /** The argument of the application process. */
 
 export interface Job {
-  readonly backend: RaftallyBackend | RedisBackend;
-  /** The processes whose CPU time is `clusterCost`. */
+  readonly backend: RaftallyBackend | RedisBackend | PostgresBackend;
+  /** `clusterCost` is the CPU time of these processes and their children. */
   readonly serverPids: readonly number[];
   readonly warmupSeconds: number;
   readonly seconds: number;
   readonly load: Callers | { readonly expressPort: number };
 }
 
+/** The tasks that every system performs. `reserve` is two writes: a hold and its confirmation. */
+export type Task = "limit" | "usage" | "reserve";
+
 export interface RaftallyBackend {
-  readonly call: "limit" | "increment" | "usage";
+  readonly call: Task | "increment";
   /** The file URL of the packed client, which may belong to an earlier commit. */
   readonly clientModule: string;
   readonly urls: readonly string[];
@@ -19,7 +22,13 @@ export interface RaftallyBackend {
 }
 
 export interface RedisBackend {
+  readonly call: Task;
   readonly redisPort: number;
+}
+
+export interface PostgresBackend {
+  readonly call: Task;
+  readonly postgresPort: number;
 }
 
 export interface Callers {
@@ -32,3 +41,4 @@ export interface Callers {
 /** A limit that no subject reaches. */
 export const AMPLE = 1_000_000_000;
 export const WINDOW_SECONDS = 3_600;
+export const HOLD_SECONDS = 900;

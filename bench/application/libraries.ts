@@ -1,11 +1,24 @@
 /** The client libraries that the application uses. A process loads only the library that it measures. */
 
 import type { Request, RequestHandler } from "express";
+import type { RateLimiterAbstract } from "rate-limiter-flexible";
 import type * as Client from "../../src/client/index.ts";
-import { AMPLE, type RaftallyBackend, type RedisBackend, WINDOW_SECONDS } from "./job.ts";
+import {
+  AMPLE,
+  HOLD_SECONDS,
+  type Job,
+  type PostgresBackend,
+  type RaftallyBackend,
+  type RedisBackend,
+  type Task,
+  WINDOW_SECONDS,
+} from "./job.ts";
+import { SCRIPTS, STATEMENTS } from "./statements.ts";
 
 /** A cold application can exceed the middleware's default timeout, and the count would then be unknown. */
 const MIDDLEWARE_TIMEOUT_MS = 10_000;
+const POSTGRES_CONNECTIONS = 32;
+const LIMIT = { points: AMPLE, duration: WINDOW_SECONDS };
 
 export interface Library {
   /** Counts 1 for the subject. */
@@ -17,13 +30,18 @@ function requestSubject(request: Request): string {
   return String(request.params["subject"]);
 }
 
-export async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend): Promise<Library> {
+async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend): Promise<Library> {
   const { RaftallyClient, nodeRateLimit }: typeof Client = await import(clientModule);
   const client = new RaftallyClient(call === "increment" ? { urls, exactlyOnce: "sessions" } : { urls });
   const calls: Record<typeof call, Library["call"]> = {
     limit: (subject) => client.limit({ policy: name, subject }),
     increment: (subject) => client.increment(`${name}:${subject}`),
     usage: (subject) => client.usage.record({ policy: name, subject, event: crypto.randomUUID() }),
+    reserve: async (subject) => {
+      const [key, event] = [`${name}:${subject}`, crypto.randomUUID()];
+      await client.increment(key, { max: AMPLE, event, hold: `${HOLD_SECONDS}s` });
+      await client.confirm(key, { event });
+    },
   };
   return {
     call: calls[call],
@@ -36,13 +54,21 @@ export async function openRaftally({ call, clientModule, urls, name }: RaftallyB
   };
 }
 
-export async function openRateLimiterFlexible({ redisPort }: RedisBackend): Promise<Library> {
-  const { Redis } = await import("ioredis");
-  const { RateLimiterRedis } = await import("rate-limiter-flexible");
-  const storeClient = new Redis(redisPort, "127.0.0.1");
-  const limiter = new RateLimiterRedis({ storeClient, points: AMPLE, duration: WINDOW_SECONDS });
+/** Returns the result of a script, or the number of rows that a statement changed. */
+type RunStatement = (name: keyof typeof SCRIPTS, key: string, id: string) => Promise<unknown>;
+
+function otherLibrary(task: Task, limiter: RateLimiterAbstract, run: RunStatement): Library {
+  const calls: Record<Task, Library["call"]> = {
+    limit: (subject) => limiter.consume(subject),
+    usage: (subject) => run("record", `usage:${subject}`, crypto.randomUUID()),
+    reserve: async (subject) => {
+      const [key, id] = [`reserve:${subject}`, crypto.randomUUID()];
+      await run("hold", key, id);
+      if ((await run("confirm", key, id)) !== 1) throw new Error(`${key} has no hold ${id}`);
+    },
+  };
   return {
-    call: (subject) => limiter.consume(subject),
+    call: calls[task],
     middleware: async (request, response, next) => {
       const { remainingPoints, msBeforeNext } = await limiter.consume(requestSubject(request));
       response.setHeader("RateLimit", `"api";r=${remainingPoints};t=${Math.ceil(msBeforeNext / 1_000)}`);
@@ -50,4 +76,38 @@ export async function openRateLimiterFlexible({ redisPort }: RedisBackend): Prom
       next();
     },
   };
+}
+
+async function openRedis({ call, redisPort }: RedisBackend): Promise<Library> {
+  const { Redis } = await import("ioredis");
+  const { RateLimiterRedis } = await import("rate-limiter-flexible");
+  const redis = new Redis(redisPort, "127.0.0.1");
+  const hashes = new Map<string, string>();
+  for (const [name, script] of Object.entries(SCRIPTS))
+    hashes.set(name, String(await redis.script("LOAD", script)));
+  return otherLibrary(call, new RateLimiterRedis({ ...LIMIT, storeClient: redis }), (name, key, id) =>
+    redis.evalsha(hashes.get(name) ?? "", 3, key, `events:${key}`, "holds", id, Date.now()),
+  );
+}
+
+async function openPostgres({ call, postgresPort: port }: PostgresBackend): Promise<Library> {
+  const { Pool } = await import("pg");
+  const { RateLimiterPostgres } = await import("rate-limiter-flexible");
+  const pool = new Pool({ host: "127.0.0.1", port, user: "postgres", max: POSTGRES_CONNECTIONS });
+  const limiter = new RateLimiterPostgres({
+    ...LIMIT,
+    storeClient: pool,
+    tableName: "limits",
+    tableCreated: true,
+  });
+  return otherLibrary(
+    call,
+    limiter,
+    async (name, key, id) => (await pool.query({ name, text: STATEMENTS[name], values: [key, id] })).rowCount,
+  );
+}
+
+export function openLibrary(backend: Job["backend"]): Promise<Library> {
+  if ("redisPort" in backend) return openRedis(backend);
+  return "postgresPort" in backend ? openPostgres(backend) : openRaftally(backend);
 }

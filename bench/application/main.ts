@@ -4,12 +4,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Histogram } from "../load/histogram.ts";
 import type { Figures } from "../types.ts";
 import type { Callers, Job } from "./job.ts";
-import { openRaftally, openRateLimiterFlexible } from "./libraries.ts";
+import { openLibrary } from "./libraries.ts";
 import { Meter } from "./meter.ts";
 
 const job: Job = JSON.parse(process.argv[2] ?? "");
 const { backend, load } = job;
-const library = await ("redisPort" in backend ? openRateLimiterFlexible(backend) : openRaftally(backend));
+const library = await openLibrary(backend);
 const meter = new Meter();
 
 /** Prints the result as JSON after the last call has completed, and exits. */

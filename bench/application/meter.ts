@@ -1,6 +1,6 @@
 /** Counts the application's calls, and divides its own and the servers' CPU time by them. */
 
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Figures } from "../types.ts";
 import type { Job } from "./job.ts";
@@ -8,12 +8,27 @@ import type { Job } from "./job.ts";
 /** Linux reports CPU time in hundredths of a second. */
 const TICK_US = 10_000;
 
-/** Includes all threads, and children that have exited, such as Redis's rewrites of its log. */
-function processCpuUs(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  const afterName = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  // utime, stime, cutime and cstime: fields 14 to 17 in proc(5).
-  return afterName.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks) * TICK_US, 0);
+/** Returns the fields of /proc/PID/stat from the third on (see proc(5)), or nothing if the process has exited. */
+function readStat(pid: string): readonly string[] {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+    return stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  } catch {
+    return [];
+  }
+}
+
+/** Includes all threads and children, such as PostgreSQL's backends and Redis's rewrites of its log. */
+function serversCpuUs(serverPids: readonly number[]): number {
+  let us = 0;
+  for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
+    const fields = readStat(pid);
+    const parent = Number(fields[1]);
+    if (!serverPids.includes(Number(pid)) && !serverPids.includes(parent)) continue;
+    // utime, stime, cutime and cstime
+    for (const ticks of fields.slice(11, 15)) us += Number(ticks) * TICK_US;
+  }
+  return us;
 }
 
 export class Meter {
@@ -23,10 +38,9 @@ export class Meter {
 
   /** Waits for the warm-up, and then for the measured time. */
   async measure({ serverPids, warmupSeconds, seconds }: Job): Promise<Figures> {
-    const serversUs = (): number => serverPids.reduce((sum, pid) => sum + processCpuUs(pid), 0);
     await sleep(warmupSeconds * 1_000);
     const before = {
-      serversUs: serversUs(),
+      serversUs: serversCpuUs(serverPids),
       own: process.cpuUsage(),
       calls: this.calls,
       ms: performance.now(),
@@ -40,7 +54,7 @@ export class Meter {
     return {
       rate: (calls * 1_000) / (performance.now() - before.ms),
       appCost: (user + system) / calls,
-      clusterCost: (serversUs() - before.serversUs) / calls,
+      clusterCost: (serversCpuUs(serverPids) - before.serversUs) / calls,
     };
   }
 }

@@ -1,9 +1,16 @@
-/** The rows of a Node.js application: Raftally's client, and rate-limiter-flexible on Redis. */
+/** The rows of a Node.js application that limits, meters and reserves with Raftally, Redis or PostgreSQL. */
 
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { freePorts } from "../../chaos/index.ts";
 import type { PolicySettings } from "../../src/client/index.ts";
+import {
+  type PostgresCluster,
+  postgres,
+  query,
+  startPostgresCluster,
+  stopPostgresCluster,
+} from "../contenders/postgres.ts";
 import { CONNECTIONS, probeRaftally } from "../contenders/raftally.ts";
 import {
   leaderUrl,
@@ -19,18 +26,19 @@ import { compilerLack } from "../programs.ts";
 import { FLUSH_SECONDS } from "../rows/main.ts";
 import { FarNetwork } from "../slow/far-network.ts";
 import { type Contender, contender, type Sample, type Timing, type WorkloadOf } from "../types.ts";
-import { AMPLE, type Callers, type RaftallyBackend, WINDOW_SECONDS } from "./job.ts";
+import { AMPLE, type Callers, type RaftallyBackend, type Task, WINDOW_SECONDS } from "./job.ts";
 import { type ApplicationResult, measureCallers, measureExpress } from "./launch.ts";
+import { SCHEMA } from "./statements.ts";
 
 const NODES = 3;
 const FAR_RTT_MS = 50;
 /** Distant callers without think times would run in lockstep, which favors a client that shares requests. */
 const FAR_THINK_MS_MAX = 10;
 
-interface Row {
+interface Row<Call = RaftallyBackend["call"]> {
   readonly id: string;
   readonly about: string;
-  readonly call: RaftallyBackend["call"];
+  readonly call: Call;
   readonly policy?: PolicySettings;
   readonly callers?: number;
   readonly isFar?: true;
@@ -40,8 +48,14 @@ interface Row {
 const FIXED = { call: "limit", policy: { max: AMPLE, window: `${WINDOW_SECONDS}s` } } as const;
 const MONTHLY = { max: AMPLE, per: "month" } as const;
 
-const COMPARED_ROWS: readonly Row[] = [
+const TASK_ROWS: readonly Row<Task>[] = [
   { ...FIXED, id: "limit", about: "checks of a fixed window" },
+  { id: "usage", about: "single events, each counted once", call: "usage", policy: MONTHLY },
+  { id: "reserve", about: "holds, each followed by its confirmation", call: "reserve" },
+];
+
+const COMPARED_ROWS: readonly Row<Task>[] = [
+  ...TASK_ROWS,
   { ...FIXED, id: "alone", about: "checks of a fixed window by one caller", callers: 1 },
   {
     ...FIXED,
@@ -61,7 +75,6 @@ const RAFTALLY_ROWS: readonly Row[] = [
   ...COMPARED_ROWS,
   { id: "quota", about: "checks of a monthly quota", call: "limit", policy: MONTHLY },
   { id: "increment", about: "`client.increment()` in a session", call: "increment" },
-  { id: "usage", about: "`client.usage.record()` of single events", call: "usage", policy: MONTHLY },
 ];
 
 /** Calls `use` with the server's port, or for a distant row with the port of a delaying proxy. */
@@ -99,23 +112,42 @@ async function runRaftally(raftally: Raftally, row: Row, load: Callers, timing: 
 
 async function runRedis(
   { port, children, directory }: Redis,
-  row: Row,
+  row: Row<Task>,
   load: Callers,
   timing: Timing,
 ): Promise<Sample> {
-  const { launch = measureCallers } = row;
+  const { call, launch = measureCallers } = row;
   await redisCli(port, "FLUSHALL");
   const serverPids = children.flatMap(({ pid }) => pid ?? []);
   const done = await atDistance(row, port, (redisPort) =>
-    launch({ backend: { redisPort }, serverPids }, load, timing, directory),
+    launch({ backend: { call, redisPort }, serverPids }, load, timing, directory),
   );
   return { figures: done.figures, check: await redisSumCheck(port, done) };
 }
 
-function toWorkloads<System>(
-  rows: readonly Row[],
+async function runPostgres(
+  servers: PostgresCluster,
+  { call }: Row<Task>,
+  load: Callers,
+  timing: Timing,
+): Promise<Sample> {
+  const [primary] = servers;
+  await query(primary, SCHEMA);
+  const serverPids = servers.flatMap(({ child }) => child.pid ?? []);
+  const backend = { call, postgresPort: primary.port };
+  const { figures, acknowledged, underway } = await measureCallers({ backend, serverPids }, load, timing);
+  const sum = call === "limit" ? "SELECT sum(points) FROM limits" : "SELECT sum(used) FROM totals";
+  const found = BigInt(await query(primary, sum));
+  return {
+    figures,
+    check: { about: "the sum of the rows", acknowledged: BigInt(acknowledged), found, underway },
+  };
+}
+
+function toWorkloads<System, Call>(
+  rows: readonly Row<Call>[],
   subjects: number,
-  run: (system: System, row: Row, load: Callers, timing: Timing) => Promise<Sample>,
+  run: (system: System, row: Row<Call>, load: Callers, timing: Timing) => Promise<Sample>,
 ): readonly WorkloadOf<System>[] {
   return rows.map((row) => {
     const { id, about, callers = CONNECTIONS } = row;
@@ -155,10 +187,24 @@ export function redisApplication(subjects: number): Contender {
   return contender<Redis>({
     ...REDIS_COMMON,
     id: "redis-app",
-    name: "rate-limiter-flexible on ioredis",
+    name: "Redis through ioredis",
     about: `a Node.js application, a primary and two asynchronous replicas with appendfsync always, ${subjects.toLocaleString("en")} random subjects`,
     fullOnly: true,
     start: (context) => startRedis(context, NODES - 1),
     workloads: toWorkloads(COMPARED_ROWS, subjects, runRedis),
+  });
+}
+
+export function postgresApplication(subjects: number): Contender {
+  return contender<PostgresCluster>({
+    id: "postgres-app",
+    name: "PostgreSQL through node-postgres",
+    about: `a Node.js application, a primary and two standbys of which either confirms a commit, ${subjects.toLocaleString("en")} random subjects`,
+    packages: postgres.packages,
+    probe: postgres.probe,
+    fullOnly: true,
+    start: startPostgresCluster,
+    stop: stopPostgresCluster,
+    workloads: toWorkloads(TASK_ROWS, subjects, runPostgres),
   });
 }

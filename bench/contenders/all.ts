@@ -1,6 +1,6 @@
 /** All contenders, in the order of a round. */
 
-import { raftallyApplication, redisApplication } from "../application/rows.ts";
+import { postgresApplication, raftallyApplication, redisApplication } from "../application/rows.ts";
 import { applyCost } from "../apply/apply-cost.ts";
 import { limiterRows } from "../rows/limiter.ts";
 import { beyondCache, mainRows, scriptRows } from "../rows/main.ts";
@@ -33,6 +33,7 @@ export const CONTENDERS: readonly Contender[] = [
   ...MAIN,
   redisApplication(MAIN_KEYS),
   raftallyApplication(MAIN_KEYS),
+  postgresApplication(MAIN_KEYS),
   raftally,
   etcd,
   postgres,

@@ -1,4 +1,4 @@
-/** PostgreSQL, one node, with load from its own pgbench. */
+/** Starts PostgreSQL, and measures one node with its own pgbench. */
 
 import { existsSync } from "node:fs";
 import { chown, mkdir, readdir, writeFile } from "node:fs/promises";
@@ -73,7 +73,7 @@ async function createDataDirectory(data: string, as: ChildOptions): Promise<void
   if (as.uid !== undefined && as.gid !== undefined) await chown(data, as.uid, as.gid);
 }
 
-export async function startPostgres({ directory, signal }: StartContext): Promise<Postgres> {
+async function startPostgres({ directory, signal }: StartContext): Promise<Postgres> {
   const programs = (await programsOf()) ?? "";
   const as = { ...(await unprivileged()), cwd: directory };
   const data = join(directory, "data");
@@ -84,7 +84,7 @@ export async function startPostgres({ directory, signal }: StartContext): Promis
 }
 
 /** Starts a streaming standby from a base backup. */
-export async function startStandby(primary: Postgres, name: string, signal: AbortSignal): Promise<Postgres> {
+async function startStandby(primary: Postgres, name: string, signal: AbortSignal): Promise<Postgres> {
   const data = join(primary.directory, name);
   await createDataDirectory(data, primary.as);
   const args = [
@@ -98,6 +98,31 @@ export async function startStandby(primary: Postgres, name: string, signal: Abor
   ];
   await output(join(primary.programs, "pg_basebackup"), args, { ...primary.as, signal });
   return await serve(primary, data, signal);
+}
+
+/** A primary, followed by its standbys. */
+export type PostgresCluster = readonly [Postgres, ...Postgres[]];
+
+/** Starts a primary and two standbys. A commit waits until either standby has it on disk. */
+export async function startPostgresCluster(context: StartContext): Promise<PostgresCluster> {
+  const primary = await startPostgres(context);
+  const servers: [Postgres, ...Postgres[]] = [primary];
+  try {
+    for (const name of ["standby1", "standby2"])
+      servers.push(await startStandby(primary, name, context.signal));
+    await query(primary, "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'");
+    await query(primary, "SELECT pg_reload_conf()");
+    const quorum = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'";
+    await primary.child.until("replicating", async () => (await query(primary, quorum)) === "2");
+    return servers;
+  } catch (error) {
+    await stopPostgresCluster(servers);
+    throw error;
+  }
+}
+
+export async function stopPostgresCluster(servers: PostgresCluster): Promise<void> {
+  for (const { child } of servers) await child.stop("SIGINT");
 }
 
 async function serve(

@@ -88,13 +88,15 @@ export async function redisCli(port: number, ...words: readonly string[]): Promi
   return (await output(program("redis-cli"), ["-h", "127.0.0.1", "-p", String(port), ...words])).trim();
 }
 
-/** Sums all counters in the server, because there are too many keys for a command line. There are no other keys. */
+/** Sums all counters in the server, because there are too many keys for a command line. There are no other strings. */
 export async function redisSumCheck(
   port: number,
   { acknowledged, underway }: Pick<LoadResult, "acknowledged" | "underway">,
 ): Promise<Check> {
   const script = `local sum = 0
-    for _, key in ipairs(redis.call("KEYS", "*")) do sum = sum + redis.call("GET", key) end
+    for _, key in ipairs(redis.call("KEYS", "*")) do
+      if redis.call("TYPE", key).ok == "string" then sum = sum + redis.call("GET", key) end
+    end
     return sum`;
   const found = BigInt(await redisCli(port, "EVAL", script, "0"));
   return { about: "the sum of the keys", acknowledged: BigInt(acknowledged), found, underway };

@@ -4,7 +4,13 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { tracked } from "../child.ts";
-import { type Postgres, psqlArgs, query, startPostgres, startStandby } from "../contenders/postgres.ts";
+import {
+  type Postgres,
+  psqlArgs,
+  query,
+  startPostgresCluster,
+  stopPostgresCluster,
+} from "../contenders/postgres.ts";
 import type { StartContext } from "../types.ts";
 import { AT, EventLoad, type LoadPlan, POLICY, type UsageEvent } from "./load.ts";
 import { measureSteps, type Print, type Reading, readCosts, sum } from "./steps.ts";
@@ -67,17 +73,11 @@ export async function measurePostgres(
   plan: LoadPlan & { readonly events: number; readonly step: number },
   print: Print,
 ): Promise<readonly number[]> {
-  const primary = await startPostgres(context);
-  const servers = [primary];
+  const servers = await startPostgresCluster(context);
+  const [primary] = servers;
   const connections: Connection[] = [];
   try {
     await query(primary, SCHEMA);
-    for (const name of ["standby1", "standby2"])
-      servers.push(await startStandby(primary, name, context.signal));
-    await query(primary, "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'");
-    await query(primary, "SELECT pg_reload_conf()");
-    const quorum = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'";
-    await primary.child.until("replicating", async () => (await query(primary, quorum)) === "2");
     connections.push(...Array.from({ length: plan.connections }, () => connect(primary)));
     print(`## PostgreSQL ${await query(primary, "SHOW server_version")}\n`);
     const load = new EventLoad(plan, async (events, index) => await connections[index]?.send(events));
@@ -88,6 +88,6 @@ export async function measurePostgres(
     return rates;
   } finally {
     for (const connection of connections) connection.close();
-    for (const { child } of servers) await child.stop("SIGINT");
+    await stopPostgresCluster(servers);
   }
 }

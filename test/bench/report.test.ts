@@ -31,13 +31,14 @@ describe("the report", () => {
     expect(reportOf(resultOf(ours))).not.toContain("baseline");
   });
 
-  it("compares the limiter's rows with the baseline, and both clients with rate-limiter-flexible", () => {
+  it("compares the limiter's rows with the baseline, and the applications with Redis and PostgreSQL", () => {
     const rates = {
       "limiter/fixed": 70,
       "baseline-limiter/fixed": 10,
       "raftally-app/limit": 50,
       "baseline-app/limit": 10,
       "redis-app/limit": 100,
+      "postgres-app/limit": 25,
     };
     const report = reportOf(resultOf(...Object.entries(rates).map(([name, rate]) => seriesOf(name, [rate]))));
     const ratios = [...report.matchAll(/^\| (\S+) +\| (\S+) × +\| (\S+) × +\|$/gm)];
@@ -46,6 +47,8 @@ describe("the report", () => {
       ["raftally-app/limit", "5", "0.2"],
       ["raftally-app/limit", "0.5", "2"],
       ["baseline-app/limit", "0.1", "10"],
+      ["postgres-app/limit", "0.25", "4"],
+      ["raftally-app/limit", "2", "0.5"],
     ]);
   });
 
