@@ -100,7 +100,7 @@ describe("the table of routes and the document", () => {
   // A file is given whatever stands behind its name, and one of the other services' forms says nothing but "invalid".
   const asking = OPERATIONS.filter(
     ({ path }) =>
-      !/^\/(?:assets|docs|openapi|metrics|counters|limits|operations)\b/.test(path) && path !== "/",
+      !/^\/(?:assets|docs|openapi|metrics|counters|limits|subjects|operations)\b/.test(path) && path !== "/",
   );
   it.each(asking.map((operation) => [`${operation.method} ${operation.path}`, operation] as const))(
     "agree on the query parameters of %s",

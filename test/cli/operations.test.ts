@@ -14,7 +14,10 @@ const TEXT = documents()
 function commandLines(): readonly string[] {
   const blocks = [...TEXT.matchAll(/^ *```(\w*)\n([\s\S]*?)^ *```$/gm)];
   const lines = blocks.flatMap(([, language, body = ""]) => {
-    const joined = body.replaceAll(/\\\n/g, " ").split("\n");
+    const joined = body
+      .replaceAll(/\\\n/g, " ")
+      .split("\n")
+      .map((line) => line.trimStart());
     return language === "sh" ? joined : joined.flatMap((line) => /^ *\$ (.*)$/.exec(line)?.[1] ?? []);
   });
   const prose = TEXT.replaceAll(/^ *```[\s\S]*?^ *```$/gm, "");
