@@ -20,7 +20,7 @@ export type ParsedExpiry =
   | { readonly kind: "timestamp"; readonly at: number; readonly isClockChange?: boolean }
   | { readonly kind: "invalid"; readonly why: string; readonly advice: string };
 
-const DAY_MS = 86_400_000;
+export const DAY_MS = 86_400_000;
 /** Longer texts are rejected without being parsed. */
 const EXPIRY_CHARACTERS_MAX = 64;
 
@@ -76,7 +76,7 @@ export function parseTime(
   const advice = "write times like 2026-01-31T12:00:00Z, or as Unix times";
   if (cell === undefined) return { why: "the time is missing", advice };
   // Microseconds and nanoseconds are cut to milliseconds.
-  const text = cell.replace(/^([0-9]{13})(?:[0-9]{3}){1,2}$/, "$1");
+  const text = cell.replace(/^([0-9]{13})(?:[0-9]{3}){1,2}$|^([0-9]{10}\.[0-9]{3})[0-9]+$/, "$1$2");
   const written = parseExpiry(text, "", {});
   const time = written === NO_ZONE ? parseExpiry(text, "", { zone }) : written;
   if (time.kind === "invalid" && (time === NO_ZONE || time === DAY_OR_MONTH))

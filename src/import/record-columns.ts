@@ -6,7 +6,7 @@ import type { RecordRow } from "./records.ts";
 import type { Values } from "./steps.ts";
 
 /** The first pattern that matches a column decides. Each role has the option `--ROLE-column`. */
-const NAMES = {
+export const NAMES = {
   subject: [
     /^subject$/,
     /^(?:external |stripe )?(?:subject|customer|tenant|account|org|organi[sz]ation|team|workspace|client|user) ?(?:id|ref|key)?$/,

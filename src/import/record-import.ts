@@ -26,7 +26,7 @@ export interface RecordKind<T extends Item> {
   readonly category: readonly Column[];
   /** Returns undefined for a row that has nothing to import. */
   readonly parse: (row: RecordRow) => T | Invalid | undefined;
-  /** A cell for each of `columns`. Two rows with the same identity and cells are duplicates. */
+  /** A cell for each of `columns`, and then any hidden cells. Two rows with the same identity and cells are duplicates. */
   readonly format: (item: T) => readonly string[];
   /** Either the error for rows that have the same identity but other cells, or a function that tells repeats apart. */
   readonly repeats: Invalid | ((item: T, occurrence: number) => T);

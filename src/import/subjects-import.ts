@@ -22,6 +22,8 @@ interface Subscription extends Item {
 
 /** Each subject takes its own requests. */
 const CONCURRENT_SUBJECTS = 32;
+const NO_PAST_ANCHOR =
+  "have a future anchor or only a zone, so their periods start now, and backfilled usage stays out of the running period. To include it, give them a past anchor.";
 
 export async function importSubjects(run: Run): Promise<number> {
   const { source, values } = run;
@@ -37,6 +39,7 @@ export async function importSubjects(run: Run): Promise<number> {
   const client = await reached(values);
   const plans = (await client.plans.list()).map(({ name }) => name);
   const fileZone = values.zone ?? findNamedZone(columns.anchor);
+  const warnings: string[] = [];
   const subscriptions = new RecordImport<Subscription>(run, records, {
     columns,
     category: findNamed(records.columns, [/^(?:subscription )?status$/]),
@@ -49,10 +52,14 @@ export async function importSubjects(run: Run): Promise<number> {
     batchRows: CONCURRENT_SUBJECTS,
     describe: () => [
       "The import assigns these plans. It selects only rows with a plan, and an empty cell changes nothing.",
+      ...warnings,
     ],
     write: (batch) => Promise.all(batch.map((subscription) => assign(client, subscription, run))),
   });
-  await subscriptions.check();
+  await subscriptions.check(({ identity, anchor, zone }) => {
+    if (anchor === undefined ? zone !== undefined : Date.parse(anchor) > Date.now())
+      warnings[0] ??= `Warning: subjects such as ${quote(identity)} ${NO_PAST_ANCHOR}`;
+  });
   return subscriptions.finish();
 }
 

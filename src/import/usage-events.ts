@@ -7,7 +7,7 @@ import { FIX, type Invalid, nameProblem, parseValue } from "./entries.ts";
 import { parseTime } from "./expiries.ts";
 import { quote } from "./findings.ts";
 import type { DecimalMark } from "./numbers.ts";
-import { findNamed, findRole, readCell, requireRole } from "./record-columns.ts";
+import { findNamed, findRole, NAMES, readCell, requireRole } from "./record-columns.ts";
 import type { Item } from "./record-import.ts";
 import type { RecordRow } from "./records.ts";
 import type { Values } from "./steps.ts";
@@ -20,10 +20,12 @@ export interface ImportedEvent extends Item {
   readonly at: number;
   readonly hasZone: boolean;
   readonly label: string | undefined;
+  /** The type and the label. Their columns are found by name, so that `--label-column` changes no derived ID. */
+  readonly traits: string;
 }
 
 type EventColumns = Readonly<
-  Record<"subject" | "time" | "value" | "ID" | "label" | "type", readonly Column[]>
+  Record<"subject" | "time" | "value" | "ID" | "label" | "type" | "traits", readonly Column[]>
 >;
 
 const TYPE = [
@@ -41,16 +43,16 @@ export function findEventColumns(all: readonly Column[], values: Values): EventC
   const ID = findRole(all, "id", { ...values, idColumn });
   const orRows = ", or --value-column none to count each row as 1";
   const subject = requireRole(all, "subject", values);
+  const others = all.filter((column) => ![...ID, ...subject].includes(column));
+  const type = findNamed(others, TYPE).slice(0, 1);
   return {
     subject,
     time: requireRole(all, "time", values, ". Each event needs the time at which it happened"),
     value: values.valueColumn === "none" ? [] : requireRole(all, "value", values, orRows),
     ID,
     label: findRole(all, "label", values),
-    type: findNamed(
-      all.filter((column) => ![...ID, ...subject].includes(column)),
-      TYPE,
-    ).slice(0, 1),
+    type,
+    traits: [...type, ...findNamed(others, NAMES.label)],
   };
 }
 
@@ -77,19 +79,11 @@ export function parseEvent(
     if (typeof sum !== "bigint") return sum;
     by = sum;
   }
-  // The label and the zone are left out, so that a rerun that corrects their options finds the same IDs.
-  const event = id ?? `${time.local ?? time.at} ${by} ${readCell(row, columns.type) ?? ""}`;
-  const hasZone = time.local === undefined;
-  return {
-    line: row.line,
-    identity: `${subject}\n${event}`,
-    subject,
-    event,
-    by,
-    at: time.at,
-    hasZone,
-    label,
-  };
+  const traits = columns.traits.flatMap((column) => readCell(row, [column]) ?? []).join("\n");
+  // The zone is left out, so that a rerun in another zone can be detected.
+  const event = id ?? `${time.local ?? time.at} ${by} ${traits}`;
+  const [identity, hasZone] = [`${subject}\n${event}`, time.local === undefined];
+  return { line: row.line, identity, subject, event, by, at: time.at, hasZone, label, traits };
 }
 
 /**

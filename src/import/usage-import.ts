@@ -6,6 +6,7 @@ import { reached } from "./before-writing.ts";
 import { listNames } from "./columns.ts";
 import { chosenMark, describeAssumption, findMark } from "./decimal-mark.ts";
 import { FIX } from "./entries.ts";
+import { DAY_MS } from "./expiries.ts";
 import { ImportError, quote } from "./findings.ts";
 import { findNamedZone, fitsRole, readCell } from "./record-columns.ts";
 import { RecordImport, type Written } from "./record-import.ts";
@@ -14,8 +15,10 @@ import type { Run } from "./steps.ts";
 import { deriveId, findEventColumns, type ImportedEvent, parseEvent } from "./usage-events.ts";
 
 const BATCH_ROWS = 500;
+/** Time zones differ by multiples of this. */
+const ZONE_STEP_MS = 900_000;
 const SAME_ID = {
-  why: "has the same subject and ID, but another time, value or label",
+  why: "has the same subject and ID, but another time, value, type or label",
   advice: `${FIX}, or use --id-column with another column or with none`,
 };
 const DERIVED_IDS =
@@ -32,7 +35,7 @@ export async function importUsage(run: Run): Promise<number> {
     (["subject", "time"] as const).every((role) => cells.some((cell) => fitsRole(cell, role, values))),
   );
   const all = findEventColumns(records.columns, values);
-  const { type, ...columns } = all;
+  const { type, traits, ...columns } = all;
   const { mark = chosenMark(values), assumed } =
     values.decimalMark === undefined
       ? await findMark(records, (row) =>
@@ -55,14 +58,21 @@ export async function importUsage(run: Run): Promise<number> {
     columns,
     category: type.filter((column) => !columns.label.includes(column)),
     parse: (row) => parseEvent(row, all, zone, mark),
-    format: ({ subject, at, by, event, label = "" }) => [subject, formatTime(at), String(by), event, label],
+    format: (one) => [
+      one.subject,
+      formatTime(one.at),
+      String(one.by),
+      one.event,
+      one.label ?? "",
+      one.traits,
+    ],
     repeats: columns.ID.length === 0 ? deriveId : SAME_ID,
     batchRows: BATCH_ROWS,
     describe: () => [
       ...(assumed === undefined ? [] : [describeAssumption(assumed, mark)]),
       ...(columns.ID.length === 0
         ? [
-            `IDs are made from ${listNames([columns.subject, columns.time, columns.value, type].flat())}, ${DERIVED_IDS}`,
+            `IDs are made from ${listNames([columns.subject, columns.time, columns.value, traits].flat())}, ${DERIVED_IDS}`,
           ]
         : columns.ID[0]?.isRowNumber
           ? [ROW_NUMBERS]
@@ -81,8 +91,37 @@ export async function importUsage(run: Run): Promise<number> {
       earliest.set(Buffer.from(subject).toString(), at);
     [first, last, hasZones] = [Math.min(first, at), Math.max(last, at), hasZones && hasZone];
   });
-  await rejectLate(client, policy, events, [...earliest]);
+  const probe = createProbe(client, policy);
+  if (!hasZones) await refuseOtherZone(probe, events);
+  await rejectLate(probe, events, [...earliest]);
   return events.finish();
+}
+
+function createProbe(client: RaftallyClient, policy: string) {
+  return (subject: string, at: number, call: { readonly cost: bigint; readonly event?: string }) =>
+    client.limit({ policy, subject, at: new Date(at), ...call, dryRun: true }).catch((error: unknown) => {
+      if (error instanceof Refused && ["EVENT_TOO_LATE", "EVENT_CONFLICT"].includes(error.code)) return error;
+      throw error;
+    });
+}
+type Probe = ReturnType<typeof createProbe>;
+
+/**
+ * The cluster searches an ID only in its period and the previous one, so an event that another zone moves to an earlier period
+ * would count twice. Dry runs search the first batch from a day later, which covers both periods.
+ */
+async function refuseOtherZone(probe: Probe, events: RecordImport<ImportedEvent>): Promise<void> {
+  const compare = async ({ subject, at, by, event }: ImportedEvent): Promise<void> => {
+    const found = await probe(subject, at + DAY_MS, { cost: by, event });
+    const stored = found instanceof Refused || !found.duplicate ? at : new Date(found.at ?? at).getTime();
+    if (stored === at || (stored - at) % ZONE_STEP_MS !== 0) return;
+    const why = `The cluster has the event ${quote(event)} at ${formatTime(stored)}, not at ${formatTime(at)}.`;
+    throw new ImportError(why, "the --zone of the earlier import, because recorded events cannot move");
+  };
+  for await (const batch of events.batches()) {
+    await Promise.all(batch.map(compare));
+    break;
+  }
 }
 
 /**
@@ -90,16 +129,10 @@ export async function importUsage(run: Run): Promise<number> {
  * ask it. Periods close in order, so a subject whose earliest event is in an open period needs only one dry run.
  */
 async function rejectLate(
-  client: RaftallyClient,
-  policy: string,
+  probe: Probe,
   events: RecordImport<ImportedEvent>,
   earliest: readonly (readonly [string, number])[],
 ): Promise<void> {
-  const probe = (subject: string, at: number, call: { readonly cost: bigint; readonly event?: string }) =>
-    client.limit({ policy, subject, at: new Date(at), ...call, dryRun: true }).catch((error: unknown) => {
-      if (error instanceof Refused && ["EVENT_TOO_LATE", "EVENT_CONFLICT"].includes(error.code)) return error;
-      throw error;
-    });
   /** For each subject with a closed period, the earliest time that is known to be open. */
   const openFrom = new Map<string, number>();
   for (let start = 0; start < earliest.length; start += CALLS_MAX)

@@ -59,6 +59,7 @@ describe("--usage", () => {
   it.each([
     ["offsets", `${HEAD}a,ada,2030-02-01 00:30:00+01,5\nb,ada,2030-01-01 00:00:00 +0000 UTC,7`, ""],
     ["Unix times", `${HEAD}a,ada,1894000000,5\nb,ada,1894000000000,4\nc,ada,1894000000000000,3`, ""],
+    ["a Unix time in the month's last ms", `${HEAD}a,ada,1896134399.9997,12`, ""],
     ["a repeated event", `${HEAD}a,ada,2030-01-05,12\na,ada,2030-01-05,12`, ""],
     ["a report", "Usage;;\n\nCustomer ID;Day;Qty\nada;05.01.2030;1.012,00\n;;\nada;06.01.2030;-1.000", ""],
     ["no header", "ada,2030-01-05,12", "--subject-column 1 --time-column 2 --value-column 3"],
@@ -117,18 +118,43 @@ describe("--usage", () => {
     expect(await counters()).toEqual({});
   });
 
-  it("counts only the new rows of a longer export without IDs, in any order and zone", async () => {
+  it("counts only the new rows of a longer export without IDs, in any order", async () => {
     const [a, b] = ["ada,2030-01-05,1\n", "ada,2030-01-06,10\n"];
     await usage(PLAIN + a + a + b);
-    const { out } = await usage(PLAIN + b + a + b + a + a, "--json --zone Europe/Rome");
+    const { out } = await usage(PLAIN + b + a + b + a + a, "--json");
     expect(JSON.parse(out)).toMatchObject({ rows: 5, imported: 2, skipped: { existing: 3 } });
     expect(await counters()).toEqual({ [JANUARY]: 23 });
+  });
+
+  it.each([`${PLAIN}ada,2030-02-01,5`, `${HEAD}a,ada,2030-02-01 00:30,5`])(
+    "stops a rerun in another zone, which would count %j in two months",
+    async (content) => {
+      await usage(content);
+      expect((await usage(content, "--zone Europe/Rome")).exitCode).toBe(1);
+      expect(await counters()).toEqual({ "llm:ada:2030-02": 5 });
+    },
+  );
+
+  it("does not take two types of one request for duplicates", async () => {
+    const content = `type,${HEAD}in,a,ada,2030-01-05,1\nout,a,ada,2030-01-05,1`;
+    expect((await usage(content, "--where type=*")).exitCode).toBe(1);
+    await usage(content, "--id-column id+type");
+    expect(await counters()).toEqual({ [JANUARY]: 2 });
+  });
+
+  it("tells rows without IDs apart by their labels, even in separate runs", async () => {
+    const content = "tenant,date,units,model\nada,2030-01-05,2,mini\nada,2030-01-05,2,large";
+    await usage(content, "--where model=large");
+    for (const flags of ["--where model=mini", "", "--label-column none"]) {
+      await usage(content, flags);
+      expect((await client.events(JANUARY)).events.map(({ label }) => label)).toEqual(["large", "mini"]);
+    }
   });
 
   it("stores the label, and a derived ID that later releases must keep", async () => {
     await usage("tenant,date,units,model\nada,2030-01-05,2,mini");
     expect((await client.events(JANUARY)).events).toMatchObject([
-      { event: "import-8b404a711922723bdbad74c3-1", label: "mini" },
+      { event: "import-3fb26b081dd8ac4418b41b90-1", label: "mini" },
     ]);
   });
 
@@ -198,6 +224,18 @@ describe("--subjects", () => {
     });
   });
 
+  it.each([
+    [",Asia/Tokyo", true],
+    ["2030-04-01,", true],
+    ["2030-01-01,Asia/Tokyo", false],
+    [",", false],
+  ])("warns if the calendar %j splits the running month: %s", async (calendar, splits) => {
+    const { error } = await subjects(`subject,plan,anchor,zone\nada,team,${calendar}`);
+    await usage(`${PLAIN}ada,2030-03-05,50`);
+    expect((await client.limit({ policy: "llm", subject: "ada" })).used).toBe(splits ? 1n : 51n);
+    expect(error.includes('"ada"')).toBe(splits);
+  });
+
   it("changes nothing in a rerun, not even a scheduled change", async () => {
     await subjects(`${CUSTOMERS}\neve,solo,,`);
     await client.subjects.update("ada", { next: { plan: "solo", from: "2031-01-01T00:00:00Z" } });
@@ -219,6 +257,17 @@ describe("--subjects", () => {
     expect((await subjects(content, flags)).exitCode).toBe(0);
     expect((await client.subjects.get("ada")).plan).toBe("team");
   });
+});
+
+it("needs only the documented permissions", async () => {
+  const staff = await client.createToken("staff", { policies: [""] });
+  const meter = await client.createToken("meter", { count: ["llm:"], read: ["llm:"] });
+  await client.setAccess({});
+  const [plans, events] = ["subject,plan\nada,team", `${PLAIN}ada,2030-01-05,1`];
+  expect((await subjects(plans, `--token ${meter.token}`)).exitCode).not.toBe(0);
+  expect((await usage(events, `--token ${staff.token}`)).exitCode).not.toBe(0);
+  expect(await subjects(plans, `--token ${staff.token}`)).toMatchObject({ exitCode: 0 });
+  expect(await usage(events, `--token ${meter.token}`)).toMatchObject({ exitCode: 0 });
 });
 
 describe("an import of counters", () => {
