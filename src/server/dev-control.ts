@@ -34,7 +34,7 @@ async function perform(node: SupervisedNode, request: IncomingMessage): Promise<
     throw new ProblemError("TOKEN_REQUIRED", "this needs the operator token of raftally dev");
   if (url !== "/advance" && url !== "/reset") throw new ProblemError("ROUTE_NOT_FOUND", USAGE);
   if (method !== "POST") throw new ProblemError("METHOD_NOT_ALLOWED", USAGE, { allow: "POST" });
-  const body: unknown = JSON.parse((await text(request)) || "{}");
+  const body: unknown = JSON.parse((await text(request)) || "{}", (_, own: unknown) => own ?? undefined);
   if (!(body instanceof Object) || Array.isArray(body)) throw new RangeError(USAGE);
   const [fields, [value]] = [Object.keys(body).join(), Object.values(body) as unknown[]];
   const time = new Date(parseTimestamp(typeof value === "string" ? value : ""));

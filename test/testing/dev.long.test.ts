@@ -92,7 +92,7 @@ describe("raftally dev --control-port", () => {
     expect(await now("/reset", { now: "2020-01-31T12:00:00+02:00" })).toMatch(/^2020-01-31T10/);
     await client.increment("kept");
     await client.increment("brief", { by: 1, expires: "1h" });
-    expect(await now("/advance", { by: "1d" })).toMatch(/^2020-02-01T10/);
+    expect(await now("/advance", { by: "1d", to: null })).toMatch(/^2020-02-01T10/);
     expect(await client.get("brief")).toBeUndefined();
     expect(await now("/advance", { to: "2021-01-01 00:00:00.000001+00:00" })).toMatch(/^2021-01-01T00/);
     const before = Date.now();
