@@ -35,7 +35,7 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
   const periods: UsageRow[] = [];
   try {
     for await (const row of usage.list({ policy, subject, since, onWarning: ({ detail }) => warn(detail) }))
-      periods.unshift(row);
+      periods.push(row);
   } catch (error) {
     // The policies permission shows limits and grants, but no usage.
     if (!(error instanceof Refused && error.code === "NOT_ALLOWED")) throw error;
@@ -44,7 +44,7 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
   const [days, labels] = periods.length > 0 ? await Promise.all([parts("day"), parts("label")]) : [];
   return {
     grants: named(await grants.list(policy, subject)),
-    periods: named(periods),
+    periods: named(periods.sort((a, b) => b.start.localeCompare(a.start)).slice(0, PAST_PERIODS + 1)),
     days: named(days),
     labels: named(labels),
   };
@@ -53,10 +53,8 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
 export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: Terminal): Promise<number> {
   const [name = ""] = parsed.positionals;
   const print = <Row>(heading: string, rows: readonly Row[], ...names: (keyof Row & string)[]): void => {
-    const [columns, cells] = [
-      names.map((title) => ({ title })),
-      rows.map((row) => names.map((one) => `${row[one] ?? "-"}`)),
-    ];
+    const columns = names.map((title) => ({ title }));
+    const cells = rows.map((row) => names.map((one) => `${row[one] ?? "-"}`));
     for (const line of ["", heading, ...(rows.length > 0 ? table(columns, cells) : ["none"])])
       terminal.out(line);
   };
@@ -64,16 +62,7 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     const client = createClient(parsed.values);
     const { refusals, since, missing } = await client.subjects.refusals(name);
     const printRefusals = (): void => {
-      print(
-        `Refusals, complete since ${since}:`,
-        refusals,
-        "at",
-        "policy",
-        "cost",
-        "remaining",
-        "limit",
-        "calls",
-      );
+      print(`Refusals since ${since}:`, refusals, "at", "policy", "cost", "remaining", "limit", "calls");
       if (missing.length > 0) terminal.error(`Warning: the refusals of ${missing.join(", ")} are missing.`);
     };
     const subject = await client.subjects.get(name).catch((error: unknown) => {
@@ -93,7 +82,8 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     }
     const limits = subject.limits.map((one) => ({ ...one, per: one.per ?? one.window, held: one.held ?? 0 }));
     terminal.out(formatAssignment(subject));
-    print("Limits:", limits, "policy", "limit", "per", "source", "used", "held", "remaining", "enforce");
+    const usage = ["used", "held", "remaining", "resetAt"] as const;
+    print("Limits:", limits, "policy", "limit", "per", "source", ...usage, "enforce");
     printRefusals();
     print("Grants:", grants, "policy", "id", "state", "amount", "remaining", "expiresAt");
     print("Periods:", periods, "key", "used", "limit", "included", "granted", "overage", "closed");

@@ -28,9 +28,9 @@ const assignment = z.object({
 
 const subjectLimit = z.object({
   policy: z.string(),
-  source: z.enum(["override", "plan", "policy"]).describe("Where `limit` comes from"),
+  source: z.enum(["override", "plan", "policy"]).describe("Where `limit` or its rate comes from"),
   per: z.string().describe("As in the policy").optional(),
-  window: z.string().describe("As in the policy. Absent for a bucket, whose `limit` is no rate").optional(),
+  window: z.string().describe("`windowMs` as a duration, unless `per` is set").optional(),
   ...LIMIT_SCHEMAS.SubjectUsage.shape,
   grants: z.array(grant).describe("The live grants, in the order in which they are spent"),
 });

@@ -25,6 +25,9 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => node.stop());
 
+const run = (line: string, token = node.token) =>
+  raftally(line.split(" "), { RAFTALLY_URL: node.url, RAFTALLY_TOKEN: token });
+
 async function search(text: string, may: Rights = { read: [""] }): Promise<string[]> {
   const { token } = await client.createToken(`t${tokens++}`, may);
   const { subjects } = await new RaftallyClient({ urls: [node.url], token, discoverMs: 0 }).subjects.search(
@@ -72,11 +75,10 @@ it("selects the periods that end after since", async () => {
 });
 
 it("prints a subject's facts on the command line", async () => {
-  const run = (line: string, token = node.token) =>
-    raftally(line.split(" "), { RAFTALLY_URL: node.url, RAFTALLY_TOKEN: token });
   const { out } = await run("subject acme");
   for (const line of [
     /tokens +3000 +2400 +50000 +10$/m,
+    /^tokens +50000 .*2030-04-01T00:00/m,
     /order-7 +live +5000 +2400/,
     /2030-02 +10500 .* 500 +true/,
     /2030-03-01 +1230/,
@@ -91,4 +93,25 @@ it("prints a subject's facts on the command line", async () => {
     grants: [{ id: "order-7" }],
     periods: [],
   });
+});
+
+it("names the override that blocks a bucket with a burst, and shows the rate of each subject", async () => {
+  await client.policies.put("bursts", { max: 60, window: "1h", algorithm: "bucket", burst: 10 });
+  const read = async (max: number) => {
+    await client.policies.override("bursts", "globex", { max });
+    return (await client.subjects.get("globex")).limits.find(({ policy }) => policy === "bursts");
+  };
+  expect([await read(0), await read(120)]).toMatchObject([
+    { limit: 0n, source: "override" },
+    { limit: 10n, window: "5m", source: "override" },
+  ]);
+});
+
+it("prints the running period and the 12 before it", async () => {
+  await client.policies.put("daily", { max: 9, per: "day" });
+  const days = Array.from({ length: 21 }, (_, day) => new Date(Date.UTC(2030, 2, 21 - day)));
+  await client.usage.record(days.map((at) => ({ policy: "daily", subject: "initech", event: "e", at })));
+  expect((await run("subject initech")).out.match(/(?<=^daily:initech:)\S+/gm)).toEqual(
+    days.slice(0, 13).map((at) => at.toISOString().slice(0, 10)),
+  );
 });

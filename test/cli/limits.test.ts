@@ -393,7 +393,7 @@ describe("policy apply", () => {
       ]);
       await json("plan assign acme --none --dry-run");
       expect((await run("plan list")).out).toMatch(/^pro +1 +api +max 600$/m);
-      expect((await run("subject acme")).out).toMatch(/^api +600 +1m +plan +0 +0 +600 +true$/m);
+      expect((await run("subject acme")).out).toMatch(/^api +600 +1m +plan +0 +0 +600 +2030\S+ +true$/m);
       for (const words of ["acme", "acme pro --none", "acme pro --next team"])
         expect(await run(`plan assign ${words}`)).toMatchObject({ exitCode: 2 });
       expect((await run("plan assign acme --none")).error).toContain(from);

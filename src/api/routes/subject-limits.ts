@@ -37,11 +37,10 @@ const LIMIT = {
   grants: [],
 };
 
-function findSource({ policy, override, planned }: SubjectRules): string {
-  const own = override?.settings;
-  const field = (own?.burst ?? planned?.burst ?? policy?.settings.burst) === undefined ? "max" : "burst";
-  if (own?.[field] !== undefined) return "override";
-  return planned?.[field] === undefined ? "policy" : "plan";
+/** A `max` of 0 blocks a bucket, whatever its burst. */
+function findSource({ override, planned }: SubjectRules, isBlocked: boolean): string {
+  const sets = (level: typeof planned) => level?.max !== undefined || (!isBlocked && level?.burst);
+  return sets(override?.settings) ? "override" : sets(planned) ? "plan" : "policy";
 }
 
 /** Returns the JSON of a `SubjectLimit`, or nothing if the policy is hidden or was just deleted. */
@@ -62,13 +61,10 @@ async function readLimit(
     ]);
     const grants = credit?.answer.grants?.map((grant) => describeGrant(grant, credit.answer.time)) ?? [];
     const usage = subjectFields(named === given ? subject : unescapeSubject(named.subject), checked, rules);
-    const { per, window } = describeSettings(settings) as { per?: string; window?: string };
-    const rule = exactJson({
-      policy,
-      source: findSource(rules),
-      per,
-      ...(settings.algorithm !== "bucket" && { window }),
-    });
+    const [verdict] = checked.verdicts;
+    const span = settings.unit ? { unit: settings.unit } : { windowMs: verdict?.windowMs };
+    const source = findSource(rules, verdict?.capacity === 0n);
+    const rule = exactJson({ policy, source, ...describeSettings(span) });
     return [`${rule.slice(0, -1)},${usage},"grants":${exactJson(grants)}}`];
   } catch (error) {
     if (error instanceof ProblemError && error.code === "POLICY_NOT_FOUND") return [];

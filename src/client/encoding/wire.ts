@@ -1169,11 +1169,11 @@ export const Assignment: Readers<Assignment> = {
 
 export interface SubjectLimit {
   readonly policy: string;
-  /** Where `limit` comes from */
+  /** Where `limit` or its rate comes from */
   readonly source: "override" | "plan" | "policy";
   /** As in the policy */
   readonly per?: string;
-  /** As in the policy. Absent for a bucket, whose `limit` is no rate */
+  /** `windowMs` as a duration, unless `per` is set */
   readonly window?: string;
   readonly subject: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
