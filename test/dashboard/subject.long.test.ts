@@ -115,6 +115,50 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
   expect(await page.locator("#subject-overview button").count()).toBe(0);
 });
 
+it("grants once if the dialog is opened again after a lost response", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  const { page } = await stage.open(`${node.url}/subjects?name=globex`);
+  const grant = async (): Promise<void> => {
+    await page.getByRole("button", { name: "Grant credit…" }).click();
+    await page.getByLabel("Amount").fill("100");
+    await page.keyboard.press("Enter");
+  };
+  const countGrants = async () => (await client.grants.list("tokens", "globex")).length;
+  let isLost = true;
+  await page.route("**/grants/*", (route) => (isLost ? route.fetch() : route.continue()));
+  await grant();
+  await expect.poll(countGrants, WAIT).toBe(1);
+  await page.getByRole("button", { name: "Cancel" }).click();
+  isLost = false;
+  for (const expected of [1, 2]) {
+    await grant();
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    expect(await countGrants()).toBe(expected);
+  }
+});
+
+it("marks the periods around a change of anchor as ended or closed", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  // The new period's name is earlier than both its start and the name of the period that it ends.
+  await client.subjects.update("acme", { anchor: "2030-02-25T00:00:00Z", newPeriod: true });
+  await node.advance("1m");
+  const { key } = await client.limit({ policy: "tokens", subject: "acme" });
+  const { page } = await stage.open(`${node.url}/counters?key=tokens:acme:2030-03`);
+  await expectTexts(page, "#one-summary .tag", ["ended"]);
+  await node.advance("10d");
+  await page.goto(`${node.url}/counters?key=${key}`);
+  await expectTexts(page, "#one-summary .tag", ["closed"]);
+});
+
+it("opens a pasted name without the spaces around it", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node } = await startCustomer();
+  const { page } = await stage.open(`${node.url}/subjects?search=+globex+`);
+  expect(await page.locator("#search-card a").getAttribute("href")).toMatch(/name=globex$/);
+});
+
 it("lists the refusals of the upgraded nodes under an older leader", SLOW, async (context) => {
   await stage.begin(context, ["history"]);
   const cluster = await startMixed(new Map([["n3", programOf(FOURTH_RELEASE)]]));
@@ -140,4 +184,5 @@ it("lists the refusals of the upgraded nodes under an older leader", SLOW, async
   await page.locator("#subject-refusals-card .notice", { hasText: "n3" }).waitFor();
   const { out, error } = await raftally(["subject", "acme"], { RAFTALLY_URL: url });
   expect([out, error]).toEqual([expect.stringMatching(/api +2 +0/), expect.stringContaining("n3")]);
+  expect(out + (await page.locator("#subject-refusals-card").innerText())).not.toMatch(/\bcomplete/i);
 });

@@ -1,14 +1,12 @@
 /** The dialogs that change a subject's plan, and grant it credit. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import type { Subject } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { formatInteger, formatSubject } from "../format.ts";
 import { parseAmount } from "../limits/override-form.ts";
 import { useLimits } from "../limits/use-limits.ts";
-import { randomKey } from "../live/writer.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
@@ -50,22 +48,16 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
   );
 }
 
-export function GrantDialog(props: DialogProps & { readonly policies: readonly string[] }): VNode {
-  const { of, policies, onDone, ...callbacks } = props;
+export function GrantDialog(
+  props: DialogProps & { readonly policies: string[]; readonly id: string },
+): VNode {
+  const { of, policies, id, onDone, ...callbacks } = props;
   const { writer } = useServices();
-  // Every submission of this dialog has the same ID, so that a double click or a retry grants once.
-  const [ownId] = useState(() => `dashboard-${randomKey().slice(0, 12)}`);
   const send = async (fields: FormData): Promise<void> => {
     const text = (name: string): string => readField(fields, name);
     const settings = { amount: parseAmount("amount", text("amount")), expires: text("expires") || undefined };
-    const { changed, id } = await writer
-      .client()
-      .grants.put(text("policy"), of.subject, text("grant"), settings);
-    onDone(
-      changed || id === ownId
-        ? `Granted ${formatInteger(settings.amount)}.`
-        : "Nothing was added, because this ID was granted before.",
-    );
+    const { changed } = await writer.client().grants.put(text("policy"), of.subject, text("grant"), settings);
+    onDone(`${changed ? "Granted" : "This ID has already granted"} ${formatInteger(settings.amount)}.`);
   };
   return (
     <Dialog title={`Grant credit to ${formatSubject(of.subject)}`} onClose={callbacks.onClose}>
@@ -88,7 +80,7 @@ export function GrantDialog(props: DialogProps & { readonly policies: readonly s
           label="ID"
           name="grant"
           required
-          defaultValue={ownId}
+          defaultValue={id}
           hint="Each ID, such as a ticket's number, grants once."
         />
       </RequestForm>

@@ -9,6 +9,7 @@ import { formatTimestamp } from "../counters/change.ts";
 import type { Read } from "../counters/use-read.ts";
 import { formatSubject } from "../format.ts";
 import { keyPrefix, Usage } from "../limits/subject.tsx";
+import { randomKey } from "../live/writer.ts";
 import { GrantDialog, PlanDialog } from "./dialogs.tsx";
 
 interface OverviewProps extends Read<Subject> {
@@ -20,6 +21,13 @@ export function Overview({ name, data, error, onSettled }: OverviewProps): VNode
   const permissions = usePermissions();
   const [dialog, setDialog] = useState<"plan" | "grant">();
   const [outcome, onDone] = useState<string>();
+  // The ID stays until a grant is confirmed, so that a retry grants once even in a reopened dialog.
+  const [grantId, setGrantId] = useState(randomKey);
+  const onGranted = (text: string): void => {
+    onDone(text);
+    setGrantId(randomKey);
+  };
+  const grant = { id: `dashboard-${grantId.slice(0, 12)}`, onDone: onGranted };
   const { plan, next, anchor, zone, limits } = data ?? {};
   const changeable = limits?.filter((limit) => permissions?.may("policies", keyPrefix(limit))) ?? [];
   const quotas = changeable.filter(({ per }) => per).map(({ policy }) => policy);
@@ -61,7 +69,7 @@ export function Overview({ name, data, error, onSettled }: OverviewProps): VNode
         ))}
       </div>
       {data && dialog === "plan" && <PlanDialog of={data} {...callbacks} />}
-      {data && dialog === "grant" && <GrantDialog of={data} policies={quotas} {...callbacks} />}
+      {data && dialog === "grant" && <GrantDialog of={data} policies={quotas} {...callbacks} {...grant} />}
     </section>
   );
 }

@@ -45,7 +45,7 @@ export function RefusalsCard({ subject }: { readonly subject: string }): VNode {
       />
       {since && (
         <p class="faint small">
-          {refusals.length === 0 ? "None" : "Complete"} since {formatTimestamp(since)}. The nodes may have
+          {refusals.length === 0 ? "None known" : "Known"} since {formatTimestamp(since)}. The nodes may have
           forgotten earlier refusals.
         </p>
       )}

@@ -22,11 +22,8 @@ export function SearchCard({ search }: { readonly search: string }): VNode {
     const timer = typed === search ? undefined : setTimeout(show, PAUSE_MS);
     return () => clearTimeout(timer);
   }, [typed]);
-  const [found] = useLimits(
-    search,
-    (client, options) => client.subjects.search(search.trim(), options),
-    null,
-  );
+  const name = search.trim();
+  const [found] = useLimits(name, (client, options) => client.subjects.search(name, options), null);
   const { subjects, more } = found.data ?? {};
   return (
     <Card name="search" title="Find a subject">
@@ -50,8 +47,8 @@ export function SearchCard({ search }: { readonly search: string }): VNode {
         {more
           ? "More subjects may match. Type more of the name, from its beginning. "
           : subjects?.length === 0 && "No subject was found. "}
-        {search !== "" && !subjects?.some(({ subject }) => subject === search) && (
-          <Link href={subjectAddress(search)}>Open the name as typed</Link>
+        {name !== "" && !subjects?.some(({ subject }) => subject === name) && (
+          <Link href={subjectAddress(name)}>Open the name as typed</Link>
         )}
       </p>
     </Card>
