@@ -66,7 +66,7 @@ export function keyedTable<Values extends AnyValues>(
       for (let at = 0; at < deletedUpTo.length; at += 2)
         writer.deleteUpTo(deletedUpTo[at], deletedUpTo[at + 1]);
       for (let at = 0; at < deleted.length; at += 2) writer.delete(deleted[at], deleted[at + 1]);
-      writer.put(sortedPositions(sets), (at, to) => {
+      writer.put(sortedPositions(sets, ids), (at, to) => {
         const own = defined(
           table.decodeValues(values.slice(at * width, (at + 1) * width)),
           "flush: values decode",

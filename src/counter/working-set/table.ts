@@ -135,7 +135,15 @@ export function decodeInteger(column: unknown): number | undefined {
   return typeof value === "number" && Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** The positions of `keys`, sorted by key. Writing in key order halves the time that SQLite needs to find each row. */
-export function sortedPositions(keys: readonly string[]): readonly number[] {
-  return keys.map((_, at) => at).sort((a, b) => ((keys[a] as string) < (keys[b] as string) ? -1 : 1));
+/**
+ * The positions of `keys`, sorted by key. Writing in key order halves the time that SQLite needs to find each row.
+ * @param ids - orders equal keys.
+ */
+export function sortedPositions(keys: readonly string[], ids?: readonly string[]): readonly number[] {
+  return keys
+    .map((_, at) => at)
+    .sort((a, b) => {
+      const names = ids !== undefined && keys[a] === keys[b] ? ids : keys;
+      return (names[a] as string) < (names[b] as string) ? -1 : 1;
+    });
 }
