@@ -71,7 +71,7 @@ describe("100 a month, a grant A of 50 until January 20, and a grant B of 200", 
       [50, 200],
       [100, 70, 0],
     ],
-  ])("%s", async (_, steps, remaining, paid, [included, granted, overage]) => {
+  ])("the amounts %s", async (_, steps, remaining, paid, [included, granted, overage]) => {
     const api = await CreditBench.start();
     await api.grant("B", 200);
     await api.grant("A", 50, "2030-01-20T00:00:00Z");
