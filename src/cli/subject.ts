@@ -27,26 +27,31 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
   const { policy, subject, per, resetAt } = limit;
   const warn = (detail: string): void => terminal.error(`Warning: ${policy}: ${printable(detail)}`);
   const named = <Row>(rows: readonly Row[] = []) => rows.map((row) => ({ policy, ...row }));
-  const parts = async (groupBy: "day" | "label") =>
-    (await usage.page({ policy, subject, groupBy })).usage[0]?.parts;
   const since = new Date(
     new Date(resetAt ?? Date.now()).getTime() - (PAST_PERIODS + 1) * LONGEST_PERIOD_MS[per as PeriodUnit],
   );
   const periods: UsageRow[] = [];
   try {
-    for await (const row of usage.list({ policy, subject, since, onWarning: ({ detail }) => warn(detail) }))
+    for await (const row of usage.list({
+      policy,
+      subject,
+      since,
+      groupBy: "label",
+      onWarning: ({ detail }) => warn(detail),
+    }))
       periods.push(row);
   } catch (error) {
     // The policies permission shows limits and grants, but no usage.
     if (!(error instanceof Refused && error.code === "NOT_ALLOWED")) throw error;
     warn(error.message);
   }
-  const [days, labels] = periods.length > 0 ? await Promise.all([parts("day"), parts("label")]) : [];
+  const latest = periods.sort((a, b) => b.start.localeCompare(a.start)).slice(0, PAST_PERIODS + 1);
+  const [running] = latest.length > 0 ? (await usage.page({ policy, subject, groupBy: "day" })).usage : [];
   return {
     grants: named(await grants.list(policy, subject)),
-    periods: named(periods.sort((a, b) => b.start.localeCompare(a.start)).slice(0, PAST_PERIODS + 1)),
-    days: named(days),
-    labels: named(labels),
+    periods: named(latest.map(({ parts, ...row }) => row)),
+    days: named(running?.parts),
+    labels: named(latest.flatMap(({ key, parts = [] }) => parts.map((part) => ({ key, ...part })))),
   };
 }
 
@@ -86,9 +91,9 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     print("Limits:", limits, "policy", "limit", "per", "source", ...usage, "enforce");
     printRefusals();
     print("Grants:", grants, "policy", "id", "state", "amount", "remaining", "expiresAt");
-    print("Periods:", periods, "key", "used", "limit", "included", "granted", "overage", "closed");
+    print("Periods:", periods, "key", "end", "used", "limit", "included", "granted", "overage", "closed");
     print("Running periods by day:", days, "policy", "day", "used");
-    print("Running periods by label:", labels, "policy", "label", "used");
+    print("Periods by label:", labels, "key", "label", "used");
     if (subject.plan !== undefined || refusals.length + periods.length > 0) return EXIT.done;
     // Every name has the limits of the policies, so a mistyped name looks like an idle subject.
     const similar = (await client.subjects.search([...name].slice(0, 100).join(""))).subjects.map(

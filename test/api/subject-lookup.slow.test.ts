@@ -80,7 +80,8 @@ it("prints a subject's facts on the command line", async () => {
     /tokens +3000 +2400 +50000 +10$/m,
     /^tokens +50000 .*2030-04-01T00:00/m,
     /order-7 +live +5000 +2400/,
-    /2030-02 +10500 .* 500 +true/,
+    /2030-02 +2030-03-01T\S+ +10500 .* 500 +true/,
+    /2030-02 +@<b>a,"b" +11000/,
     /2030-03-01 +1230/,
     /embeddings +\d/,
   ])
@@ -111,7 +112,7 @@ it("prints the running period and the 12 before it", async () => {
   await client.policies.put("daily", { max: 9, per: "day" });
   const days = Array.from({ length: 21 }, (_, day) => new Date(Date.UTC(2030, 2, 21 - day)));
   await client.usage.record(days.map((at) => ({ policy: "daily", subject: "initech", event: "e", at })));
-  expect((await run("subject initech")).out.match(/(?<=^daily:initech:)\S+/gm)).toEqual(
+  expect((await run("subject initech")).out.match(/(?<=^daily:initech:)\S+(?= +2030)/gm)).toEqual(
     days.slice(0, 13).map((at) => at.toISOString().slice(0, 10)),
   );
 });

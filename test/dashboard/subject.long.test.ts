@@ -95,7 +95,7 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
     .locator("dialog.ops-dialog [type=submit]")
     .evaluate((button: HTMLElement) => [button.click(), button.click()]);
   await page.getByRole("button", { name: "Change plan…" }).click();
-  await page.getByLabel("Plan", { exact: true }).selectOption("team");
+  await page.getByLabel("Plan", { exact: true }).selectOption({ label: "team · tokens 200,000" });
   await page.getByRole("dialog").getByRole("button", { name: "Change" }).click();
   await page.getByText("52,600 of 200,000").waitFor();
   await expectRows(
@@ -150,6 +150,8 @@ it("marks the periods around a change of anchor as ended or closed", SLOW, async
   await node.advance("10d");
   await page.goto(`${node.url}/counters?key=${key}`);
   await expectTexts(page, "#one-summary .tag", ["closed"]);
+  await page.goto(`${node.url}/subjects?name=acme`);
+  await page.getByRole("button", { name: "from 2030-03-21" }).waitFor();
 });
 
 it("opens a pasted name without the spaces around it", SLOW, async (context) => {

@@ -31,6 +31,13 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
     onDone(changed ? "Changed the plan." : "The plan stays the same.");
   };
   const names = new Set(["", plan, ...(plans.data ?? []).map(({ name }) => name)]);
+  const describe = (name: string): string => {
+    const limits = Object.entries(plans.data?.find((one) => one.name === name)?.limits ?? {});
+    const amounts = limits.flatMap(([policy, { max }]) =>
+      max === undefined ? [] : `${policy} ${formatInteger(max)}`,
+    );
+    return [name || "No plan", ...amounts].join(" · ");
+  };
   return (
     <Dialog title={`Change the plan of ${formatSubject(subject)}`} onClose={callbacks.onClose}>
       <RequestForm send={send} action="Change" {...FORM} {...callbacks}>
@@ -40,7 +47,7 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
           label="Plan"
           name="plan"
           initial={plan}
-          options={[...names].map((name) => [name, name || "No plan"])}
+          options={[...names].map((name) => [name, describe(name)])}
         />
         <ReadStatus {...plans} />
       </RequestForm>

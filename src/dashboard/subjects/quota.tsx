@@ -87,14 +87,14 @@ function Periods({ limit: current }: QuotaProps): VNode {
         label={`Periods of ${policy}`}
         rows={rows}
         columns={{
-          Period: ({ key }) => (
+          Period: ({ key, start }) => (
             <button
               class="button small"
               type="button"
               aria-pressed={key === shown?.key}
               onClick={() => choose(key)}
             >
-              {key.split(":")[2]}
+              {/[@~][^:]*$/.test(key) ? `from ${formatTimestamp(start)}` : key.split(":")[2]}
             </button>
           ),
           State: describeState,
@@ -115,6 +115,8 @@ function Periods({ limit: current }: QuotaProps): VNode {
       />
       <p class="one-facts">
         {read.data?.usage.length === 0 ? "No usage" : "Periods with usage"} in the last {range} {per}s.
+        {rows.some(({ limit }) => limit !== current.limit) &&
+          " Periods that ended before a plan was assigned, such as imported ones, do not have its limit."}
         {read.data?.warnings && " Some periods may have expired."}
         {longer.length > 0 && (
           <button class="button small" type="button" onClick={() => setRanges(longer)}>
