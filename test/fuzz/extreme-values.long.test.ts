@@ -42,7 +42,7 @@ it("lets no extreme argument of any route or Redis command into the log that a n
 it("lets no extreme limit check, policy or override into the log that a node cannot apply", async () => {
   const prng = new Prng(SEED);
   const logged = new Set<string>();
-  for (let cluster = 0; cluster < 70; cluster++) {
+  for (let cluster = 0; cluster < 1.5 * CLUSTERS; cluster++) {
     const steps = await runSteps(Array.from({ length: STEPS }, () => drawLimiterStep(prng)));
     for (const part of steps.flatMap(partsOf)) logged.add(part);
   }

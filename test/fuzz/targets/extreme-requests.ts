@@ -112,7 +112,9 @@ const LIMITER_FIELDS = [
 /** A limit check, or a request for a policy or a subject. */
 export function drawLimiterStep(prng: Prng): Step {
   const fields = prng.pick(LIMITER_FIELDS);
-  const routes = prng.chance(0.5) ? LIMITING.filter(({ method }) => /PUT|PATCH|POST/.test(method)) : LIMITING;
+  const writes = LIMITING.filter(({ method }) => /PUT|PATCH|POST/.test(method));
+  // Few random checks are valid, so they get their own share of the steps.
+  const routes = prng.pick([LIMITING, writes, writes.filter(({ path }) => /(limit|usage)$/.test(path))]);
   return drawHttp(prng, routes, (name) => prng.chance(fields.includes(name) ? 0.9 : 0.05));
 }
 
