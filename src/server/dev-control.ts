@@ -7,7 +7,7 @@ import { hashOfToken } from "../access/index.ts";
 import { ProblemError, parseBearer, parseTimestamp, problemResponse } from "../api/index.ts";
 import { ListenError } from "../base/index.ts";
 import type { Address } from "../cli-shared/index.ts";
-import type { SupervisedNode } from "../test-node/index.ts";
+import type { SupervisedNode } from "../supervisor/index.ts";
 
 const USAGE =
   'send POST /advance with {"by":"31d"} or {"to":TIME}, or POST /reset with no body or {"now":TIME}, ' +

@@ -23,7 +23,7 @@ import {
   version,
 } from "../cli-shared/index.ts";
 import { holdsNothing, type LocalService } from "../node/index.ts";
-import { superviseNode } from "../test-node/index.ts";
+import { superviseNode } from "../supervisor/index.ts";
 import { buildPageIfOutdated } from "./page.ts";
 import { serve } from "./serve.ts";
 

@@ -4,7 +4,7 @@ import { CONSOLE, parseCommandLine } from "../cli/index.ts";
 import { type Command, LIMITS, type Totals } from "../counter/index.ts";
 import type { LocalService } from "../node/index.ts";
 import { type DevNode, type DevValues, runDevNode } from "../server/index.ts";
-import { type Reply, type Request, TIME_MS_MAX } from "../test-node/index.ts";
+import { type Reply, type Request, TIME_MS_MAX } from "../supervisor/index.ts";
 import { createSharedClock } from "../threads/index.ts";
 
 /** The number of session IDs that one log entry uses up. */

@@ -89,7 +89,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     commands: [FUZZ, ...chaos("kill-all", "back-up")],
   },
   "src/survey": { tests: ["cli/doctor*", "local/*"] },
-  "src/test-node": { tests: [...PACKAGES, "testing/*"] },
+  "src/supervisor": { tests: [...PACKAGES, "testing/*"] },
   "src/testing": { tests: PACKAGES },
   "src/threads": { tests: ["client-threads/*", "store/state-*", "e2e/breakdown"] },
   "src/transport": { tests: ["node/*", ...UPGRADES], commands: [FUZZ, ...MORE_CHAOS] },
