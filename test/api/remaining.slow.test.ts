@@ -134,7 +134,7 @@ it.each(ORIGINS)("a grant pays the overage of a counter from %s", async (_, begi
   expect(await api.get(ACME)).toMatchObject({ remaining: 20 });
 });
 
-it("bills no overage for the usage after a reset of release 0.4.0", async () => {
+it.each([0, 20])("bills no overage after a reset of release 0.4.0 and a further %i", async (cost) => {
   const api = new CreditBench();
   api.service.logVersion = 5;
   await api.put("tokens", { max: 100, per: "month" });
@@ -144,9 +144,13 @@ it("bills no overage for the usage after a reset of release 0.4.0", async () => 
   api.service.logVersion = 7;
   await api.passTo("2030-01-11T00:00:00Z");
   expect(await api.usage()).toMatchObject([{ used: 130, overage: 0 }]);
-  expect(await api.check(20)).toMatchObject({ remaining: 50 });
-  await api.passTo("2030-02-01T00:00:00Z");
-  expect(await api.usage("&period=previous")).toMatchObject([{ used: 150, overage: 0 }]);
+  if (cost > 0) expect(await api.check(cost)).toMatchObject({ remaining: 50 });
+  for (const pass of [api.goTo, api.passTo]) {
+    await pass.call(api, "2030-02-01T00:00:00Z");
+    expect(await api.usage("&period=previous")).toMatchObject([{ used: 130 + cost, overage: 0 }]);
+  }
+  await api.record("late", 80 - cost, { at: "2030-01-31T00:00:00Z" });
+  expect(await api.usage("&period=previous")).toMatchObject([{ used: 210, overage: 10 }]);
 });
 
 it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([

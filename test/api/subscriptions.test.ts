@@ -141,6 +141,14 @@ describe("webhooks in any order", () => {
     expect(await api.get(ACME)).not.toHaveProperty("plan");
   });
 
+  it("are not outdated by a change of the time zone", async () => {
+    await api.passTo(at("01-11T00:01"));
+    await steps.subscribe();
+    await api.passTo(at("01-14T00:00"));
+    await assign({ zone: "Europe/Berlin" });
+    expect(await steps.upgrade()).toMatchObject({ plan: "pro", zone: "Europe/Berlin" });
+  });
+
   it("warn of the one that is outdated, and let the later of two equal times win", async () => {
     await api.passTo(at("01-14T00:00"));
     await steps.upgrade();
@@ -177,6 +185,59 @@ describe("one paid period has one allowance", () => {
     expect(await check(1)).toMatchObject({ allowed: false, resetAt: at("03-31T09:00") });
     await api.passTo(at("04-01T00:00"));
     expect(await check(1)).toMatchObject({ allowed: true, resetAt: at("04-30T09:00") });
+  });
+
+  it.for(Object.entries(renewals))("if a renewal in UTC misses summer time, %s", async ([, renew]) => {
+    await api.put("tokens", { max: 5, per: "month", lateEvents: "3d", zone: "Europe/Berlin" });
+    await renew("01-10T12:00");
+    await api.passTo(at("04-10T11:30"));
+    expect(await check(100)).toMatchObject({ allowed: true });
+    await api.passTo(at("04-10T12:01"));
+    await renew("04-10T12:00");
+    await api.passTo(at("04-10T12:02"));
+    expect(await check(1)).toMatchObject({ allowed: false, resetAt: at("05-10T11:00") });
+  });
+
+  it.for(["with asOf", "without asOf"] as const)(
+    "in a yearly quota beside monthly renewals, %s",
+    async (form) => {
+      await api.put("audits", { max: 0, per: "year" });
+      await api.ok("PUT", "/v1/plans/small", { limits: { tokens: { max: 100 }, audits: { max: 2 } } });
+      await renewals[form]("01-10T12:00");
+      expect(await check(2, { policy: "audits" })).toMatchObject({ allowed: true });
+      await api.passTo(at("02-10T12:01"));
+      await renewals[form]("02-10T12:00");
+      await api.passTo(at("02-15T00:00"));
+      expect(await check(1, { policy: "audits" })).toMatchObject({
+        allowed: false,
+        resetAt: "2031-01-10T12:00:00.000Z",
+      });
+      await renewals[form]("02-15T00:00");
+      await api.passTo(at("02-15T00:01"));
+      expect(await check(2, { policy: "audits" })).toMatchObject({ allowed: true });
+    },
+  );
+
+  it("if the first webhook has an anchor that is months old", async () => {
+    await api.passTo(at("04-14T00:00"));
+    await use(8, "04-02T00:00");
+    await use(30, "04-12T00:00");
+    await webhook("pro", "01-10T12:00", "04-11T00:00");
+    expect(await check(1_000)).toMatchObject({ allowed: true, resetAt: at("05-10T12:00") });
+    await api.passTo(at("05-02T00:00"));
+    expect(await check(1)).toMatchObject({ allowed: false });
+    expect(await overages()).toEqual([3, 0]);
+  });
+
+  it("if the extension of a trial arrives after its old end", async () => {
+    await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T10:00"));
+    await check(400);
+    await api.passTo(at("01-24T10:30"));
+    await webhook("trial", "01-10T12:00", "01-24T09:00", trialUntil("01-31T10:00"));
+    expect(await check(0)).toMatchObject({ remaining: 100, resetAt: at("01-31T10:00") });
+    await api.passTo(at("01-31T10:00"));
+    await api.passTo(at("02-03T10:01"));
+    expect(await rows()).toMatchObject([{ end: at("01-31T10:00"), used: 400, closed: true }]);
   });
 
   it("after a trial, whose conversion starts no second period", async () => {

@@ -342,7 +342,9 @@ const assignmentPatch = record(
   },
 );
 const anchors = fc
-  .array(record({ policy, start: instant, end: instant }, { alignedWith: fc.nat(4) }), { maxLength: 2 })
+  .array(record({ policy, start: instant, from: instant, until: instant }, { alignedWith: fc.nat(4) }), {
+    maxLength: 2,
+  })
   .map((all) => all.map((one) => ({ alignedWith: undefined, ...one })));
 const grant = { kind: kind("grant"), policy, subject, id: periodName };
 const slot = { policy: kind("jobs"), subject, cost: size };

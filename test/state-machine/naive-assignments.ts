@@ -215,6 +215,7 @@ export class NaiveAssignments {
     const calendar = isOutdated ? {} : { zone: patch.zone, anchor: due?.anchor ?? patch.anchor };
     const moves = this.#move({ subject, patch: calendar, before, after, reached: moved }, stamp);
     if (moves.includes(undefined)) return "POLICY_CONFLICT";
+    const fitted = asOf === undefined || newPeriod === undefined || isOutdated || due?.anchor ? [] : moved;
     note("changes in the past", since < now);
     note("outdated changes", isOutdated);
     for (const name of since < now || (asOf !== undefined && newPeriod !== undefined) ? concerned : []) {
@@ -230,6 +231,9 @@ export class NaiveAssignments {
         [until, described.next?.from],
         reached.includes(name) ? raises[0] : undefined,
       );
+      const { start = 0, from = 0 } = anchorIn(name) ?? {};
+      if (fitted.includes(name) && start < from && from <= now)
+        this.#prepareBills(name, subject, now, [from], [], from);
     }
     for (const store of moves) store?.();
     for (const name of isOutdated ? [] : this.#scheduled(before))
@@ -258,7 +262,10 @@ export class NaiveAssignments {
       if (asOf !== undefined && due?.newPeriod) this.#endAt(name, subject, due.from, now);
       if (asOf === undefined || newPeriod === undefined || anchor === undefined) continue;
       this.#endAt(name, subject, anchor.start, now);
-      if (!isOutdated && moved.includes(name) && !due?.anchor) this.#endAt(name, subject, anchor.end, now);
+      if (!fitted.includes(name)) continue;
+      for (const end of [anchor.from, anchor.until]) this.#endAt(name, subject, end, now);
+      const policy = this.#policy(name);
+      policy.periods.prolong(`${name}:${subject}`, anchor, closedUpTo(policy, now), policy.settings.keepMs);
     }
     const from = patch.plan === undefined ? Math.max(since, (patch.next && due?.from) ?? NEVER) : since;
     if (asOf !== undefined && from <= now) {
@@ -270,9 +277,14 @@ export class NaiveAssignments {
     for (const name of after.next?.newPeriod ? this.#scheduled(after) : [])
       this.#endAt(name, subject, after.next?.from ?? 0, now, true);
     const isEmpty = !(after.plan || after.next || after.zone || after.anchor || after.newPeriod);
+    const isZoneOnly = [asOf, patch.plan, patch.next, patch.anchor].every((field) => field === undefined);
     plans.subjects.set(
       subject,
-      isEmpty ? {} : isDated ? { ...after, asOf: since, serial: stamp.serial } : after,
+      isEmpty
+        ? {}
+        : isDated
+          ? { ...after, asOf: isZoneOnly ? before.asOf : since, serial: stamp.serial }
+          : after,
     );
     const startsPeriod =
       newPeriod !== undefined &&

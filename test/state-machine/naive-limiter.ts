@@ -211,7 +211,13 @@ export class NaiveLimiter {
   }
 
   removeExpired(time: number): void {
-    for (const [name, { until }] of this.notes) if (until <= time) this.notes.delete(name);
+    for (const [name, note] of this.notes) {
+      if (note.until > time) continue;
+      const isKept = this.hasSubscriptions && name.startsWith("offset ");
+      const counter = isKept ? this.#counter(name.slice("offset ".length)) : undefined;
+      if (counter) this.notes.set(name, { ...note, until: counter.expiry ?? EXPIRY_MS_MAX });
+      else this.notes.delete(name);
+    }
     this.#now = time;
     for (const { periods } of [...this.policies.values(), ...this.deleted.values()]) periods.sweep(time);
     this.#changes += this.#assignments.advance(this.#stamp);

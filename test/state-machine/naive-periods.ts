@@ -176,6 +176,16 @@ export class NaivePeriods {
     return hasEnded;
   }
 
+  /** Lets the last period that began within the bounds reach their end, unless it is closed or would expire too early. */
+  prolong(base: string, bounds: { from: number; until: number }, closedUpTo: number, keepMs = 0): void {
+    const last = latestFirst(this.#list(base)).find(({ from }) => contains(bounds, from));
+    if (!last || last.isAdopted || last.until >= bounds.until) return;
+    if (last.nominalUntil <= closedUpTo || last.expiry < bounds.until + keepMs) return;
+    last.until = bounds.until;
+    last.nominalUntil = Math.max(last.nominalUntil, bounds.until);
+    last.stamps.until = Math.max(last.stamps.until, bounds.until);
+  }
+
   /** Returns whether a period has got longer. */
   resume(base: string, end: number): boolean {
     const later = this.#list(base).flatMap(({ from }) => (from >= end ? from : []));

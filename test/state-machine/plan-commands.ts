@@ -191,14 +191,16 @@ export class PlanDrawer {
       newPeriod: true,
     } as const;
     const next = prng.pick([null, null, paid, { ...paid, newPeriod: undefined }, { plan: undefined, from }]);
-    const { until: end } = periodAt(perOf("month", "UTC", formatAnchor(start, "month")), time);
+    const running = periodAt(perOf("month", "UTC", formatAnchor(start, "month")), time);
     return {
       ...assign(subject, {
         plan: prng.chance(0.3) ? prng.pick([null, null, undefined]) : this.#planName(),
         anchor,
         next,
       }),
-      anchors: [{ policy: "tokens", start, end, alignedWith: undefined }],
+      anchors: [
+        { policy: "tokens", start, from: running.from, until: running.until, alignedWith: undefined },
+      ],
       ...(prng.chance(0.85) && { asOf }),
       ...(prng.chance(0.8) && { newPeriod: start }),
     };

@@ -120,6 +120,27 @@ export function endPeriodAt(
   }
 }
 
+/**
+ * Makes the stored periods end where the anchor's running period begins and ends. A period that began within those bounds
+ * continues as the paid one, even if it has ended, as a trial does whose extension arrives late.
+ */
+export function fitPeriods(
+  transaction: Transaction,
+  owner: PolicySubject,
+  { from, until }: ResolvedAnchor,
+): void {
+  const { workingSet, totals } = transaction;
+  const [rows, { closings, settings }] = [workingSet.rows(PERIODS), owner.policy];
+  for (const end of [from, until]) endPeriodAt(transaction, owner, end);
+  const near = rows.near(owner, from).filter((period) => period.from < until);
+  const [last] = near.sort((a, b) => b.from - a.from);
+  if (last === undefined || last.from < from || last.until >= until || last.isInferred) return;
+  const outlastsEnd = last.expiresAt === undefined || last.expiresAt >= until + (settings.keepMs ?? 0);
+  if (!outlastsEnd || closingTime(closings, last.nominalUntil) <= totals.time) return;
+  const [nominalUntil, searchUntil] = [Math.max(last.nominalUntil, until), Math.max(last.searchUntil, until)];
+  rows.put(totals, owner, { ...last, until, nominalUntil, searchUntil });
+}
+
 /** Lets a period continue whose scheduled end is cancelled. The subject would otherwise get a second allowance at that time. */
 export function resumePeriod({ workingSet, totals }: Transaction, owner: PolicySubject, end: number): void {
   const rows = workingSet.rows(PERIODS);

@@ -21,12 +21,13 @@ export const TIME: Field<number> = { ...COUNT, decode: decodeMs };
 export const RESOLVED_ANCHOR: Field<ResolvedAnchor> = tuple<ResolvedAnchor>({
   policy: { ...TEXT, decode: decodePolicyName },
   start: TIME,
-  end: TIME,
+  from: TIME,
+  until: TIME,
   alignedWith: optional(COUNT),
 });
 
 /** An upper bound for the encoded size. */
-export const RESOLVED_ANCHOR_BYTES = 100;
+export const RESOLVED_ANCHOR_BYTES = 110;
 
 export function encodeProposal(proposal: PeriodProposal): Wire {
   const { serial, name, from, until, nominalUntil, mayCollide, nearby, legacyEnds } = proposal;

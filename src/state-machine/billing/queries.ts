@@ -3,10 +3,11 @@
 import { NEWEST_FORMATS } from "../../base/index.ts";
 import { Balance } from "../credits/balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
+import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
 import { stateKey } from "../limiter/meters.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import { hasSubscriptionRules } from "../limiter/rules.ts";
-import { hasExpiredStates, liveState } from "../limiter/states.ts";
+import { hasExpiredStates } from "../limiter/states.ts";
 import type { Policy } from "../limiter/types.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { AsEntry } from "../types.ts";
@@ -108,8 +109,9 @@ export function readPeriodAmounts(
       held: scanned.held,
     };
     const [max, used] = [history.maxBefore(until), value - held];
+    // The row counts even if it is due, because the next entry keeps it for as long as the counter.
     const reset = hasSubscriptionRules(view.format)
-      ? liveState(workingSet, stateKey(key, "offset"), time)
+      ? workingSet.rows(LIMIT_STATES).get(stateKey(key, "offset"))
       : undefined;
     const { granted, overage } = new Balance(history, period, {
       max,

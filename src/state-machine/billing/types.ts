@@ -8,7 +8,7 @@ export interface PeriodBounds extends Period {
   readonly nominalUntil: number;
 }
 
-/** A period with usage. Its name and bounds never change, except that `newPeriod` can end it early, or schedule its end. */
+/** A period with usage. Its name and bounds never change, except that `newPeriod` can move or schedule its end. */
 export interface StoredPeriod extends PeriodBounds {
   /** The timestamps that the period's events can have. This range exceeds the bounds if the period was ended in the past, or if `latestAt` is unreliable. */
   readonly searchFrom: number;
@@ -106,8 +106,9 @@ export interface ResolvedAnchor {
   readonly policy: string;
   /** The start of the anchor's own period. */
   readonly start: number;
-  /** The end of the running period by the anchor's calendar. */
-  readonly end: number;
+  /** The bounds of the running period by the anchor's calendar. */
+  readonly from: number;
+  readonly until: number;
   /** Set if `start` is a boundary of the subject's running calendar: the `calendarSerial` of that calendar. */
   readonly alignedWith: number | undefined;
 }

@@ -61,8 +61,6 @@ export class Balance {
           lastDraw: undefined,
           notified: [],
         };
-    // The offset expires with the period, and the invoice comes later.
-    this.#hasChanged = !period.hasLedger && offset > 0n && this.#datesOverage;
     this.#limitResets();
     if (this.#ledger.overage === 0n) return;
     if (this.#datesOverage) this.#coverOverages();
@@ -91,12 +89,12 @@ export class Balance {
     return this.#ledger.overage - this.#ledger.resetOverage;
   }
 
-  /** What is left of the allowance. */
+  /** The unused part of the allowance. */
   get room(): bigint {
     return this.#roomUnder(this.#max);
   }
 
-  /** What is left for usage with this timestamp, whose allowance may have been higher than the latest. */
+  /** The unused allowance for usage with this timestamp, whose allowance may have been higher than the latest. */
   roomAt(at: number): bigint {
     if (!this.#datesOverage || at >= this.#history.view.time) return this.room;
     const first = Math.max(at, this.#period.from);
@@ -112,7 +110,7 @@ export class Balance {
     return this.#recorded - this.#ledger.granted - this.#ledger.overage;
   }
 
-  /** What is left of the grants that can pay for usage with this timestamp. */
+  /** The unspent part of the grants that can pay for usage with this timestamp. */
   credit(at: number): bigint {
     let credit = 0n;
     for (const grant of this.#grants) if (this.#qualifies(grant, at)) credit += grant.left;

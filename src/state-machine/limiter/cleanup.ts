@@ -3,10 +3,16 @@
 import type { Transaction } from "../apply/transaction.ts";
 import { PERIODS } from "../billing/period-rows.ts";
 import { expirePeriod, PERIOD_TIMER } from "../billing/period-writes.ts";
+import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
 import { LIMIT_STATES } from "./limit-state-rows.ts";
+import { stateKey } from "./meters.ts";
 import { RULES } from "./rule-rows.ts";
-import { PERIOD_CLEANUP, RULE_CLEANUP, removeState } from "./states.ts";
+import { hasSubscriptionRules } from "./rules.ts";
+import { PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "./states.ts";
+import type { LimitState } from "./types.ts";
+
+const OFFSET = stateKey("", "offset");
 
 /** Removes at most `budget` expired rows and as many rows of sets. Expired rows are invisible, so no entry is written for them. */
 export function removeExpiredStates(transaction: Transaction, budget: number): void {
@@ -21,6 +27,13 @@ export function removeExpiredStates(transaction: Transaction, budget: number): v
     }
     removeState(transaction, row);
     if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
+    if (row.key.endsWith(OFFSET) && hasSubscriptionRules(transaction.format)) keepOffset(transaction, row);
     if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));
   }
+}
+
+/** A reset by cluster version 5 has left only this row. Without it, the invoice would take the earlier usage for overage. */
+function keepOffset(transaction: Transaction, row: LimitState): void {
+  const counter = transaction.writeSet.at(row.key.slice(0, -OFFSET.length));
+  if (counter.exists) putState(transaction, { ...row, at: counter.expiry ?? EXPIRY_MS_MAX });
 }

@@ -6,7 +6,7 @@
 import { defined, type PayloadFormat } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import { withMaxChange } from "../billing/past.ts";
-import { endPeriodAt, endRunningPeriod, keepsRunningPeriod } from "../billing/period-writes.ts";
+import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../billing/period-writes.ts";
 import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
 import { Backdating } from "../credits/stored-balances.ts";
 import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
@@ -84,7 +84,7 @@ function findSince({ asOf, newPeriod, anchors = [] }: Assign, now: number): numb
 /** A request after its checks. */
 interface Change extends CalendarMove {
   readonly operation: Assign;
-  readonly before: Assignment;
+  readonly before: StoredAssignment;
   /** The subscription at `since`, with its scheduled change even if that is due. */
   readonly described: Assignment;
   readonly since: number;
@@ -181,10 +181,8 @@ function findMove(
   };
 }
 
-function prepareLedgers(
-  transaction: Transaction,
-  { operation, described, subject, since, concerned, reached }: Change,
-): void {
+function prepareLedgers(transaction: Transaction, change: Change): void {
+  const { operation, described, subject, since, concerned, reached } = change;
   const { workingSet, totals } = transaction;
   const backdating = new Backdating(transaction);
   const { next } = described;
@@ -194,10 +192,8 @@ function prepareLedgers(
   ];
   for (const policy of concerned.flatMap((name) => workingSet.rows(RULES).policy(name) ?? [])) {
     if (policy.settings.unit === undefined) continue;
-    const starts = [
-      operation.newPeriod === undefined ? undefined : findAnchor(operation, policy.name)?.start,
-      next?.newPeriod && next.from,
-    ];
+    const anchor = operation.newPeriod === undefined ? undefined : findAnchor(operation, policy.name);
+    const starts = [anchor?.start, next?.newPeriod && next.from];
     const boundaries = [
       ...starts.flatMap((time) => (time === undefined ? [] : { time, isRaise: true })),
       ...ends.map((time) => ({ time, isRaise: false })),
@@ -208,11 +204,26 @@ function prepareLedgers(
       boundaries.filter(({ time }) => time <= totals.time),
       periodEnd,
     );
+    if (
+      anchor &&
+      anchor.start < anchor.from &&
+      anchor.from <= totals.time &&
+      movesPeriods(change, policy.name)
+    )
+      backdating.prepare({ policy, subject }, [{ time: anchor.from, isRaise: true }], anchor.from);
   }
 }
 
 function findAnchor({ anchors }: Assign, policy: string): ResolvedAnchor | undefined {
   return anchors?.find((anchor) => anchor.policy === policy);
+}
+
+/** Whether a request with `asOf` and `newPeriod` gives the policy another running period. */
+function movesPeriods(change: Change, policy: string): boolean {
+  const { operation, described, after, reached, aligned, isOutdated } = change;
+  if (operation.asOf === undefined || operation.newPeriod === undefined || isOutdated) return false;
+  const isReplaced = after.next === undefined && described.next?.anchor !== undefined;
+  return !isReplaced && !aligned.includes(policy) && reached.some(({ name }) => name === policy);
 }
 
 /** The time from which a request with `asOf` sets the plan. Without `plan`, only a scheduled change that is due does so. */
@@ -227,7 +238,7 @@ function findPlanSince(
 
 function storeChange(transaction: Transaction, change: Change, stamp: Stamp): void {
   const { workingSet, totals, format } = transaction;
-  const { subject, described, after, since, isOutdated } = change;
+  const { operation, subject, described, before, after, since, isOutdated } = change;
   const isDated = hasSubscriptionRules(format);
   storeScheduledChange(transaction, subject, stamp);
   if (!isOutdated) unscheduleCalendars(transaction, stamp, change);
@@ -243,7 +254,12 @@ function storeChange(transaction: Transaction, change: Change, stamp: Stamp): vo
   }
   if (isOutdated) return;
   scheduleCalendars(transaction, subject, after);
-  putAssignment(transaction, subject, isDated ? { ...after, asOf: since, serial: stamp.serial } : after);
+  // A new time zone says nothing about the subscription, and must not outdate a webhook that is on its way.
+  const { plan, next, anchor } = operation.patch;
+  const asOf = [plan, next, anchor, operation.asOf].every((field) => field === undefined)
+    ? before.asOf
+    : since;
+  putAssignment(transaction, subject, isDated ? { ...after, asOf, serial: stamp.serial } : after);
 }
 
 /** Returns the times from which the periods that begin now have their limits. */
@@ -265,8 +281,7 @@ function endPeriods(transaction: Transaction, change: Change): number[] {
     }
     if (operation.newPeriod === undefined || anchor === undefined) return [];
     endPeriodAt(transaction, owner, anchor.start);
-    // A period that began after the anchor, under the earlier calendar, continues as the paid one.
-    if (!isOutdated && !isAligned && due?.anchor === undefined) endPeriodAt(transaction, owner, anchor.end);
+    if (movesPeriods(change, policy.name)) fitPeriods(transaction, owner, anchor);
     return [];
   });
 }

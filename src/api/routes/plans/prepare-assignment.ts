@@ -123,14 +123,18 @@ async function readAnchored(
   ).map((policy) => ({ policy, subject }));
   const read = { ...LINEARIZABLE, needs: () => needsOfOperation(operation) };
   const { rules } = (await readAsCaller(call, node.service, { kind: "rules", subjects }, read)).answer;
-  return rules.flatMap(({ policy, override }) => {
-    if (policy === undefined || !takesAnchor(policy.settings.unit)) return [];
-    const own = patch.zone === undefined ? (override?.settings?.zone ?? assignment.zone) : patch.zone;
-    const zone = own ?? policy.settings.zone;
-    return {
-      name: policy.name,
-      zone,
-      resolved: resolveAnchor(policy, override, { anchor: patch.anchor ?? undefined, zone }, time),
-    };
-  });
+  const current = plans.find(({ name }) => name === assignment.plan)?.limits;
+  const resolve = (isRenewal: boolean) =>
+    rules.flatMap(({ policy, override }) => {
+      if (policy === undefined || !takesAnchor(policy.settings.unit)) return [];
+      const own = patch.zone === undefined ? (override?.settings?.zone ?? assignment.zone) : patch.zone;
+      const calendar = { anchor: patch.anchor ?? undefined, zone: own ?? policy.settings.zone };
+      const isKept = assignment.anchor !== undefined && current?.has(policy.name) === true;
+      const resolved = resolveAnchor(policy, override, calendar, time, isRenewal && isKept);
+      const renews = isKept && policy.settings.unit === "month" && resolved?.alignedWith !== undefined;
+      return { name: policy.name, zone: calendar.zone, resolved, renews };
+    });
+  // The start of a billing month must not restart the weeks and years of the same plan.
+  const anchored = resolve(false);
+  return anchored.some(({ renews }) => renews) ? resolve(true) : anchored;
 }

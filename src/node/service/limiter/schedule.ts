@@ -89,22 +89,42 @@ export function subjectSchedule(policy: Policy, override: Override | undefined):
   };
 }
 
-/** Returns undefined if the policy takes no anchor. @param zone - the zone that the subject will have. */
+/**
+ * Returns undefined if the policy takes no anchor.
+ * @param zone - the zone that the subject will have.
+ * @param isRenewal - keeps the subject's own calendar even if the anchor is not one of its boundaries.
+ */
 export function resolveAnchor(
   policy: Policy,
   override: Override | undefined,
   { anchor, zone }: Calendar,
   time: number,
+  isRenewal: boolean = false,
 ): ResolvedAnchor | undefined {
   const [{ unit }, schedule] = [policy.settings, subjectSchedule(policy, override)];
   const running = schedule?.calendars.findLast(({ start }) => start <= time)?.per;
   if (anchor === undefined || unit === undefined || !takesAnchor(unit) || running === undefined)
     return undefined;
-  const per = encodeCalendar(unit, { zone, anchor });
-  const start = periodAt(per, anchorTime(anchor, zone)).from;
-  const isAligned = running.split(" ")[1] === per.split(" ")[1] && periodAt(running, start).from === start;
-  const alignedWith = isAligned ? schedule?.serial : undefined;
-  return { policy: policy.name, start: Math.max(0, start), end: periodAt(per, time).until, alignedWith };
+  const requested = encodeCalendar(unit, { zone, anchor });
+  const anchoredAt = periodAt(requested, anchorTime(anchor, zone)).from;
+  const isBoundary = (per: string): boolean => periodAt(per, anchoredAt).from === anchoredAt;
+  const own = override?.calendars.at(-1)?.anchor;
+  // Payment providers renew in UTC, which is an hour off the subject's calendar after a change to summer time.
+  const keepsCalendar =
+    own !== undefined &&
+    encodeCalendar(unit, { zone, anchor: own }) === running &&
+    (isRenewal || isBoundary(encodeCalendar(unit, { anchor: own })));
+  const isAligned =
+    keepsCalendar || (running.split(" ")[1] === requested.split(" ")[1] && isBoundary(running));
+  const per = isAligned ? running : requested;
+  const { from, until } = periodAt(per, time);
+  return {
+    policy: policy.name,
+    start: Math.max(0, periodAt(per, anchoredAt).from),
+    from: Math.max(0, from),
+    until,
+    alignedWith: isAligned ? schedule?.serial : undefined,
+  };
 }
 
 /** Returns ms since 1970. A date is midnight in the time zone. */
