@@ -24,6 +24,8 @@ export interface RaftallyBackend {
 export interface RedisBackend {
   readonly call: Task;
   readonly redisPort: number;
+  /** Whether each write waits for `WAITAOF`. That blocks a connection, so each caller has its own. */
+  readonly isDurable?: boolean;
 }
 
 export interface PostgresBackend {

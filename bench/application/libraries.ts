@@ -57,7 +57,7 @@ async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend)
 /** Returns the result of a script, or the number of rows that a statement changed. */
 type RunStatement = (name: keyof typeof SCRIPTS, key: string, id: string) => Promise<unknown>;
 
-function otherLibrary(task: Task, limiter: RateLimiterAbstract, run: RunStatement): Library {
+function otherLibrary(task: Task, limiter: Pick<RateLimiterAbstract, "consume">, run: RunStatement): Library {
   const calls: Record<Task, Library["call"]> = {
     limit: (subject) => limiter.consume(subject),
     usage: (subject) => run("record", `usage:${subject}`, crypto.randomUUID()),
@@ -78,15 +78,25 @@ function otherLibrary(task: Task, limiter: RateLimiterAbstract, run: RunStatemen
   };
 }
 
-async function openRedis({ call, redisPort }: RedisBackend): Promise<Library> {
+async function openRedis({ call, redisPort, isDurable }: RedisBackend): Promise<Library> {
   const { Redis } = await import("ioredis");
   const { RateLimiterRedis } = await import("rate-limiter-flexible");
   const redis = new Redis(redisPort, "127.0.0.1");
   const hashes = new Map<string, string>();
   for (const [name, script] of Object.entries(SCRIPTS))
     hashes.set(name, String(await redis.script("LOAD", script)));
-  return otherLibrary(call, new RateLimiterRedis({ ...LIMIT, storeClient: redis }), (name, key, id) =>
-    redis.evalsha(hashes.get(name) ?? "", 3, key, `events:${key}`, "holds", id, Date.now()),
+  // The write is already sent, so both commands share one round trip.
+  const synced = async <T>(write: Promise<T>): Promise<T> => {
+    const [result, syncs] = await Promise.all([write, redis.call("WAITAOF", 1, 1, 0)]);
+    if ((syncs as number[]).includes(0)) throw new Error(`WAITAOF has returned ${syncs}`);
+    return result;
+  };
+  const limiter = new RateLimiterRedis({ ...LIMIT, storeClient: redis });
+  const run: RunStatement = (name, key, id) =>
+    redis.evalsha(hashes.get(name) ?? "", 3, key, `events:${key}`, "holds", id, Date.now());
+  if (!isDurable) return otherLibrary(call, limiter, run);
+  return otherLibrary(call, { consume: (key) => synced(limiter.consume(key)) }, (...args) =>
+    synced(run(...args)),
   );
 }
 

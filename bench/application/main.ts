@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Histogram } from "../load/histogram.ts";
 import type { Figures } from "../types.ts";
 import type { Callers, Job } from "./job.ts";
-import { openLibrary } from "./libraries.ts";
+import { type Library, openLibrary } from "./libraries.ts";
 import { Meter } from "./meter.ts";
 
 const job: Job = JSON.parse(process.argv[2] ?? "");
@@ -16,17 +16,21 @@ const meter = new Meter();
 async function runCallers({ callers, subjects, thinkMsMax }: Callers): Promise<void> {
   const latencies = new Histogram();
   let isEnding = false;
-  const call = async (): Promise<void> => {
+  const call = async (own: Library): Promise<void> => {
     if (thinkMsMax > 0) await sleep(Math.random() * thinkMsMax);
     const beganMs = performance.now();
-    await library.call(String(Math.floor(Math.random() * subjects)));
+    await own.call(String(Math.floor(Math.random() * subjects)));
     meter.calls += 1;
     if (meter.isMeasuring) latencies.record(performance.now() - beganMs);
   };
   // Connecting must not use up a short warm-up.
-  await call();
-  const running = Array.from({ length: callers }, async () => {
-    while (!isEnding) await call();
+  const hasOwnConnections = "isDurable" in backend && backend.isDurable;
+  const libraries = await Promise.all(
+    Array.from({ length: callers }, () => (hasOwnConnections ? openLibrary(backend) : library)),
+  );
+  await call(library);
+  const running = libraries.map(async (own) => {
+    while (!isEnding) await call(own);
   });
   const figures = { ...(await meter.measure(job)), ...latencies.figures() };
   isEnding = true;

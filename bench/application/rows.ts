@@ -20,7 +20,14 @@ import {
   sumCheck,
   whileOneLeads,
 } from "../contenders/raftally-cluster.ts";
-import { REDIS_COMMON, type Redis, redisCli, redisSumCheck, startRedis } from "../contenders/redis.ts";
+import {
+  DURABLE_REDIS_COMMON,
+  REDIS_COMMON,
+  type Redis,
+  redisCli,
+  redisSumCheck,
+  startRedis,
+} from "../contenders/redis.ts";
 import { portOf } from "../load/http-work.ts";
 import { compilerLack } from "../programs.ts";
 import { FLUSH_SECONDS } from "../rows/main.ts";
@@ -52,6 +59,7 @@ const TASK_ROWS: readonly Row<Task>[] = [
   { ...FIXED, id: "limit", about: "checks of a fixed window" },
   { id: "usage", about: "single events, each counted once", call: "usage", policy: MONTHLY },
   { id: "reserve", about: "holds, each followed by its confirmation", call: "reserve" },
+  { ...FIXED, id: "eight", about: "checks of a fixed window by 8 callers", callers: 8 },
 ];
 
 const COMPARED_ROWS: readonly Row<Task>[] = [
@@ -115,12 +123,13 @@ async function runRedis(
   row: Row<Task>,
   load: Callers,
   timing: Timing,
+  isDurable = false,
 ): Promise<Sample> {
   const { call, launch = measureCallers } = row;
   await redisCli(port, "FLUSHALL");
   const serverPids = children.flatMap(({ pid }) => pid ?? []);
   const done = await atDistance(row, port, (redisPort) =>
-    launch({ backend: { call, redisPort }, serverPids }, load, timing, directory),
+    launch({ backend: { call, redisPort, isDurable }, serverPids }, load, timing, directory),
   );
   return { figures: done.figures, check: await redisSumCheck(port, done) };
 }
@@ -144,10 +153,17 @@ async function runPostgres(
   };
 }
 
+type RunRow<System, Call> = (
+  system: System,
+  row: Row<Call>,
+  load: Callers,
+  timing: Timing,
+) => Promise<Sample>;
+
 function toWorkloads<System, Call>(
   rows: readonly Row<Call>[],
   subjects: number,
-  run: (system: System, row: Row<Call>, load: Callers, timing: Timing) => Promise<Sample>,
+  run: RunRow<System, Call>,
 ): readonly WorkloadOf<System>[] {
   return rows.map((row) => {
     const { id, about, callers = CONNECTIONS } = row;
@@ -192,6 +208,21 @@ export function redisApplication(subjects: number): Contender {
     fullOnly: true,
     start: (context) => startRedis(context, NODES - 1),
     workloads: toWorkloads(COMPARED_ROWS, subjects, runRedis),
+  });
+}
+
+/** Without other traffic, a replica reports its sync only once a second, so there is no row for one caller. */
+export function durableRedisApplication(subjects: number): Contender {
+  return contender<Redis>({
+    ...DURABLE_REDIS_COMMON,
+    id: "waitaof-app",
+    name: "Redis with WAITAOF through ioredis",
+    about: `a Node.js application with a connection for each caller, a primary and two replicas with appendfsync always, WAITAOF 1 1 0 after each write, ${subjects.toLocaleString("en")} random subjects`,
+    fullOnly: true,
+    start: (context) => startRedis(context, NODES - 1),
+    workloads: toWorkloads(TASK_ROWS, subjects, (...args: Parameters<RunRow<Redis, Task>>) =>
+      runRedis(...args, true),
+    ),
   });
 }
 

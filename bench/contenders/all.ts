@@ -1,6 +1,11 @@
 /** All contenders, in the order of a round. */
 
-import { postgresApplication, raftallyApplication, redisApplication } from "../application/rows.ts";
+import {
+  durableRedisApplication,
+  postgresApplication,
+  raftallyApplication,
+  redisApplication,
+} from "../application/rows.ts";
 import { applyCost } from "../apply/apply-cost.ts";
 import { limiterRows } from "../rows/limiter.ts";
 import { beyondCache, mainRows, scriptRows } from "../rows/main.ts";
@@ -14,6 +19,8 @@ import { raftally } from "./raftally.ts";
 import { redis, redisAlone, redisDurable, redisMain } from "./redis.ts";
 
 const MAIN_KEYS = 100_000;
+/** Few enough that the warm-up gives nearly each subject its counter. */
+const APPLICATION_SUBJECTS = 10_000;
 /** Redis runs first, so that its INCR rows are measured right before those of Raftally. */
 const MAIN: readonly Contender[] = [
   redisMain(MAIN_KEYS),
@@ -31,9 +38,10 @@ export const MAIN_SERIES: readonly string[] = MAIN.flatMap((one) =>
 
 export const CONTENDERS: readonly Contender[] = [
   ...MAIN,
-  redisApplication(MAIN_KEYS),
-  raftallyApplication(MAIN_KEYS),
-  postgresApplication(MAIN_KEYS),
+  redisApplication(APPLICATION_SUBJECTS),
+  durableRedisApplication(APPLICATION_SUBJECTS),
+  raftallyApplication(APPLICATION_SUBJECTS),
+  postgresApplication(APPLICATION_SUBJECTS),
   raftally,
   etcd,
   postgres,

@@ -147,6 +147,8 @@ export const REDIS_COMMON: Pick<ContenderOf<Redis>, "packages" | "probe" | "stop
   },
 };
 
+export const DURABLE_REDIS_COMMON: typeof REDIS_COMMON = { ...REDIS_COMMON, probe: () => probe(true) };
+
 function mainWorkloads(keys: number, synced: string, barrier?: Work["barrier"]): WorkloadOf<Redis>[] {
   const work = { keys, connections: REDIS_CONNECTIONS, pipeline: 1, barrier };
   return [
@@ -165,11 +167,10 @@ function mainWorkloads(keys: number, synced: string, barrier?: Work["barrier"]):
 /** The counterpart of Raftally's main rows, with the same durability. */
 export function redisDurable(keys: number): Contender {
   return contender<Redis>({
-    ...REDIS_COMMON,
+    ...DURABLE_REDIS_COMMON,
     id: "redis-durable",
     name: "Redis with WAITAOF",
     about: `a primary and two replicas, ${keys.toLocaleString("en")} random keys; appendfsync always, and WAITAOF 1 1 0 after each pipeline`,
-    probe: () => probe(true),
     start: (context) => startRedis(context, REPLICAS),
     workloads: mainWorkloads(keys, "synced by a majority", WAITAOF),
   });

@@ -163,6 +163,7 @@ export function reportOf(result: Result): string {
     ...troublesOf(result).map((trouble) => `- ${trouble}\n`),
     ...ratioSection(result, "the baseline", baselineName),
     ...ratioSection(result, "Redis", (name) => name.replace(/^\w+-app\//, "redis-app/")),
+    ...ratioSection(result, "Redis with WAITAOF", (name) => name.replace(/^raftally-app\//, "waitaof-app/")),
     ...ratioSection(result, "PostgreSQL", (name) => name.replace(/^raftally-app\//, "postgres-app/")),
     "## Workloads\n",
     "`cpu` is the load generator's own CPU use. `FIGURES` in `bench/types.ts` defines the other figures.\n",

@@ -237,9 +237,11 @@ export function callHandler(
 export function perNode<T>(create: (node: RouteServices) => T): (node: RouteServices) => T {
   const states = new WeakMap<RouteServices, { readonly value: T }>();
   return (node) => {
-    const state = states.get(node) ?? { value: create(node) };
-    states.set(node, state);
-    return state.value;
+    const known = states.get(node);
+    if (known !== undefined) return known.value;
+    const value = create(node);
+    states.set(node, { value });
+    return value;
   };
 }
 

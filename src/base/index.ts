@@ -46,7 +46,7 @@ export {
 } from "./limits.ts";
 export { ListenError } from "./listening.ts";
 export { insertSorted, joined, takeAll } from "./lists.ts";
-export { parseLongIntegers } from "./long-integers.ts";
+export { LONG_DIGITS, parseLongIntegers } from "./long-integers.ts";
 export { type ConfigurationFields, type MemberFields, readMember } from "./membership.ts";
 export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
@@ -61,6 +61,7 @@ export {
   mapFields,
   POLICY_FIELDS,
 } from "./policy-fields.ts";
+export { printString } from "./print-string.ts";
 export { Prng } from "./prng.ts";
 export { countOf, formatBytes } from "./quantities.ts";
 export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";

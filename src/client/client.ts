@@ -6,14 +6,17 @@ import { resetClock } from "./admin/clock.ts";
 import { enableDatabases } from "./admin/databases.ts";
 import { listMembers, makeChange, openBackup, planChange, transfer } from "./admin/operations.ts";
 import { Usage } from "./billing/usage.ts";
-import type { HttpRequest, HttpResponse } from "./connection/attempt.ts";
+import type { HttpResponse } from "./connection/attempt.ts";
 import { Caller, type CallerOptions, type Effect } from "./connection/call.ts";
+import { globalTransport } from "./connection/dispatcher.ts";
 import { randomId } from "./connection/random-id.ts";
 import { ISOLATES_REQUESTS } from "./connection/runtime.ts";
 import { Sessions } from "./connection/session.ts";
 import { clusterEvents, watch } from "./connection/stream.ts";
 import { withToken } from "./connection/token.ts";
-import { fetchTrusting } from "./connection/trust.ts";
+import type { HttpRequest } from "./connection/transport.ts";
+import { fetchTransport, type Transport } from "./connection/transport.ts";
+import { trustingTransport } from "./connection/trust.ts";
 import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./counters/combine.ts";
 import { decodeHolds, type Holds, type HoldsOptions } from "./counters/held.ts";
 import {
@@ -144,11 +147,10 @@ type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOper
 /** The server's rule for idempotency keys: printable ASCII, with spaces allowed only inside. */
 const IDEMPOTENCY_KEY = /^[\x21-\x7e](?:[\x20-\x7e]{0,253}[\x21-\x7e])?$/;
 
-function selectFetch({ fetch: given, ca }: ClientOptions): typeof fetch {
+function selectTransport({ fetch: given, ca }: ClientOptions): Transport {
   if (given !== undefined && ca !== undefined) throw new RangeError("specify either fetch or ca, not both");
-  if (ca !== undefined) return fetchTrusting(ca);
-  // Browsers require fetch to be called on the global object.
-  return given ?? ((input, init) => fetch(input, init));
+  if (ca !== undefined) return trustingTransport(ca);
+  return given ? fetchTransport(given) : globalTransport();
 }
 
 export class RaftallyClient {
@@ -188,7 +190,7 @@ export class RaftallyClient {
     this.#scanTimeoutMs = options.timeoutMs ?? SCAN_WAIT_MS;
     this.#options = {
       urls: [...new Set(options.urls.map(parseBaseUrl))],
-      fetch: withToken(selectFetch(options), options.token),
+      transport: withToken(selectTransport(options), options.token),
       timeoutMs: milliseconds("timeoutMs", options.timeoutMs ?? 10_000),
       attemptTimeoutMs: milliseconds("attemptTimeoutMs", options.attemptTimeoutMs ?? 1_500),
       backoffMsMin: milliseconds("backoffMsMin", options.backoffMsMin ?? 50),

@@ -17,7 +17,7 @@ export interface ClientOptions {
    * to a sharding proxy, so the client keeps to them.
    */
   readonly urls: readonly string[];
-  /** Defaults to the global `fetch`. */
+  /** Sends every request. By default, the client uses the global `fetch`, or in Node.js its dispatcher while both are unchanged. */
   readonly fetch?: typeof fetch;
   /**
    * The certificate authorities to trust for https instead of the built-in ones, as PEM text (not a file name). Works

@@ -175,7 +175,7 @@ export {
   InvalidCommand,
   requiredVersion,
 } from "./proposal/admission.ts";
-export { type Combined, Combiner, outcomeOf, type Ticket } from "./proposal/combiner.ts";
+export { type Combined, Combiner, isRefusedWithOthers, outcomeOf, type Ticket } from "./proposal/combiner.ts";
 export {
   clampToInt64,
   idempotencyKeyProblem,

@@ -103,9 +103,10 @@ it("splits a request without the JSON parser only where both agree", () => {
     calls: [
       { path: INCREMENT, headers: {}, body: { by: -12 } },
       { path: "/v1/limit", headers: { "raftally-session": "id=1" }, body: { policy: "a", subject: "}},{" } },
+      { path: INCREMENT, headers: { "idempotency-key": '"k-1"' }, body: {} },
     ],
   });
-  expect(splitUsualCalls(text)).toHaveLength(2);
+  expect(splitUsualCalls(text)).toHaveLength(3);
   const edit = fc.tuple(fc.nat(text.length), fc.nat(3), fc.constantFrom("", ...'"\\{}[],:0a \n', "]}"));
   const property = fc.property(fc.array(edit, { maxLength: 2 }), (edits) => {
     const edited = edits.reduce(
@@ -119,4 +120,26 @@ it("splits a request without the JSON parser only where both agree", () => {
       );
   });
   fc.assert(property, { seed: 1, numRuns: 5_000 });
+});
+
+it("reads the usual event like the same fields in another order", async () => {
+  const [usual, other] = [new LimitBench(), new LimitBench()];
+  for (const bench of [usual, other]) await bench.put("tokens", { max: 5, per: "month" });
+  const text = (...more: string[]) =>
+    fc.oneof({ arbitrary: fc.string({ maxLength: 3 }), weight: 3 }, fc.constantFrom(...more));
+  const fields = {
+    policy: fc.constantFrom("tokens", "tokens", "tokens", ".a", "other"),
+    subject: text("é", "a".repeat(600)),
+    by: fc.constantFrom(0, 7, -1, 1.5, 999_999_999_999_999),
+    event: text("e".repeat(512), "e".repeat(513)),
+    label: text("l".repeat(64), "l".repeat(65)),
+  };
+  const events = fc.record(fields, { requiredKeys: ["policy", "subject", "event"] });
+  for (const { policy, subject, by, event, label } of fc.sample(events, { seed: 1, numRuns: 300 })) {
+    const [expected] = await run(other, [{ path: "/v1/usage", body: { label, event, by, subject, policy } }]);
+    const [result] = await run(usual, [{ path: "/v1/usage", body: { policy, subject, by, event, label } }]);
+    expect({ ...result?.body, instance: "" }).toEqual({ ...expected?.body, instance: "" });
+  }
+  const report = "/v1/usage?policy=tokens&groupBy=label";
+  expect((await usual.ok("GET", report))["usage"]).toEqual((await other.ok("GET", report))["usage"]);
 });

@@ -109,6 +109,8 @@ describe("the lane", () => {
     ["a token", `${HEAD}Authorization: Bearer abc\r\n\r\n`],
     ["a read", "GET /v1/counters/a%2Fb?consistency=stale HTTP/1.1\r\nhost: [::1]:4000\r\n\r\n"],
     ["a gateway's check", "GET /v1/policies/api/gate?header=X-Real-IP&cost=2 HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["shared calls", "POST /v1/calls HTTP/1.1\r\nHost: x\r\n\r\n"],
+    ["a client's read of the members", "GET /v1/cluster HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["a connection that goes on", `${HEAD}connection: Keep-Alive\r\n\r\n`],
   ])("takes a request with %s", (_, request) => {
     const { socket, say } = laneWith(AT_ONCE);
@@ -259,6 +261,31 @@ describe("a connection in the lane", () => {
     };
     return held;
   }
+
+  it("streams the results of shared calls past a slow one, and then takes the next request", async () => {
+    const held = holdWrites();
+    const body = JSON.stringify({ calls: [{ path: INCREMENT }, { path: "/v1/é" }] });
+    const socket = connect(server.port, "127.0.0.1");
+    let received = "";
+    socket.setEncoding("latin1").on("data", (text) => {
+      received += text;
+    });
+    socket.write(
+      `POST /v1/calls HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
+    );
+    await expect.poll(() => received.includes('{"call":1,"status":404')).toBe(true);
+    held.shift()?.();
+    await expect.poll(() => received.endsWith("\r\n0\r\n\r\n")).toBe(true);
+    const [head, ...chunks] = received.split(/\r\n\r\n(?=.)|(?<=\n)\r\n/).map((part) => part.split("\r\n"));
+    expect(head).toContain("Transfer-Encoding: chunked");
+    for (const [size = "", data = ""] of chunks) expect(Number.parseInt(size || "0", 16)).toBe(data.length);
+    expect(JSON.parse(chunks.map(([, data]) => data).join(""))).toMatchObject({
+      results: [{ call: 1 }, { call: 0, status: 200 }],
+    });
+    socket.write("GET /v1/counters/hits HTTP/1.1\r\nHost: x\r\n\r\n");
+    await expect.poll(() => received.endsWith("}") && received.includes("Content-Length")).toBe(true);
+    socket.destroy();
+  });
 
   it("carries out what a client sends before it ends its side, too", async () => {
     const held = holdWrites();

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import express from "express";
 import { type Context, Hono } from "hono";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { CannotSend } from "../../src/client/connection/attempt.ts";
+import { CannotSend } from "../../src/client/connection/transport.ts";
 import {
   type ClientOptions,
   fetchRateLimit,

@@ -254,3 +254,16 @@ it("answers a call while others of its request are slow, time out or are aborted
   expect(await slow).toMatchObject({ value: 1n, replayed: false });
   expect(spy).toHaveBeenCalledTimes(1);
 });
+
+it("gives up a slow call at its timeout, after another call with the same timeout has finished", async () => {
+  const { cluster, client } = await startSharing();
+  onTestFinished(delaySlowWrites(cluster.service));
+  const errors: unknown[] = [];
+  const call = (subject: string, timeoutMs: number) =>
+    client
+      .limit({ policy: "api", subject }, { timeoutMs })
+      .catch((error) => errors.push([subject, error.name]));
+  void Promise.all([call("fast", 500), call("slow", 500)]);
+  await call("slower", 1_000);
+  expect(errors).toContainEqual(["slow", "OutcomeUnknown"]);
+});

@@ -52,6 +52,23 @@ describe("the responses that a session remembers", () => {
     expect(run(add("a"), place(1, 10, 2))).toMatchObject({ replayed: false, results: [{ value: 1n }] });
   });
 
+  it("are limited in the same way within one entry", () => {
+    const items = [
+      ...Array.from({ length: 10 }, (_, at) => item(LARGE, place(1, at + 1, 1))),
+      item(add("a"), place(1, 10, 2)),
+    ];
+    const outcomes = applyPayload(
+      table,
+      { format: 3, elapsed: 0, time: 1, periods: periodsAt(1), items },
+      LIMITS,
+    );
+    expect([8, 9, 10].map((at) => outcomeOf(outcomes, ticketAt(at)).kind)).toEqual([
+      "done",
+      "refused",
+      "done",
+    ]);
+  });
+
   it("never block the first unanswered request", () => {
     fill(2, 1);
     expect(run(add("a"), place(1, 1, 1))).toMatchObject({ kind: "done" });

@@ -1,5 +1,5 @@
 /**
- * The fast lane is a minimal HTTP parser for the most frequent requests: small ones that concern one counter or limit. Node's
+ * The fast lane is a minimal HTTP parser for the most frequent requests: small ones that count or check. Node's
  * own HTTP server would account for more than half of the time spent on such a request.
  *
  * The fast lane handles a request only if it arrives complete and alone in one chunk, and no header changes the
@@ -33,9 +33,12 @@ export interface LaneOptions {
 /** A request with more bytes than this is left to Node's HTTP server. */
 const REQUEST_BYTES_MAX = 8_192;
 
-/** Matches the request line of a request below /v1/counters/, or of a limit check. Those routes have bounded responses and never stream. */
+/**
+ * Matches the request line of the routes that an application calls, whose responses are bounded. The client reads
+ * `/v1/cluster` every second, which would otherwise take each of its connections out of the lane.
+ */
 const REQUEST_LINE =
-  /^(GET|POST|PUT|DELETE) (\/v1\/(?:counters\/[\w.~:@%+,;=!*()/?&-]+|limit|policies\/[\w.-]+\/gate\?[\w=&-]+)) HTTP\/1\.1\r\n/;
+  /^(GET|POST|PUT|DELETE) (\/v1\/(?:counters\/[\w.~:@%+,;=!*()/?&-]+|limit|usage|calls|sessions|cluster|policies\/[\w.-]+\/gate\?[\w=&-]+)) HTTP\/1\.1\r\n/;
 /**
  * Matches one header line, in the strictest syntax. The value must start with a visible character. Otherwise two parts
  * of the pattern could match the same spaces, and a long run of spaces would cause slow backtracking.
@@ -43,6 +46,7 @@ const REQUEST_LINE =
 const HEADER = /([A-Za-z][A-Za-z0-9-]*):[\t ]*((?:[!-~][\t -~]*)?)\r\n/y;
 /** Matches a character that Node's server refuses in the value of a response header. */
 const INVALID_IN_HEADER = /[^\t -~\x80-\xff]/;
+const LINE_END = Buffer.from("\r\n");
 const KEEP_ALIVE = /^keep-alive$/i;
 const LENGTH = /^\d{1,4}$/;
 /**
@@ -303,9 +307,10 @@ class LaneResponse {
   shouldKeepAlive: boolean = true;
   headersSent: boolean = false;
   writableFinished: boolean = false;
+  readonly writable: boolean = true;
   readonly #idleMs: number;
   readonly #hooks: ResponseHooks;
-  #onAbandoned: (() => void) | undefined;
+  #onAbandoned: (() => void)[] = [];
   #status: number = 200;
   #headers: OutgoingHttpHeaders = {};
   readonly #written: Uint8Array[] = [];
@@ -323,15 +328,15 @@ class LaneResponse {
 
   /** Supports only the `close` event, which fires if the client disconnects before the response. */
   on(event: string, listener: () => void): void {
-    if (event === "close") this.#onAbandoned = listener;
+    if (event === "close") this.#onAbandoned.push(listener);
   }
 
-  off(): void {
-    this.#onAbandoned = undefined;
+  off(_event: string, listener: () => void): void {
+    this.#onAbandoned = this.#onAbandoned.filter((other) => other !== listener);
   }
 
   abandon(): void {
-    this.#onAbandoned?.();
+    for (const listener of this.#onAbandoned) listener();
   }
 
   writeHead(status: number, headers: OutgoingHttpHeaders = {}): void {
@@ -339,17 +344,25 @@ class LaneResponse {
     this.#headers = headers;
   }
 
+  /** Begins a chunked response, as `/v1/calls` does if a call is slow. */
+  flushHeaders(): void {
+    if (!this.headersSent && !this.socket.destroyed) this.socket.write(this.#head(undefined), "latin1");
+  }
+
   write(bytes: Uint8Array): boolean {
-    this.#written.push(bytes);
+    if (!this.headersSent) this.#written.push(bytes);
+    else if (bytes.length > 0 && !this.socket.destroyed)
+      this.socket.write(Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, LINE_END]));
     return true;
   }
 
   end(body: string | Uint8Array = ""): void {
-    if (this.headersSent || this.socket.destroyed) return;
-    this.headersSent = true;
-    if (this.#hooks.hasMoreInput()) this.shouldKeepAlive = true;
+    if (this.writableFinished || this.socket.destroyed) return;
     const { socket } = this;
-    if (typeof body === "string" && this.#written.length === 0) {
+    if (this.headersSent) {
+      this.write(Buffer.from(body as Uint8Array));
+      socket.write("0\r\n\r\n");
+    } else if (typeof body === "string" && this.#written.length === 0) {
       const bytes = Buffer.byteLength(body);
       // Node writes an ASCII body faster as latin1, which needs no encoding.
       socket.write(this.#head(bytes) + body, bytes === body.length ? "latin1" : "utf8");
@@ -368,7 +381,9 @@ class LaneResponse {
     this.socket.destroy();
   }
 
-  #head(bytes: number): string {
+  /** @param bytes - undefined for a chunked body. */
+  #head(bytes: number | undefined): string {
+    if (this.#hooks.hasMoreInput()) this.shouldKeepAlive = true;
     let head = `HTTP/1.1 ${this.#status} ${STATUS_CODES[this.#status]}\r\n`;
     let hasLength = this.#status === 204 || this.#status === 304;
     for (const name in this.#headers) {
@@ -377,7 +392,9 @@ class LaneResponse {
       else head += formatHeader(name, value);
       if (name.length === 14 && name.toLowerCase() === "content-length") hasLength = true;
     }
-    if (!hasLength) head += `Content-Length: ${bytes}\r\n`;
+    if (!hasLength)
+      head += bytes === undefined ? "Transfer-Encoding: chunked\r\n" : `Content-Length: ${bytes}\r\n`;
+    this.headersSent = true;
     const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(this.#idleMs / 1_000)}\r\n`;
     return `${head}Date: ${dateNow()}\r\n${this.shouldKeepAlive ? keepAlive : "Connection: close\r\n"}\r\n`;
   }

@@ -1,6 +1,6 @@
 /** Parses JSON without rounding. A number that a double cannot hold exactly is never converted to a double. */
 
-import { duplicateName, parseLongIntegers } from "../../base/index.ts";
+import { duplicateName, LONG_DIGITS, parseLongIntegers } from "../../base/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { whyNotJson } from "./unreadable.ts";
 
@@ -31,11 +31,6 @@ export function printJson(value: unknown): string {
   }
 }
 
-/**
- * Matches 16 consecutive digits, which may be a number that a double cannot hold exactly. Shorter integers are always
- * exact.
- */
-const LONG = /[0-9]{16}/;
 /**
  * Matches a number in value position that has a fraction or an exponent, or has too many digits for 64 bits.
  * Its colon follows a name, unlike those in a timestamp.
@@ -70,7 +65,7 @@ export function parseJson(text: string): unknown {
 function parseText(text: string): unknown {
   try {
     if (NO_INTEGER.test(text)) return parseWithSource(text, reviveNumber);
-    if (!LONG.test(text)) return JSON.parse(text) as unknown;
+    if (!LONG_DIGITS.test(text)) return JSON.parse(text) as unknown;
     return parseLongIntegers(text) ?? parseWithSource(text, reviveNumber);
   } catch (error) {
     if (error instanceof RangeError) throw new ProblemError("INVALID_JSON", "the body is nested too deeply");

@@ -39,7 +39,7 @@ class ParsedCall {
 const [HEAD, TAIL] = ['{"calls":[', "]}"];
 /** Matches a call as the client writes it, with a flat body in printable ASCII, and the comma or the end that follows. */
 const USUAL_CALL =
-  /\{"path":"([!#-[\]-~]*)","headers":\{(?:"raftally-session":"([\w=, ]*)")?\},"body":(\{(?:"\w+":(?:"[ !#-[\]-~]*"|-?[1-9]\d*)(?:,(?=")|(?=\}))){0,16}\})\}(?:,(?=\{)|(?=\]\}$))/y;
+  /\{"path":"([!#-[\]-~]*)","headers":\{(?:"raftally-session":"([\w=, ]*)"|"idempotency-key":"\\"([ !#-[\]-~]*)\\"")?\},"body":(\{(?:"\w+":(?:"[ !#-[\]-~]*"|-?[1-9]\d*)(?:,(?=")|(?=\}))){0,16}\})\}(?:,(?=\{)|(?=\]\}$))/y;
 
 /** Splits a request without parsing the bodies, which their routes parse anyway. Returns undefined if any call is unusual. */
 export function splitUsualCalls(text: string): unknown[] | undefined {
@@ -49,7 +49,10 @@ export function splitUsualCalls(text: string): unknown[] | undefined {
   do {
     const match = USUAL_CALL.exec(text);
     if (match === null || calls.length === CALLS_MAX) return undefined;
-    calls.push(new ParsedCall(match[1] ?? "", { "raftally-session": match[2] }, match[3]));
+    const key = match[3] === undefined ? undefined : `"${match[3]}"`;
+    calls.push(
+      new ParsedCall(match[1] ?? "", { "raftally-session": match[2], "idempotency-key": key }, match[4]),
+    );
   } while (!text.startsWith(TAIL, USUAL_CALL.lastIndex));
   return calls;
 }

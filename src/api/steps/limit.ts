@@ -1,6 +1,6 @@
 /** Responds to the HTTP requests that have one limit check, and formats verdicts. */
 
-import { defined, INT64_MAX, LIMITER_VERSION } from "../../base/index.ts";
+import { defined, INT64_MAX, LIMITER_VERSION, printString } from "../../base/index.ts";
 import type { NodeRefusal } from "../../node/service/index.ts";
 import { availableAmount, isRefusal, type Verdict } from "../../state-machine/index.ts";
 import type { Call } from "../http/call.ts";
@@ -84,7 +84,7 @@ function usageFields(verdict: Verdict, time: number): string {
     resetAt === undefined
       ? '"resetAt":null,"resetAfterMs":null'
       : `"resetAt":"${formatTimestamp(resetAt)}","resetAfterMs":${Math.max(0, resetAt - time)}`;
-  return `${amounts}${block},${reset},"windowMs":${windowMs}${counter === undefined ? "" : `,"key":${JSON.stringify(counter)}`}`;
+  return `${amounts}${block},${reset},"windowMs":${windowMs}${counter === undefined ? "" : `,"key":${printString(counter)}`}`;
 }
 
 /** Every other algorithm has a counter or a window. */

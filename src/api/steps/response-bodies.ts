@@ -3,7 +3,7 @@
  * `exactJson`. Tests validate those bodies against src/node/schemas, and the compiler checks all others.
  */
 
-import { TIMESTAMP_MS_MAX } from "../../base/index.ts";
+import { printString, TIMESTAMP_MS_MAX } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import type {
   MemberStatus,
@@ -26,13 +26,6 @@ export interface Position {
   readonly term: number;
 }
 
-/** Matches keys that need no escaping in JSON, which is nearly all of them. */
-const PLAIN = /^[ !#-[\]-~]*$/;
-
-function quoted(key: string): string {
-  return PLAIN.test(key) ? `"${key}"` : JSON.stringify(key);
-}
-
 /** Like `JSON.stringify`, but writes a bigint as an integer. */
 export function exactJson(value: object): string {
   // The ES2023 types lack `JSON.rawJSON`.
@@ -43,7 +36,7 @@ export function exactJson(value: object): string {
 }
 
 function counterFields({ key, value, held, revision, expiresAt }: CounterRow): string {
-  return `"key":${quoted(key)},"value":${value}${heldField(held)},"revision":${revision}${expiryField(expiresAt)}`;
+  return `"key":${printString(key)},"value":${value}${heldField(held)},"revision":${revision}${expiryField(expiresAt)}`;
 }
 
 export function heldField(held: bigint | undefined): string {
@@ -116,7 +109,7 @@ export function batchText({ results }: Pick<DoneOutcome, "results">, at: Positio
   let list = "";
   for (const result of results) {
     const { key, value, held, revision, changed, expiresAt } = result;
-    list += `,{"key":${quoted(key)},"value":${formatValue(value)}${heldField(held)},"revision":${revision}`;
+    list += `,{"key":${printString(key)},"value":${formatValue(value)}${heldField(held)},"revision":${revision}`;
     list += `${expiryField(expiresAt)},"changed":${changed}${optionalFields(result)}}`;
   }
   const warnings = warning === undefined ? "" : `,"warnings":[${JSON.stringify(warning)}]`;
@@ -206,7 +199,7 @@ export function holdsText(page: HoldsFields, at: Position, ageMs: number | undef
   const counter = counterFields({ key: page.key, value: 0n, revision: 0, ...page.row, held: 0n });
   const list = page.holds.map(
     ({ id, by, expiresAt, isExpired }) =>
-      `{"once":${quoted(id)},"by":${by}${expiryField(expiresAt)}${isExpired ? ',"expired":true' : ""}}`,
+      `{"once":${printString(id)},"by":${by}${expiryField(expiresAt)}${isExpired ? ',"expired":true' : ""}}`,
   );
   const next = page.next === undefined ? "" : `"next":"${page.next}",`;
   const holds = `"held":${page.held},"count":${page.count},"holds":[${list.join(",")}]`;

@@ -1,6 +1,6 @@
 import { TOKEN_NAME } from "../../base/index.ts";
-import type { HttpRequest } from "../connection/attempt.ts";
 import type { Caller } from "../connection/call.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import { PERMISSIONS } from "../encoding/arguments.ts";
 import { type CallLimits, formatTime } from "../encoding/checks.ts";
 import { decodeAccess, decodeNewToken, decodeTokens } from "../encoding/decode.ts";

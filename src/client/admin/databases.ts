@@ -1,5 +1,5 @@
-import type { HttpRequest } from "../connection/attempt.ts";
 import type { Caller } from "../connection/call.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import type { CallLimits } from "../encoding/checks.ts";
 import type { Json } from "../encoding/json.ts";
 import { anyObject } from "../encoding/readers.ts";

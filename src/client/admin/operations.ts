@@ -1,6 +1,6 @@
 import { NODE_ID } from "../../base/index.ts";
-import type { HttpRequest } from "../connection/attempt.ts";
 import type { Caller } from "../connection/call.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import { CHANGES, checkVariant } from "../encoding/arguments.ts";
 import type { CallLimits } from "../encoding/checks.ts";
 import {

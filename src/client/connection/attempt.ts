@@ -6,21 +6,14 @@ import { lenient, lenientFields, object, pick, string } from "../encoding/reader
 import * as wire from "../encoding/wire.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
 import { isCrossOrigin } from "./runtime.ts";
-
-export interface HttpRequest {
-  readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  readonly path: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string;
-  /** If set, the body of a 2xx response is returned as a stream. */
-  readonly streamed?: true;
-  /** Whether an attempt may outlast its timeout while the node is ready. */
-  readonly isSlow?: true;
-  /** A node never redirects a shared request. Its response is returned as a stream if the length is unknown. */
-  readonly isShared?: true;
-  /** Set if `POST /v1/calls` can carry the request. A proxy may choose the cluster by the path of a `keyed` request. */
-  readonly shareable?: "always" | "keyed";
-}
+import {
+  Abort,
+  HIDDEN_REDIRECT,
+  type HttpRequest,
+  NotSent,
+  type Reply,
+  type Transport,
+} from "./transport.ts";
 
 /** The server did not act on the request, and named another base URL. */
 export interface Redirect {
@@ -55,16 +48,8 @@ export type AttemptResult =
 
 export type HttpResponse = Extract<AttemptResult, { kind: "response" }>;
 
-/** A `fetch` wrapper throws this if it failed before sending the request. */
-export class NotSent extends Error {
-  override readonly name: string = "NotSent";
-}
-
-/** A {@link NotSent} whose cause is permanent, so the call fails without waiting for its deadline. */
-export class CannotSend extends NotSent {}
-
 export interface AttemptOptions {
-  readonly fetch: typeof fetch;
+  readonly transport: Transport;
   readonly timeoutMs: number;
   /** The time until the call's deadline, for which a slow request may wait. */
   readonly leftMs?: number;
@@ -82,8 +67,8 @@ export async function attempt(
   options: AttemptOptions,
 ): Promise<AttemptResult> {
   const { silentSinceMs = performance.now() } = options;
-  const controller = new AbortController();
-  const stop = (): void => controller.abort();
+  const abort = new Abort();
+  const stop = abort.abort;
   const isPatient = request.isSlow === true && options.leftMs !== undefined;
   const timer = setTimeout(stop, isPatient ? options.leftMs : options.timeoutMs);
   const endProbes = isPatient ? probeWhileWaiting(base, options, stop) : undefined;
@@ -92,12 +77,15 @@ export async function attempt(
   try {
     if (options.signal?.aborted === true) return { kind: "notSent", reason: "aborted", cause: undefined };
     const sent = options.forward === true ? preferForwarding(base, request) : request;
-    const result = await send(base, sent, options.fetch, controller.signal);
-    isStreaming = result.kind === "response" && result.stream !== undefined;
-    return result;
+    const reply = await options.transport(base, sent, abort);
+    // Browsers hide the target of a redirect, so ask the node for the leader. Letting the browser follow the redirect
+    // would not work: a cross-origin redirect sets Origin to "null", which no node allows.
+    if (reply.status === HIDDEN_REDIRECT) return await findLeader(base, options.transport, abort);
+    isStreaming = typeof reply.body !== "string";
+    return readReply(base, request, reply);
   } catch (cause) {
     if (cause instanceof NotSent) return { kind: "notSent", reason: cause.message, cause };
-    if (controller.signal.aborted)
+    if (abort.isAborted)
       return { kind: "lost", reason: describeSilence(options.signal, silentSinceMs), cause };
     const code = findErrorCode(cause);
     const neverSent =
@@ -124,21 +112,23 @@ export function describeSilence(signal: AbortSignal | undefined, silentSinceMs: 
  */
 function probeWhileWaiting(
   base: string,
-  { fetch: fetchFn, timeoutMs }: AttemptOptions,
+  { transport, timeoutMs }: AttemptOptions,
   onSilence: () => void,
 ): () => void {
-  const ended = new AbortController();
+  const pending = new Set<Abort>();
   let silence = setTimeout(onSilence, timeoutMs);
   const probe = async (): Promise<void> => {
-    const response = await fetchFn(`${base}/readyz`, { signal: ended.signal, redirect: "manual" });
-    await response.text();
-    if (!response.ok || ended.signal.aborted) return;
+    const abort = new Abort();
+    pending.add(abort);
+    const request = { method: "GET", path: "/readyz", headers: {} } as const;
+    const { status } = await transport(base, request, abort).finally(() => pending.delete(abort));
+    if (status !== 200 || abort.isAborted) return;
     clearTimeout(silence);
     silence = setTimeout(onSilence, timeoutMs);
   };
   const probes = setInterval(() => void probe().catch(() => undefined), timeoutMs / 3);
   return () => {
-    ended.abort();
+    for (const { abort } of pending) abort();
     clearTimeout(silence);
     clearInterval(probes);
   };
@@ -153,52 +143,32 @@ function preferForwarding(base: string, request: HttpRequest): HttpRequest {
   return { ...request, headers: { ...request.headers, prefer: "forward" } };
 }
 
-async function send(
+function readReply(
   base: string,
-  request: HttpRequest,
-  fetchFn: typeof fetch,
-  signal: AbortSignal,
-): Promise<AttemptResult> {
-  const init: RequestInit = {
-    method: request.method,
-    headers: { ...request.headers },
-    signal,
-    redirect: "manual",
-  };
-  // With these two options, `fetch` does not copy the request and its body (Fetch, "HTTP-network-or-cache fetch").
-  if (request.isShared) Object.assign(init, { redirect: "error", window: null });
-  if (request.body !== undefined) init.body = request.body;
-  const response = await fetchFn(base + request.path, init);
-  // Browsers hide the target of a redirect, so ask the node for the leader. Letting the browser follow the redirect
-  // would not work: a cross-origin redirect sets Origin to "null", which no node allows.
-  if (response.type === "opaqueredirect") return findLeader(base, fetchFn, signal);
-  const respondingBase = response.redirected
-    ? (redirectBase(response.url, base, request.path) ?? base)
-    : base;
-  const { status, headers, body } = response;
-  const isStream = request.streamed ?? (request.isShared && !headers.has("content-length"));
-  if (isStream && response.ok && body !== null) {
+  { path }: HttpRequest,
+  { status, headers, body, redirectedTo }: Reply,
+): AttemptResult {
+  const respondingBase = (redirectedTo && redirectBase(redirectedTo, base, path)) || base;
+  if (typeof body !== "string")
     return { kind: "response", status, headers, json: undefined, base: respondingBase, stream: body };
-  }
-  const text = await response.text();
-  const location = headers.get("location");
-  if (status === 307 && location !== null) {
-    const to = redirectBase(location, base, request.path);
-    if (to !== undefined) return { kind: "redirect", to, isBare: isBareRedirect(tryParse(text)) };
-  }
-  return { kind: "response", status, headers, json: tryParse(text), base: respondingBase };
+  const json = tryParse(body);
+  const location = status === 307 ? headers.get("location") : null;
+  const to = location === null ? undefined : redirectBase(location, base, path);
+  if (to !== undefined) return { kind: "redirect", to, isBare: isBareRedirect(json) };
+  return { kind: "response", status, headers, json, base: respondingBase };
 }
 
 /**
  * Asks the node at `base` who the leader is, when the browser has hidden the target of its redirect. Nodes redirect
  * only to the leader.
  */
-async function findLeader(base: string, fetchFn: typeof fetch, signal: AbortSignal): Promise<AttemptResult> {
+async function findLeader(base: string, transport: Transport, abort: Abort): Promise<AttemptResult> {
   const reason = "it is not the leader, and did not name the leader";
   try {
     const headers = { accept: "application/json" };
-    const response = await fetchFn(`${base}/v1/cluster`, { headers, signal });
-    const redirect = response.ok ? decodeLeaderRedirect(tryParse(await response.text())) : undefined;
+    const { status, body } = await transport(base, { method: "GET", path: "/v1/cluster", headers }, abort);
+    const redirect =
+      status === 200 && typeof body === "string" ? decodeLeaderRedirect(tryParse(body)) : undefined;
     return redirect ?? { kind: "leaderUnknown", reason };
   } catch {
     return { kind: "leaderUnknown", reason };

@@ -15,11 +15,10 @@ import {
   Unavailable,
 } from "../errors.ts";
 import {
+  type AttemptOptions,
   type AttemptResult,
   attempt,
-  CannotSend,
   distrust,
-  type HttpRequest,
   type HttpResponse,
   type Redirect,
 } from "./attempt.ts";
@@ -28,6 +27,7 @@ import { Nodes } from "./nodes.ts";
 import { isCrossOrigin } from "./runtime.ts";
 import { Sharing } from "./sharing.ts";
 import { sleep } from "./sleep.ts";
+import { CannotSend, type HttpRequest } from "./transport.ts";
 
 export interface CallerOptions extends DiscoveryOptions {
   readonly urls: readonly string[];
@@ -128,7 +128,33 @@ interface CallProgress {
   last: Retry | undefined;
 }
 
-type RoundResult<T> = { readonly done: T } | { readonly retryAfterMs: number; readonly retryable: boolean };
+/** A round tries each node once, starting with the likely leader, until one gives a definite response. */
+interface Round {
+  /** Counts from 0. */
+  readonly number: number;
+  readonly queue: string[];
+  readonly failed: string[];
+  readonly redirectedBy: string[];
+  retryAfterMs: number;
+  retryable: boolean;
+}
+
+function newProgress(nowMs: number, timeoutMs: number): CallProgress {
+  return {
+    deadline: nowMs + timeoutMs,
+    lastAttemptMsMin: Math.min(LAST_ATTEMPT_MS_MIN, timeoutMs / 4),
+    attempts: [],
+    silentSinceMs: undefined,
+    unknownSinceMs: undefined,
+    last: undefined,
+  };
+}
+
+function nextNode({ queue, failed }: Round): string | undefined {
+  let base = queue.shift();
+  while (base !== undefined && failed.includes(base)) base = queue.shift();
+  return base;
+}
 
 /** Runs the calls of one client. Each call starts at the node that responded last or was named as the leader. */
 export class Caller {
@@ -151,41 +177,59 @@ export class Caller {
    * @throws {OutcomeUnknown} if a write may have been applied.
    * @throws the signal's reason if the call is aborted before anything may have been applied.
    */
-  run<T>(call: CallSpec<T>): Promise<T> {
+  async run<T>(call: CallSpec<T>): Promise<T> {
     const key = call.effect.kind === "once" ? call.effect.idempotencyKey : undefined;
-    if (key === undefined) return this.#run(call);
-    const keys = this.#unknownKeys;
-    return this.#run(keys.has(key) ? { ...call, isRepeat: true } : call).catch((error: unknown) => {
-      if (error instanceof OutcomeUnknown) keys.add(key);
-      if (keys.size > UNKNOWN_KEYS_MAX) keys.delete(keys.values().next().value ?? key);
+    const isRepeat = call.isRepeat === true || (key !== undefined && this.#unknownKeys.has(key));
+    let nowMs = performance.now();
+    const progress = newProgress(nowMs, call.timeoutMs ?? this.#options.timeoutMs);
+    // The steps of a successful attempt are not `async`, because each promise costs CPU time.
+    try {
+      for (let round = this.#newRound(0); ; nowMs = performance.now()) {
+        const base = nextNode(round);
+        const leftMs = Math.ceil(progress.deadline - nowMs);
+        if (base === undefined || !mayAttempt(call, progress, leftMs)) {
+          await this.#backOff(call, progress, round);
+          round = this.#newRound(round.number + 1);
+          continue;
+        }
+        const attemptMs = call.attemptTimeoutMs ?? this.#options.attemptTimeoutMs;
+        const options = {
+          timeoutMs: Math.min(leftMs, attemptMs * 2 ** Math.min(round.number, 8)),
+          leftMs,
+          forward: this.#discovery.prefersForwarding,
+          transport: this.#options.transport,
+          signal: call.signal,
+          silentSinceMs: progress.silentSinceMs?.get(base) ?? nowMs,
+        };
+        const isRetry = (isRepeat || progress.unknownSinceMs !== undefined) && hasToken(call);
+        const request = toRequest(call, isRetry && (await this.#mayMarkRetry(base, call, options.timeoutMs)));
+        const result = await this.#send(base, request, options);
+        if (result.kind === "lost")
+          progress.silentSinceMs = new Map(progress.silentSinceMs).set(base, options.silentSinceMs);
+        else progress.silentSinceMs?.delete(base);
+        const verdict = classify(result, call.decode);
+        record(progress, base, verdict);
+        this.#noteResponse(base, verdict);
+        if (verdict.kind === "done") return verdict.value;
+        if (verdict.kind === "refused") throw refusal(call, progress, verdict);
+        round.retryable ||= verdict.kind === "redirect" || verdict.retryable;
+        if (verdict.kind === "redirect") {
+          await this.#follow(call, progress, round, {
+            ...verdict,
+            from: base,
+            askedToForward: options.forward,
+          });
+          continue;
+        }
+        if (verdict.unknown) progress.unknownSinceMs ??= nowMs;
+        round.failed.push(base);
+        round.retryAfterMs = Math.max(round.retryAfterMs, verdict.retryAfterMs);
+      }
+    } catch (error) {
+      const keys = this.#unknownKeys;
+      if (key !== undefined && error instanceof OutcomeUnknown) keys.add(key);
+      if (keys.size > UNKNOWN_KEYS_MAX) keys.delete(keys.values().next().value ?? "");
       throw error;
-    });
-  }
-
-  async #run<T>(call: CallSpec<T>): Promise<T> {
-    const { backoffMsMin, backoffMsMax } = this.#options;
-    const timeoutMs = call.timeoutMs ?? this.#options.timeoutMs;
-    const deadline = performance.now() + timeoutMs;
-    const progress: CallProgress = {
-      deadline,
-      lastAttemptMsMin: Math.min(LAST_ATTEMPT_MS_MIN, timeoutMs / 4),
-      attempts: [],
-      silentSinceMs: undefined,
-      unknownSinceMs: undefined,
-      last: undefined,
-    };
-    for (let round = 0; ; round++) {
-      const attemptMs = call.attemptTimeoutMs ?? this.#options.attemptTimeoutMs;
-      const ended = await this.#round(call, progress, attemptMs * 2 ** Math.min(round, 8));
-      if ("done" in ended) return ended.done;
-      this.#discovery.probeMembers();
-      const backoff = Math.min(backoffMsMin * 2 ** Math.min(round, 20), backoffMsMax);
-      // Add jitter, so that clients that failed together do not retry together.
-      const pause = Math.max(backoff * (0.5 + Math.random() / 2), ended.retryAfterMs);
-      const late = performance.now() + pause >= deadline;
-      if (late || !ended.retryable || isAborted(call.signal)) throw failure(call, progress);
-      await sleep(pause, call.signal);
-      if (isAborted(call.signal)) throw failure(call, progress);
     }
   }
 
@@ -195,94 +239,73 @@ export class Caller {
     this.#discovery.noteFailure();
   }
 
-  /** Tries each node once, starting with the likely leader, until one gives a definite response. */
-  async #round<T>(call: CallSpec<T>, progress: CallProgress, attemptMs: number): Promise<RoundResult<T>> {
-    const queue = this.#nodes.candidates();
-    const failed: string[] = [];
-    const redirectedBy: string[] = [];
-    let redirects = 0;
-    let retryAfterMs = 0;
-    let retryable = false;
-    for (let base = queue.shift(); base !== undefined; base = queue.shift()) {
-      if (failed.includes(base)) continue;
-      const left = Math.ceil(progress.deadline - performance.now());
-      if (!mayAttempt(call, progress, left)) break;
-      const forward = this.#discovery.prefersForwarding;
-      const verdict = await this.#attempt(base, call, progress, {
-        timeoutMs: Math.min(left, attemptMs),
-        leftMs: left,
-        forward,
-      });
-      if (verdict.kind === "done") {
-        const server = this.#nodes.isUsable(verdict.base) ? verdict.base : base;
-        if (this.#nodes.isUsable(server)) this.#nodes.prefer(server);
-        this.#discovery.refreshIfDue(server);
-        return { done: verdict.value };
-      }
-      if (verdict.kind === "refused") throw refusal(call, progress, verdict);
-      if (verdict.kind === "retry") {
-        failed.push(base);
-        retryable ||= verdict.retryable;
-        retryAfterMs = Math.max(retryAfterMs, verdict.retryAfterMs);
-        continue;
-      }
-      retryable = true;
-      redirectedBy.push(base);
-      if (++redirects > REDIRECTS_MAX) continue;
-      const route = await this.#discovery.route({
-        ...verdict,
-        from: base,
-        askedToForward: forward,
-        isLoop: redirectedBy.includes(verdict.to),
-        leftMs: progress.deadline - performance.now(),
-        signal: call.signal,
-      });
-      if (route === "follow") queue.unshift(verdict.to);
-      else if (route === "forward") queue.unshift(base);
-      else record(progress, verdict.to, classify({ kind: "notSent", ...route.unusable }, call.decode));
-    }
-    return { retryAfterMs, retryable };
+  #newRound(number: number): Round {
+    return {
+      number,
+      queue: this.#nodes.candidates(),
+      failed: [],
+      redirectedBy: [],
+      retryAfterMs: 0,
+      retryable: false,
+    };
   }
 
-  /** Sends the call's request to `base`, and records the result for the call and for the node. */
-  async #attempt<T>(
-    base: string,
-    call: CallSpec<T>,
+  /** Waits between two rounds. @throws the call's error if another round would be useless. */
+  async #backOff(call: CallSpec<unknown>, progress: CallProgress, round: Round): Promise<void> {
+    const { backoffMsMin, backoffMsMax } = this.#options;
+    this.#discovery.probeMembers();
+    const backoff = Math.min(backoffMsMin * 2 ** Math.min(round.number, 20), backoffMsMax);
+    // Add jitter, so that clients that failed together do not retry together.
+    const pause = Math.max(backoff * (0.5 + Math.random() / 2), round.retryAfterMs);
+    const late = performance.now() + pause >= progress.deadline;
+    if (late || !round.retryable || isAborted(call.signal)) throw failure(call, progress);
+    await sleep(pause, call.signal);
+    if (isAborted(call.signal)) throw failure(call, progress);
+  }
+
+  /** Decides which node the round tries after a redirect. */
+  async #follow(
+    call: CallSpec<unknown>,
     progress: CallProgress,
-    options: { readonly timeoutMs: number; readonly leftMs: number; readonly forward: boolean },
-  ): Promise<NextStep<T>> {
-    const sentMs = performance.now();
-    const silentSinceMs = progress.silentSinceMs?.get(base) ?? sentMs;
-    const { fetch: fetchFn, shareRequests } = this.#options;
-    const { timeoutMs, leftMs, forward } = options;
-    const settings = { timeoutMs, leftMs, forward, fetch: fetchFn, signal: call.signal, silentSinceMs };
-    const isRetry = call.isRepeat === true || progress.unknownSinceMs !== undefined;
-    const request = toRequest(
-      call,
-      isRetry && hasToken(call) && (await this.#mayMarkRetry(base, call, timeoutMs)),
-    );
-    const { shareable } = request;
+    { queue, redirectedBy }: Round,
+    redirect: Redirect & { readonly from: string; readonly askedToForward: boolean },
+  ): Promise<void> {
+    const { from, to } = redirect;
+    if (redirectedBy.push(from) > REDIRECTS_MAX) return;
+    const route = await this.#discovery.route({
+      ...redirect,
+      isLoop: redirectedBy.includes(to),
+      leftMs: progress.deadline - performance.now(),
+      signal: call.signal,
+    });
+    if (route === "follow") queue.unshift(to);
+    else if (route === "forward") queue.unshift(from);
+    else record(progress, to, classify({ kind: "notSent", ...route.unusable }, call.decode));
+  }
+
+  #send(base: string, request: HttpRequest, options: AttemptOptions): Promise<AttemptResult> {
+    const [{ shareable }, { shareRequests }] = [request, this.#options];
     const isOneCluster = shareRequests ?? this.#nodes.isMember(base);
     const isShared = shareable !== undefined && (shareRequests ?? (shareable === "always" || isOneCluster));
-    const result = await (isShared
-      ? this.#findSharing(base).attempt(request, settings, isOneCluster)
-      : attempt(base, request, settings));
-    if (result.kind === "lost")
-      progress.silentSinceMs = new Map(progress.silentSinceMs).set(base, silentSinceMs);
-    else progress.silentSinceMs?.delete(base);
-    const verdict = classify(result, call.decode);
-    record(progress, base, verdict);
-    if (verdict.kind !== "retry") {
-      this.#nodes.responded(base);
-      return verdict;
+    return isShared
+      ? this.#findSharing(base).attempt(request, options, isOneCluster)
+      : attempt(base, request, options);
+  }
+
+  /** Records what an attempt has shown about the node. */
+  #noteResponse(base: string, verdict: NextStep<unknown>): void {
+    if (verdict.kind === "retry") {
+      // At a configured URL, a response that is not Raftally's may come from a load balancer. Elsewhere it means that the
+      // URL does not lead to the node.
+      const isForeign = verdict.code === "UNEXPECTED_ANSWER" && !this.#nodes.isConfigured(base);
+      this.#nodes.failed(base, verdict.code === "UNREACHABLE" || isForeign);
+      return this.#discovery.noteFailure();
     }
-    // At a configured URL, a response that is not Raftally's may come from a load balancer. Elsewhere it means that the
-    // URL does not lead to the node.
-    const isForeign = verdict.code === "UNEXPECTED_ANSWER" && !this.#nodes.isConfigured(base);
-    this.#nodes.failed(base, verdict.code === "UNREACHABLE" || isForeign);
-    this.#discovery.noteFailure();
-    if (verdict.unknown) progress.unknownSinceMs ??= sentMs;
-    return verdict;
+    this.#nodes.responded(base);
+    if (verdict.kind !== "done") return;
+    const server = this.#nodes.isUsable(verdict.base) ? verdict.base : base;
+    if (this.#nodes.isUsable(server)) this.#nodes.prefer(server);
+    this.#discovery.refreshIfDue(server);
   }
 
   /** The CORS policy of nodes before release 0.5 would block a request with `Raftally-Retry`. */
@@ -300,7 +323,7 @@ export class Caller {
     if (known !== undefined) return known;
     for (const url of this.#sharing.keys()) if (!this.#nodes.knows(url)) this.#sharing.delete(url);
     const sharing = new Sharing(base, {
-      fetch: this.#options.fetch,
+      transport: this.#options.transport,
       timeoutMs: this.#options.attemptTimeoutMs,
     });
     this.#sharing.set(base, sharing);
@@ -459,6 +482,7 @@ function retryAfterHeaderMs(headers: HttpResponse["headers"]): number {
 
 /** @param isRetry - asks the cluster to remember a refusal, so that an earlier attempt cannot count after it. */
 function toRequest({ request, sessionHeader }: CallSpec<unknown>, isRetry: boolean): HttpRequest {
+  if (sessionHeader === undefined && !isRetry) return request;
   let { headers } = request;
   if (sessionHeader !== undefined) headers = { "raftally-session": sessionHeader(), ...headers };
   if (isRetry) headers = { "raftally-retry": "true", ...headers };

@@ -8,15 +8,16 @@
  */
 
 import { decodeMembers } from "../encoding/decode.ts";
-import { type AttemptResult, attempt, type HttpRequest, type Redirect } from "./attempt.ts";
+import { type AttemptResult, attempt, type Redirect } from "./attempt.ts";
 import type { Members, Nodes } from "./nodes.ts";
 import { ISOLATES_REQUESTS } from "./runtime.ts";
 import { sleep } from "./sleep.ts";
+import type { HttpRequest, Transport } from "./transport.ts";
 
 export interface DiscoveryOptions {
   /** How often the member list is refreshed while calls are made, in ms. 0 turns discovery off. */
   readonly discoverMs: number;
-  readonly fetch: typeof fetch;
+  readonly transport: Transport;
   readonly attemptTimeoutMs: number;
 }
 
@@ -174,8 +175,8 @@ export class Discovery {
   }
 
   #requestStatus(base: string): Promise<AttemptResult> {
-    const { fetch: fetchFn, attemptTimeoutMs: timeoutMs } = this.#options;
-    return attempt(base, STATUS, { fetch: fetchFn, timeoutMs, signal: undefined });
+    const { transport, attemptTimeoutMs: timeoutMs } = this.#options;
+    return attempt(base, STATUS, { transport, timeoutMs, signal: undefined });
   }
 }
 

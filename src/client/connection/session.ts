@@ -12,8 +12,9 @@
 import type { CallLimits } from "../encoding/checks.ts";
 import { decodeSession } from "../encoding/decode.ts";
 import { OutcomeUnknown, type Place, type RaftallyError, Refused, Unavailable } from "../errors.ts";
-import type { HttpRequest, HttpResponse } from "./attempt.ts";
+import type { HttpResponse } from "./attempt.ts";
 import { type Caller, findError } from "./call.ts";
+import type { HttpRequest } from "./transport.ts";
 
 /** The server's limit on the span of sequence numbers in use (`sessionPendingMax` in src/state-machine). */
 export const SESSION_PENDING_MAX = 256;
@@ -56,8 +57,9 @@ export class Sessions {
    */
   async write<T>(write: SessionWrite<T>, fallback?: (timeoutMs: number) => Promise<T>): Promise<T> {
     const { timeoutMs = this.#timeoutMs, signal } = write.limits;
-    const wait: Wait = { deadline: performance.now() + timeoutMs, signal };
-    if (fallback !== undefined && performance.now() < this.#deniedUntilMs) return fallback(timeoutMs);
+    const nowMs = performance.now();
+    const wait: Wait = { deadline: nowMs + timeoutMs, signal };
+    if (fallback !== undefined && nowMs < this.#deniedUntilMs) return fallback(timeoutMs);
     for (let fresh = false; ; fresh = true) {
       let opening: Opening;
       let session: Session;
@@ -74,8 +76,11 @@ export class Sessions {
       const seq = repeated ?? session.takeNow() ?? (await session.take(wait, fallback !== undefined));
       if (seq === undefined) return fallback?.(Math.max(1, wait.deadline - performance.now())) as Promise<T>;
       try {
-        return await this.#send(write, session, seq, wait);
-      } catch (error) {
+        const value = await this.#send(write, session, seq, wait);
+        session.end(seq);
+        return value;
+      } catch (cause) {
+        const error = endFailedWrite(session, seq, write.place !== undefined, cause);
         if (!(error instanceof Refused && error.code === "SESSION_EXPIRED")) throw error;
         if (this.#current === opening) this.#current = undefined;
         if (repeated !== undefined) throw sessionExpired({ session: session.id, seq }, error);
@@ -85,37 +90,23 @@ export class Sessions {
     }
   }
 
-  async #send<T>(write: SessionWrite<T>, session: Session, seq: number, wait: Wait): Promise<T> {
-    const { request, decode } = write;
-    const place: Place = { session: session.id, seq };
-    let isUnknown = write.place !== undefined;
-    try {
-      const value = await this.#caller.run({
-        request,
-        // Each attempt sends the current `session.first`, the oldest unanswered sequence number. The cluster can then
-        // forget the responses to earlier writes, which frees space in a full session.
-        sessionHeader: () => `id=${session.id}, seq=${seq}, first=${session.first}`,
-        effect: { kind: "once", idempotencyKey: undefined, place },
-        isRepeat: isUnknown,
-        decode,
-        signal: wait.signal,
-        timeoutMs: Math.max(1, wait.deadline - performance.now()),
-      });
-      isUnknown = false;
-      return value;
-    } catch (error) {
-      // If this call repeats a write with an unknown outcome, the outcome stays unknown unless the state machine refuses
-      // the write. A node that refuses it, as with a full disk, has not looked for the earlier attempt.
-      if (isUnknown && error instanceof Refused && !isDecidedByState(error)) {
-        const detail = `an earlier attempt may have counted before this one was refused with ${error.code}`;
-        throw new OutcomeUnknown(undefined, detail, error.attempts, error, place);
-      }
-      isUnknown = error instanceof OutcomeUnknown || (isUnknown && !(error instanceof Refused));
-      throw error;
-    } finally {
-      if (isUnknown) session.markUnknown(seq);
-      else session.end(seq);
-    }
+  #send<T>(
+    { request, decode, place }: SessionWrite<T>,
+    session: Session,
+    seq: number,
+    wait: Wait,
+  ): Promise<T> {
+    return this.#caller.run({
+      request,
+      // Each attempt sends the current `session.first`, the oldest unanswered sequence number. The cluster can then
+      // forget the responses to earlier writes, which frees space in a full session.
+      sessionHeader: () => `id=${session.id}, seq=${seq}, first=${session.first}`,
+      effect: { kind: "once", idempotencyKey: undefined, place: { session: session.id, seq } },
+      isRepeat: place !== undefined,
+      decode,
+      signal: wait.signal,
+      timeoutMs: Math.max(1, wait.deadline - performance.now()),
+    });
   }
 
   /**
@@ -151,6 +142,19 @@ export class Sessions {
     });
     return opening;
   }
+}
+
+/** Keeps the sequence number if the outcome is unknown, and returns the error for the caller. */
+function endFailedWrite(session: Session, seq: number, isRepeat: boolean, error: unknown): unknown {
+  // If this call repeats a write with an unknown outcome, the outcome stays unknown unless the state machine refuses
+  // the write. A node that refuses it, as with a full disk, has not looked for the earlier attempt.
+  const isDecided = error instanceof Refused && isDecidedByState(error);
+  const isUnknown = error instanceof OutcomeUnknown || (isRepeat && !isDecided);
+  if (isUnknown) session.markUnknown(seq);
+  else session.end(seq);
+  if (!isUnknown || !(error instanceof Refused)) return error;
+  const detail = `an earlier attempt may have counted before this one was refused with ${error.code}`;
+  return new OutcomeUnknown(undefined, detail, error.attempts, error, { session: session.id, seq });
 }
 
 async function openSession(caller: Caller, timeoutMs: number): Promise<Session> {
@@ -242,6 +246,7 @@ interface Waiter {
 /** An open session, which allocates the sequence numbers of its writes. */
 class Session {
   readonly id: number;
+  #first = 1;
   #next = 1;
   /** The unanswered sequence numbers, in order. Each is still in flight, or its call ended with an unknown outcome. */
   readonly #pending = new Map<number, "inFlight" | "unknown">();
@@ -254,8 +259,8 @@ class Session {
 
   /** The lowest sequence number that may still be sent. */
   get first(): number {
-    const [lowest] = this.#pending.keys();
-    return lowest ?? this.#next;
+    while (this.#first < this.#next && !this.#pending.has(this.#first)) this.#first++;
+    return this.#first;
   }
 
   /** Whether a few slow writes keep all others waiting. */

@@ -1,6 +1,6 @@
 /** Sends several attempts in one request to `POST /v1/calls`, and gives each the result that its own request would have had. */
 
-import { TIMER_MS_MAX } from "../../base/index.ts";
+import { printString, TIMER_MS_MAX } from "../../base/index.ts";
 import { type Json, tryParse } from "../encoding/json.ts";
 import { lenient, object, pick } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
@@ -9,10 +9,39 @@ import {
   type AttemptResult,
   attempt,
   describeSilence,
-  type HttpRequest,
   type HttpResponse,
 } from "./attempt.ts";
 import { normalizeBaseUrl } from "./base-url.ts";
+import type { HttpRequest } from "./transport.ts";
+
+/** One timer for the attempts whose timeouts end within the same ms. */
+export class SharedTimer {
+  readonly #dueMs: number;
+  readonly #timer: ReturnType<typeof setTimeout>;
+  readonly #listeners: (() => void)[] = [];
+  #waiting = 0;
+
+  constructor(nowMs: number, timeoutMs: number) {
+    this.#dueMs = nowMs + timeoutMs;
+    this.#timer = setTimeout(() => {
+      for (const listener of this.#listeners) listener();
+    }, timeoutMs);
+  }
+
+  serves(dueMs: number): boolean {
+    return this.#waiting > 0 && Math.abs(dueMs - this.#dueMs) < 1;
+  }
+
+  /** The listener is called even after its {@link leave}, if others still wait. */
+  join(listener: () => void): void {
+    this.#waiting++;
+    this.#listeners.push(listener);
+  }
+
+  leave(): void {
+    if (--this.#waiting === 0) clearTimeout(this.#timer);
+  }
+}
 
 /** An attempt that ends at its own timeout or abort signal, whatever happens to the request that carries it. */
 export class SharedAttempt {
@@ -20,19 +49,23 @@ export class SharedAttempt {
   readonly options: AttemptOptions;
   /** Set once the attempt is sent. */
   onSettled: (() => void) | undefined;
+  readonly timer: SharedTimer;
   readonly #beganMs = performance.now();
-  readonly #timer: ReturnType<typeof setTimeout>;
   #resolve: ((result: AttemptResult | Promise<AttemptResult>) => void) | undefined;
 
+  /** @param timer - that of the previous attempt. */
   constructor(
     request: HttpRequest,
     options: AttemptOptions,
+    timer: SharedTimer | undefined,
     resolve: (result: AttemptResult | Promise<AttemptResult>) => void,
   ) {
     this.request = request;
     this.options = options;
     this.#resolve = resolve;
-    this.#timer = setTimeout(this.#giveUp, options.timeoutMs);
+    const { timeoutMs } = options;
+    this.timer = timer?.serves(this.#beganMs + timeoutMs) ? timer : new SharedTimer(this.#beganMs, timeoutMs);
+    this.timer.join(this.#giveUp);
     options.signal?.addEventListener("abort", this.#giveUp);
   }
 
@@ -42,7 +75,7 @@ export class SharedAttempt {
 
   settle(result: AttemptResult | Promise<AttemptResult>): void {
     if (this.#resolve === undefined) return;
-    clearTimeout(this.#timer);
+    this.timer.leave();
     this.options.signal?.removeEventListener("abort", this.#giveUp);
     this.#resolve(result);
     this.#resolve = undefined;
@@ -80,7 +113,7 @@ const CALL_HEADERS = ["idempotency-key", "raftally-session", "raftally-retry"];
 function formatCall({ path, headers, body }: HttpRequest): string {
   let own = "";
   for (const name of CALL_HEADERS)
-    if (headers[name] !== undefined) own += `${own && ","}"${name}":${JSON.stringify(headers[name])}`;
+    if (headers[name] !== undefined) own += `${own && ","}"${name}":${printString(headers[name])}`;
   return `{"path":"${path}","headers":{${own}},"body":${body}}`;
 }
 
@@ -101,7 +134,7 @@ export function isRejection(status: number): boolean {
 export async function sendShared(
   base: string,
   attempts: readonly SharedAttempt[],
-  options: Pick<AttemptOptions, "fetch" | "forward">,
+  options: Pick<AttemptOptions, "transport" | "forward">,
   onResponse: (result: AttemptResult) => void,
 ): Promise<"works" | "unanswered" | "failed" | "rejected"> {
   const controller = new AbortController();

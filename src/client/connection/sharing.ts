@@ -4,9 +4,10 @@
  */
 
 import { CALLS_MAX } from "../../base/index.ts";
-import { type AttemptOptions, type AttemptResult, attempt, type HttpRequest } from "./attempt.ts";
+import { type AttemptOptions, type AttemptResult, attempt } from "./attempt.ts";
 import { afterThisTurn } from "./runtime.ts";
 import { callsRequest, isRejection, listResults, SharedAttempt, sendShared } from "./shared-request.ts";
+import type { HttpRequest } from "./transport.ts";
 
 /** At a nearby node, further attempts wait for a response, which makes the requests fewer and larger. */
 const IN_FLIGHT_MAX = 4;
@@ -22,7 +23,7 @@ const REPROBE_MS = { failed: 1_000, rejected: 60_000 };
 /** A request ID that a node has generated. Its first part is random, and the same in all IDs of one thread. */
 const GENERATED_ID = /^([0-9a-f]{8})-[0-9a-z]{1,11}$/;
 
-type ProbeOptions = Pick<AttemptOptions, "fetch" | "timeoutMs">;
+type ProbeOptions = Pick<AttemptOptions, "transport" | "timeoutMs">;
 
 export class Sharing {
   readonly #base: string;
@@ -54,7 +55,7 @@ export class Sharing {
     const mayShare = this.#hasRoute && (isOneCluster || this.#confirmedPaths.has(request.path));
     if (!mayShare) return this.#sendUnshared(request, options);
     return new Promise((resolve) => {
-      this.#waiting.push(new SharedAttempt(request, options, resolve));
+      this.#waiting.push(new SharedAttempt(request, options, this.#waiting.at(-1)?.timer, resolve));
       this.#schedule();
     });
   }
@@ -137,7 +138,7 @@ export class Sharing {
       this.#schedule();
     };
     if (attempts.length === 1) return await first.sendAlone(this.#base).then(onResponse);
-    const options = { fetch: this.#options.fetch, forward: first.options.forward === true };
+    const options = { transport: this.#options.transport, forward: first.options.forward === true };
     const outcome = await sendShared(this.#base, attempts, options, onResponse);
     // Timeouts usually come from overload, which single requests would make worse.
     if (outcome === "unanswered") await this.#probeIfDue();

@@ -28,9 +28,10 @@ import type {
   WatchEvent,
   WatchOptions,
 } from "../types.ts";
-import type { HttpRequest, HttpResponse } from "./attempt.ts";
+import type { HttpResponse } from "./attempt.ts";
 import { type Caller, isAborted } from "./call.ts";
 import { sleep } from "./sleep.ts";
+import type { HttpRequest } from "./transport.ts";
 
 /** @throws {Refused} INVALID_KEY, INVALID_QUERY. The generator throws the errors of `follow`. */
 export function watch(caller: Caller, options: WatchOptions): AsyncGenerator<WatchEvent, void, void> {

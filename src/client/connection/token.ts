@@ -1,7 +1,7 @@
 import { BEARER_TOKEN } from "../../base/index.ts";
 import type { ClientOptions } from "../types.ts";
-import { NotSent } from "./attempt.ts";
 import { ISOLATES_REQUESTS } from "./runtime.ts";
+import { type Abort, type HttpRequest, NotSent, type Reply, type Transport } from "./transport.ts";
 
 /**
  * Whether to ask followers to redirect requests to the leader. By default a follower proxies authenticated requests
@@ -11,33 +11,30 @@ import { ISOLATES_REQUESTS } from "./runtime.ts";
 const FOLLOWS_REDIRECTS = !("window" in globalThis || "WorkerGlobalScope" in globalThis);
 
 /**
- * Wraps `fetchFn` to send the token with every request.
+ * Wraps `transport` to send the token with every request.
  * @throws {RangeError} for an invalid token. The message does not reveal the token.
  */
-export function withToken(fetchFn: typeof fetch, token: ClientOptions["token"]): typeof fetch {
-  if (token === undefined) return fetchFn;
-  const send = (text: string, input: string | URL | Request, init?: RequestInit): Promise<Response> => {
-    const headers = new Headers(init?.headers);
-    headers.set("authorization", `Bearer ${text}`);
-    if (FOLLOWS_REDIRECTS && !headers.has("prefer")) headers.set("prefer", "redirect");
-    return fetchFn(input, { ...init, headers });
+export function withToken(transport: Transport, token: ClientOptions["token"]): Transport {
+  if (token === undefined) return transport;
+  const send = (text: string, base: string, request: HttpRequest, abort: Abort): Promise<Reply> => {
+    const headers: Record<string, string> = { authorization: `Bearer ${text}`, ...request.headers };
+    if (FOLLOWS_REDIRECTS) headers["prefer"] ??= "redirect";
+    return transport(base, { ...request, headers }, abort);
   };
   if (typeof token === "string") {
     const text = checkToken(token);
-    return (input, init) => send(text, input, init);
+    return (base, request, abort) => send(text, base, request, abort);
   }
   const source = new TokenSource(token);
-  return async (input, init) => {
+  return async (base, request, abort) => {
     const first = source.latest();
-    const text = await awaitToken(first, init?.signal);
-    const response = await send(text, input, init);
+    const text = await awaitToken(first, abort);
+    const reply = await send(text, base, request, abort);
     // A 401 means that the node did nothing, so the request can be repeated with a new token.
-    if (response.status !== 401) return response;
+    if (reply.status !== 401) return reply;
     source.drop(first);
-    const renewed = await awaitToken(source.latest(), init?.signal).catch(() => text);
-    if (renewed === text) return response;
-    await response.body?.cancel();
-    return send(renewed, input, init);
+    const renewed = await awaitToken(source.latest(), abort).catch(() => text);
+    return renewed === text ? reply : send(renewed, base, request, abort);
   };
 }
 
@@ -75,16 +72,16 @@ class TokenSource {
 /** The program's token function threw, or returned an invalid token. */
 export class TokenFailure extends NotSent {}
 
-/** @throws {NotSent} if the provider fails, or if the signal aborts first. */
-async function awaitToken(token: Promise<string>, signal: AbortSignal | null | undefined): Promise<string> {
+/** @throws {NotSent} if the provider fails, or if the request is aborted first. */
+async function awaitToken(token: Promise<string>, abort: Abort): Promise<string> {
   const aborted = new Promise<never>((_, reject) => {
-    signal?.addEventListener("abort", () => reject(new Error("it took too long")), { once: true });
+    abort.onAbort = () => reject(new Error("it took too long"));
   });
   try {
     return await Promise.race([token, aborted]);
   } catch (cause) {
     const why = cause instanceof Error ? cause.message : String(cause);
-    const Failure = signal?.aborted === true ? NotSent : TokenFailure;
+    const Failure = abort.isAborted ? NotSent : TokenFailure;
     throw new Failure(`the token function failed: ${why}`, { cause });
   }
 }

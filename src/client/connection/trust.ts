@@ -1,9 +1,10 @@
 /**
- * A `fetch` that trusts a custom certificate authority. It works only in Node.js; in a browser, the user manages
+ * A transport that trusts a custom certificate authority. It works only in Node.js; in a browser, the user manages
  * trust.
  */
 
-import { CannotSend } from "./attempt.ts";
+import { type Dispatcher, dispatchTransport } from "./dispatcher.ts";
+import { CannotSend, type Transport } from "./transport.ts";
 
 /**
  * The package name is a variable, not a literal in the `import()` call, so that bundlers leave the package out of
@@ -13,24 +14,32 @@ const UNDICI: string = "undici";
 
 interface Undici {
   readonly fetch: typeof fetch;
-  readonly Agent: new (options: { readonly connect: { readonly ca: string } }) => object;
+  readonly Agent: new (options: { readonly connect: { readonly ca: string } }) => Dispatcher;
+  /** From undici 8 on. */
+  readonly Dispatcher1Wrapper?: new (
+    agent: Dispatcher,
+  ) => Dispatcher;
 }
 
 /** @param ca - the certificates of the only authorities to trust, in PEM format. */
-export function fetchTrusting(ca: string): typeof fetch {
+export function trustingTransport(ca: string): Transport {
   if (!ca.includes("BEGIN CERTIFICATE"))
     throw new RangeError("ca must be the text of a certificate in PEM form, not the name of a file");
-  let loading: Promise<typeof fetch> | undefined;
-  return async (input, init) => {
+  let loading: Promise<Transport> | undefined;
+  return async (base, request, abort) => {
     loading ??= load(ca);
-    return await (await loading)(input, init);
+    return await (await loading)(base, request, abort);
   };
 }
 
-async function load(ca: string): Promise<typeof fetch> {
+async function load(ca: string): Promise<Transport> {
   const undici = await importUndici();
   const dispatcher = new undici.Agent({ connect: { ca } });
-  return (input, init) => undici.fetch(input, { ...init, dispatcher } as RequestInit);
+  const direct = undici.Dispatcher1Wrapper ? new undici.Dispatcher1Wrapper(dispatcher) : dispatcher;
+  return dispatchTransport(
+    () => direct,
+    (input, init) => undici.fetch(input, { ...init, dispatcher } as RequestInit),
+  );
 }
 
 /** @throws {CannotSend} if undici is missing. It is an optional dependency of the package `raftally-client`. */

@@ -12,8 +12,9 @@
  */
 
 import { BATCH_MAX, BODY_BYTES_MAX, INT64_MAX, INT64_MIN } from "../../base/index.ts";
-import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
+import type { HttpResponse } from "../connection/attempt.ts";
 import { afterThisTurn } from "../connection/runtime.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import { checkKey, type Int64, int64, milliseconds } from "../encoding/checks.ts";
 import { decodeBatchDone } from "../encoding/decode.ts";
 import { Malformed } from "../encoding/readers.ts";

@@ -1,6 +1,6 @@
 /** Parses and prints JSON with exact integers. Counter values use all 64 bits, but a double holds only 53. */
 
-import { parseLongIntegers } from "../../base/index.ts";
+import { LONG_DIGITS, parseLongIntegers, printString } from "../../base/index.ts";
 
 /** A JSON value. An integer that a double cannot hold exactly is a bigint. */
 export type Json =
@@ -13,8 +13,6 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 const INTEGER = /^-?[0-9]+$/;
-/** Detects 16 digits in a row. An integer with fewer digits is always exact as a double. */
-const LONG = /[0-9]{16}/;
 /** Matches the strings and numbers of valid JSON. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9][0-9.eE+-]*/g;
 
@@ -23,7 +21,7 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9][0-9.eE+-]*/g;
  * @throws {SyntaxError} if `text` is not JSON.
  */
 export function parseExact(text: string): Json {
-  if (!LONG.test(text)) return JSON.parse(text) as Json;
+  if (!LONG_DIGITS.test(text)) return JSON.parse(text) as Json;
   return (parseLongIntegers(text) as Json | undefined) ?? parseWithSources(text);
 }
 
@@ -66,6 +64,7 @@ export function printExact(value: unknown, indent = 0): string {
 
 /** @param newline - the line break and indentation of the enclosing level, or "" for compact output. */
 function print(value: unknown, indent: string, newline: string): string {
+  if (typeof value === "string") return printString(value);
   if (typeof value === "bigint") return value.toString();
   if (typeof value !== "object" || value === null) return JSON.stringify(value) ?? "null";
   if ("toJSON" in value && typeof value.toJSON === "function") return print(value.toJSON(), indent, newline);
@@ -79,7 +78,7 @@ function print(value: unknown, indent: string, newline: string): string {
   for (const name of Object.keys(value)) {
     const field = (value as Record<string, unknown>)[name];
     if (field === undefined || typeof field === "function") continue;
-    parts += `${parts === "" ? "" : ","}${inner}${JSON.stringify(name)}${colon}${print(field, indent, inner)}`;
+    parts += `${parts === "" ? "" : ","}${inner}${printString(name)}${colon}${print(field, indent, inner)}`;
   }
   return parts === "" ? "{}" : `{${parts}${newline}}`;
 }

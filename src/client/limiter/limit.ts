@@ -1,7 +1,8 @@
 /** The arguments and the result of `limit()`, and its requests to `POST /v1/limit`. */
 
 import { type FieldName, fieldNames } from "../../base/index.ts";
-import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
+import type { HttpResponse } from "../connection/attempt.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import { INCREMENT, type Increment } from "../counters/increment.ts";
 import { PERIOD, type PeriodOptions } from "../counters/period.ts";
 import { checkKey, describeType, formatTime, type Int64, optionalInt64 } from "../encoding/checks.ts";

@@ -1,6 +1,7 @@
 /** `client.policies`: the policies of the rate limiter, their overrides, and the usage of their subjects. */
 
-import type { HttpRequest, HttpResponse } from "../connection/attempt.ts";
+import type { HttpResponse } from "../connection/attempt.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import {
   OPTIONS,
   OVERRIDE_PATCH,

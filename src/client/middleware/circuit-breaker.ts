@@ -1,7 +1,8 @@
 /** Stops callers from waiting for a cluster that is down. */
 
-import { CannotSend, distrust } from "../connection/attempt.ts";
+import { distrust } from "../connection/attempt.ts";
 import { TokenFailure } from "../connection/token.ts";
+import { CannotSend } from "../connection/transport.ts";
 import { Malformed } from "../encoding/readers.ts";
 import { OutcomeUnknown, RaftallyError, Refused } from "../errors.ts";
 

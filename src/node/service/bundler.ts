@@ -9,6 +9,7 @@ import {
   InvalidCommand,
   type Item,
   type ItemOutcome,
+  isRefusedWithOthers,
   outcomeOf,
   type Ticket,
   unpackOutcomes,
@@ -76,11 +77,21 @@ export class Bundler {
   }
 
   write(command: Command, accessVersion?: AccessVersion): Promise<WriteResult> {
+    return this.#write(command, accessVersion, true);
+  }
+
+  #write(command: Command, accessVersion: AccessVersion, mayJoin: boolean): Promise<WriteResult> {
     this.#useAccessVersion(accessVersion);
     return new Promise((resolve) => {
       try {
-        const ticket = this.#combiner.add(command);
-        this.#enqueue((result) => resolve(resultOf(result, ticket)), this.#combiner.commands);
+        const ticket = this.#combiner.add(command, mayJoin);
+        const callback: ResultCallback = (result) =>
+          resolve(
+            result.kind === "applied" && isRefusedWithOthers(result.outcomes, ticket)
+              ? this.#write(command, accessVersion, false)
+              : resultOf(result, ticket),
+          );
+        this.#enqueue(callback, this.#combiner.commands);
       } catch (error) {
         resolve(invalid(error));
       }

@@ -56,6 +56,8 @@ export interface OpenSessionRow {
   usedAt: number;
   firstUnanswered: number;
   readonly outcomes: Map<number, SessionResponse>;
+  /** Caches `sessionBytes`, which each call of a shared request needs. */
+  bytes?: number | undefined;
   changed: boolean;
 }
 

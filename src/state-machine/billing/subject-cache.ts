@@ -37,6 +37,10 @@ export class SubjectCache<Row> {
     children: [],
   };
   readonly #lineages = new Map<number, Map<string, Node<Row>>>();
+  /** An event reads several rows of its subject. */
+  #latest:
+    | { readonly lineage: number; readonly subject: string; readonly node: Node<Row> | undefined }
+    | undefined;
   #bytes = 0;
 
   constructor(decode: (slot: Slot, bytes: Uint8Array) => Row) {
@@ -45,7 +49,9 @@ export class SubjectCache<Row> {
 
   /** Returns undefined if the cache does not know whether the row exists. */
   find(lineage: number, subject: string, slot: Slot): { readonly row: Row | undefined } | undefined {
-    let node = this.#lineages.get(lineage)?.get(subject);
+    if (this.#latest?.subject !== subject || this.#latest.lineage !== lineage)
+      this.#latest = { lineage, subject, node: this.#lineages.get(lineage)?.get(subject) };
+    let { node } = this.#latest;
     while (node !== undefined && node.slot !== slot) node = node.parent;
     return node;
   }
@@ -65,6 +71,7 @@ export class SubjectCache<Row> {
       parent.children.find((child) => child.slot === slot && areEqual(child.bytes, bytes)) ??
       this.#addChild(parent, slot, bytes);
     this.#lineages.set(lineage, subjects.set(subject, node));
+    this.#latest = { lineage, subject, node };
     return node.row;
   }
 

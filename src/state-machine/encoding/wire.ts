@@ -63,8 +63,9 @@ export function wireString(value: string): Wire {
 export function wireTuple(values: readonly Wire[]): readonly Wire[] {
   let length = values.length;
   while (length > 0 && values[length - 1] === undefined) length--;
-  const tuple: Wire[] = new Array(length);
-  for (let at = 0; at < length; at++) tuple[at] = values[at] ?? null;
+  // A new array would change its kind of elements with the first float or string, which is slow in V8.
+  const tuple = values.slice(0, length);
+  for (let at = 0; at < length; at++) tuple[at] ??= null;
   return tuple;
 }
 

@@ -5,13 +5,16 @@
  * An add joins the run of its key even if commands on other keys came in between. No caller can notice: the commands of
  * one bundle are concurrent, so they may be applied in any order. Any other command on a key closes that key's run, so
  * that the commands on one key keep their order and get increasing revisions.
+ *
+ * Single usage events can likewise join one list, which shares their encoding and their period.
  */
 
-import { assert, defined } from "../../base/index.ts";
+import { assert, defined, USAGE_MAX } from "../../base/index.ts";
 import type { Command, Item } from "../commands.ts";
 import { isPlain } from "../counters/operations/add.ts";
 import { periodsNeeded } from "../counters/operations/changes.ts";
 import { isExtendedCheck } from "../limiter/operations/limit.ts";
+import type { Limit } from "../limiter/types.ts";
 import { definitionOf, distinctChanges } from "../operations/all.ts";
 import { ITEM_BYTES } from "../operations/fields.ts";
 import { hasPer } from "../periods/period-choice.ts";
@@ -23,6 +26,8 @@ import { utf8Bytes } from "./validate.ts";
 export interface Ticket {
   readonly item: number;
   readonly offset: number;
+  /** Set if the item is a list of usage events, in which `offset` is the command's position. */
+  readonly isListed?: true;
 }
 
 export interface Combined {
@@ -45,6 +50,8 @@ export class Combiner {
   /** For each key, the index of the run that further adds can still join. */
   readonly #open: Map<string, number> = new Map();
   readonly #periods: Set<string> = new Set();
+  /** For each tenant, the list that further usage events can still join. */
+  readonly #lists: Map<string | undefined, { readonly item: number; readonly limits: Limit[] }> = new Map();
   #bytes = 0;
   #commands = 0;
   #resetsClock = false;
@@ -52,11 +59,26 @@ export class Combiner {
 
   /**
    * Adds a command. Every command enters the log through this method or {@link addAll}.
+   * @param mayJoin - lets a usage event join a list. The caller must then handle {@link isRefusedWithOthers}.
    * @throws {InvalidCommand} if the command must not enter the log. The combiner is then unchanged.
    */
-  add(command: Command): Ticket {
+  add(command: Command, mayJoin: boolean = false): Ticket {
     admit(command);
-    return this.#add(command);
+    const { operation, idempotency, tenant } = command;
+    if (!mayJoin || operation.kind !== "limit" || !operation.isUsage || idempotency !== undefined)
+      return this.#add(command);
+    const [event] = operation.limits;
+    if (event === undefined || operation.limits.length > 1) return this.#add(command);
+    const list = this.#lists.get(tenant);
+    if (list === undefined || list.limits.length === USAGE_MAX) {
+      const limits = [event];
+      const { item } = this.#add({ ...command, operation: { ...operation, limits } });
+      this.#lists.set(tenant, { item, limits });
+      return { item, offset: 0, isListed: true };
+    }
+    this.#commands += 1;
+    this.#bytes += commandBytes(command);
+    return { item: list.item, offset: list.limits.push(event) - 1, isListed: true };
   }
 
   /**
@@ -117,6 +139,7 @@ export class Combiner {
     this.#resetsClock = false;
     this.#items = [];
     this.#open.clear();
+    this.#lists.clear();
     this.#bytes = 0;
     this.#commands = 0;
     if (this.#periods.size === 0 && !this.#needsTime) return combined;
@@ -150,7 +173,8 @@ function admit(command: Command): void {
 /** Finds the outcome of one command among those of the payload's items. */
 export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket): Outcome {
   const found = defined(itemOutcomes[ticket.item], "combiner: every item has an outcome");
-  if (found.kind === "command") return found.outcome;
+  if (found.kind === "command")
+    return ticket.isListed ? listedOutcome(found.outcome, ticket.offset) : found.outcome;
   const { first, by, applied, refusal } = found;
   if (ticket.offset < applied) {
     if (ticket.offset === 0) return { kind: "done", results: [first], replayed: false };
@@ -160,6 +184,22 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
   }
   assert(refusal !== undefined, "combiner: the adds of a run are done or refused");
   return { kind: "refused", ...refusal, position: 0, replayed: false };
+}
+
+function listedOutcome(outcome: Outcome, offset: number): Outcome {
+  if (outcome.kind === "done")
+    return { ...outcome, parts: [defined(outcome.parts?.[offset], "combiner: each event has an outcome")] };
+  assert(outcome.position === offset, "combiner: an event gets only its own refusal");
+  return { ...outcome, position: 0 };
+}
+
+/** Whether the command had no effect because another event of its list was refused. It must then be sent again, alone. */
+export function isRefusedWithOthers(
+  itemOutcomes: readonly ItemOutcome[],
+  { item, offset, isListed }: Ticket,
+): boolean {
+  const found = isListed && itemOutcomes[item];
+  return found?.kind === "command" && found.outcome.kind === "refused" && found.outcome.position !== offset;
 }
 
 function commandBytes({ operation, idempotency, tenant = "" }: Command): number {

@@ -15,7 +15,7 @@ import {
 } from "../encoding/outcome-codec.ts";
 import { isRefusal } from "../limiter/verdict.ts";
 import { fingerprintOf, type Operation, perform } from "../operations/all.ts";
-import type { Limits, Outcome, RefusalCode, RememberedOutcome, Totals } from "../types.ts";
+import type { Limits, Outcome, RefusalCode, RememberedOutcome, SessionResponse, Totals } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { outcomeRowHash } from "./outcome-rows.ts";
 import { sessionBytes, sessionResponse } from "./session-responses.ts";
@@ -161,7 +161,7 @@ export function performInSession(transaction: Transaction, request: Attempt<"ses
     const outcome = replay(transaction, { known, fingerprint, operation });
     if (!mayDiffer(transaction, known, outcome)) {
       if (becomesFinal(token, known, outcome))
-        session.outcomes.set(token.seq, sessionResponse(fingerprint, encode(transaction, request, outcome)));
+        putResponse(session, token.seq, sessionResponse(fingerprint, encode(transaction, request, outcome)));
       return outcome;
     }
   }
@@ -174,7 +174,7 @@ export function performInSession(transaction: Transaction, request: Attempt<"ses
   }
   const outcome = perform(transaction, operation, tenant);
   if (isRemembered(outcome, operation, token)) {
-    session.outcomes.set(token.seq, sessionResponse(fingerprint, encode(transaction, request, outcome)));
+    putResponse(session, token.seq, sessionResponse(fingerprint, encode(transaction, request, outcome)));
     // Mark the session as changed again, because `openSession` may have stored it while the operation ran.
     session.changed = true;
   }
@@ -182,7 +182,14 @@ export function performInSession(transaction: Transaction, request: Attempt<"ses
 }
 
 function isFull({ format, limits }: Transaction, session: OpenSessionRow): boolean {
-  return format >= 3 && sessionBytes(session) >= limits.sessionBytesMax;
+  session.bytes ??= sessionBytes(session);
+  return format >= 3 && session.bytes >= limits.sessionBytesMax;
+}
+
+function putResponse(session: OpenSessionRow, seq: number, response: SessionResponse): void {
+  if (session.bytes !== undefined)
+    session.bytes += response.outcome.length - (session.outcomes.get(seq)?.outcome.length ?? 0);
+  session.outcomes.set(seq, response);
 }
 
 function use(transaction: Transaction, session: OpenSessionRow, firstUnanswered: number): void {
@@ -190,6 +197,7 @@ function use(transaction: Transaction, session: OpenSessionRow, firstUnanswered:
   session.usedAt = transaction.now;
   if (firstUnanswered === session.firstUnanswered) return;
   session.firstUnanswered = firstUnanswered;
+  session.bytes = undefined;
   for (const seq of session.outcomes.keys()) if (seq < firstUnanswered) session.outcomes.delete(seq);
 }
 

@@ -1,7 +1,7 @@
 /** Installs the packed client in a copy of the folder `app`, and starts that application in the real runtimes. */
 
 import { execFile, spawn } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -11,6 +11,13 @@ import { atFileEnd } from "../../support/file-end.ts";
 const ROOT = join(import.meta.dirname, "../../..");
 const MODULES = join(import.meta.dirname, "node_modules");
 const NEXT = join(MODULES, "next/dist/bin/next");
+
+/** By their major versions. */
+export const NODE_PROGRAMS: Readonly<Record<number, string>> = {
+  20: join(MODULES, `node-linux-${process.arch}/bin/node`),
+  22: join(MODULES, `node22-linux-${process.arch}/bin/node`),
+  24: process.execPath,
+};
 
 /** The packages of this platform, such as `@oven/bun-linux-x64`, are the only ones in their scopes. */
 function findProgram(scope: string, path: string): string {
@@ -68,6 +75,13 @@ export class Project {
     writeFileSync(join(this.folder, name), text);
   }
 
+  /** Installs this major version as the project's undici. */
+  linkUndici(version: number): void {
+    const link = join(this.folder, "node_modules/undici");
+    rmSync(link, { force: true });
+    symlinkSync(join(MODULES, `undici${version}`), link);
+  }
+
   /** Returns the standard output. */
   async run(program: string, ...args: readonly string[]): Promise<string> {
     return (await promisify(execFile)(program, args, { cwd: this.folder, env: this.#env })).stdout;
@@ -94,7 +108,7 @@ export class Project {
   }
 
   node20(): Promise<Server> {
-    return this.#serve(join(MODULES, `node-linux-${process.arch}/bin/node`), "node.mjs");
+    return this.#serve(NODE_PROGRAMS[20] ?? "", "node.mjs");
   }
 
   express(): Promise<Server> {

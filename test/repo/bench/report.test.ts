@@ -38,6 +38,7 @@ describe("the report", () => {
       "raftally-app/limit": 50,
       "baseline-app/limit": 10,
       "redis-app/limit": 100,
+      "waitaof-app/limit": 40,
       "postgres-app/limit": 25,
     };
     const report = reportOf(resultOf(...Object.entries(rates).map(([name, rate]) => seriesOf(name, [rate]))));
@@ -47,7 +48,9 @@ describe("the report", () => {
       ["raftally-app/limit", "5", "0.2"],
       ["raftally-app/limit", "0.5", "2"],
       ["baseline-app/limit", "0.1", "10"],
+      ["waitaof-app/limit", "0.4", "2.5"],
       ["postgres-app/limit", "0.25", "4"],
+      ["raftally-app/limit", "1.25", "0.8"],
       ["raftally-app/limit", "2", "0.5"],
     ]);
   });

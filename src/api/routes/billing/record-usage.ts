@@ -1,7 +1,7 @@
 import { z } from "zod";
-import { defined, USAGE_MAX } from "../../../base/index.ts";
+import { defined, printString, USAGE_MAX } from "../../../base/index.ts";
 import { escapeSubject } from "../../../node/service/index.ts";
-import { isExpiredPeriod, type Limit, type Outcome } from "../../../state-machine/index.ts";
+import { isExpiredPeriod, type Limit, type Outcome, POLICY_NAME } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { check, customBody } from "../../request/body.ts";
 import { eventId, eventLabel, identifier, int64, oneOf } from "../../request/fields.ts";
@@ -36,8 +36,14 @@ const usageList = z.strictObject({ events: z.array(usageEvent).meta({ minItems: 
 
 type UsageBody = z.output<typeof usageEvent> | z.output<typeof usageList>;
 
+/** Matches the usual event as the client writes it: short texts without escapes, and no timestamp. */
+const COMMON_BODY =
+  /^\{"policy":"([\w.-]+)","subject":"([ !#-[\]-~]*)"(?:,"by":(0|[1-9][0-9]{0,14}))?,"event":"([ !#-[\]-~]{1,512})"(?:,"label":"([ !#-[\]-~]{1,64})")?\}$/;
+
 /** Checks the length of a list before its items, and reports the problems of the form that the client has chosen. */
 function parseUsage(text: string): UsageBody {
+  const [, policy = "", subject = "", by = "1", event = "", label] = COMMON_BODY.exec(text) ?? [];
+  if (POLICY_NAME.test(policy)) return { policy, subject, by: BigInt(by), event, label };
   const input = parseJson(text);
   const events = ownProperty(input, "events");
   if (events === undefined) return check(usageEvent, input);
@@ -80,7 +86,7 @@ function formatResult(outcome: Outcome): string {
   const { counter: key, capacity: limit, used, held = 0n } = verdict;
   const timestamp = at === undefined ? "" : `"at":"${formatTimestamp(at)}",`;
   const amounts = `"used":${used - held},"held":${held},"limit":${limit},"remaining":${remainingAmount(verdict)}`;
-  return `{"status":"${isDuplicate ? "duplicate" : "counted"}","key":${JSON.stringify(key)},${timestamp}${amounts}}`;
+  return `{"status":"${isDuplicate ? "duplicate" : "counted"}","key":${printString(defined(key, "usage: an event has a counter"))},${timestamp}${amounts}}`;
 }
 
 const EVENT = { policy: "tokens", subject: "acme", by: 1_234, event: "req-17" };

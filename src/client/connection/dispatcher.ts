@@ -1,0 +1,188 @@
+/**
+ * Sends requests through a dispatcher of undici, the library behind the `fetch` of Node.js. Most of the CPU time of a small
+ * `fetch` goes into web streams and other objects that the client does not need.
+ */
+
+import {
+  type Abort,
+  fetchTransport,
+  type HttpRequest,
+  isStream,
+  type Reply,
+  type Transport,
+} from "./transport.ts";
+
+/** Version 1 of the interface, which undici 8 offers through its `Dispatcher1Wrapper`. */
+export interface Dispatcher {
+  dispatch(options: object, handler: object): unknown;
+}
+
+const VERSION_1: unique symbol = Symbol.for("undici.globalDispatcher.1");
+const VERSION_2: unique symbol = Symbol.for("undici.globalDispatcher.2");
+const globals = globalThis as { readonly [VERSION_1]?: Dispatcher; readonly [VERSION_2]?: Dispatcher };
+
+let checked: { readonly fetch: unknown; readonly isStandard: boolean } | undefined;
+
+/** Node.js does not expose its original `fetch`, so a replacement from before the import shows only in the source text. */
+function isStandardFetch(): boolean {
+  const current: unknown = globalThis.fetch;
+  if (checked === undefined || checked.fetch !== current) {
+    const source = typeof current === "function" ? Function.prototype.toString.call(current) : "";
+    const isStandard = source.includes("'internal/deps/undici/undici'");
+    // Node.js creates the global dispatcher when it loads undici.
+    if (isStandard) Reflect.get(globalThis, "Headers");
+    checked = { fetch: current, isStandard };
+  }
+  return checked.isStandard;
+}
+
+/** `compose` returns an agent of the same class with another `dispatch`. */
+function isPlain(dispatcher: Dispatcher, className: string): boolean {
+  const prototype = Object.getPrototypeOf(dispatcher) as Dispatcher | null;
+  return prototype?.constructor?.name === className && prototype.dispatch === dispatcher.dispatch;
+}
+
+/** Returns undefined outside Node.js, and while a proxy, a mock or a wrapper expects to see the calls of `fetch`. */
+function findGlobalDispatcher(): Dispatcher | undefined {
+  if (!isStandardFetch()) return undefined;
+  const { [VERSION_1]: first, [VERSION_2]: second } = globals;
+  if (first === undefined || (second !== undefined && !isPlain(second, "Agent"))) return undefined;
+  return isPlain(first, "Agent") || (second && isPlain(first, "Dispatcher1Wrapper")) ? first : undefined;
+}
+
+/** The transport of a client without the options `fetch` and `ca`. */
+export function globalTransport(): Transport {
+  // Browsers require fetch to be called on the global object.
+  return dispatchTransport(findGlobalDispatcher, (input, init) => fetch(input, init));
+}
+
+/** @param fetchFn - sends the requests without a dispatcher, and those for a long stream, which needs back pressure. */
+export function dispatchTransport(
+  findDispatcher: () => Dispatcher | undefined,
+  fetchFn: typeof fetch,
+): Transport {
+  const fallback = fetchTransport(fetchFn);
+  return (base, request, abort) => {
+    const dispatcher = request.streamed ? undefined : findDispatcher();
+    if (dispatcher === undefined) return fallback(base, request, abort);
+    return new Promise((resolve, reject) => {
+      const { method, path, body } = request;
+      const slash = base.indexOf("/", "https://".length);
+      const origin = slash < 0 ? base : base.slice(0, slash);
+      // Some firewalls refuse a request without a user agent.
+      const headers = { "user-agent": "node", ...request.headers };
+      const options = {
+        origin,
+        path: base.slice(origin.length) + path,
+        method,
+        headers,
+        body,
+        maxRedirections: 0,
+      };
+      const handler = new Handler(request, abort, resolve, reject);
+      if (abort.isAborted) handler.stop();
+      else dispatcher.dispatch(options, handler);
+    });
+  };
+}
+
+/** A `Buffer` of Node.js. */
+interface Bytes extends Uint8Array {
+  toString(encoding?: "latin1"): string;
+}
+
+class RawHeaders {
+  /** Names and values in turn. */
+  readonly #fields: readonly Bytes[];
+
+  constructor(fields: readonly Bytes[]) {
+    this.#fields = fields;
+  }
+
+  /** @param name - in lower case. */
+  get(name: string): string | null {
+    let value: string | null = null;
+    for (let at = 0; at < this.#fields.length; at += 2) {
+      const field = this.#fields[at];
+      if (field?.length !== name.length || field.toString("latin1").toLowerCase() !== name) continue;
+      value = `${value === null ? "" : `${value}, `}${this.#fields[at + 1]?.toString("latin1")}`;
+    }
+    return value;
+  }
+}
+
+class Handler {
+  readonly #request: HttpRequest;
+  readonly #resolve: (reply: Reply) => void;
+  readonly #reject: (error: unknown) => void;
+  readonly #chunks: Bytes[] = [];
+  #head: Omit<Reply, "body"> | undefined;
+  #stream: ReadableStreamDefaultController<Uint8Array> | undefined;
+  #cancel: ((reason: Error) => void) | undefined;
+  #stopped: Error | undefined;
+  #isComplete = false;
+
+  constructor(
+    request: HttpRequest,
+    abort: Abort,
+    resolve: (reply: Reply) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.#request = request;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    abort.onAbort = () => this.stop();
+  }
+
+  /** A request that still waits for its connection ends at once, and is never sent. */
+  stop(): void {
+    if (this.#isComplete) return;
+    this.#stopped ??= new DOMException("This operation was aborted", "AbortError");
+    this.#cancel?.(this.#stopped);
+    this.onError(this.#stopped);
+  }
+
+  onConnect(cancel: (reason: Error) => void): void {
+    if (this.#stopped === undefined) this.#cancel = cancel;
+    else cancel(this.#stopped);
+  }
+
+  onHeaders(status: number, fields: readonly Bytes[]): boolean {
+    const head = { status, headers: new RawHeaders(fields) };
+    this.#head = head;
+    if (!isStream(this.#request, head)) return true;
+    const body = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        this.#stream = controller;
+      },
+      cancel: () => this.stop(),
+    });
+    this.#resolve({ ...head, body });
+    return true;
+  }
+
+  onData(chunk: Bytes): boolean {
+    if (this.#stream === undefined) this.#chunks.push(chunk);
+    else this.#stream.enqueue(chunk);
+    return true;
+  }
+
+  onComplete(): void {
+    this.#isComplete = true;
+    if (this.#stream !== undefined) this.#stream.close();
+    else if (this.#head !== undefined) this.#resolve({ ...this.#head, body: decode(this.#chunks) });
+  }
+
+  /** Programs find the error code in the same place as after `fetch`. */
+  onError(cause: unknown): void {
+    const error = this.#stopped ?? new TypeError("fetch failed", { cause });
+    this.#stream?.error(error);
+    this.#reject(error);
+  }
+}
+
+function decode(chunks: readonly Bytes[]): string {
+  if (chunks.length <= 1) return chunks[0]?.toString() ?? "";
+  const decoder = new TextDecoder();
+  return chunks.map((chunk) => decoder.decode(chunk, { stream: true })).join("") + decoder.decode();
+}

@@ -1,0 +1,94 @@
+/** The transport without `fetch`. dispatcher.long.test.ts shows when the client chooses it. */
+
+import { expect, it } from "vitest";
+import { dispatchTransport, globalTransport } from "../../src/client/connection/dispatcher.ts";
+import { Abort, type HttpRequest } from "../../src/client/connection/transport.ts";
+import { RaftallyClient } from "../../src/client/index.ts";
+import { counted, deadUrl, fakeNode, hangUp, inTurn, problem, silence } from "./fake-node.ts";
+
+const REQUEST: HttpRequest = { method: "POST", path: "/v1/calls", headers: {}, body: '"é"' };
+
+it("sends a request below the URL's path, and reads a character that two chunks divide", async () => {
+  const node = await fakeNode((_, response) => {
+    response.writeEarlyHints({ link: "</docs>; rel=preload" });
+    response.writeHead(201, { "X-Twice": ["a", "b"] });
+    response.write(Buffer.from('"€"').subarray(0, 2), () => response.end(Buffer.from('"€"').subarray(2)));
+  });
+  const { status, headers, body } = await globalTransport()(`${node.url}/raftally`, REQUEST, new Abort());
+  expect([status, headers.get("x-twice"), headers.get("x-never"), body]).toEqual([201, "a, b", null, '"€"']);
+  expect(node.asked).toMatchObject([
+    { path: "/raftally/v1/calls", body: '"é"', headers: { "user-agent": "node" } },
+  ]);
+  expect(node.asked[0]?.headers).not.toHaveProperty("sec-fetch-mode");
+});
+
+it("streams a shared response, and breaks the stream with its connection", async () => {
+  const node = await fakeNode((_, response) => void response.write("first"));
+  const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, new Abort());
+  const reader = (body as ReadableStream<Uint8Array>).getReader();
+  expect(String((await reader.read()).value)).toBe("first");
+  await node.close();
+  await expect(reader.read()).rejects.toMatchObject({ cause: { code: "UND_ERR_SOCKET" } });
+});
+
+it("closes the connection of an aborted request", async () => {
+  let isClosed = false;
+  const node = await fakeNode((asked, response) => {
+    response.on("close", () => {
+      isClosed = true;
+    });
+    silence(asked, response);
+  });
+  const abort = new Abort();
+  const reply = globalTransport()(node.url, REQUEST, abort);
+  await expect.poll(() => node.asked).toHaveLength(1);
+  abort.abort();
+  await expect(reply).rejects.toMatchObject({ name: "AbortError" });
+  await expect.poll(() => isClosed).toBe(true);
+});
+
+it("ends a request that waits for its connection, and does not send it later", async () => {
+  let handler: { onConnect(cancel: (reason: Error) => void): void } | undefined;
+  const dispatch = (_: object, given: object): void => {
+    handler = given as typeof handler;
+  };
+  const abort = new Abort();
+  const reply = dispatchTransport(() => ({ dispatch }), fetch)("http://127.0.0.1", REQUEST, abort);
+  abort.abort();
+  await expect(reply).rejects.toMatchObject({ name: "AbortError" });
+  const reasons: Error[] = [];
+  handler?.onConnect((reason) => reasons.push(reason));
+  expect(reasons).toMatchObject([{ name: "AbortError" }]);
+});
+
+it("tells a refused connection from a lost response, with the causes of fetch", async () => {
+  const increment = (url: string) =>
+    new RaftallyClient({
+      urls: [url],
+      discoverMs: 0,
+      timeoutMs: 1_000,
+      backoffMsMin: 2_000,
+      backoffMsMax: 2_000,
+    }).increment("k");
+  await expect(increment(await deadUrl())).rejects.toMatchObject({
+    name: "Unavailable",
+    cause: { cause: { code: "ECONNREFUSED" } },
+  });
+  await expect(increment((await fakeNode(hangUp)).url)).rejects.toMatchObject({ name: "OutcomeUnknown" });
+});
+
+it("gives a program's own fetch the token in a Headers object, as earlier releases did", async () => {
+  const node = await fakeNode(inTurn(problem("TOKEN_REQUIRED"), counted("1")));
+  const [tokens, sent] = [["new", "old"], [] as unknown[]];
+  const client = new RaftallyClient({
+    urls: [node.url],
+    discoverMs: 0,
+    token: () => tokens.pop() ?? "",
+    fetch: (input, init) => {
+      sent.push((init?.headers as Headers | undefined)?.get("authorization"));
+      return fetch(input, init);
+    },
+  });
+  await client.increment("k");
+  expect(sent).toEqual(["Bearer old", "Bearer new"]);
+});
