@@ -218,6 +218,32 @@ describe("one paid period has one allowance", () => {
     },
   );
 
+  it.for(["11-10T12:05", "11-10T13:05"])(
+    "if an upgrade in UTC precedes winter's boundary, and arrives at %s",
+    async (time) => {
+      await api.put("tokens", { max: 5, per: "month", zone: "Europe/Berlin" });
+      await api.passTo(at("09-10T12:00"));
+      await webhook("small", "09-10T12:00", "09-10T12:00");
+      await api.passTo(at(time));
+      await use(600, "11-05T00:00");
+      await webhook("pro", "11-10T12:00", "11-10T12:00");
+      expect(await check(1_000)).toMatchObject({ allowed: true });
+      await api.passTo(at("11-10T14:00"));
+      expect(await check(1)).toMatchObject({ allowed: false });
+      expect(await overages()).toEqual([500, 0]);
+    },
+  );
+
+  it("in a year that begins with a change of plan on the subscriber's day", async () => {
+    await api.put("audits", { max: 0, per: "year" });
+    for (const name of ["small", "pro"])
+      await api.ok("PUT", `/v1/plans/${name}`, { limits: { tokens: { max: 100 }, audits: { max: 2 } } });
+    await webhook("small", "01-10T12:00", "01-10T12:00");
+    await api.passTo(at("12-10T12:01"));
+    await webhook("pro", "12-10T12:00", "12-10T12:00");
+    expect(await check(1, { policy: "audits" })).toMatchObject({ resetAt: "2031-12-10T12:00:00.000Z" });
+  });
+
   it("if the first webhook has an anchor that is months old", async () => {
     await api.passTo(at("04-14T00:00"));
     await use(8, "04-02T00:00");

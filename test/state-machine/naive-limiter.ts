@@ -215,7 +215,7 @@ export class NaiveLimiter {
       if (note.until > time) continue;
       const isKept = this.hasSubscriptions && name.startsWith("offset ");
       const counter = isKept ? this.#counter(name.slice("offset ".length)) : undefined;
-      if (counter) this.notes.set(name, { ...note, until: counter.expiry ?? EXPIRY_MS_MAX });
+      if (counter) this.notes.set(name, { ...note, until: counter.expiry ?? time + LONGEST_PERIOD_MS.month });
       else this.notes.delete(name);
     }
     this.#now = time;

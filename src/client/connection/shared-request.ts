@@ -53,7 +53,7 @@ export class SharedAttempt {
   readonly #beganMs = performance.now();
   #resolve: ((result: AttemptResult | Promise<AttemptResult>) => void) | undefined;
 
-  /** @param timer - that of the previous attempt. */
+  /** @param timer - the timer of the previous attempt, which this attempt may share. */
   constructor(
     request: HttpRequest,
     options: AttemptOptions,

@@ -121,8 +121,8 @@ export function endPeriodAt(
 }
 
 /**
- * Makes the stored periods end where the anchor's running period begins and ends. A period that began within those bounds
- * continues as the paid one, even if it has ended, as a trial does whose extension arrives late.
+ * Makes the stored periods end where the anchor's running period begins and ends. The last stored period that began
+ * within those bounds continues as the paid period, even if it has ended, like a trial whose extension arrives late.
  */
 export function fitPeriods(
   transaction: Transaction,

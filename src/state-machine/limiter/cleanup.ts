@@ -3,7 +3,7 @@
 import type { Transaction } from "../apply/transaction.ts";
 import { PERIODS } from "../billing/period-rows.ts";
 import { expirePeriod, PERIOD_TIMER } from "../billing/period-writes.ts";
-import { EXPIRY_MS_MAX } from "../operations/fields.ts";
+import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
 import { LIMIT_STATES } from "./limit-state-rows.ts";
 import { stateKey } from "./meters.ts";
@@ -32,8 +32,15 @@ export function removeExpiredStates(transaction: Transaction, budget: number): v
   }
 }
 
-/** A reset by cluster version 5 has left only this row. Without it, the invoice would take the earlier usage for overage. */
+/**
+ * Keeps the offset of a reset while its counter exists. A reset by cluster version 5 has no ledger, so the invoice would
+ * otherwise take the usage from before it for overage.
+ */
 function keepOffset(transaction: Transaction, row: LimitState): void {
   const counter = transaction.writeSet.at(row.key.slice(0, -OFFSET.length));
-  if (counter.exists) putState(transaction, { ...row, at: counter.expiry ?? EXPIRY_MS_MAX });
+  if (counter.exists)
+    putState(transaction, {
+      ...row,
+      at: counter.expiry ?? transaction.totals.time + LONGEST_PERIOD_MS.month,
+    });
 }

@@ -254,7 +254,7 @@ function storeChange(transaction: Transaction, change: Change, stamp: Stamp): vo
   }
   if (isOutdated) return;
   scheduleCalendars(transaction, subject, after);
-  // A new time zone says nothing about the subscription, and must not outdate a webhook that is on its way.
+  // A time zone is not part of the subscription, so its change must not outdate a webhook that is on its way.
   const { plan, next, anchor } = operation.patch;
   const asOf = [plan, next, anchor, operation.asOf].every((field) => field === undefined)
     ? before.asOf

@@ -123,7 +123,8 @@ async function readAnchored(
   ).map((policy) => ({ policy, subject }));
   const read = { ...LINEARIZABLE, needs: () => needsOfOperation(operation) };
   const { rules } = (await readAsCaller(call, node.service, { kind: "rules", subjects }, read)).answer;
-  const current = plans.find(({ name }) => name === assignment.plan)?.limits;
+  const keepsPlan = patch.plan === undefined || patch.plan === null || patch.plan === assignment.plan;
+  const current = keepsPlan ? plans.find(({ name }) => name === assignment.plan)?.limits : undefined;
   const resolve = (isRenewal: boolean) =>
     rules.flatMap(({ policy, override }) => {
       if (policy === undefined || !takesAnchor(policy.settings.unit)) return [];

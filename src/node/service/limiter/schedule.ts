@@ -13,7 +13,7 @@ import {
   takesAnchor,
 } from "../../../state-machine/index.ts";
 import { formatAnchor, periodAt } from "../calendar.ts";
-import { findZone } from "../time-zones.ts";
+import { findZone, HOUR_MS } from "../time-zones.ts";
 
 /** A calendar that a subject has had. */
 export interface SubjectCalendar {
@@ -108,19 +108,22 @@ export function resolveAnchor(
   const requested = encodeCalendar(unit, { zone, anchor });
   const anchoredAt = periodAt(requested, anchorTime(anchor, zone)).from;
   const isBoundary = (per: string): boolean => periodAt(per, anchoredAt).from === anchoredAt;
-  const own = override?.calendars.at(-1)?.anchor;
-  // Payment providers renew in UTC, which is an hour off the subject's calendar after a change to summer time.
-  const keepsCalendar =
-    own !== undefined &&
-    encodeCalendar(unit, { zone, anchor: own }) === running &&
-    (isRenewal || isBoundary(encodeCalendar(unit, { anchor: own })));
-  const isAligned =
-    keepsCalendar || (running.split(" ")[1] === requested.split(" ")[1] && isBoundary(running));
+  const ownAnchor = override?.calendars.at(-1)?.anchor;
+  const keepsOwn = ownAnchor !== undefined && encodeCalendar(unit, { zone, anchor: ownAnchor }) === running;
+  // Payment providers renew in UTC, which can be an hour off the subject's calendar. The period must have begun by now.
+  const nearest = periodAt(running, anchoredAt + HOUR_MS).from;
+  const renewsInUtc =
+    keepsOwn &&
+    nearest >= anchoredAt - HOUR_MS &&
+    nearest <= time &&
+    isBoundary(encodeCalendar(unit, { anchor: ownAnchor }));
+  const isExact = running.split(" ")[1] === requested.split(" ")[1] && isBoundary(running);
+  const isAligned = isExact || renewsInUtc || (keepsOwn && isRenewal);
   const per = isAligned ? running : requested;
   const { from, until } = periodAt(per, time);
   return {
     policy: policy.name,
-    start: Math.max(0, periodAt(per, anchoredAt).from),
+    start: Math.max(0, renewsInUtc ? nearest : periodAt(per, anchoredAt).from),
     from: Math.max(0, from),
     until,
     alignedWith: isAligned ? schedule?.serial : undefined,
