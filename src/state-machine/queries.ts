@@ -1,6 +1,11 @@
 /** The table of all reads but scans, which belong to the store. It does not compile while a kind of query lacks its row. */
 
 import {
+  listPeriodCounters,
+  type PeriodCounters,
+  type PeriodCountersQuery,
+} from "./billing/period-counters.ts";
+import {
   type PeriodAnswer,
   type PeriodQuery,
   readPeriodAmounts,
@@ -32,12 +37,21 @@ import type { AsEntry } from "./types.ts";
 import type { WorkingSet } from "./working-set/working-set.ts";
 
 export type StateQuery = AsEntry &
-  (CounterQuery | StatementQuery | LimiterQuery | PeriodQuery | PlanQuery | CreditQuery);
+  (
+    | CounterQuery
+    | StatementQuery
+    | LimiterQuery
+    | PeriodQuery
+    | PeriodCountersQuery
+    | PlanQuery
+    | CreditQuery
+  );
 export type StateAnswer =
   | CounterAnswer
   | Statement
   | LimiterAnswer
   | PeriodAnswer
+  | PeriodCounters
   | PlanAnswer
   | CreditAnswer;
 
@@ -70,6 +84,7 @@ const QUERIES: { readonly [Kind in StateQuery["kind"]]: Row<Kind> } = {
   ruleChange: { needsTime: true, run: previewRuleChange },
   limit: { needsTime: true, run: previewCheck },
   limits: { needsTime: true, run: previewChecks },
+  periodCounters: { needsTime: false, run: listPeriodCounters },
   storedPeriods: { needsTime: true, run: readStoredPeriods },
   periodLimits: { needsTime: true, run: readPeriodAmounts },
   plans: { needsTime: true, run: readPlans },

@@ -146,16 +146,7 @@ type Scan =
       readonly limit: number;
     }
   | SubjectSearch
-  | PlanListing
-  /** Examines up to `limit` counters with the prefix, and returns those whose key is `POLICY:SUBJECT:` and a name between `low` and `high`. */
-  | {
-      readonly kind: "periodCounters";
-      readonly prefix: string;
-      readonly after: string | undefined;
-      readonly low: string;
-      readonly high: string;
-      readonly limit: number;
-    };
+  | PlanListing;
 
 /** The sum of a key's counters in several periods. It is exact and may exceed the 64-bit range. */
 export interface KeyTotal {
@@ -201,11 +192,6 @@ export type QueryAnswer =
   | { readonly kind: "scanHolds"; readonly page: HoldsPage }
   | StateAnswer
   | FoundSubjects
-  | {
-      readonly kind: "periodCounters";
-      readonly rows: readonly CounterRow[];
-      readonly next: string | undefined;
-    }
   /**
    * The scan took too long and was aborted. If `busy` is set, the scan never ran because too many others were queued,
    * and the client can retry it shortly.

@@ -4,7 +4,6 @@ import { compileGlob } from "../../src/base/index.ts";
 import { pageOfHolds, readFewHolds } from "../../src/state-machine/counters/queries.ts";
 import { type CounterRow, idSetName, type WorkingSet } from "../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../src/store/index.ts";
-import { periodCounters } from "../../src/store/state/period-counters.ts";
 import { topKeys } from "../../src/store/state/top-keys.ts";
 import type { GroupSum, ScanQuery } from "../../src/store/types.ts";
 
@@ -73,10 +72,6 @@ export function answerMany(
     // The search reads the tables of state.db, so subject-lookup.slow.test.ts tests it on a real node.
     case "subjects":
       return { kind: "subjects", subjects: [], more: false };
-    case "periodCounters":
-      return periodCounters(query, (after) =>
-        rows.filter(({ key }) => key.startsWith(query.prefix) && isAfter(key, after)),
-      );
     case "select": {
       const globs = query.globs.map(compileGlob);
       const fits = ({ key }: CounterRow): boolean =>

@@ -367,3 +367,14 @@ describe("the list of usage", () => {
     );
   });
 });
+
+it("gives each row of a page that takes several reads its own amounts", async () => {
+  const bench = new UsageBench();
+  await bench.put("tokens", { max: 100, per: "month" });
+  const amounts = Array.from({ length: 250 }, (_, at) => 1_000 + at);
+  const events = amounts.map((by) => ({ policy: "tokens", subject: `${by}`, event: "e", by }));
+  await bench.ok("POST", "/v1/usage", { events });
+  const { usage, next } = await bench.get("/v1/usage?policy=tokens&limit=1000");
+  expect(usage).toMatchObject(amounts.map((used) => ({ subject: `${used}`, used, overage: used - 100 })));
+  expect(next).toBeUndefined();
+});

@@ -304,7 +304,7 @@ export class ReadQueue {
 /** False for the scans that read only a few counters (see `boundedRows` in the store). */
 function mayBeLong(query: Query): boolean {
   if (query.kind === "select") return query.globs.length > 0;
-  return query.kind !== "periodCounters" && (query.kind !== "scan" || query.limitsExamined !== true);
+  return query.kind !== "scan" || query.limitsExamined !== true;
 }
 
 function needsNodeTime({ query, time }: WaitingRead): boolean {
@@ -344,7 +344,7 @@ const IS_SCAN: Readonly<Record<Query["kind"], boolean>> = {
   grants: false,
   notices: false,
   statement: false,
-  periodCounters: true,
+  periodCounters: false,
   subjects: true,
   scanHolds: true,
   top: true,

@@ -16,10 +16,10 @@ import { SUMS, type SumRows } from "../counters/sum-rows.ts";
 import { EventLog } from "../event-log/event-log.ts";
 import { EVENTS, type EventRows } from "../events/event-rows.ts";
 import { idSetName } from "../events/id-sets.ts";
-import { compareKeys } from "../keys.ts";
 import { OUTCOMES, type OutcomeRows } from "../retries/outcome-rows.ts";
 import { SESSIONS, type SessionRows } from "../retries/session-rows.ts";
 import type { CounterRow, EventState, ExpiryRow, Totals } from "../types.ts";
+import { CounterCursor, type CounterRange, isVisible } from "./counter-cursor.ts";
 import type { KeyedRows } from "./keyed-rows.ts";
 import { SETTINGS, type SettingRows } from "./setting-rows.ts";
 import type { Flush, StoredRows, Table, TableRows, WorkingSetOptions } from "./table.ts";
@@ -141,7 +141,7 @@ export class WorkingSet {
   readKey(key: string): CounterRow | undefined {
     const row = this.counterRows.row(this.counterRows.load(key));
     this.evict();
-    if (!this.#isVisible(row)) return undefined;
+    if (!isVisible(row, this.#totals.time)) return undefined;
     return row.type === undefined ? this.withHeld(row) : { ...row, small: this.smallRows.value(key) };
   }
 
@@ -190,7 +190,7 @@ export class WorkingSet {
       const row = this.counterRows.row(this.counterRows.load(key));
       this.evict();
       if (row === undefined) return this.history.hasSmallDeletion(revision);
-      return (row.type !== undefined && row.revision > revision) || !this.#isVisible(row);
+      return (row.type !== undefined && row.revision > revision) || !isVisible(row, this.#totals.time);
     };
     return this.history.mayInclude(new Set(keys), revision) || keys.some(isHidden);
   }
@@ -201,54 +201,13 @@ export class WorkingSet {
    * @param withSmall - whether to include the keys of small values.
    */
   list(prefix: string, after: string | undefined, limit: number, withSmall = false): readonly CounterRow[] {
-    const rows = this.counterRows;
-    const isListed = (row: CounterRow | undefined): row is CounterRow =>
-      this.#isVisible(row) && (withSmall || row.type === undefined);
-    const created = this.#listCreated(prefix, after, limit, isListed);
-    const found = new Map(created.map((row) => [row.key, row]));
-    // If the new counters alone fill the page, stop at the last of them. Otherwise every page would read the same stored
-    // rows whose deletion is unflushed.
-    const highest = created[limit - 1]?.key;
-    let wanted = limit;
-    for (const stored of this.#stored.counters(prefix, after, withSmall)) {
-      if (highest !== undefined && compareKeys(stored.key, highest) > 0) break;
-      const slot = rows.find(stored.key);
-      const row = slot < 0 ? stored : rows.row(slot);
-      if (!isListed(row)) continue;
-      found.set(row.key, row);
-      if (--wanted === 0) break;
-    }
-    return lowest([...found.values()], limit).map((row) => this.withHeld(row));
+    const found: CounterRow[] = [];
+    for (const row of this.openCursor({ prefix, after, limit, withSmall }).rowsAfter(after))
+      if (found.push(row) === limit) break;
+    return found.map((row) => this.withHeld(row));
   }
 
-  /** Like {@link list}, for the counters that the disk may not have yet. */
-  #listCreated(
-    prefix: string,
-    after: string | undefined,
-    limit: number,
-    isListed: (row: CounterRow | undefined) => row is CounterRow,
-  ): readonly CounterRow[] {
-    let found: CounterRow[] = [];
-    let highest: string | undefined;
-    for (const slot of this.counterRows.created) {
-      const key = this.counterRows.key(slot) as string;
-      if (!key.startsWith(prefix) || (after !== undefined && compareKeys(key, after) <= 0)) continue;
-      if (highest !== undefined && compareKeys(key, highest) > 0) continue;
-      const row = this.counterRows.row(slot);
-      if (isListed(row)) found.push(row);
-      // Sort only a few rows at a time, because an import may have created a hundred thousand.
-      if (found.length < 2 * limit) continue;
-      found = lowest(found, limit);
-      highest = found.at(-1)?.key;
-    }
-    return lowest(found, limit);
+  openCursor(range: CounterRange): CounterCursor {
+    return new CounterCursor(this.counterRows, this.#stored, range, this.#totals.time);
   }
-
-  #isVisible(row: CounterRow | undefined): row is CounterRow {
-    return row !== undefined && (row.expiresAt === undefined || row.expiresAt > this.#totals.time);
-  }
-}
-
-function lowest(rows: CounterRow[], limit: number): CounterRow[] {
-  return rows.sort((a, b) => compareKeys(a.key, b.key)).slice(0, limit);
 }

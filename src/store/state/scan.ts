@@ -16,7 +16,6 @@ import {
   type WorkingSet,
 } from "../../state-machine/index.ts";
 import type { GroupSum, Query, QueryAnswer, ScanQuery } from "../types.ts";
-import { periodCounters } from "./period-counters.ts";
 import { addHeld, topKeys } from "./top-keys.ts";
 import { TopRows } from "./top-rows.ts";
 
@@ -39,15 +38,7 @@ export interface RowSource {
  */
 const ROWS_PER_CHECK = 32;
 
-const SCANS: readonly Query["kind"][] = [
-  "scan",
-  "sum",
-  "select",
-  "scanHolds",
-  "top",
-  "periodCounters",
-  "subjects",
-];
+const SCANS: readonly Query["kind"][] = ["scan", "sum", "select", "scanHolds", "top", "subjects"];
 
 class ScanStopped extends Error {}
 
@@ -146,8 +137,6 @@ function evaluate(query: ScanQuery, source: Source): QueryAnswer {
       };
     case "top":
       return topKeys(query, source.manyRows(query.prefix, undefined));
-    case "periodCounters":
-      return periodCounters(query, (after) => source.rows(query.prefix, after));
     case "subjects":
       return "plan" in query
         ? listPlanSubjects(query, source.subjectKeys())

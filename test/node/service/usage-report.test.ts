@@ -3,11 +3,18 @@
 import { expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
 import { usagePage } from "../../../src/node/service/limiter/usage-report.ts";
-import { type Operation, type PeriodUnit, runQuery } from "../../../src/state-machine/index.ts";
+import {
+  EMPTY_TOTALS,
+  isStateQuery,
+  type Operation,
+  type PeriodUnit,
+  runQuery,
+  WorkingSet,
+} from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
-import { isScanQuery, runScan } from "../../../src/store/state/scan.ts";
 import { BILLED, InvoicesHold } from "../../sim/checkers/invoices-hold.ts";
 import { type InvoiceRun, runInvoiceJob } from "../../sim/invoice-job.ts";
+import { apply as applyTo, set } from "../../state-machine/commands.ts";
 import {
   check,
   DAY_MS,
@@ -19,9 +26,9 @@ import {
   withPeriods,
 } from "../../state-machine/limiter-commands.ts";
 import { LimiterNode } from "../../state-machine/limiter-node.ts";
+import { MemoryDisk } from "../../state-machine/memory-disk.ts";
 import type { MemoryTable } from "../../state-machine/memory-table.ts";
 import { NaiveModel } from "../../state-machine/naive-model.ts";
-import { memorySource } from "../../store/memory-source.ts";
 import { cases } from "../../support/cases.ts";
 
 /** The usual time between two requests, in hours. All times are full hours, so they often equal a closing time. */
@@ -30,8 +37,8 @@ const STEP_HOURS = { hour: 1, day: 6, week: 24, month: 96, year: 960 } satisfies
 >;
 const UNITS = ["hour", "day", "week", "month", "year"] as const;
 
-function answer(table: MemoryTable, query: Query): QueryAnswer {
-  return isScanQuery(query) ? runScan(query, memorySource(table.shown())) : runQuery(table, query);
+function answer(table: WorkingSet, query: Query): QueryAnswer {
+  return isStateQuery(query) ? runQuery(table, query) : expect.unreachable();
 }
 
 function runJob(table: MemoryTable, closedFrom: number, limit: number): InvoiceRun {
@@ -97,13 +104,10 @@ it("continues after a page that has examined only counters outside the selection
   node.apply(putPolicy(BILLED, { algorithm: "fixed", unit: "month", max: 1n, enforce: true }));
   const read = runQuery(node.table, { kind: "rules", subjects: [{ policy: BILLED }] });
   const policy = (read.kind === "rules" ? read.rules[0]?.policy : undefined) ?? expect.unreachable();
-  const row = (subject: string, month: string) => ({
-    key: `${BILLED}:${subject}:${month}`,
-    value: 1n,
-    revision: 1,
-  });
-  const earlier = Array.from({ length: 10_500 }, (_, at) => row(`a${at}`, "2029-11"));
-  const source = memorySource([...earlier, row("z", "2030-01")]);
+  // Each read of a `MemoryTable` sorts all its rows, so these counters stay unflushed.
+  const counters = new WorkingSet(new MemoryDisk(), EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
+  const earlier = Array.from({ length: 10_500 }, (_, at) => `${BILLED}:a${at}:2029-11`);
+  for (const key of [...earlier, `${BILLED}:z:2030-01`]) applyTo(counters, set(key, 1n));
   node.apply({ kind: "set", key: `${BILLED}:z:2030-01`, value: 1n });
   const time = Date.parse("2030-01-20T00:00:00Z");
   const page = (after: string | undefined) => {
@@ -112,7 +116,7 @@ it("continues after a page that has examined only counters outside the selection
     let next = steps.next();
     while (next.done !== true) {
       const { query } = next.value;
-      const found = isScanQuery(query) ? runScan(query, source) : answer(node.table, query);
+      const found = answer(query.kind === "periodCounters" ? counters : node.table, query);
       next = steps.next({ kind: "answer", answer: found, index: 1, term: 1, ageMs: 0 });
     }
     return "kind" in next.value ? expect.unreachable() : next.value;

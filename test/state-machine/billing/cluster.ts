@@ -11,7 +11,6 @@ import {
 } from "../../../src/node/service/limiter/usage-report.ts";
 import * as counter from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
-import { isScanQuery, runScan } from "../../../src/store/state/scan.ts";
 import { memorySource } from "../../store/memory-source.ts";
 import { checkOutRelease, FOURTH_RELEASE } from "../../support/released.ts";
 import { MemoryDisk } from "../memory-disk.ts";
@@ -245,11 +244,14 @@ export class Cluster {
   }
 
   #read(query: Query): QueryAnswer {
-    if (counter.isStateQuery(query))
+    assert(counter.isStateQuery(query));
+    if (query.kind !== "periodCounters" || this.#state instanceof counter.WorkingSet)
       return this.#program.runQuery(this.#state, Object.assign({}, query, { time: this.time }));
-    assert(isScanQuery(query));
+    // The state machine of an earlier release leaves this query to its store.
     this.flush();
     const rows = [...this.#disk.all(this.#program.COUNTERS)].flatMap(({ key }) => this.counter(key) ?? []);
-    return runScan(query, memorySource(rows));
+    const rowsAfter = (after: string | undefined) => memorySource(rows).rows(query.prefix, after);
+    const state = { openCursor: () => ({ rowsAfter }), withHeld: (row: unknown) => row };
+    return counter.runQuery(state as unknown as counter.WorkingSet, query);
   }
 }

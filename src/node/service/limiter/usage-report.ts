@@ -75,42 +75,42 @@ export interface UsagePage {
   readonly next: string | undefined;
 }
 
-/** One scan examines this many counters, and one page takes at most `SCANS_MAX` scans. */
-const EXAMINED_MAX = 1_000;
-const SCANS_MAX = 10;
+/** One read concerns at most this many counters, because writes wait while it runs. */
+const READ_COUNTERS_MAX = 100;
+/** One page takes at most this many scans. */
+const SCANS_MAX = 100;
 /** No local time differs from UTC by this much, even in an hour that is repeated. */
 const ZONE_MARGIN_MS = 16 * HOUR_MS;
 
 export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal> {
   const page = yield* scanPage(request);
   if ("kind" in page) return page;
-  const periods = page.rows.map(({ subject, key, from, until, used, held }) => ({
-    subject,
-    key,
-    from,
-    until,
-    used,
-    held,
-  }));
-  // This read follows the scans, so it knows of each counter that expired before they reached it.
-  const read = yield* readStep(
-    {
-      kind: "periodLimits",
-      policy: request.policy,
-      periods,
-      groupBy: request.groupBy,
-      ends: selectedEnds(request),
-    },
-    "stale",
-  );
-  if (!("answer" in read)) return read;
-  const { amounts, mayHaveExpired } = read.answer;
-  const rows = page.rows.map((row, at) => {
-    const own = defined(amounts[at], "usage: each period has its amounts");
-    // A hold that outlasts the closing, as after `lateEvents` is lowered, cannot be settled through the policy.
-    return { ...row, ...own, held: row.isClosed ? 0n : own.held };
-  });
-  return { ...page, rows, mayHaveExpired };
+  const { policy, groupBy } = request;
+  const rows: UsageRow[] = [];
+  for (;;) {
+    const scanned = page.rows.slice(rows.length, rows.length + READ_COUNTERS_MAX);
+    const periods = scanned.map(({ subject, key, from, until, used, held }) => ({
+      subject,
+      key,
+      from,
+      until,
+      used,
+      held,
+    }));
+    // This read follows the scans, so it knows of each counter that expired before they reached it.
+    const read = yield* readStep(
+      { kind: "periodLimits", policy, periods, groupBy, ends: selectedEnds(request) },
+      "stale",
+    );
+    if (!("answer" in read)) return read;
+    const { amounts, mayHaveExpired } = read.answer;
+    for (const [at, row] of scanned.entries()) {
+      const own = defined(amounts[at], "usage: each period has its amounts");
+      // A hold that outlasts the closing, as after `lateEvents` is lowered, cannot be settled through the policy.
+      rows.push({ ...row, ...own, held: row.isClosed ? 0n : own.held });
+    }
+    if (rows.length === page.rows.length) return { ...page, rows, mayHaveExpired };
+  }
 }
 
 type ScannedRow = Omit<UsageRow, "max" | "granted" | "overage" | "plans">;
@@ -124,7 +124,11 @@ function* scanPage(
   let [after, leftOut] = [request.after, 0];
   for (let scans = 0; scans < SCANS_MAX; scans++) {
     const query = { kind: "periodCounters", prefix, after, ...names } as const;
-    const scan = yield* readStep({ ...query, limit: EXAMINED_MAX }, "linearizable");
+    // After the first scan, this node has every write that was acknowledged before the page was requested.
+    const scan = yield* readStep(
+      { ...query, limit: READ_COUNTERS_MAX },
+      scans === 0 ? "linearizable" : "stale",
+    );
     if (!("answer" in scan)) return scan;
     const found = yield* resolveCounters(request, scan.answer.rows);
     if ("kind" in found) return found;
@@ -176,7 +180,7 @@ function* resolveCounters(
   const overrides = new Map<string, Override | undefined>();
   if (policy.overrides > 0 || policy.hasSubjectCalendars) {
     const wanted = subjects.map((subject) => ({ policy: policy.name, subject }));
-    // The scan was linearizable, so this node's state is recent enough.
+    // The first scan was linearizable, so this node's state is recent enough.
     const read = yield* readStep({ kind: "rules", subjects: wanted }, "stale");
     if (!("answer" in read)) return read;
     for (const [at, subject] of subjects.entries()) overrides.set(subject, read.answer.rules[at]?.override);
