@@ -105,14 +105,6 @@ describe("raftally incr", () => {
   });
 });
 
-describe("a port that fetch refuses to use", () => {
-  it("is told from a lost answer: nothing was sent there", async () => {
-    const ran = await raftally(["incr", "visits", "--url", "http://127.0.0.1:9", "--timeout", "300ms"]);
-    expect(ran.exitCode).toBe(1);
-    expect(ran.error).toBeMessage("incr: port refused by fetch", 'add 1 to "visits"', "UNREACHABLE");
-  });
-});
-
 describe("raftally get", () => {
   it("prints the value, from the consistency that was asked for", async () => {
     const node = await fakeNode(json(200, ROW));

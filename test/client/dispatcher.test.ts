@@ -77,6 +77,21 @@ it("tells a refused connection from a lost response, with the causes of fetch", 
   await expect(increment((await fakeNode(hangUp)).url)).rejects.toMatchObject({ name: "OutcomeUnknown" });
 });
 
+it("knows that nothing was sent to a port that fetch refuses to use", async () => {
+  const client = new RaftallyClient({
+    urls: ["http://127.0.0.1:9"],
+    fetch,
+    discoverMs: 0,
+    timeoutMs: 1_000,
+    backoffMsMin: 2_000,
+    backoffMsMax: 2_000,
+  });
+  await expect(client.increment("k")).rejects.toMatchObject({
+    name: "Unavailable",
+    cause: { cause: { message: "bad port" } },
+  });
+});
+
 it("gives a program's own fetch the token in a Headers object, as earlier releases did", async () => {
   const node = await fakeNode(inTurn(problem("TOKEN_REQUIRED"), counted("1")));
   const [tokens, sent] = [["new", "old"], [] as unknown[]];
