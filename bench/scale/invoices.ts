@@ -54,6 +54,8 @@ async function fill(client: RaftallyClient): Promise<void> {
       );
     }
   await client.policies.put(policy, { max: AMPLE, per: "month", lateEvents: "1d" });
+  // The month closes with that change, and a report lists it once the log has a later entry.
+  await sleep(2_000);
 }
 
 /** Returns rows per second, and starts the report again at its end. */
