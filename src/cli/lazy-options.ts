@@ -158,6 +158,8 @@ export const SKIP_ENTRY_OPTIONS = {
   json: SHARED.json,
 };
 
+export const SHRINK_OPTIONS = { data: SHARED.data, json: SHARED.json };
+
 export const DOCTOR_OPTIONS = { data: SHARED.data, ...CLIENT_OPTIONS };
 
 export const APPLY_OPTIONS = {

@@ -24,6 +24,7 @@ export {
   readBackup,
   recoverDirectory,
   restoreBackup,
+  shrinkDirectory,
   skipEntry,
   writeBackup,
 } from "../store/index.ts";

@@ -10,7 +10,8 @@
  * A node that joins a cluster calls `joinDirectory` instead. `writeBackup` and `readBackup` create
  * and verify backup files. `restoreBackup` and `recoverDirectory` create the first node of a new
  * cluster, from a backup or from a surviving directory of a cluster that has lost its majority.
- * `skipEntry` gets a stopped node past an entry that it cannot apply.
+ * `skipEntry` gets a stopped node past an entry that it cannot apply, and `shrinkDirectory` frees its
+ * unused disk space.
  *
  * The caller must write before sending (`write` resolves once the data is durable), apply entries
  * in order, and compact only up to a snapshot that `takeSnapshot` returned. Any rejection other
@@ -38,6 +39,7 @@ export {
 } from "./directory/recovery.ts";
 export type { EntryContent } from "./directory/replay.ts";
 export { restoreBackup } from "./directory/restore.ts";
+export { shrinkDirectory } from "./directory/shrink.ts";
 export { skipEntry } from "./directory/skip.ts";
 export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries } from "./entry-failure.ts";
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";

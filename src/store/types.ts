@@ -361,15 +361,17 @@ export interface StateSpace {
   /** The pages that are in use. A snapshot is at most this large. */
   readonly databaseBytes: number;
   /** The free pages, which SQLite uses before it extends the file. */
-  readonly reusableBytes: number;
+  readonly freePageBytes: number;
   /** The file grows by this much at the next checkpoint. */
   readonly pendingCheckpointBytes: number;
   /** The sizes include the effects of the entries up to this index. */
   readonly storedIndex: number;
 }
 
-/** A measurement of the data directory and its file system. `reusableBytes` includes temporary snapshot files. */
+/** A measurement of the data directory and its file system. */
 export interface StoreSpace extends StateSpace {
+  /** The free pages and the temporary snapshot files. */
+  readonly reusableBytes: number;
   readonly freeBytes: number;
   readonly totalBytes: number;
   /** The size of the latest snapshot; 0 if there is none. */

@@ -181,12 +181,15 @@ it("measures how long a node knew no leader, but not how long it looked for its 
   expect(await measured("sum")).toBeGreaterThanOrEqual(0.03);
 });
 
-it("counts what goes to the log and to each peer", async () => {
+it("counts what goes to the log and to each peer, and the pages of the state", async () => {
   const { service } = bench;
   service.telemetry.attach({
     reducer: {
       status: () => ({ role: "leader", term: 1, last: 9, committed: 9, durable: 9 }) as never,
-      diskSpace: undefined,
+      diskSpace: {
+        ...{ freeBytes: 1e9, totalBytes: 2e9, reserveBytes: 1e8, level: "ok" },
+        ...{ databaseBytes: 4_096, freePageBytes: 8_192, reusableBytes: 9_000 },
+      },
     },
     store: {
       recovered: { entries: [] } as never,
@@ -210,6 +213,8 @@ it("counts what goes to the log and to each peer", async () => {
   expect(numberOf(families, "raftally_wal_written_bytes_total")).toBe(640);
   expect(numberOf(families, "raftally_peer_sent_bytes_total", { peer: "n2" })).toBe(700);
   expect(numberOf(families, "raftally_peer_sent_bytes_total", { peer: "n3" })).toBe(40);
+  expect(numberOf(families, "raftally_state_used_bytes")).toBe(4_096);
+  expect(numberOf(families, "raftally_state_free_bytes")).toBe(8_192);
 });
 
 it("counts the time in which the event loop works, and not that in which it waits", async () => {

@@ -361,6 +361,17 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     expect(await doctor(urls, "--token", "operator")).toMatchObject({ exitCode: 0, codes });
   });
 
+  it.each([
+    [8, 8, ["state-mostly-free"]],
+    [9, 8, []],
+    [1, 7, []],
+  ])("reports for a state.db with %i MiB of data and %i MiB of free pages: %j", async (used, free, codes) => {
+    const metrics = `raftally_state_used_bytes ${used * 2 ** 20}\nraftally_state_free_bytes ${free * 2 ** 20}\n`;
+    const report = await doctor(await cluster(with_("n2", { metrics })));
+    expect(report).toMatchObject({ exitCode: 0, codes });
+    for (const section of report.sections) expect(ENTRIES).toContain(section);
+  });
+
   it("tells a node that catches up from one that does not move", async () => {
     const urls = await cluster(with_("n3", { status: { applied: 20 }, later: { applied: 30 } }));
     const ran = await raftally(["doctor", "--url", urls.join(","), "--timeout", "5s"]);
@@ -486,7 +497,7 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
   });
 
   it("says nothing that the runbook does not list, and the runbook nothing that it never says", () => {
-    const sources = ["doctor", "cli/doctor"].flatMap((path) => {
+    const sources = ["client/doctor", "cli/doctor"].flatMap((path) => {
       const folder = new URL(`../../src/${path}/`, import.meta.url);
       return readdirSync(folder).map((name) => readFileSync(new URL(name, folder), "utf8"));
     });

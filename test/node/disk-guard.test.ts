@@ -11,6 +11,7 @@ const SPACE: StoreSpace = {
   freeBytes: 1_000 * MIB,
   totalBytes: 2_000 * MIB,
   databaseBytes: 10 * MIB,
+  freePageBytes: 0,
   reusableBytes: 0,
   pendingCheckpointBytes: 0,
   snapshotBytes: 0,

@@ -5,6 +5,8 @@ const ROOM = {
   freeBytes: 50e9,
   totalBytes: 100e9,
   reusableBytes: 0,
+  databaseBytes: 0,
+  freePageBytes: 0,
   reserveBytes: 1e9,
   level: "ok",
 } as const;

@@ -90,6 +90,7 @@ class FillingDisks {
     const sizes = {
       totalBytes: PLENTY_BYTES,
       databaseBytes: 0,
+      freePageBytes: 0,
       reusableBytes: 0,
       pendingCheckpointBytes: 0,
       snapshotBytes: 0,

@@ -347,6 +347,16 @@ const HEALTH: readonly NodeMetric[] = [
     ({ diskSpace }) => diskSpace?.reusableBytes ?? [],
   ),
   gauge(
+    "state_used_bytes",
+    "The pages of the state database that hold data.",
+    ({ diskSpace }) => diskSpace?.databaseBytes ?? [],
+  ),
+  gauge(
+    "state_free_bytes",
+    "The free pages of the state database, which `raftally shrink` gives back to the file system.",
+    ({ diskSpace }) => diskSpace?.freePageBytes ?? [],
+  ),
+  gauge(
     "disk_level",
     "0 if the disk has room, 1 if it is below the reserve, and 2 if it is so full that the node stores no writes.",
     ({ diskSpace }) => (diskSpace === undefined ? [] : { ok: 0, low: 1, full: 2 }[diskSpace.level]),

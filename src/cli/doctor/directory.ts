@@ -4,11 +4,13 @@ import { formatBytes } from "../../base/index.ts";
 import {
   diskSpaceFinding,
   type Finding,
+  freePagesFinding,
   listed,
   type Syncs,
   syncFinding,
 } from "../../client/doctor/index.ts";
 import type { DirectoryReport } from "../../node/index.ts";
+import { shellWord } from "../shared/index.ts";
 import { describeLoss, formatSkipCommand } from "../storage/failing-entry.ts";
 
 export interface DirectoryInspection {
@@ -30,6 +32,7 @@ export function judgeDirectory({ report, syncs }: DirectoryInspection): readonly
     ...diskSpaceFinding(directory, disk),
     ...(syncs === undefined ? [] : syncFinding(directory, syncs, "measured just now")),
     ...replayBacklog(report),
+    ...(unfinished === undefined && state.length === 0 ? freePages(report) : []),
   ];
 }
 
@@ -191,6 +194,11 @@ function replayBacklog({ directory, log, state, disk }: DirectoryReport): readon
       section: "Ask the doctor",
     },
   ];
+}
+
+function freePages({ directory, statePages }: DirectoryReport): readonly Finding[] {
+  const command = `raftally shrink --data ${shellWord(directory)}`;
+  return (statePages ? freePagesFinding(directory, statePages) : []).map((found) => ({ ...found, command }));
 }
 
 /** Capitalizes `text` and adds a full stop if needed. If the text starts with a file path, the path is not capitalized. */

@@ -1,6 +1,12 @@
-/** The commands that copy data into or out of a cluster, or repair a data directory. */
+/** The commands that copy data into or out of a cluster, or repair or shrink a data directory. */
 
-import { EXPORT_OPTIONS, RECOVER_OPTIONS, RESTORE_OPTIONS, SKIP_ENTRY_OPTIONS } from "../lazy-options.ts";
+import {
+  EXPORT_OPTIONS,
+  RECOVER_OPTIONS,
+  RESTORE_OPTIONS,
+  SHRINK_OPTIONS,
+  SKIP_ENTRY_OPTIONS,
+} from "../lazy-options.ts";
 import {
   BACKUP_OPTIONS,
   type Command,
@@ -184,6 +190,25 @@ const skipEntryCommand = command({
   run: async (parsed, terminal) => (await import("./skip-entry.ts")).skipEntry(parsed, terminal),
 });
 
+const shrinkCommand = command({
+  name: "shrink",
+  summary: "give a stopped node's unused disk space back to the file system",
+  about: [
+    "A node reuses the space of deleted and expired data, but its state.db never gets smaller while it runs. This " +
+      "command replaces state.db and the snapshot with verified copies that have no free pages, and compacts the log. " +
+      "raftally doctor suggests the command when half of state.db is free.",
+    "Stop one node, run the command, start the node, and let it catch up before you stop the next one. The other " +
+      "nodes keep serving.",
+    "The disk needs room for up to two copies of the remaining data. An interruption loses nothing: run the command " +
+      "again, or start the node.",
+  ],
+  positionals: [],
+  options: SHRINK_OPTIONS,
+  examples: [{ description: "shrink a stopped node", line: "raftally shrink --data /var/lib/raftally" }],
+  exits: USUAL_EXITS,
+  run: async (parsed, terminal) => (await import("./shrink.ts")).shrink(parsed, terminal),
+});
+
 export const DATA_COMMANDS: readonly Command[] = [
   importCommand,
   exportCommand,
@@ -191,4 +216,5 @@ export const DATA_COMMANDS: readonly Command[] = [
   restoreCommand,
   recoverCommand,
   skipEntryCommand,
+  shrinkCommand,
 ];

@@ -1,7 +1,7 @@
-/** Shared by the commands that change the data directory of a stopped node: `restore`, `recover` and `skip-entry`. */
+/** Shared by the commands that change the data directory of a stopped node: `restore`, `recover`, `skip-entry` and `shrink`. */
 
 import { existsSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { type Parsed, StartRefusal, UsageError } from "../shared/index.ts";
 
 /** The names of errors whose message is written for the operator, and is printed without a stack trace. */
@@ -11,6 +11,7 @@ const OPERATOR_ERRORS: ReadonlySet<string> = new Set([
   "IdentityError",
   "NewerFormatError",
   "NoRoom",
+  "ShrinkRefused",
   "SkipRefused",
   "StorageFailure",
 ]);
@@ -24,12 +25,18 @@ async function explained<T>(work: Promise<T>): Promise<T> {
   }
 }
 
+/** The files that a node opens. A command that was killed may have left them to root. */
+const NODE_FILE =
+  /^(?:state\.db(?:-wal|-shm|-journal)?|log\/\d{20}\.wal|snapshots\/\d{20}-\d+\.(?:db|json))$/;
+
 /**
  * Runs `work`, which may create files in a data directory. If this process runs as root, the new files are then given
  * to the directory's owner, so that the node's user can access them.
  */
 export async function preservingOwner<T>(directory: string, work: () => Promise<T>): Promise<T> {
-  const before = new Set(listRootOwned(directory));
+  const before = new Set(
+    listRootOwned(directory).filter((path) => !NODE_FILE.test(relative(directory, path))),
+  );
   try {
     return await explained(work());
   } finally {

@@ -2,7 +2,7 @@
 
 import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
-import { diskSpaceFinding, type Finding, listed, syncFinding } from "./finding.ts";
+import { diskSpaceFinding, type Finding, freePagesFinding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
 import { lagFindings } from "./lag.ts";
 import { absentMembers, configurationFindings, links, quorum, silentUrls } from "./members.ts";
@@ -284,10 +284,11 @@ function certificates({ status: { id }, certificateMs }: RespondingNode): readon
   ];
 }
 
-function disks({ status, snapshot, diskSpace }: RespondingNode): readonly Finding[] {
+function disks({ status, snapshot, diskSpace, statePages }: RespondingNode): readonly Finding[] {
   const fsync = snapshot?.fsync;
   return [
     ...(diskSpace === undefined ? [] : diskSpaceFinding(status.id, diskSpace)),
+    ...(statePages === undefined ? [] : freePagesFinding(status.id, statePages)),
     ...(fsync === undefined ? [] : syncFinding(status.id, fsync, "measured by the node during this check")),
   ];
 }

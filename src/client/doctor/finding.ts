@@ -19,6 +19,7 @@ type Section =
   | "Reset the cluster time"
   | "Back up and restore"
   | "Rolling restart and upgrade"
+  | "Shrink the data directory"
   | "HTTPS"
   | "Ask the doctor";
 
@@ -86,6 +87,32 @@ export function diskSpaceFinding(about: string, disk: DiskReport): readonly Find
       what: `The disk of ${about} is ${state}: ${left} ${effect}`,
       todo: "Free some space, delete counters, or stop the node and move its data directory to a larger disk.",
       section: "Ask the doctor",
+    },
+  ];
+}
+
+/** The used and the free pages of state.db. */
+export interface StatePages {
+  readonly usedBytes: number;
+  readonly freeBytes: number;
+}
+
+/** Fewer free pages than this are not worth a restart. */
+const FREE_PAGE_BYTES_MIN = 8_388_608;
+
+/** Reports a state.db of which at least half is free. */
+export function freePagesFinding(about: string, { usedBytes, freeBytes }: StatePages): readonly Finding[] {
+  if (freeBytes < Math.max(usedBytes, FREE_PAGE_BYTES_MIN)) return [];
+  return [
+    {
+      code: "state-mostly-free",
+      severity: "note",
+      about,
+      what: `The state.db of ${about} takes ${formatBytes(usedBytes + freeBytes)}, of which ${formatBytes(freeBytes)} are free. New data will reuse that space.`,
+      todo:
+        "If you need the disk space for something else, run raftally shrink --data DIR while the node is stopped. " +
+        "Stop only one node at a time.",
+      section: "Shrink the data directory",
     },
   ];
 }

@@ -5,7 +5,14 @@
 
 export { judgeAnonymous } from "./anonymous.ts";
 export { judgeCluster, summary } from "./cluster.ts";
-export { diskSpaceFinding, type Finding, listed, type Syncs, syncFinding } from "./finding.ts";
+export {
+  diskSpaceFinding,
+  type Finding,
+  freePagesFinding,
+  listed,
+  type Syncs,
+  syncFinding,
+} from "./finding.ts";
 export { locateNodes, type Reply, type Target } from "./locate.ts";
 export {
   bestInformed,

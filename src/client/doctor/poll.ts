@@ -3,7 +3,7 @@
 import type { ConfigurationFields, MemberFields, ObservedNode } from "../../base/index.ts";
 import { FORWARDING_VERSION, LEADER_WAIT_MS } from "../../base/index.ts";
 import { BadResponse, type NodeClient, type NodePicture, NoResponse, type StatusReport } from "../index.ts";
-import type { DiskReport } from "./finding.ts";
+import type { DiskReport, StatePages } from "./finding.ts";
 import { locateNodes, type Target, type UrlProblem } from "./locate.ts";
 import { sleep } from "./sleep.ts";
 
@@ -44,6 +44,8 @@ export interface NodePoll {
   readonly failing: readonly string[];
   readonly snapshot: NodePicture | undefined;
   readonly diskSpace: DiskReport | undefined;
+  /** Missing before release 0.6.0. */
+  readonly statePages?: StatePages;
   /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
   /** Missing if the node has no memory limit. */
@@ -271,7 +273,7 @@ export async function failingChecks(
     : [`/readyz answers ${response.status}`];
 }
 
-type Measured = Pick<NodePoll, "diskSpace" | "certificateMs" | "memory" | "recentKeys">;
+type Measured = Pick<NodePoll, "diskSpace" | "statePages" | "certificateMs" | "memory" | "recentKeys">;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
 /** Reads the disk space, the memory, the certificate's expiry and the counts of idempotency keys from the node's metrics. */
@@ -287,7 +289,9 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
   const [usedBytes, limitBytes] = [value("resident_memory_bytes", "process"), value("memory_limit_bytes")];
+  const statePages = { usedBytes: value("state_used_bytes"), freeBytes: value("state_free_bytes") };
   return {
+    ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace:

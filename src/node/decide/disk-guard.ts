@@ -119,9 +119,10 @@ export class DiskGuard {
 
   get space(): DiskSpace | undefined {
     if (this.#measured === undefined) return undefined;
-    const { freeBytes, totalBytes, reusableBytes } = this.#measured;
+    const { freeBytes, totalBytes, reusableBytes, databaseBytes, freePageBytes } = this.#measured;
     const reserveBytes = this.#reserveBytes(this.#measured);
-    return { freeBytes, totalBytes, reusableBytes, reserveBytes, level: this.#level() };
+    const level = this.#level();
+    return { freeBytes, totalBytes, reusableBytes, databaseBytes, freePageBytes, reserveBytes, level };
   }
 
   /** Reports a change of this node's level since the last call. */

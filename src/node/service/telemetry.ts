@@ -165,6 +165,9 @@ export interface DiskSpace {
   readonly totalBytes: number;
   /** The free pages of state.db and the temporary copies of the state. They count towards the reserve. */
   readonly reusableBytes: number;
+  /** The pages of state.db that are in use. */
+  readonly databaseBytes: number;
+  readonly freePageBytes: number;
   readonly reserveBytes: number;
   readonly level: DiskLevel;
 }

@@ -10,7 +10,7 @@
  */
 
 import { constants, existsSync } from "node:fs";
-import { access, chmod, copyFile, mkdtemp, rm, statfs } from "node:fs/promises";
+import { access, chmod, copyFile, mkdtemp, open, rm, statfs } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { assert } from "../../base/index.ts";
@@ -68,6 +68,8 @@ export interface DirectoryReport {
   readonly state:
     | { readonly applied: number; readonly counters: number; readonly digest: number }
     | undefined;
+  /** Undefined if the node is running, or state.db is missing. */
+  readonly statePages: { readonly usedBytes: number; readonly freeBytes: number } | undefined;
   /** The reason why state.db was not inspected, for use inside a longer message. */
   readonly stateSkipped: string | undefined;
   /** The missing files that the next start will rebuild from the remaining data. */
@@ -173,6 +175,7 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
     log: log && summarizeLog(log),
     snapshots: snapshots?.length ?? 0,
     state: state !== undefined && "position" in state ? state.summary : undefined,
+    statePages: inUse ? undefined : await readPageCounts(directory).catch(() => undefined),
     stateSkipped: inUse ? "its node is running" : state && "skipped" in state ? state.skipped : undefined,
     rebuilt,
     failing,
@@ -236,6 +239,21 @@ async function inspectState(
     if (existsSync(file + suffix)) await copyWritable(file + suffix, copy + suffix);
   }
   return readState(copy, clusterId);
+}
+
+/**
+ * Reads the header of state.db (SQLite file format, §1.3), which works for a file that is too large to copy. After a crash,
+ * the header lacks the changes in SQLite's WAL.
+ */
+async function readPageCounts(directory: string): Promise<DirectoryReport["statePages"]> {
+  const file = await open(join(directory, STATE_FILE));
+  const { buffer } = await file.read(Buffer.alloc(40)).finally(() => file.close());
+  const [pageBytes, pages, free] = [
+    buffer.readUInt16BE(16),
+    buffer.readUInt32BE(28),
+    buffer.readUInt32BE(36),
+  ];
+  return { usedBytes: (pages - free) * pageBytes, freeBytes: free * pageBytes };
 }
 
 /** Copies a file and makes the copy writable, because replaying the log writes to it. The original may be read-only. */

@@ -337,7 +337,7 @@ class OpenStore implements NodeStore {
       const isTight = freeBytes < TIGHT_BYTES;
       wal.preallocates = !isTight;
       if ((isTight || needsSpace) && freeBytes > sizes.pendingCheckpointBytes) await state.emptyWal();
-      const reusableBytes = sizes.reusableBytes + temporaryBytes;
+      const reusableBytes = sizes.freePageBytes + temporaryBytes;
       return { ...sizes, reusableBytes, freeBytes, totalBytes, snapshotBytes };
     } catch {
       return undefined;

@@ -94,12 +94,12 @@ export class StateDatabase {
   space(): StateSpace {
     const { database } = this.#opened;
     const count = (pragma: string): number => Number(database.pragma(pragma, { simple: true }));
-    const reusableBytes = count("freelist_count") * count("page_size");
+    const freePageBytes = count("freelist_count") * count("page_size");
     const allBytes = databaseBytes(database);
     const pendingCheckpointBytes = Math.max(0, allBytes - statSync(this.#options.path).size);
     return {
-      databaseBytes: allBytes - reusableBytes,
-      reusableBytes,
+      databaseBytes: allBytes - freePageBytes,
+      freePageBytes,
       pendingCheckpointBytes,
       storedIndex: this.#flushed,
     };

@@ -39,7 +39,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     tests: ["dashboard/limits", "cli/request", "store/differential*", "repo/docs/code-blocks", ...UPGRADES],
     commands: [FUZZ],
   },
-  "src/cli": { tests: ["repo/docs/*", "e2e/disaster", "e2e/skip-entry"] },
+  "src/cli": { tests: ["repo/docs/*", "e2e/disaster", "e2e/skip-entry", "store/shrink*"] },
   "src/cli/shared": { tests: ["cli/*", "cli/serve/*", "cli/local/*", "cli/import/*"] },
   "src/client": {
     tests: [
