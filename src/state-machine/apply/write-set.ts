@@ -18,6 +18,7 @@ const NO_CHANGES: NonNullable<OpenCounter["sums"]> = {};
 export class WriteSet extends OpenCounters {
   protected readonly sumsHolds: boolean;
   readonly #logsEvents: boolean;
+  readonly #format: PayloadFormat;
   readonly #workingSet: WorkingSet;
   readonly #rows: CounterRows;
   readonly #totals: OpenTotals;
@@ -38,6 +39,7 @@ export class WriteSet extends OpenCounters {
     super();
     this.sumsHolds = format >= 4 || totals.heldCounters !== undefined;
     this.#logsEvents = format >= 5 || totals.eventSerial !== undefined;
+    this.#format = format;
     this.#workingSet = workingSet;
     this.#rows = workingSet.counterRows;
     this.#totals = totals;
@@ -235,7 +237,8 @@ export class WriteSet extends OpenCounters {
     }
     this.#rows.setLacksIds(counter.slot, false);
     if (recorded.length > 1) recorded.sort((a, b) => a.record.position - b.record.position);
-    if (recorded.length > 0) this.#workingSet.eventLog.append(this.#totals, counter.key, recorded);
+    if (recorded.length > 0)
+      this.#workingSet.eventLog.append(this.#totals, counter.key, recorded, this.#format);
   }
 
   #storeId(set: string, name: string, state: IdState): void {

@@ -4,14 +4,16 @@ import { lineageSet, longestPeriodMs, readPast } from "../billing/past.ts";
 import type { CachedSeries, MaxChange, Referral, StoredPeriod } from "../billing/types.ts";
 import * as wire from "../encoding/wire.ts";
 import type { Policy } from "../limiter/types.ts";
+import type { KeyedTable } from "../working-set/keyed-rows.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../working-set/packed-rows.ts";
+import type { StoredRows, WorkingSetOptions } from "../working-set/table.ts";
 import { pageId, periodId, periodSet } from "./row-ids.ts";
 import { type Slot, SubjectCache } from "./subject-cache.ts";
 
 export const PERIODS: PackedTable<PeriodRows> = packedTable(
   "periods",
   "period",
-  (table, stored) => new PeriodRows(table, stored),
+  (table, stored, options) => new PeriodRows(table, stored, options),
   5,
 );
 
@@ -47,14 +49,14 @@ function pageNumber(policy: Policy, time: number): number {
 }
 
 export class PeriodRows extends PackedRows {
-  readonly #cache = new SubjectCache<Row>((slot, bytes) =>
-    typeof slot === "string"
-      ? decodePeriod(slot, wire.unpackArray(bytes))
-      : decodePage(wire.unpackArray(bytes)),
-  );
-
+  readonly #cache: SubjectCache<Row>;
   readonly #series = new Map<string, CachedSeries>();
   #seriesCached = 0;
+
+  constructor(table: KeyedTable<[Uint8Array]>, stored: StoredRows, options: WorkingSetOptions) {
+    super(table, stored);
+    this.#cache = new SubjectCache(options, decodeRow);
+  }
 
   /** A check in overage reads the history of its limit, and a refused check stores nothing that could spare the next. */
   cachedSeries(set: string, name: string): CachedSeries {
@@ -138,6 +140,11 @@ export class PeriodRows extends PackedRows {
     if (known !== undefined) return known.row;
     return this.#cache.put(lineage, subject, slot, this.get(lineageSet(policy), rowId(subject, slot))?.[0]);
   }
+}
+
+function decodeRow(slot: Slot, bytes: Uint8Array): Row {
+  const fields = wire.unpackArray(bytes);
+  return typeof slot === "string" ? decodePeriod(slot, fields) : decodePage(fields);
 }
 
 function decodePage(fields: readonly unknown[]): Page {

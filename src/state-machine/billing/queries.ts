@@ -3,8 +3,7 @@
 import { NEWEST_FORMATS } from "../../base/index.ts";
 import { Balance } from "../credits/balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
-import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
-import { stateKey } from "../limiter/meters.ts";
+import { LIMIT_STATES, OFFSET_SUFFIX } from "../limiter/limit-state-rows.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { hasExpiredStates } from "../limiter/states.ts";
@@ -111,7 +110,7 @@ export function readPeriodAmounts(
     const [max, used] = [history.maxBefore(until), value - held];
     // The row counts even if it is due, because the next entry keeps it for as long as the counter.
     const reset = hasSubscriptionRules(view.format)
-      ? workingSet.rows(LIMIT_STATES).get(stateKey(key, "offset"))
+      ? workingSet.rows(LIMIT_STATES).get(key + OFFSET_SUFFIX)
       : undefined;
     const { granted, overage } = new Balance(history, period, {
       max,

@@ -7,7 +7,8 @@ import { periodKey } from "../billing/subject-periods.ts";
 import type { StoredPeriod } from "../billing/types.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { EntryState } from "../limiter/entry-state.ts";
-import { type LimitView, stateKey } from "../limiter/meters.ts";
+import { OFFSET_SUFFIX } from "../limiter/limit-state-rows.ts";
+import type { LimitView } from "../limiter/meters.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { Balance } from "./balance.ts";
@@ -43,7 +44,7 @@ export function readBalance(
   return new Balance(history, period, {
     max: history.maxBefore(period.until),
     recorded: recorded ?? value - held,
-    offset: view.state(stateKey(key, "offset"))?.used ?? 0n,
+    offset: view.state(key + OFFSET_SUFFIX)?.used ?? 0n,
   });
 }
 

@@ -20,39 +20,65 @@ export interface Chain {
   /** The day of the last event, and the amount that the day's subtotal lacks (see subtotals.ts). */
   day: number;
   dayAmount: bigint;
-  /** The numbers of subtotals. */
+  /** The numbers of rows with subtotals. */
   days: number;
   labels: number;
   /** The links of all levels, as seen from the next event. */
   readonly links: number[];
+  /** The subtotals of the first labels, which have no rows (see subtotals.ts). */
+  readonly firstLabels: LabelSubtotal[];
 }
 
+type LabelSubtotal = [label: string, amount: bigint];
+
 const FAN_OUT = 16;
-const CHAIN_BYTES = 240;
+const CHAIN_BYTES = 256;
+const LABEL_BYTES = 160;
 
 export const CHAINS: MapTable<Chain> = mapTable<Chain>({
   name: "event_chains",
   format: 5,
-  // `numbers` is a list in text, because the amounts can exceed 64 bits.
+  // `numbers` is a list in text, because the amounts can exceed 64 bits. Any first labels follow as JSON.
   schema:
     "CREATE TABLE event_chains (key TEXT PRIMARY KEY, numbers TEXT NOT NULL, hash INTEGER NOT NULL) STRICT, WITHOUT ROWID;",
   columns: ["key", "numbers"],
   count: ({ eventChains = 0 }) => eventChains,
   cacheShare: 1 / 8,
-  encode: (chain) => [chain.key, listParts(chain).slice(2).join(" ")],
-  decode([key, numbers]) {
-    if (typeof key !== "string" || typeof numbers !== "string" || !/^-?\d+ -?\d+( \d+)+$/.test(numbers))
-      return undefined;
+  encode: (chain) => [chain.key, listParts(chain).slice(2).join(" ") + encodeLabels(chain.firstLabels)],
+  decode([key, text]) {
+    if (typeof key !== "string" || typeof text !== "string") return undefined;
+    const numbers = /^-?\d+ -?\d+(?: \d+)+/.exec(text)?.[0];
+    const firstLabels = numbers && decodeLabels(text.slice(numbers.length));
+    if (!numbers || !firstLabels) return undefined;
     const fields = numbers.split(" ");
     const [amount = 0n, dayAmount = 0n] = fields.slice(0, 2).map(BigInt);
     const [first = 0, length = 0, count = 0, day = 0, days = 0, labels = 0, ...links] = fields
       .slice(2)
       .map(Number);
-    return { key, first, length, count, amount, day, dayAmount, days, labels, links };
+    return { key, first, length, count, amount, day, dayAmount, days, labels, links, firstLabels };
   },
-  bytes: () => CHAIN_BYTES,
-  hash: (chain) => hash52(listParts(chain)),
+  bytes: ({ firstLabels }) => CHAIN_BYTES + LABEL_BYTES * firstLabels.length,
+  hash(chain) {
+    const parts = listParts(chain);
+    for (const [label, amount] of chain.firstLabels) parts.push(label, toPart(amount));
+    return hash52(parts);
+  },
 });
+
+function encodeLabels(labels: readonly LabelSubtotal[]): string {
+  return labels.length === 0 ? "" : JSON.stringify(labels.map(([label, amount]) => [label, toPart(amount)]));
+}
+
+/** Returns undefined if the text is damaged. */
+function decodeLabels(text: string): LabelSubtotal[] | undefined {
+  if (text === "") return [];
+  try {
+    const pairs = JSON.parse(text) as readonly (readonly [unknown, string | number])[];
+    return pairs.map(([label, amount]) => [String(label), BigInt(amount)]);
+  } catch {
+    return undefined;
+  }
+}
 
 function listParts({
   key,
@@ -88,7 +114,19 @@ function toPart(amount: bigint): string | number {
 }
 
 export function startChain(key: string, first: number, { count, amount }: Sum): Chain {
-  return { key, first, length: 0, count, amount, day: 0, dayAmount: 0n, days: 0, labels: 0, links: [] };
+  return {
+    key,
+    first,
+    length: 0,
+    count,
+    amount,
+    day: 0,
+    dayAmount: 0n,
+    days: 0,
+    labels: 0,
+    links: [],
+    firstLabels: [],
+  };
 }
 
 /** The number of levels on which an event lies. @param ordinal - 1 for the first event of a chain. */

@@ -1,6 +1,6 @@
 /**
  * The subtotals of a chain's events by label and by day, in one set for each chain. The latest day's events are added up in the
- * chain itself, so an event without a label usually changes no row here.
+ * chain itself. From cluster version 7 on, so are those of its first labels, and most events change no row here.
  *
  *     l:LABEL, d:DAY   [amount]   DAY counts the days in UTC since 1970, and the amount is text
  */
@@ -21,19 +21,35 @@ export const SUBTOTALS: PackedTable<SubtotalRows> = packedTable(
 export const LABELS_MAX = 100;
 const DAYS_MAX = 500;
 export const LABEL_BYTES_MAX = 64;
+const FIRST_LABELS_MAX = 8;
 
 const DAY_MS = 86_400_000;
 
 export type Grouping = "label" | "day";
 
 export class SubtotalRows extends PackedRows {
+  /** @param mayExtendChain - whether the chain can take a new label. */
   count(
     totals: Digest,
     chain: Chain,
     { at, label, record: { by } }: Pick<LoggedEvent, "at" | "label" | "record">,
+    mayExtendChain: boolean,
   ): void {
-    if (label !== undefined)
-      chain.labels += this.#add(totals, [`${chain.first}`, `l:${label}`], by, chain.labels < LABELS_MAX);
+    if (label !== undefined) {
+      const { firstLabels, labels } = chain;
+      const known = firstLabels.find(([name]) => name === label);
+      if (known !== undefined) known[1] += by;
+      // Once a chain has rows of labels, this label may be among them.
+      else if (mayExtendChain && labels === 0 && firstLabels.length < FIRST_LABELS_MAX)
+        firstLabels.push([label, by]);
+      else
+        chain.labels += this.#add(
+          totals,
+          [`${chain.first}`, `l:${label}`],
+          by,
+          firstLabels.length + labels < LABELS_MAX,
+        );
+    }
     const day = Math.floor(at / DAY_MS);
     if (day !== chain.day && chain.dayAmount !== 0n) {
       chain.days += this.#add(
@@ -49,9 +65,12 @@ export class SubtotalRows extends PackedRows {
   }
 
   /** By label, or by the start of the day in ms since 1970. */
-  list({ first, day, dayAmount, days, labels }: Chain, grouping: Grouping): Map<string | number, bigint> {
+  list(
+    { first, day, dayAmount, days, labels, firstLabels }: Chain,
+    grouping: Grouping,
+  ): Map<string | number, bigint> {
     const [mark, count] = grouping === "day" ? ["d:", days] : ["l:", labels];
-    const subtotals = new Map<string | number, bigint>();
+    const subtotals = new Map<string | number, bigint>(grouping === "day" ? [] : firstLabels);
     for (const {
       id,
       values: [bytes],

@@ -5,14 +5,11 @@ import { PERIODS } from "../billing/period-rows.ts";
 import { expirePeriod, PERIOD_TIMER } from "../billing/period-writes.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
-import { LIMIT_STATES } from "./limit-state-rows.ts";
-import { stateKey } from "./meters.ts";
+import { LIMIT_STATES, OFFSET_SUFFIX } from "./limit-state-rows.ts";
 import { RULES } from "./rule-rows.ts";
 import { hasSubscriptionRules } from "./rules.ts";
 import { PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "./states.ts";
 import type { LimitState } from "./types.ts";
-
-const OFFSET = stateKey("", "offset");
 
 /** Removes at most `budget` expired rows and as many rows of sets. Expired rows are invisible, so no entry is written for them. */
 export function removeExpiredStates(transaction: Transaction, budget: number): void {
@@ -27,7 +24,8 @@ export function removeExpiredStates(transaction: Transaction, budget: number): v
     }
     removeState(transaction, row);
     if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
-    if (row.key.endsWith(OFFSET) && hasSubscriptionRules(transaction.format)) keepOffset(transaction, row);
+    if (row.key.endsWith(OFFSET_SUFFIX) && hasSubscriptionRules(transaction.format))
+      keepOffset(transaction, row);
     if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));
   }
 }
@@ -37,7 +35,7 @@ export function removeExpiredStates(transaction: Transaction, budget: number): v
  * otherwise take the usage from before it for overage.
  */
 function keepOffset(transaction: Transaction, row: LimitState): void {
-  const counter = transaction.writeSet.at(row.key.slice(0, -OFFSET.length));
+  const counter = transaction.writeSet.at(row.key.slice(0, -OFFSET_SUFFIX.length));
   if (counter.exists)
     putState(transaction, {
       ...row,

@@ -48,6 +48,10 @@ export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
 };
 
 const BY_TIME: Range<LimitState> = { table: LIMIT_STATES, equal: [], order: ["at", "key"] };
+const BY_KEY: Range<LimitState> = { table: LIMIT_STATES, equal: [], order: ["key"], hasEnd: true };
+
+/** Ends the key of the row that has the offset of a reset. The key begins with the name of a policy. */
+export const OFFSET_SUFFIX: string = "\u0001offset";
 
 function stateHash({ key, since, used, rest, rate = 0n, at }: LimitState): Hash52 {
   return hash52(["limit_states", key, since, `${used} ${rest} ${rate}`, at]);
@@ -72,6 +76,8 @@ export class LimitStateRows {
   #mayHaveRows: boolean;
   /** The latest read from the disk, because a check reads its row again when it stores it. */
   #latest: { readonly key: string; readonly row: LimitState | undefined } | undefined;
+  /** Whether the disk has a row for any subject of a policy. Each check of a quota would otherwise look for an offset. */
+  readonly #policiesWithRows = new Map<string, boolean>();
 
   constructor(stored: StoredRows) {
     this.#stored = stored;
@@ -103,8 +109,19 @@ export class LimitStateRows {
     if (!this.#mayHaveRows) return undefined;
     const change = this.#rows.unflushed(key);
     if (change !== undefined) return change.isDeleted ? undefined : change.row;
+    if (key.endsWith(OFFSET_SUFFIX) && !this.#hasStoredRows(key.slice(0, key.indexOf(":")))) return undefined;
     if (this.#latest?.key !== key) this.#latest = { key, row: this.#stored.get(LIMIT_STATES, key) };
     return this.#latest.row;
+  }
+
+  #hasStoredRows(policy: string): boolean {
+    let hasRows = this.#policiesWithRows.get(policy);
+    if (hasRows === undefined) {
+      // The semicolon follows the colon in ASCII.
+      hasRows = this.#stored.range(BY_KEY, [`${policy}:`, `${policy};`], 1).length > 0;
+      this.#policiesWithRows.set(policy, hasRows);
+    }
+    return hasRows;
   }
 
   put(row: LimitState): void {
@@ -141,6 +158,7 @@ export class LimitStateRows {
 
   endFlush(): void {
     this.#latest = undefined;
+    this.#policiesWithRows.clear();
     this.#rows.endFlush();
   }
 }

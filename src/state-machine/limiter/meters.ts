@@ -15,6 +15,7 @@ import type { EventResult } from "../events/event-result.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { isInt64 } from "../proposal/validate.ts";
 import type { CounterRow, EventRecord, Expiry, Period, SmallValue } from "../types.ts";
+import { OFFSET_SUFFIX } from "./limit-state-rows.ts";
 import type { Check, Limit, LimitState, Rule } from "./types.ts";
 import type { Slot } from "./verdict.ts";
 
@@ -278,7 +279,7 @@ export class CounterMeter implements Meter {
   ) {
     const { key, period } = target;
     const row = view.counter(key);
-    const offset = (mayHaveOffset ? view.state(stateKey(key, "offset"))?.used : undefined) ?? 0n;
+    const offset = (mayHaveOffset ? view.state(key + OFFSET_SUFFIX)?.used : undefined) ?? 0n;
     const ttlMs = period === undefined ? windowMs : keepMs;
     this.key = key;
     this.capacity = max;
@@ -418,6 +419,6 @@ export class CounterMeter implements Meter {
     }
     if (this.#offset === this.#before.offset) return;
     const at = this.#offset === 0n ? 0 : (this.resetAt ?? EXPIRY_MS_MAX);
-    writer.putState({ key: stateKey(key, "offset"), since: 0, used: this.#offset, rest: 0n, at });
+    writer.putState({ key: key + OFFSET_SUFFIX, since: 0, used: this.#offset, rest: 0n, at });
   }
 }

@@ -3,13 +3,15 @@
 import { crc32c, digestAdd, digestRemove, hash52 } from "../../base/index.ts";
 import * as wire from "../encoding/wire.ts";
 import { WireWriter } from "../encoding/wire-writer.ts";
-import type { OpenTotals } from "../types.ts";
+import type { OpenTotals, Totals } from "../types.ts";
 import { KeyedRows, type KeyedTable, keyedTable } from "./keyed-rows.ts";
-import type { StoredRows } from "./table.ts";
+import type { StoredRows, WorkingSetOptions } from "./table.ts";
 
 type Values = [Uint8Array];
 export type Digest = Pick<OpenTotals, "digest">;
-export type PackedTable<Rows> = Omit<KeyedTable<Values>, "open"> & { open(stored: StoredRows): Rows };
+export type PackedTable<Rows> = Omit<KeyedTable<Values>, "open"> & {
+  open(stored: StoredRows, totals: Totals, options: WorkingSetOptions): Rows;
+};
 
 /** The memory of a `Uint8Array`, apart from its bytes. */
 const ARRAY_BYTES = 200;
@@ -18,7 +20,7 @@ const ARRAY_BYTES = 200;
 export function packedTable<Rows extends PackedRows>(
   name: string,
   column: string,
-  open: (table: KeyedTable<Values>, stored: StoredRows) => Rows,
+  open: (table: KeyedTable<Values>, stored: StoredRows, options: WorkingSetOptions) => Rows,
   format: number = 4,
 ): PackedTable<Rows> {
   const table = {
@@ -33,7 +35,7 @@ export function packedTable<Rows extends PackedRows>(
       valueBytes: ([bytes]) => ARRAY_BYTES + bytes.length,
       hash: ({ set, id, values: [bytes] }) => hash52([name, set, id, bytes.length, crc32c(bytes)]),
     }),
-    open: (stored: StoredRows): Rows => open(table, stored),
+    open: (stored: StoredRows, _: Totals, options: WorkingSetOptions): Rows => open(table, stored, options),
   };
   return table;
 }
