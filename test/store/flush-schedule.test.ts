@@ -99,13 +99,13 @@ describe("a flush that nobody waits for", () => {
     expect([fake.beganMs, fake.flushed, vi.getTimerCount()]).toEqual([[600], 2, 0]);
   });
 
-  it("begins 3 s after the first apply if many rows have changed", async () => {
-    for (let step = 0; step < 60; step++) {
+  it("begins 10 s after the first apply if many rows have changed", async () => {
+    for (let step = 0; step < 200; step++) {
       fake.apply(500);
       await advance(100);
     }
     await advance(60_000);
-    expect([fake.beganMs, fake.flushed]).toEqual([[3_000, 6_000], 60]);
+    expect([fake.beganMs, fake.flushed]).toEqual([[10_000, 20_000], 200]);
   });
 
   it("follows a running flush if entries were applied in the meantime", async () => {

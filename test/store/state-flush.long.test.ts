@@ -142,7 +142,7 @@ describe("what was applied", () => {
         expect(answers).toMatchObject([{ kind: "sum", total: { sum: BigInt(33_000 * (round + 1)) } }]);
       }
     }
-    await expect.poll(flushed, { interval: 2, timeout: 20_000 }).toBe(log.position.index);
+    await expect.poll(flushed, { interval: 2, timeout: 30_000 }).toBe(log.position.index);
     await state.close();
     const again = await open();
     expect(again.opened).toEqual(log.position);
@@ -321,7 +321,7 @@ describe("a disk that is full when the flush comes", () => {
     await state.close();
     disk.empty();
     expect(flushed()).toBe(1);
-  }, 20_000);
+  }, 30_000);
 
   it("is told to whoever closes the state, so that nobody builds on what is not there", async (context) => {
     requires(context, "tmpfs");

@@ -10,8 +10,8 @@ import type { StateDatabase } from "./state-database.ts";
 /** The delay between an apply and its flush while fewer than {@link MANY_ROWS} rows have changed. */
 const FEW_ROWS_MS = 500;
 const MANY_ROWS = 2_048;
-/** The longest delay between an apply and its flush. */
-const MANY_ROWS_MS = 3_000;
+/** The longest delay between an apply and its flush. The rows of a million counters share few pages in a shorter time. */
+const MANY_ROWS_MS = 10_000;
 /** A flush begins when replaying the entries since the previous flush would take this long. */
 const REPLAY_MS = 1_000;
 /** Applies wait for a running flush if the entries since that flush began would take this long to replay. */
