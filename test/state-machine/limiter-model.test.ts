@@ -139,7 +139,7 @@ describe("the limiter", () => {
   it("agrees with the naive model on blocks and seats", () => {
     const reached = new Set<string>();
     const note = (name: string): unknown => reached.add(name);
-    for (let seed = 1; seed <= 30 + cases(30); seed++) {
+    for (let seed = 1; seed <= 60; seed++) {
       expectAgreement(seed, WIDE, note, 0, (_, entries) => limiterHistory(seed, entries, 0, 6));
       if (seed % 3 === 0) expectAgreement(seed, WIDE, note, 5, planHistory);
     }
