@@ -9,6 +9,7 @@ import {
   type UsageSelection,
   usagePage,
 } from "../../../src/node/service/limiter/usage-report.ts";
+import { listPeriodCounters } from "../../../src/state-machine/billing/period-counters.ts";
 import * as counter from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { memorySource } from "../../store/memory-source.ts";
@@ -252,6 +253,6 @@ export class Cluster {
     const rows = [...this.#disk.all(this.#program.COUNTERS)].flatMap(({ key }) => this.counter(key) ?? []);
     const rowsAfter = (after: string | undefined) => memorySource(rows).rows(query.prefix, after);
     const state = { openCursor: () => ({ rowsAfter }), withHeld: (row: unknown) => row };
-    return counter.runQuery(state as unknown as counter.WorkingSet, query);
+    return listPeriodCounters(state as unknown as counter.WorkingSet, query);
   }
 }
