@@ -2,6 +2,7 @@
 
 import { expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
+import { LIMITS } from "../../src/state-machine/index.ts";
 import { cases } from "../support/cases.ts";
 import { ACME, CreditBench } from "./credit-kit.ts";
 import { START } from "./limit-kit.ts";
@@ -151,6 +152,23 @@ it.each([0, 20])("bills no overage after a reset of release 0.4.0 and a further 
   }
   await api.record("late", 80 - cost, { at: "2030-01-31T00:00:00Z" });
   expect(await api.usage("&period=previous")).toMatchObject([{ used: 210, overage: 10 }]);
+});
+
+it("bills no overage after a reset of release 0.4.0, while the cleanup is behind", async () => {
+  const api = new CreditBench();
+  api.service.logVersion = 5;
+  await api.put("tokens", { max: 100, per: "month" });
+  await api.check(100);
+  await api.ok("POST", `${ACME}/reset`);
+  api.service.logVersion = 7;
+  await api.put("rate", { max: 1, window: "1h", algorithm: "bucket" });
+  for (let subject = 0; subject < 2 * LIMITS.expiredRemoved; subject += 10)
+    await api.ok("POST", "/v1/limit", {
+      limits: Array.from({ length: 10 }, (_, at) => ({ policy: "rate", subject: `s${subject + at}` })),
+    });
+  api.goTo("2030-02-01T00:00:00Z");
+  await api.record("late", 80, { at: "2030-01-31T00:00:00Z" });
+  expect(await api.usage("&period=previous")).toMatchObject([{ used: 180, overage: 0 }]);
 });
 
 it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([

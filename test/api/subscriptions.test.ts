@@ -249,10 +249,104 @@ describe("one paid period has one allowance", () => {
     await use(8, "04-02T00:00");
     await use(30, "04-12T00:00");
     await webhook("pro", "01-10T12:00", "04-11T00:00");
-    expect(await check(1_000)).toMatchObject({ allowed: true, resetAt: at("05-10T12:00") });
+    expect(await check(970)).toMatchObject({ allowed: true, remaining: 0, resetAt: at("05-10T12:00") });
     await api.passTo(at("05-02T00:00"));
     expect(await check(1)).toMatchObject({ allowed: false });
     expect(await overages()).toEqual([3, 0]);
+  });
+
+  it("if late events precede the period that was stored before the first webhook", async () => {
+    await api.passTo(at("05-05T00:00"));
+    await use(300, "05-02T00:00");
+    await webhook("pro", "01-10T12:00", "04-01T00:00");
+    await use(500, "04-20T00:00");
+    expect(await check(0)).toMatchObject({ used: 800, remaining: 200 });
+    await check(150);
+    await use(80, "04-21T00:00");
+    expect(await rows()).toMatchObject([
+      { end: at("05-01T00:00"), used: 580, carried: 450, overage: 30 },
+      { end: at("05-10T12:00"), used: 450, carried: 550, overage: 0 },
+    ]);
+  });
+
+  it("which an upgrade raises for the late events of an earlier part", async () => {
+    await api.passTo(at("05-05T00:00"));
+    await use(3, "05-02T00:00");
+    await webhook("small", "01-10T12:00", "04-01T00:00");
+    await webhook("pro", "01-10T12:00", "05-05T00:00");
+    await check(600);
+    await use(400, "04-20T00:00");
+    expect(await overages()).toEqual([3, 0]);
+  });
+
+  describe("if calls precede the webhook of their payment", () => {
+    beforeEach(async () => {
+      await api.patch("tokens", { expires: "4d", notifyAt: [100] });
+      await api.passTo(at("01-11T10:03"));
+      await use(60, "01-11T10:01");
+      await webhook("pro", "01-11T10:00", "01-11T10:00");
+    });
+
+    it("also after their counter has expired", async () => {
+      await api.put("tokens/subjects/acme/grants/order", { amount: 1 });
+      expect(await check(900)).toMatchObject({ used: 960, remaining: 41 });
+      await api.passTo(at("02-06T00:00"));
+      expect(await rows()).toMatchObject([{ used: 900, carried: 60 }]);
+      expect(await check(42)).toMatchObject({ allowed: false, remaining: 41 });
+    });
+
+    it("whose end causes a notice", async () => {
+      await check(940);
+      const { notices } = await api.get("/v1/notices");
+      expect(notices).toMatchObject([{ limit: 5 }, { percent: 100, used: 1_000, limit: 1_000 }]);
+    });
+
+    it("which a reset gives back", async () => {
+      await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+      expect(await check(1_000)).toMatchObject({ allowed: true, remaining: 0 });
+    });
+  });
+
+  describe("if calls have passed a trial's old end before its extension arrives", () => {
+    const extend = () => webhook("trial", "01-10T12:00", "01-24T09:00", trialUntil("01-31T10:00"));
+    beforeEach(async () => {
+      await webhook("trial", "01-10T12:00", "01-10T12:00", trialUntil("01-24T10:00"));
+      await check(400);
+      await api.passTo(at("01-24T10:30"));
+    });
+
+    it("until the new end", async () => {
+      await check(1);
+      await extend();
+      expect(await check(0)).toMatchObject({ used: 401, remaining: 99, resetAt: at("01-31T10:00") });
+      await api.passTo(at("01-31T10:00"));
+      expect(await check(0)).toMatchObject({ used: 0, remaining: 100 });
+    });
+
+    it("on the closed invoices", async () => {
+      await use(300, "01-24T10:10");
+      await extend();
+      await api.passTo(at("02-20T00:00"));
+      expect(await rows()).toMatchObject([
+        { closed: true, included: 400, overage: 0 },
+        { closed: true, included: 100, overage: 200 },
+      ]);
+    });
+
+    it("of which a refund returns a part", async () => {
+      await use(300, "01-24T10:10");
+      await extend();
+      await use(-150, "01-20T00:00");
+      await api.passTo(at("02-20T00:00"));
+      expect(await overages()).toEqual([0, 50]);
+    });
+
+    it("unless a later webhook restores that end", async () => {
+      await check(1);
+      await extend();
+      await webhook("small", "01-24T10:00", "01-24T10:20");
+      expect(await check(0)).toMatchObject({ used: 1, remaining: 99, resetAt: at("02-24T10:00") });
+    });
   });
 
   it("if the extension of a trial arrives after its old end", async () => {

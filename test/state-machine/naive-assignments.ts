@@ -273,7 +273,16 @@ export class NaiveAssignments {
       for (const policy of this.#world.policies.values())
         policy.history.closedBefore.set(stamp.serial, closedUpTo(policy, now));
     } else if (!isOutdated) plans.record(subject, after.plan, begins);
-    if (isOutdated) return { before, after, startsPeriod: false, isIgnored: true };
+    const storeParts = (): void => {
+      for (const name of asOf === undefined ? [] : concerned) {
+        const { periods, credits } = this.#policy(name);
+        credits.storeParts(subject, periods.near(`${name}:${subject}`, [since, now]), now);
+      }
+    };
+    if (isOutdated) {
+      storeParts();
+      return { before, after, startsPeriod: false, isIgnored: true };
+    }
     for (const name of after.next?.newPeriod ? this.#scheduled(after) : [])
       this.#endAt(name, subject, after.next?.from ?? 0, now, true);
     const isEmpty = !(after.plan || after.next || after.zone || after.anchor || after.newPeriod);
@@ -286,6 +295,7 @@ export class NaiveAssignments {
           ? { ...after, asOf: isZoneOnly ? before.asOf : since, serial: stamp.serial }
           : after,
     );
+    storeParts();
     const startsPeriod =
       newPeriod !== undefined &&
       (!isDated || after.anchor !== before.anchor || (moved.length > 0 && calendar.anchor === patch.anchor));

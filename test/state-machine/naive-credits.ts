@@ -36,7 +36,9 @@ interface Bill {
   overages: readonly Overage[];
   /** The included usage from after the period's end, for which the next period's allowance has paid. */
   spilled: bigint;
-  /** The parts from before the latest reset. */
+  /** The usage that the other parts of the paid period have included. */
+  carried: bigint;
+  /** The amounts from before the latest reset. */
   beforeReset: Readonly<Record<"included" | "overage", bigint>>;
   /** The allowance that the period's latest call has left. Its holds reserve credit beyond that. */
   roomForHolds?: bigint;
@@ -44,6 +46,10 @@ interface Bill {
   reached: readonly (number | undefined)[];
   /** What is left, if the change has taken it below `notifyBelow`. */
   low: bigint | undefined;
+  /** When more than the included usage last changed. */
+  changedAt?: number;
+  isReset?: boolean;
+  isRefund?: boolean;
 }
 
 interface Call extends Pick<Bill, "subject" | "period" | "now"> {
@@ -58,6 +64,7 @@ interface Call extends Pick<Bill, "subject" | "period" | "now"> {
 interface Surroundings {
   readonly history: MaxHistory;
   readonly notices: Notice[];
+  readonly periods: Set<NaivePeriod>;
   counter(key: string): Counter | undefined;
   /** Whether the rules of payload format 6 apply. */
   datesOverage(): boolean;
@@ -74,8 +81,9 @@ export function sum(amounts: Iterable<bigint>): bigint {
 
 const granted = ({ draws }: Bill): bigint => sum(draws.map(({ amount }) => amount));
 const used = (bill: Bill): bigint => bill.included + granted(bill) + bill.overage;
-const room = ({ included, beforeReset, spilled }: Bill, max: bigint): bigint =>
-  most(0n, max - included + beforeReset.included + spilled);
+const charged = ({ included, beforeReset, spilled }: Bill): bigint =>
+  included - beforeReset.included - spilled;
+const room = (bill: Bill, max: bigint): bigint => most(0n, max - charged(bill) - least(max, bill.carried));
 const isValid = ({ isVoided, expiresAt = NEVER }: NaiveGrant, at: number): boolean =>
   !isVoided && at < expiresAt;
 
@@ -101,9 +109,18 @@ export class NaiveCredits {
     return this.#own(subject).map((grant) => this.#describe(grant));
   }
 
-  amounts(subject: string, period: NaivePeriod, now: number): Record<"used" | "granted" | "overage", bigint> {
+  amounts(
+    subject: string,
+    period: NaivePeriod,
+    now: number,
+  ): Record<"used" | "granted" | "overage" | "carried", bigint> {
     const bill = this.#open({ subject, period, now });
-    return { used: used(bill), granted: granted(bill), overage: bill.overage };
+    return { used: used(bill), granted: granted(bill), overage: bill.overage, carried: bill.carried };
+  }
+
+  storeParts(subject: string, periods: readonly NaivePeriod[], now: number): void {
+    for (const period of periods.toSorted((a, b) => b.from - a.from))
+      if (this.#isOpenPart(period)) this.#put(this.#open({ subject, period, now }));
   }
 
   put(
@@ -131,7 +148,7 @@ export class NaiveCredits {
     for (const period of this.#world.datesOverage() ? near : [])
       if (sumHolds(this.#world.counter(period.key)) > 0n) {
         const bill = this.#open({ subject, period, now });
-        this.#bills.set(period.key, { ...bill, roomForHolds: room(bill, this.#allowance(bill)) });
+        this.#put({ ...bill, roomForHolds: room(bill, this.#allowance(bill)) });
       }
     const running = near.find(({ from, until }) => from <= now && now < until);
     if (running === undefined) return done(grant, true);
@@ -177,7 +194,7 @@ export class NaiveCredits {
       const paid = usedSince(periodEnd) - unpaid - (hasEarlierOverage ? granted(bill) : 0n);
       bill.spilled = most(bill.spilled, least(paid, bill.included - bill.beforeReset.included));
     }
-    this.#bills.set(call.period.key, bill);
+    this.#put(bill);
   }
 
   /** Adds the subject's grants to the account of a period. */
@@ -198,11 +215,15 @@ export class NaiveCredits {
       return {
         ...account,
         payer: hasGrants ? period.base : undefined,
+        usedAt: (time) =>
+          account.usedAt(time) + (time === now || time < (account.resetAt ?? NEVER) ? bill.carried : 0n),
         extraAt: (time) => {
           if (call.isBlocked) return 0n;
           if (time > now && time >= period.until) return this.#credit(bill, period.until) + call.maxOverage;
           if (this.#credit(bill, checkedAt) + granted(bill) + call.maxOverage === 0n) return 0n;
-          return account.usedAt(now) + this.#spendable(bill, room(bill, max), call) - held - max;
+          return (
+            account.usedAt(now) + bill.carried + this.#spendable(bill, room(bill, max), call) - held - max
+          );
         },
         fitsLate: (amount) => {
           const late = this.#roomAt(bill, max, usedAt);
@@ -214,7 +235,12 @@ export class NaiveCredits {
         clear: () =>
           wrap(
             account.clear(),
-            withinUsage({ ...bill, beforeReset: { ...bill, included: bill.included - bill.spilled } }),
+            withinUsage({
+              ...bill,
+              carried: 0n,
+              beforeReset: { ...bill, included: bill.included - bill.spilled },
+              isReset: used(bill) > 0n || bill.carried > 0n,
+            }),
           ),
         showing: (amounts, edit, isUsage) => {
           const after = account.showing?.(amounts, edit) ?? account;
@@ -222,7 +248,11 @@ export class NaiveCredits {
         },
         save: () => {
           this.#save(hasGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
-          return account.save();
+          const changes = account.save();
+          if (bill.isReset) this.#world.periods.add(Object.assign(period, { paidFrom: undefined }));
+          if (bill.isRefund && period.paidFrom !== undefined)
+            this.storeParts(call.subject, this.#siblings(period), now);
+          return changes;
         },
       };
     };
@@ -245,7 +275,11 @@ export class NaiveCredits {
   }
 
   /** Each allowance that the period has had since the last change has paid as much overage as it could. */
-  #open({ subject, period, now }: Pick<Bill, "subject" | "period" | "now">, recorded?: bigint): Bill {
+  #open(
+    { subject, period, now }: Pick<Bill, "subject" | "period" | "now">,
+    recorded?: bigint,
+    isAlone = false,
+  ): Bill {
     const { counter, history, note } = this.#world;
     const known = this.#bills.get(period.key);
     // The draws of a removed period stay in force, but a later call with its key does not see them.
@@ -260,17 +294,51 @@ export class NaiveCredits {
       draws: [],
       overages: [],
       spilled: 0n,
+      carried: 0n,
       beforeReset: nothing,
     };
-    const bill: Bill = { ...before, subject, period, now, reached: [], low: undefined };
+    const bill: Bill = {
+      ...before,
+      subject,
+      period,
+      now,
+      reached: [],
+      low: undefined,
+      isReset: false,
+      isRefund: false,
+    };
     bill.included +=
       (recorded ?? (counter(period.key)?.value ?? 0n) - sumHolds(counter(period.key))) - used(bill);
+    if (!isAlone && this.#isOpenPart(period)) bill.carried = this.#sumOthers(bill);
     if (bill.overage === 0n) return bill;
-    if (this.#world.datesOverage()) return this.#cover(bill, before.now);
+    if (this.#world.datesOverage()) return this.#cover(bill, bill.changedAt ?? before.now);
     const highest = history.highest(subject, before.now, Math.min(now, period.until - 1));
     const paid = least(bill.overage - bill.beforeReset.overage, room(bill, highest));
     note("overage paid by a raised allowance", paid > 0n);
     return { ...bill, included: bill.included + paid, overage: bill.overage - paid };
+  }
+
+  #isOpenPart(period: NaivePeriod): boolean {
+    return period.paidFrom !== undefined && !this.#world.isClosed(period);
+  }
+
+  #siblings({ base }: NaivePeriod): NaivePeriod[] {
+    return [...this.#world.periods].filter((other) => other.base === base);
+  }
+
+  /** An expired counter gives no allowance back. */
+  #sumOthers({ subject, period: own, now, carried }: Bill): bigint {
+    let [total, floor] = [0n, 0n];
+    for (const period of this.#siblings(own)) {
+      const isPart = period.paidFrom === own.paidFrom;
+      if (period.key === own.key || !(isPart || period.until === own.paidFrom)) continue;
+      if (this.#world.counter(period.key) !== undefined) {
+        const bill = this.#open({ subject, period, now }, undefined, true);
+        total += isPart ? most(0n, charged(bill)) : bill.spilled;
+      } else if (period.hadCounter) floor = carried;
+    }
+    this.#world.note("usage carried from another part", total > 0n);
+    return most(total, floor);
   }
 
   /** @param changedAt - dates the overage of payload format 5. */
@@ -312,10 +380,18 @@ export class NaiveCredits {
 
   #roomAt(bill: Bill, max: bigint, at: number): bigint {
     const first = Math.max(at, bill.period.from);
-    return most(
-      room(bill, max),
-      this.#world.datesOverage() && at < bill.now ? this.#roomFor(bill, { first, last: first }) : 0n,
+    const { subject, period, now } = bill;
+    if (!this.#world.datesOverage() || at >= now) return room(bill, max);
+    const parts = this.#isOpenPart(period) ? this.#siblings(period) : [];
+    const paidUntil = Math.max(
+      ...parts.map(({ paidFrom, until }) => (paidFrom === period.paidFrom ? until : 0)),
     );
+    const last = Math.min(now, paidUntil - 1);
+    const later =
+      last >= Math.max(first, period.until)
+        ? this.#world.history.highest(subject, first, last, period.nominalUntil)
+        : 0n;
+    return most(room(bill, most(max, later)), this.#roomFor(bill, { first, last: first }));
   }
 
   #spend(
@@ -325,7 +401,8 @@ export class NaiveCredits {
     { at, notifyAt, notifyBelow = 0n, reservedAt }: Call,
     usedAt: number,
   ): Bill {
-    const reaches = (usage: bigint, percent: number): boolean => 100n * usage >= BigInt(percent) * max;
+    const reaches = (usage: bigint, percent: number): boolean =>
+      100n * (usage + bill.carried) >= BigInt(percent) * max;
     bill.reached = notifyAt.filter(
       (percent) => max > 0n && !reaches(used(bill), percent) && reaches(used(bill) + by, percent),
     );
@@ -372,6 +449,7 @@ export class NaiveCredits {
 
   #refund(bill: Bill, refund: bigint): Bill {
     let rest = refund;
+    bill.isRefund = true;
     const reduce = (part: bigint): bigint => {
       const taken = least(rest, part);
       rest -= taken;
@@ -387,11 +465,24 @@ export class NaiveCredits {
     return withinUsage(bill);
   }
 
+  #put(bill: Bill): void {
+    this.#bills.set(bill.period.key, used(bill) === 0n ? { ...bill, carried: 0n } : bill);
+  }
+
   #save(bill: Bill, max: bigint): void {
+    const [before, notified] = [this.#bills.get(bill.period.key), this.#notified.size];
+    this.#notify(bill, max);
+    const isSame =
+      before?.overage === bill.overage &&
+      granted(before) === granted(bill) &&
+      notified === this.#notified.size;
+    this.#put(isSame && !bill.isReset && !bill.isRefund ? bill : { ...bill, changedAt: bill.now });
+  }
+
+  #notify(bill: Bill, max: bigint): void {
     const { subject, period, now: time } = bill;
     const { note, notices } = this.#world;
     const [policy = "", , name = ""] = period.key.split(":");
-    this.#bills.set(period.key, bill);
     for (const percent of bill.reached) {
       const occasion = percent
         ? `${period.key} ${percent} ${max}`
@@ -400,12 +491,30 @@ export class NaiveCredits {
       if (this.#notified.has(occasion)) continue;
       this.#notified.add(occasion);
       note(percent ? "notices of a threshold" : "notices of the last grant");
-      notices.push({ time, policy, subject, name, used: used(bill), max, percent, left: undefined });
+      notices.push({
+        time,
+        policy,
+        subject,
+        name,
+        used: used(bill) + bill.carried,
+        max,
+        percent,
+        left: undefined,
+      });
     }
     if (bill.low === undefined || this.#notified.has(`${period.key} low ${max}`)) return;
     this.#notified.add(`${period.key} low ${max}`);
     note("notices of low credit");
-    notices.push({ time, policy, subject, name, used: used(bill), max, percent: undefined, left: bill.low });
+    notices.push({
+      time,
+      policy,
+      subject,
+      name,
+      used: used(bill) + bill.carried,
+      max,
+      percent: undefined,
+      left: bill.low,
+    });
   }
 
   #own(subject: string): NaiveGrant[] {

@@ -398,6 +398,7 @@ export class NaiveLimiter {
     const credits = new NaiveCredits({
       history,
       notices: this.notices,
+      periods: periods.stored,
       isStored: ({ key }) => [...periods.stored].some((period) => period.key === key),
       isClosed: ({ nominalUntil: end }) => {
         const { closedUpTo = 0, settings: { lateMs = NEVER } = {} } = this.policies.get(name) ?? {};

@@ -50,6 +50,8 @@ export interface NaivePeriod {
   /** False if `timestamps` may be incomplete, as in an adopted period or after a clock reset. */
   knowsTimestamps: boolean;
   readonly isAdopted: boolean;
+  /** The start of the paid period, if other stored periods may have some of its usage. */
+  paidFrom?: number | undefined;
   hadCounter: boolean;
   expiry: number;
   hasExpired: boolean;
@@ -178,7 +180,9 @@ export class NaivePeriods {
 
   /** Lets the last period that began within the bounds reach their end, unless it is closed or would expire too early. */
   prolong(base: string, bounds: { from: number; until: number }, closedUpTo: number, keepMs = 0): void {
-    const last = latestFirst(this.#list(base)).find(({ from }) => contains(bounds, from));
+    const parts = latestFirst(this.#list(base)).filter(({ from }) => contains(bounds, from));
+    for (const part of parts) part.paidFrom = bounds.from;
+    const [last] = parts;
     if (!last || last.isAdopted || last.until >= bounds.until) return;
     if (last.nominalUntil <= closedUpTo || last.expiry < bounds.until + keepMs) return;
     last.until = bounds.until;
@@ -279,7 +283,7 @@ export class NaivePeriods {
 
   /** The known period with an instant, or else the part of the calendar's period that is free around the instant. */
   #periodAt(
-    { base, eras, now, proposal }: PeriodRequest,
+    { base, eras, now, proposal, hasSubscriptions }: PeriodRequest,
     known: readonly NaivePeriod[],
     time: number,
   ): NaivePeriod {
@@ -301,7 +305,12 @@ export class NaivePeriods {
     for (let number = proposal.serial; taken.includes(key) || this.#counter(key); number++)
       key = `${plain}~${number}`;
     this.#note("periods cut to fit", from !== wanted.from || until !== wanted.until);
-    return emptyPeriod(base, { key, from, until, nominalUntil: wanted.nominalUntil });
+    const parts = known.filter(({ paidFrom }) => paidFrom === wanted.from);
+    const followsCut = known.some((one) => one.until === from && contains(one.stamps, from));
+    const start = parts.length > 0 ? wanted.from : undefined;
+    const isNew = followsCut && parts.every((one) => one.from < from);
+    const paidFrom = hasSubscriptions ? (isNew ? from : start) : undefined;
+    return { ...emptyPeriod(base, { key, from, until, nominalUntil: wanted.nominalUntil }), paidFrom };
   }
 
   /** The periods that can have the timestamp, their neighbours, and the adopted ones, whose bounds may be wrong. */

@@ -77,11 +77,11 @@ export class PlanAudit {
     const rows = stored.map((period) => {
       const { key, until, nominalUntil } = period;
       const [row, daily] = [readRow(table, key, "label"), readRow(table, key, "day")];
-      const { used, granted, overage, max } = row;
+      const { used, granted, overage, carried, max } = row;
       const isDivided =
         granted >= 0n && overage >= 0n && (granted + overage === 0n || granted + overage <= used);
       this.#require(`the parts of ${key} lie within its usage`, isDivided);
-      this.#equal(key, { used, granted, overage }, credits.amounts(subject, period, model.time));
+      this.#equal(key, { used, granted, overage, carried }, credits.amounts(subject, period, model.time));
       if (until <= model.time)
         this.#equal(`the limit of ${key}`, max, history.maxAt(subject, until - 1, nominalUntil));
       const events = model.counters.get(key)?.events ?? [];
@@ -95,7 +95,7 @@ export class PlanAudit {
         addUp(daily.subtotals),
         addUp(events.map(({ at, by }) => [at - (at % DAY_MS), by])),
       );
-      const invoice = [used, granted, overage, max, row.subtotals, daily.subtotals];
+      const invoice = [used, granted, overage, carried, max, row.subtotals, daily.subtotals];
       const version = `${key} ${credits.bypasses.filter((one) => one === key).length}`;
       if (this.#closedRows.has(version))
         this.#equal(`the closed ${key}`, invoice, this.#closedRows.get(version));

@@ -1007,6 +1007,8 @@ export interface UsageRow {
   readonly granted: bigint;
   /** The part of `used` that was recorded beyond the limit and the grants */
   readonly overage: bigint;
+  /** Usage that another row has included, and that counts against this `limit`. Absent if it is 0 */
+  readonly carried?: bigint;
   /** The subject's plans in the period, oldest first. Absent if it had none that names the policy */
   readonly plans?: readonly PlanPhase[];
   /** Only with `groupBy`: subtotals that add up to `used` */
@@ -1026,6 +1028,7 @@ export const UsageRow: Readers<UsageRow> = {
   included: int64,
   granted: int64,
   overage: int64,
+  carried: optional(int64),
   plans: optional(list(object(PlanPhase))),
   parts: optional(list(object(UsagePart))),
 };

@@ -128,6 +128,9 @@ const row = z.object({
   included: bigInteger.describe("The part of `used` that is neither `granted` nor `overage`"),
   granted: bigInteger.describe("The part of `used` that grants have paid for"),
   overage: bigInteger.describe("The part of `used` that was recorded beyond the limit and the grants"),
+  carried: bigInteger
+    .describe("Usage that another row has included, and that counts against this `limit`. Absent if it is 0")
+    .optional(),
   plans: z
     .array(planPhase)
     .describe("The subject's plans in the period, oldest first. Absent if it had none that names the policy")

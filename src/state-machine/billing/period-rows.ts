@@ -105,6 +105,11 @@ export class PeriodRows extends PackedRows {
     return periods;
   }
 
+  nearAny(owner: PolicySubject, times: readonly number[]): StoredPeriod[] {
+    const near = times.flatMap((time) => this.near(owner, time));
+    return [...new Map(near.map((period) => [period.name, period])).values()];
+  }
+
   put(totals: Digest, owner: PolicySubject, period: StoredPeriod): void {
     const { name, from } = period;
     if (this.period(owner, name) === undefined)
@@ -161,7 +166,8 @@ function encodePeriod(period: StoredPeriod): wire.Wire {
     (period.hasReferrals ? HAS_REFERRALS : 0) |
     (period.hasExpired ? HAS_EXPIRED : 0) |
     (period.hasLedger ? HAS_LEDGER : 0);
-  return wire.wireTuple([...bounds, period.latestAt, period.clockResets, flags, period.expiresAt]);
+  const { latestAt, clockResets, expiresAt, paidFrom } = period;
+  return wire.wireTuple([...bounds, latestAt, clockResets, flags, expiresAt, paidFrom]);
 }
 
 function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
@@ -182,5 +188,6 @@ function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
     hasReferrals: (flags & HAS_REFERRALS) !== 0,
     hasExpired: (flags & HAS_EXPIRED) !== 0,
     hasLedger: (flags & HAS_LEDGER) !== 0,
+    paidFrom: wire.decodeOptional(fields[9], wire.decodeCount),
   };
 }

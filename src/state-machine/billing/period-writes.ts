@@ -121,8 +121,8 @@ export function endPeriodAt(
 }
 
 /**
- * Makes the stored periods end where the anchor's running period begins and ends. The last stored period that began
- * within those bounds continues as the paid period, even if it has ended, like a trial whose extension arrives late.
+ * Makes the stored periods end where the anchor's running period begins and ends. The periods within those bounds become its
+ * parts. The last part continues, even if it has ended, like a trial whose extension arrives late.
  */
 export function fitPeriods(
   transaction: Transaction,
@@ -132,9 +132,13 @@ export function fitPeriods(
   const { workingSet, totals } = transaction;
   const [rows, { closings, settings }] = [workingSet.rows(PERIODS), owner.policy];
   for (const end of [from, until]) endPeriodAt(transaction, owner, end);
-  const near = rows.near(owner, from).filter((period) => period.from < until);
-  const [last] = near.sort((a, b) => b.from - a.from);
-  if (last === undefined || last.from < from || last.until >= until || last.isInferred) return;
+  const parts = rows
+    .near(owner, from)
+    .filter((period) => from <= period.from && period.from < until)
+    .map((period) => ({ ...period, paidFrom: from }));
+  for (const part of parts) rows.put(totals, owner, part);
+  const [last] = parts.sort((a, b) => b.from - a.from);
+  if (last === undefined || last.until >= until || last.isInferred) return;
   const outlastsEnd = last.expiresAt === undefined || last.expiresAt >= until + (settings.keepMs ?? 0);
   if (!outlastsEnd || closingTime(closings, last.nominalUntil) <= totals.time) return;
   const [nominalUntil, searchUntil] = [Math.max(last.nominalUntil, until), Math.max(last.searchUntil, until)];

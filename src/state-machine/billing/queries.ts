@@ -1,12 +1,10 @@
 /** The reads with which a usage report describes the counters that it has scanned. */
 
 import { NEWEST_FORMATS } from "../../base/index.ts";
-import { Balance } from "../credits/balance.ts";
+import { readBalance } from "../credits/read-balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
-import { LIMIT_STATES, OFFSET_SUFFIX } from "../limiter/limit-state-rows.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasSubscriptionRules } from "../limiter/rules.ts";
-import { hasExpiredStates } from "../limiter/states.ts";
+import { hasExpiredStates, liveState } from "../limiter/states.ts";
 import type { Policy } from "../limiter/types.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { AsEntry } from "../types.ts";
@@ -46,6 +44,7 @@ export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
   readonly max: bigint;
   readonly granted: bigint;
   readonly overage: bigint;
+  readonly carried: bigint;
   readonly plans: readonly PlanPhase[];
   /** With `groupBy`: by label, or by the start of the day. The rest of `used` is in no subtotal. */
   readonly subtotals?: ReadonlyMap<string | number, bigint> | undefined;
@@ -98,6 +97,8 @@ export function readPeriodAmounts(
     time,
     periods: rows,
     plans: workingSet.rows(PLANS),
+    counter: (key: string) => workingSet.read(key),
+    state: (key: string, at: number = time) => liveState(workingSet, key, at),
   };
   const amounts = query.periods.map(({ subject, key, from, until, ...scanned }): PeriodAmounts => {
     const [owner, name] = [{ policy, subject }, key.slice(key.lastIndexOf(":") + 1)];
@@ -107,20 +108,13 @@ export function readPeriodAmounts(
       value: scanned.used + scanned.held,
       held: scanned.held,
     };
-    const [max, used] = [history.maxBefore(until), value - held];
-    // The row counts even if it is due, because the next entry keeps it for as long as the counter.
-    const reset = hasSubscriptionRules(view.format)
-      ? workingSet.rows(LIMIT_STATES).get(key + OFFSET_SUFFIX)
-      : undefined;
-    const { granted, overage } = new Balance(history, period, {
-      max,
-      recorded: used,
-      offset: reset?.used ?? 0n,
-    });
+    const used = value - held;
+    const { granted, overage, carried } = readBalance(view, history, period, used);
     return {
       used,
       held,
-      max,
+      max: history.maxBefore(until),
+      carried,
       granted,
       overage,
       plans: history.plans(from, until),

@@ -25,6 +25,18 @@ export function periodKey({ policy, subject }: PolicySubject, name: string): str
   return `${policy.name}:${subject}:${name}`;
 }
 
+/** A new period continues the stored parts of its proposal, unless a request has ended the last part in the past. */
+function findPaidFrom(
+  from: number,
+  proposal: PeriodProposal,
+  near: readonly StoredPeriod[],
+): number | undefined {
+  const followsSpill = near.some(({ until, searchUntil }) => until === from && searchUntil > until);
+  if (near.some((other) => other.paidFrom === proposal.from && (!followsSpill || other.from > from)))
+    return proposal.from;
+  return followsSpill ? from : undefined;
+}
+
 /** Lives for one limit of one check, and stores nothing. */
 export class SubjectPeriods {
   /** The periods that were inferred or cut for this limit. */
@@ -131,12 +143,16 @@ export class SubjectPeriods {
     const isTaken = (): boolean =>
       this.#named(name) !== undefined || this.#view.counter(periodKey(this.#owner, name)) !== undefined;
     for (let number = proposal.serial; isTaken(); number++) name = `${proposal.name}~${number}`;
-    const period = this.#create({ name, from, until, nominalUntil: proposal.nominalUntil });
+    const bounds = { name, from, until, nominalUntil: proposal.nominalUntil };
+    const period = this.#create(
+      bounds,
+      hasSubscriptionRules(this.#view.format) ? findPaidFrom(from, proposal, near) : undefined,
+    );
     this.unstored.push(period);
     return period;
   }
 
-  #create({ name, from, until, nominalUntil }: PeriodBounds): StoredPeriod {
+  #create({ name, from, until, nominalUntil }: PeriodBounds, paidFrom?: number): StoredPeriod {
     return {
       name,
       from,
@@ -152,6 +168,7 @@ export class SubjectPeriods {
       hasReferrals: false,
       hasExpired: false,
       hasLedger: false,
+      paidFrom,
     };
   }
 

@@ -8,7 +8,7 @@ export interface PeriodBounds extends Period {
   readonly nominalUntil: number;
 }
 
-/** A period with usage. Its name and bounds never change, except that `newPeriod` can move or schedule its end. */
+/** A period with usage. Its name and bounds never change, except that `newPeriod` can change or schedule `until`. */
 export interface StoredPeriod extends PeriodBounds {
   /** The timestamps that the period's events can have. This range exceeds the bounds if the period was ended in the past, or if `latestAt` is unreliable. */
   readonly searchFrom: number;
@@ -26,6 +26,11 @@ export interface StoredPeriod extends PeriodBounds {
   readonly hasExpired: boolean;
   /** See credits/types.ts. */
   readonly hasLedger: boolean;
+  /**
+   * The start of a paid period that a late request may have left in several *parts*, because recorded usage never moves.
+   * The periods with the same value share one allowance, also with the spilled usage of the period that ends then.
+   */
+  readonly paidFrom?: number | undefined;
 }
 
 /** The event `id`, whose timestamp lies in the period `name`, was counted in the period `target`. */

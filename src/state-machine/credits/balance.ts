@@ -22,30 +22,47 @@ const LOW = "low";
 /** One refund undoes this many draws, and returns the rest as one grant. It must be the same on all nodes. */
 const REFUNDED_DRAWS_MAX = 50;
 
-export type PaidPeriod = Pick<StoredPeriod, "name" | "from" | "until" | "isInferred" | "hasLedger"> & {
-  readonly searchUntil?: number;
-};
+export type PaidPeriod = Pick<StoredPeriod, "name" | "from" | "until" | "isInferred" | "hasLedger"> &
+  Partial<StoredPeriod>;
+
+/** The other parts of a paid period. */
+export interface OtherParts {
+  /** Their usage that counts against the shared allowance. */
+  readonly included: bigint;
+  /** False if a counter has expired. */
+  readonly isComplete: boolean;
+  /** The end of the last part, ms since 1970. */
+  readonly until: number;
+}
+
+interface Amounts {
+  readonly max: bigint;
+  readonly recorded: bigint;
+  /** The usage before a reset, which cluster version 5 has made without a ledger. */
+  readonly offset: bigint;
+  readonly others?: OtherParts | undefined;
+}
 
 /** Changes nothing before {@link store}. A period within its allowance and without notices needs no ledger. */
 export class Balance {
   readonly #history: LimitHistory;
   readonly #period: PaidPeriod;
   readonly #max: bigint;
+  readonly #paidUntil: number;
   readonly #ledger: Draft<Ledger>;
   readonly #notices: Notice[] = [];
   #account: OpenAccount | undefined;
   #recorded: bigint;
+  #carried: bigint;
   #hasChanged = false;
+  #isReset = false;
+  #hasRefund = false;
 
-  /** @param offset - the usage before a reset, which cluster version 5 has made without a ledger. */
-  constructor(
-    history: LimitHistory,
-    period: PaidPeriod,
-    { max, recorded, offset }: Readonly<Record<"max" | "recorded" | "offset", bigint>>,
-  ) {
+  constructor(history: LimitHistory, period: PaidPeriod, { max, recorded, offset, others }: Amounts) {
     this.#history = history;
     this.#period = period;
     this.#max = max;
+    this.#paidUntil = others?.until ?? 0;
     this.#recorded = recorded;
     this.#ledger = period.hasLedger
       ? { ...this.account.readLedger(period.name) }
@@ -62,6 +79,8 @@ export class Balance {
           notified: [],
         };
     this.#limitResets();
+    const { carried = 0n } = this.#ledger;
+    this.#carried = others?.isComplete ? others.included : greater(others?.included ?? 0n, carried);
     if (this.#ledger.overage === 0n) return;
     if (this.#datesOverage) this.#coverOverages();
     else this.#applyRaises();
@@ -84,6 +103,23 @@ export class Balance {
     return this.#ledger.overage;
   }
 
+  get hasRefund(): boolean {
+    return this.#hasRefund;
+  }
+
+  get carried(): bigint {
+    return this.#carried;
+  }
+
+  get spilled(): bigint {
+    return this.#ledger.spilled ?? 0n;
+  }
+
+  /** The usage that counts against this period's own allowance. Refunds can make it negative. */
+  get charged(): bigint {
+    return this.#included - this.#ledger.resetIncluded - this.spilled;
+  }
+
   /** The overage since the latest reset. */
   get debt(): bigint {
     return this.#ledger.overage - this.#ledger.resetOverage;
@@ -98,12 +134,14 @@ export class Balance {
   roomAt(at: number): bigint {
     if (!this.#datesOverage || at >= this.#history.view.time) return this.room;
     const first = Math.max(at, this.#period.from);
-    return greater(this.room, this.#roomFor({ first, last: first }, this.#allowances(first)));
+    const room = greater(this.room, this.#roomFor({ first, last: first }, this.#allowances(first)));
+    const end = Math.min(this.#paidUntil, this.#history.view.time + 1);
+    const later = end > Math.max(first, this.#period.until) ? this.#history.allowances(first, end) : [];
+    return later.reduce((most, { max }) => greater(most, this.#roomUnder(max)), room);
   }
 
   #roomUnder(max: bigint): bigint {
-    const { resetIncluded, spilled = 0n } = this.#ledger;
-    return greater(0n, max - this.#included + resetIncluded + spilled);
+    return greater(0n, greater(0n, max - this.#carried) - this.charged);
   }
 
   get #included(): bigint {
@@ -172,11 +210,10 @@ export class Balance {
 
   /** Prepares for the period's end at `time`: the usage since then gives its share of the allowance back. Follows {@link splitOverage}. */
   spillSince(time: number, usedSince: bigint): void {
-    const { resetIncluded, spilled = 0n } = this.#ledger;
     const unpaid = sumOverages(this.#overages().filter(({ first }) => first >= time));
     // Grants may have paid for that usage, and the share that it never had must not pay for earlier overage.
     const granted = this.debt > unpaid ? this.granted : 0n;
-    const amount = lesser(usedSince - unpaid - granted, this.#included - resetIncluded) - spilled;
+    const amount = lesser(usedSince - unpaid - granted - this.spilled, this.charged);
     if (amount > 0n) this.#spill(amount);
   }
 
@@ -193,24 +230,34 @@ export class Balance {
     this.#ledger.notified = notified;
   }
 
-  /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */
+  /** Makes the whole allowance available again, and no longer shares it. Grants stay spent, and overage stays due. */
   reset(): void {
-    this.#hasChanged ||= this.#recorded > 0n;
-    this.#ledger.resetIncluded = greater(0n, this.#included - (this.#ledger.spilled ?? 0n));
+    this.#isReset = this.#recorded > 0n || this.carried > 0n;
+    this.#hasChanged ||= this.#isReset;
+    this.#carried = 0n;
+    this.#ledger.resetIncluded = greater(0n, this.#included - this.spilled);
     this.#ledger.resetOverage = this.#ledger.overage;
   }
 
   /** @param period - stored if the ledger is the period's first. */
   store(writer: LimitWriter, period: StoredPeriod): void {
     const { view, owner } = this.#history;
-    if (this.#hasChanged) {
+    const carried = this.#recorded === 0n || this.#carried === 0n ? undefined : this.#carried;
+    if (this.#hasChanged || carried !== this.#ledger.carried) {
       // Another period of the same check may have stored the account. With grants, `decide` refuses such a check.
       if (!owner.policy.hasGrants) this.#account = undefined;
       if (this.#datesOverage) this.#ledger.overages = this.debt > 0n ? this.#overages() : undefined;
       this.#ledger.updatedAt = view.time;
+      this.#ledger.carried = carried;
       this.account.putLedger(this.#ledger);
-      if (!period.hasLedger)
-        writer.putPeriod(owner, { ...(view.periods.period(owner, period.name) ?? period), hasLedger: true });
+      if (!period.hasLedger || (this.#isReset && period.paidFrom !== undefined)) {
+        const stored = view.periods.period(owner, period.name) ?? period;
+        writer.putPeriod(owner, {
+          ...stored,
+          hasLedger: true,
+          paidFrom: this.#isReset ? undefined : stored.paidFrom,
+        });
+      }
     }
     this.#account?.store(writer);
     for (const notice of this.#notices) writer.putNotice(notice);
@@ -256,11 +303,11 @@ export class Balance {
     for (const [position, allowance] of allowances.entries())
       if (allowance.since < end && (allowances[position + 1]?.since ?? end + 1) > since)
         highest = greater(highest, allowance.max);
-    return last < until ? this.#roomUnder(highest) : greater(0n, highest - (this.#ledger.spilled ?? 0n));
+    return last < until ? this.#roomUnder(highest) : greater(0n, highest - this.spilled);
   }
 
   #spill(amount: bigint): void {
-    this.#ledger.spilled = (this.#ledger.spilled ?? 0n) + amount;
+    this.#ledger.spilled = this.spilled + amount;
     this.#hasChanged = true;
   }
 
@@ -323,6 +370,7 @@ export class Balance {
     const ledger = this.#ledger;
     const isBounded = hasSubscriptionRules(this.#history.view.format);
     let rest = lesser(ledger.granted, greater(0n, amount - ledger.overage));
+    this.#hasRefund = true;
     this.#hasChanged ||= this.#period.hasLedger;
     ledger.overage = greater(0n, ledger.overage - amount);
     ledger.granted -= rest;
@@ -356,9 +404,8 @@ export class Balance {
 
   #notifyThresholds(by: bigint): void {
     for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
-      const threshold = BigInt(percent) * this.#max;
-      if (threshold === 0n || 100n * this.#recorded < threshold || 100n * (this.#recorded - by) >= threshold)
-        continue;
+      const [threshold, used] = [BigInt(percent) * this.#max, this.#recorded + this.carried];
+      if (threshold === 0n || 100n * used < threshold || 100n * (used - by) >= threshold) continue;
       this.#notifyOnce(percent);
     }
   }
@@ -381,6 +428,7 @@ export class Balance {
   #notify(percent: number | undefined, left?: bigint): void {
     const { view, owner } = this.#history;
     const about = { policy: owner.policy.name, subject: owner.subject, name: this.#period.name };
-    this.#notices.push({ time: view.time, used: this.#recorded, max: this.#max, percent, left, ...about });
+    const used = this.#recorded + this.carried;
+    this.#notices.push({ time: view.time, used, max: this.#max, percent, left, ...about });
   }
 }

@@ -8,7 +8,7 @@ import { closingTime } from "../limiter/closing.ts";
 import type { LimitView } from "../limiter/meters.ts";
 import { hasSubscriptionRules } from "../limiter/rules.ts";
 import type { Balance } from "./balance.ts";
-import { readBalance } from "./stored-balances.ts";
+import { readBalance } from "./read-balance.ts";
 import type { Claim } from "./types.ts";
 
 /** An account remembers the holds of this many periods. It must be the same on all nodes. */

@@ -60,6 +60,7 @@ export const LEDGER: Field<Ledger> = {
       ledger.notified,
       ledger.overages && OVERAGES.encode(ledger.overages),
       ledger.spilled === undefined ? undefined : SUM.encode(ledger.spilled),
+      ledger.carried === undefined ? undefined : SUM.encode(ledger.carried),
     ]),
   decode(value) {
     const [
@@ -74,6 +75,7 @@ export const LEDGER: Field<Ledger> = {
       notified,
       overages,
       spilled,
+      carried,
     ] = decodeArray(value);
     return {
       name: decodeString(name),
@@ -87,6 +89,7 @@ export const LEDGER: Field<Ledger> = {
       notified: decodeArray(notified).map(decodeString),
       overages: decodeOptional(overages, OVERAGES.decode),
       spilled: decodeOptional(spilled, SUM.decode),
+      carried: decodeOptional(carried, SUM.decode),
     };
   },
 };

@@ -9,6 +9,7 @@ import type { PolicySettings, Rule } from "../limiter/types.ts";
 import type { EventRecord } from "../types.ts";
 import { Balance } from "./balance.ts";
 import { claimedCredit, updateClaims } from "./claims.ts";
+import { readOtherParts, storeParts } from "./read-balance.ts";
 
 interface Quota {
   readonly key: string;
@@ -38,8 +39,16 @@ export class QuotaMeter extends CounterMeter {
     this.#checkedAt = Math.max(quota.at, view.time);
     this.#hasGrants = quota.history.owner.policy.hasGrants === true;
     this.#maxOverage = rule.maxOverage ?? 0n;
-    const amounts = { max: rule.max, recorded: this.value - this.held, offset: this.value - this.used };
-    this.#balance = new Balance(quota.history, quota.period, amounts);
+    this.#balance = new Balance(quota.history, quota.period, {
+      max: rule.max,
+      recorded: this.value - this.held,
+      offset: this.value - super.used,
+      others: readOtherParts(view, quota.history, quota.period),
+    });
+  }
+
+  override get used(): bigint {
+    return super.used + this.#balance.carried;
   }
 
   get account(): string | undefined {
@@ -117,5 +126,7 @@ export class QuotaMeter extends CounterMeter {
     const { history, period } = this.#quota;
     if (this.#hasGrants) updateClaims(this.#view, history.owner, period.name, this.#balance);
     this.#balance.store(writer, period);
+    if (this.#balance.hasRefund && period.paidFrom !== undefined)
+      storeParts(this.#view, writer, history, [period.from]);
   }
 }

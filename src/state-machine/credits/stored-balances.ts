@@ -7,11 +7,10 @@ import { periodKey } from "../billing/subject-periods.ts";
 import type { StoredPeriod } from "../billing/types.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { EntryState } from "../limiter/entry-state.ts";
-import { OFFSET_SUFFIX } from "../limiter/limit-state-rows.ts";
-import type { LimitView } from "../limiter/meters.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
-import { Balance } from "./balance.ts";
+import type { Balance } from "./balance.ts";
+import { readBalance, storeParts } from "./read-balance.ts";
 
 /** One change of a subject reads at most this many events. It must be the same on all nodes. */
 const EVENTS_READ_MAX = 20_000;
@@ -32,20 +31,15 @@ export function openBalance(
   return readBalance(state, history, period, recorded);
 }
 
-/** @param recorded - the usage before a change that the counter already has. */
-export function readBalance(
-  view: LimitView,
-  limits: LimitHistory,
-  period: StoredPeriod,
-  recorded?: bigint,
-): Balance {
-  const [history, key] = [limits.forPeriod(period), periodKey(limits.owner, period.name)];
-  const { value = 0n, held = 0n } = view.counter(key) ?? {};
-  return new Balance(history, period, {
-    max: history.maxBefore(period.until),
-    recorded: recorded ?? value - held,
-    offset: view.state(key + OFFSET_SUFFIX)?.used ?? 0n,
-  });
+/** See {@link storeParts}. */
+export function storeSubjectParts(
+  transaction: Transaction,
+  owner: PolicySubject,
+  times: readonly number[],
+): void {
+  const state = new EntryState(transaction);
+  const override = transaction.workingSet.rows(RULES).override(owner.policy, owner.subject);
+  storeParts(state, state, new LimitHistory(state, owner, override), times);
 }
 
 /** A time from which a change in the past applies. */
@@ -71,13 +65,10 @@ export class Backdating {
   prepare(owner: PolicySubject, boundaries: readonly Boundary[], periodEnd: number = 0): void {
     const { workingSet } = this.#transaction;
     const state = new EntryState(this.#transaction);
-    const near = [state.time, ...boundaries.map(({ time }) => time)].flatMap((time) =>
-      state.periods.near(owner, time),
-    );
-    for (const period of new Map(near.map((one) => [one.name, one])).values()) {
+    for (const period of state.periods.nearAny(owner, [state.time, ...boundaries.map(({ time }) => time)])) {
       const isEnding = period.from < periodEnd && periodEnd < period.until && periodEnd <= state.time;
       if (
-        !(period.hasLedger || isEnding) ||
+        !(period.hasLedger || isEnding || period.paidFrom !== undefined) ||
         closingTime(owner.policy.closings, period.nominalUntil) <= state.time
       )
         continue;

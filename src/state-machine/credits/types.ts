@@ -49,6 +49,8 @@ export interface Ledger {
   readonly overages?: readonly Overage[] | undefined;
   /** The usage from after the period's end that the next period's limit has covered. Only `asOf` ends a period in the past. */
   readonly spilled?: bigint | undefined;
+  /** The usage that the other parts of the paid period had included at `updatedAt`. A period without usage stores none. */
+  readonly carried?: bigint | undefined;
 }
 
 /** A period whose holds exceed what is left of its allowance, and so reserve credit. */

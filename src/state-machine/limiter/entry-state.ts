@@ -77,8 +77,8 @@ export class EntryState implements LimitView, LimitWriter {
     return this.#transaction.writeSet.id(this.#open(key), id);
   }
 
-  state(key: string): LimitState | undefined {
-    return liveState(this.#transaction.workingSet, key, this.time);
+  state(key: string, time: number = this.time): LimitState | undefined {
+    return liveState(this.#transaction.workingSet, key, time);
   }
 
   putCounter(key: string, value: bigint, expiresAt: number | undefined): void {

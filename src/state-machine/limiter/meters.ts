@@ -16,6 +16,7 @@ import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { isInt64 } from "../proposal/validate.ts";
 import type { CounterRow, EventRecord, Expiry, Period, SmallValue } from "../types.ts";
 import { OFFSET_SUFFIX } from "./limit-state-rows.ts";
+import { hasSubscriptionRules } from "./rules.ts";
 import type { Check, Limit, LimitState, Rule } from "./types.ts";
 import type { Slot } from "./verdict.ts";
 
@@ -71,7 +72,8 @@ export interface LimitView extends HistoryView {
   /** A key that holds a small value has no counter. */
   small(key: string): SmallValue | undefined;
   id(key: string, id: string): KnownId;
-  state(key: string): LimitState | undefined;
+  /** @param time - hides the row if it is due by this time instead. */
+  state(key: string, time?: number): LimitState | undefined;
 }
 
 export interface LimitWriter extends RowWriter {
@@ -252,6 +254,18 @@ export interface CounterTarget {
   readonly claim?: LimitState;
 }
 
+/** From cluster version 7, a period's offset counts even if its row is due, because the cleanup keeps it as long as the counter. */
+export function readOffset(
+  view: Pick<LimitView, "format" | "time" | "state">,
+  key: string,
+  hasPeriod: boolean,
+): bigint {
+  return (
+    view.state(key + OFFSET_SUFFIX, hasPeriod && hasSubscriptionRules(view.format) ? 0 : view.time)?.used ??
+    0n
+  );
+}
+
 /** An ordinary counter. A reset leaves the value alone, and stores it as an offset in `used` of a row. */
 export class CounterMeter implements Meter {
   readonly key: string;
@@ -279,7 +293,7 @@ export class CounterMeter implements Meter {
   ) {
     const { key, period } = target;
     const row = view.counter(key);
-    const offset = (mayHaveOffset ? view.state(key + OFFSET_SUFFIX)?.used : undefined) ?? 0n;
+    const offset = mayHaveOffset ? readOffset(view, key, period !== undefined) : 0n;
     const ttlMs = period === undefined ? windowMs : keepMs;
     this.key = key;
     this.capacity = max;

@@ -182,7 +182,7 @@ function preview(
       return (row?.expiresAt ?? time + 1) > time ? row?.small : undefined;
     },
     id: (key, id) => (view.counter(key) === undefined ? FREE : storedId(workingSet, key, id)),
-    state: (key) => liveState(workingSet, key, time),
+    state: (key, at = time) => liveState(workingSet, key, at),
   };
   const { operation } = command;
   const rules = workingSet.rows(RULES);

@@ -16,7 +16,12 @@ import type { Assignment, AssignmentPatch } from "./types.ts";
 
 /** The policies of these plans that have weeks, months or years. */
 export function listAnchored(workingSet: WorkingSet, plans: readonly (string | undefined)[]): Policy[] {
-  return listPolicies(...plans.map((name) => workingSet.rows(PLANS).plan(name)?.limits))
+  const limits = plans.map((name) => workingSet.rows(PLANS).plan(name)?.limits);
+  return listAnchoredPolicies(workingSet, listPolicies(...limits));
+}
+
+export function listAnchoredPolicies(workingSet: WorkingSet, names: readonly string[]): Policy[] {
+  return names
     .flatMap((name) => workingSet.rows(RULES).policy(name) ?? [])
     .filter(({ settings }) => takesAnchor(settings.unit));
 }

@@ -14,6 +14,7 @@ export interface Row {
   readonly included: number;
   readonly granted: number;
   readonly overage: number;
+  readonly carried?: number;
   readonly plans?: readonly { readonly plan: Plan; readonly from: string }[];
 }
 
@@ -67,6 +68,7 @@ export function audit(books: Books): void {
     auditAllowance(books, invoice);
     auditPlans(books, invoice);
   }
+  auditSharing(books);
   auditCredit(books);
 }
 
@@ -121,7 +123,8 @@ function fill(calls: readonly Call[], limit: (call: Call) => number): number {
  * A call is covered by the allowance at its time, or by a higher one later in its period. The order of arrival may favor
  * the customer, but never covers less than the order in which the calls were made.
  */
-function auditAllowance({ contract, ties, staleEnds, saw }: Books, { row, end, calls }: Invoice): void {
+function auditAllowance(books: Books, invoice: Invoice): void {
+  const [{ contract, ties, staleEnds, saw }, { row, end, calls }] = [books, invoice];
   const promised = ({ at }: Call): number => {
     const times = [at, ...contract.changes.map(({ from }) => from).filter((from) => from > at && from < end)];
     const isTied = (time: number): boolean =>
@@ -143,11 +146,12 @@ function auditAllowance({ contract, ties, staleEnds, saw }: Books, { row, end, c
   };
   // Calls that have stayed in the period before their own have the new plan's allowance to themselves.
   const groups = [calls.filter(({ at }) => at < end), calls.filter(({ at }) => at >= end)];
+  const elsewhere = sum(listCallsElsewhere(books, invoice).map(({ by }) => by));
   const least = sum(
     groups.map((group) =>
       fill(
         group.toSorted((a, b) => a.at - b.at),
-        promised,
+        (call) => promised(call) - (call.at < end ? elsewhere : 0),
       ),
     ),
   );
@@ -172,8 +176,42 @@ function auditAllowance({ contract, ties, staleEnds, saw }: Books, { row, end, c
     ),
   );
   if (!ties.some((tie) => overlap(tie, { start: Date.parse(row.start), end })))
-    assert(row.included >= Math.min(lowest, row.used), `${row.key} spends its allowance before credit`);
+    assert(
+      row.included >= Math.min(lowest - elsewhere, row.used),
+      `${row.key} spends its allowance before credit`,
+    );
   if (row.overage > 0) saw(least === most ? "exact overage" : "overage");
+}
+
+/** The calls of other invoices that use up the allowance of this invoice's paid period. */
+function listCallsElsewhere({ contract, invoices }: Books, own: Invoice): Call[] {
+  const paid = contract.periodAt(own.start);
+  return invoices.flatMap((other) =>
+    other === own
+      ? []
+      : other.calls.filter(({ at }) => (other.end === paid.start ? at >= paid.start : overlap(paid, other))),
+  );
+}
+
+/**
+ * A paid period has one allowance, even if a late webhook has left its calls in several invoices. Checks could not count
+ * on the reservations that an earlier invoice had then.
+ */
+function auditSharing(books: Books): void {
+  const { contract, invoices, ties, staleEnds, saw } = books;
+  for (const { row, start, end, calls } of invoices) {
+    const paid = contract.periodAt(start);
+    const earlier = invoices.find((other) => other.end === paid.start);
+    const isExact =
+      paid.start === start && end <= paid.end && calls.every(({ at, staleLimit }) => at < end && !staleLimit);
+    if (!isExact || earlier === undefined || earlier.row.used !== earlier.row.included) continue;
+    if (ties.some((tie) => overlap(tie, paid)) || [...staleEnds].some((time) => time >= start && time < end))
+      continue;
+    const early = sum(earlier.calls.map(({ at, by, isReserved }) => (at >= start && !isReserved ? by : 0)));
+    const highest = Math.max(...contract.plansIn(start - 1_000, end).map(allowance));
+    assert(row.included <= Math.max(0, highest - early), `${row.key} shares its allowance with ${early}`);
+    if (early > 0 && row.included < row.used) saw("shared allowance");
+  }
 }
 
 function auditPlans({ contract, ties, saw }: Books, { row, start, end, plans }: Invoice): void {

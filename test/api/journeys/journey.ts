@@ -60,6 +60,7 @@ const JOURNEY_CASES: readonly string[] = [
   "very short period",
   "call at a first instant",
   "call before its anchor's webhook",
+  "shared allowance",
   "corrected timestamp",
   "settlement by /confirm",
   "several plans in a period",
@@ -362,11 +363,12 @@ class Journey {
     const check = await this.node.send<{ remaining: number }>("POST", "/v1/limit", { ...SUBJECT, cost: 0 });
     this.#note(`page ${JSON.stringify(page)}`);
     assert.equal(check.remaining, page.remaining, "a check agrees with the page");
-    const { included = 0, overage = 0, limit = page.limit } = rows.find(({ key }) => key === page.key) ?? {};
+    const row = rows.find(({ key }) => key === page.key);
+    const { included = 0, overage = 0, limit = page.limit, carried = row ? 0 : page.used } = row ?? {};
     if (rows.every(({ held }) => held === 0)) {
       assert.equal(
         page.remaining,
-        Math.max(0, limit - included) + page.credit,
+        Math.max(0, limit - included - carried) + page.credit,
         "the page agrees with the row",
       );
       assert(overage === 0 || page.remaining === 0, "nothing remains in overage");

@@ -3,6 +3,6 @@ import { IS_QUICK } from "../../support/cases.ts";
 import { runJourneys } from "./journey.ts";
 
 it("bills random subscriptions as their customers expect", { timeout: 120_000 }, async () => {
-  const unreached = await runJourneys(IS_QUICK ? [1] : [1, 2, 3, 4, 5, 6]);
+  const unreached = await runJourneys(IS_QUICK ? [1] : [1, 2, 3, 4, 5, 6, 22]);
   if (!IS_QUICK) expect(unreached).toEqual([]);
 });

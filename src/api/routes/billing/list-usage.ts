@@ -152,6 +152,7 @@ function describeRow(row: UsageRow, groupBy: Grouping | undefined): ResponseBody
     included: used - granted - overage,
     granted,
     overage,
+    carried: row.carried || undefined,
     plans:
       row.plans.length === 0
         ? undefined

@@ -113,7 +113,7 @@ export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal
   }
 }
 
-type ScannedRow = Omit<UsageRow, "max" | "granted" | "overage" | "plans">;
+type ScannedRow = Omit<UsageRow, "max" | "granted" | "overage" | "carried" | "plans">;
 
 function* scanPage(
   request: UsageRequest,
