@@ -106,7 +106,10 @@ export const USAGE_OPTIONS = {
     "overage",
     "Add the columns included, granted and overage, which add up to used. With --group-by, each period has them in an extra row.",
   ),
-  plans: toggle("plans", "Add the column plans, which lists each plan of the period with its start."),
+  plans: toggle(
+    "plans",
+    "Add the period's plans with their starts, and the usage that is carried from other rows.",
+  ),
   ...CLIENT_OPTIONS,
 };
 

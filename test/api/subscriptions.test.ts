@@ -269,7 +269,7 @@ describe("one paid period has one allowance", () => {
     ]);
   });
 
-  it("which an upgrade raises for the late events of an earlier part", async () => {
+  it("which an upgrade raises for the late events of an earlier fragment", async () => {
     await api.passTo(at("05-05T00:00"));
     await use(3, "05-02T00:00");
     await webhook("small", "01-10T12:00", "04-01T00:00");

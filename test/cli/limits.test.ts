@@ -39,6 +39,20 @@ describe("limit", () => {
       expect((await run(line)).out).toContain("2030-03-10T12:30:00.000Z");
   });
 
+  it("dates a plan, caps its overage, and reports both", async () => {
+    await json("policy set tokens --max 10 --per month --max-overage 5 --notify-below 3");
+    await cluster.client.plans.put("pro", { limits: { tokens: { max: 100 } } });
+    await json("limit tokens acme --cost 10 --event first");
+    const paid = "2030-03-10T12:00:00.000Z";
+    await json(`plan assign acme pro --anchor ${paid} --new-period --as-of ${paid}`);
+    expect((await run("limit tokens acme --cost 96")).exitCode).toBe(4);
+    await json("limit tokens acme --cost 95");
+    const [header, row] = (await run("usage tokens --overage --plans")).out.split(/\r?\n/);
+    expect(header).toMatch(/,included,granted,overage,plans,carried$/);
+    expect(row).toMatch(`,90,0,5,pro from ${paid},10`);
+    expect(await json("policy get tokens")).toMatchObject([{ maxOverage: 5, notifyBelow: 3 }]);
+  });
+
   it("takes, lists and releases a seat", async () => {
     await run("policy set seats --max 1 --algorithm concurrent");
     const add = async (user: string) =>

@@ -141,6 +141,7 @@ export class NaiveAssignments {
       (from === undefined ? isAligned : from >= anchor.start && (isAligned || from < anchor.start + 1_000))
     )
       return now;
+    periods.endPaid(base, now + 1, closedUpTo(this.#policy(name), now));
     return Math.max(now + 1, ...periods.endRunning(base, now).filter((end) => end - now <= 300_000));
   }
 
@@ -273,14 +274,14 @@ export class NaiveAssignments {
       for (const policy of this.#world.policies.values())
         policy.history.closedBefore.set(stamp.serial, closedUpTo(policy, now));
     } else if (!isOutdated) plans.record(subject, after.plan, begins);
-    const storeParts = (): void => {
-      for (const name of asOf === undefined ? [] : concerned) {
+    const storeFragments = (): void => {
+      for (const name of isDated ? concerned : []) {
         const { periods, credits } = this.#policy(name);
-        credits.storeParts(subject, periods.near(`${name}:${subject}`, [since, now]), now);
+        credits.storeFragments(subject, periods.near(`${name}:${subject}`, [since, now]), now);
       }
     };
     if (isOutdated) {
-      storeParts();
+      storeFragments();
       return { before, after, startsPeriod: false, isIgnored: true };
     }
     for (const name of after.next?.newPeriod ? this.#scheduled(after) : [])
@@ -295,7 +296,7 @@ export class NaiveAssignments {
           ? { ...after, asOf: isZoneOnly ? before.asOf : since, serial: stamp.serial }
           : after,
     );
-    storeParts();
+    storeFragments();
     const startsPeriod =
       newPeriod !== undefined &&
       (!isDated || after.anchor !== before.anchor || (moved.length > 0 && calendar.anchor === patch.anchor));

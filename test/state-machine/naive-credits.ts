@@ -36,8 +36,14 @@ interface Bill {
   overages: readonly Overage[];
   /** The included usage from after the period's end, for which the next period's allowance has paid. */
   spilled: bigint;
-  /** The usage that the other parts of the paid period have included. */
+  /** The usage that the other fragments of the paid period have included. */
   carried: bigint;
+  /** The same for the next paid period. */
+  carriedAfter: bigint;
+  /** The carried usage that resets have cancelled. */
+  resetCarried?: bigint;
+  /** The overage of the other fragments. */
+  otherDebt?: bigint;
   /** The amounts from before the latest reset. */
   beforeReset: Readonly<Record<"included" | "overage", bigint>>;
   /** The allowance that the period's latest call has left. Its holds reserve credit beyond that. */
@@ -69,6 +75,7 @@ interface Surroundings {
   /** Whether the rules of payload format 6 apply. */
   datesOverage(): boolean;
   isClosed(period: NaivePeriod): boolean;
+  closesAt(period: NaivePeriod): number;
   isStored(period: NaivePeriod): boolean;
   note(name: PlanCase, isReached?: boolean): void;
 }
@@ -83,7 +90,9 @@ const granted = ({ draws }: Bill): bigint => sum(draws.map(({ amount }) => amoun
 const used = (bill: Bill): bigint => bill.included + granted(bill) + bill.overage;
 const charged = ({ included, beforeReset, spilled }: Bill): bigint =>
   included - beforeReset.included - spilled;
-const room = (bill: Bill, max: bigint): bigint => most(0n, max - charged(bill) - least(max, bill.carried));
+const room = (bill: Bill, max: bigint): bigint => most(0n, max - charged(bill) - bill.carried);
+const spilledOverage = ({ overages, period }: Bill): bigint =>
+  sumOverages(overages.filter(({ last }) => last >= period.until));
 const isValid = ({ isVoided, expiresAt = NEVER }: NaiveGrant, at: number): boolean =>
   !isVoided && at < expiresAt;
 
@@ -118,9 +127,9 @@ export class NaiveCredits {
     return { used: used(bill), granted: granted(bill), overage: bill.overage, carried: bill.carried };
   }
 
-  storeParts(subject: string, periods: readonly NaivePeriod[], now: number): void {
+  storeFragments(subject: string, periods: readonly NaivePeriod[], now: number): void {
     for (const period of periods.toSorted((a, b) => b.from - a.from))
-      if (this.#isOpenPart(period)) this.#put(this.#open({ subject, period, now }));
+      if (this.#isSharing(period)) this.#put(this.#open({ subject, period, now }));
   }
 
   put(
@@ -150,6 +159,14 @@ export class NaiveCredits {
         const bill = this.#open({ subject, period, now });
         this.#put({ ...bill, roomForHolds: room(bill, this.#allowance(bill)) });
       }
+    for (const period of near.toSorted((a, b) => a.from - b.from)) {
+      const { until, paidUntil = 0, spillUntil = 0 } = period;
+      if (!this.#isSharing(period) || until > now || Math.max(paidUntil, spillUntil) <= now) continue;
+      const bill = this.#open({ subject, period, now });
+      const due = paidUntil > now ? bill.overage : spilledOverage(bill);
+      bill.overage -= due - this.#draw(bill, due, [grant]);
+      this.#save(withinUsage(bill), this.#allowance(bill));
+    }
     const running = near.find(({ from, until }) => from <= now && now < until);
     if (running === undefined) return done(grant, true);
     for (const occasion of this.#notified)
@@ -232,16 +249,14 @@ export class NaiveCredits {
           );
         },
         charge: (cost) => record(account.charge(cost), checkedAt),
-        clear: () =>
-          wrap(
-            account.clear(),
-            withinUsage({
-              ...bill,
-              carried: 0n,
-              beforeReset: { ...bill, included: bill.included - bill.spilled },
-              isReset: used(bill) > 0n || bill.carried > 0n,
-            }),
-          ),
+        clear: () => {
+          const isReset = used(bill) > 0n || bill.carried > 0n || (bill.otherDebt ?? 0n) > 0n;
+          const resetCarried = (bill.resetCarried ?? 0n) + most(0n, bill.carried);
+          const shared = isReset &&
+            period.paidFrom !== undefined && { carried: 0n, otherDebt: 0n, resetCarried };
+          const beforeReset = { ...bill, included: bill.included - bill.spilled };
+          return wrap(account.clear(), withinUsage({ ...bill, ...shared, beforeReset, isReset }));
+        },
         showing: (amounts, edit, isUsage) => {
           const after = account.showing?.(amounts, edit) ?? account;
           return edit ? record(after, reservedAt ?? (isUsage ? at : checkedAt)) : wrap(after, bill, held);
@@ -249,9 +264,10 @@ export class NaiveCredits {
         save: () => {
           this.#save(hasGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
           const changes = account.save();
-          if (bill.isReset) this.#world.periods.add(Object.assign(period, { paidFrom: undefined }));
-          if (bill.isRefund && period.paidFrom !== undefined)
-            this.storeParts(call.subject, this.#siblings(period), now);
+          if (bill.isReset || (bill.isRefund && period.paidFrom !== undefined))
+            this.#world.periods.add(period);
+          if (bill.isRefund && (period.paidFrom ?? period.spillUntil) !== undefined)
+            this.storeFragments(call.subject, this.#siblings(period), now);
           return changes;
         },
       };
@@ -265,7 +281,7 @@ export class NaiveCredits {
     const claimed = credit + granted(bill) > 0n ? this.#heldElsewhere(bill) : 0n;
     const payable = allowance + most(0n, credit - claimed);
     const cap = most(0n, maxOverage - most(0n, claimed - credit));
-    const overage = cap - (bill.overage - bill.beforeReset.overage);
+    const overage = cap - (bill.overage - bill.beforeReset.overage) - (bill.otherDebt ?? 0n);
     this.#world.note("room for overage", overage > 0n);
     return payable > 0n ? payable + most(0n, overage) : overage;
   }
@@ -295,6 +311,7 @@ export class NaiveCredits {
       overages: [],
       spilled: 0n,
       carried: 0n,
+      carriedAfter: 0n,
       beforeReset: nothing,
     };
     const bill: Bill = {
@@ -304,12 +321,13 @@ export class NaiveCredits {
       now,
       reached: [],
       low: undefined,
+      otherDebt: 0n,
       isReset: false,
       isRefund: false,
     };
     bill.included +=
       (recorded ?? (counter(period.key)?.value ?? 0n) - sumHolds(counter(period.key))) - used(bill);
-    if (!isAlone && this.#isOpenPart(period)) bill.carried = this.#sumOthers(bill);
+    if (!isAlone && this.#isSharing(period)) this.#share(bill);
     if (bill.overage === 0n) return bill;
     if (this.#world.datesOverage()) return this.#cover(bill, bill.changedAt ?? before.now);
     const highest = history.highest(subject, before.now, Math.min(now, period.until - 1));
@@ -318,27 +336,46 @@ export class NaiveCredits {
     return { ...bill, included: bill.included + paid, overage: bill.overage - paid };
   }
 
-  #isOpenPart(period: NaivePeriod): boolean {
-    return period.paidFrom !== undefined && !this.#world.isClosed(period);
+  #isSharing(period: NaivePeriod): boolean {
+    return (period.paidFrom ?? period.spillUntil) !== undefined && !this.#world.isClosed(period);
   }
 
   #siblings({ base }: NaivePeriod): NaivePeriod[] {
     return [...this.#world.periods].filter((other) => other.base === base);
   }
 
-  /** An expired counter gives no allowance back. */
-  #sumOthers({ subject, period: own, now, carried }: Bill): bigint {
-    let [total, floor] = [0n, 0n];
-    for (const period of this.#siblings(own)) {
-      const isPart = period.paidFrom === own.paidFrom;
-      if (period.key === own.key || !(isPart || period.until === own.paidFrom)) continue;
-      if (this.#world.counter(period.key) !== undefined) {
-        const bill = this.#open({ subject, period, now }, undefined, true);
-        total += isPart ? most(0n, charged(bill)) : bill.spilled;
-      } else if (period.hadCounter) floor = carried;
+  #share(bill: Bill): void {
+    const { paidFrom, spillUntil, until } = bill.period;
+    if (spillUntil !== undefined) {
+      const { total, isLost } = this.#sumOthers(bill, until);
+      bill.carriedAfter = isLost ? most(total, bill.carriedAfter) : total;
     }
-    this.#world.note("usage carried from another part", total > 0n);
-    return most(total, floor);
+    if (paidFrom === undefined) return;
+    const { total, debt, isLost } = this.#sumOthers(bill, paidFrom);
+    const carried = bill.resetCarried === undefined ? total : most(0n, total - bill.resetCarried);
+    bill.carried = isLost ? most(carried, bill.carried) : carried;
+    bill.otherDebt = bill.resetCarried === undefined ? debt : 0n;
+    this.#world.note("usage carried from another fragment", carried > 0n);
+  }
+
+  #sumOthers({ subject, period: own, now }: Bill, paidFrom: number) {
+    const sums = { total: 0n, debt: 0n, isLost: false };
+    for (const period of this.#siblings(own).filter(({ key }) => key !== own.key)) {
+      const hasCounter = this.#world.counter(period.key) !== undefined;
+      const bill = hasCounter
+        ? this.#open({ subject, period, now }, undefined, true)
+        : this.#bills.get(period.key);
+      if (period.paidFrom === paidFrom) {
+        sums.isLost ||= period.hadCounter && !hasCounter;
+        if (bill === undefined || !hasCounter) continue;
+        sums.total += charged(bill) + (period.from > own.from ? bill.beforeReset.included : 0n);
+        sums.debt += bill.overage - bill.beforeReset.overage - spilledOverage(bill);
+      } else if (bill !== undefined && period.until === paidFrom) {
+        sums.total += bill.spilled;
+        sums.debt += hasCounter ? spilledOverage(bill) : 0n;
+      }
+    }
+    return sums;
   }
 
   /** @param changedAt - dates the overage of payload format 5. */
@@ -371,27 +408,21 @@ export class NaiveCredits {
       const end = Math.min(now, until - 1);
       return this.#world.history.highest(subject, Math.min(from, end), end, period.nominalUntil);
     };
-    if (last < period.until) return room(bill, highest(first, period.until));
-    return most(
-      0n,
-      highest(Math.max(first, period.until), Math.max(period.until, period.stamps.until)) - bill.spilled,
-    );
+    const [closesAt, { until, stamps, paidUntil = 0, spillUntil = 0 }] = [
+      this.#world.closesAt(period),
+      period,
+    ];
+    if (last < until) return room(bill, highest(first, Math.max(until, Math.min(paidUntil, closesAt))));
+    const end = Math.max(until, stamps.until, Math.min(spillUntil, closesAt));
+    return most(0n, highest(Math.max(first, until), end) - bill.spilled - bill.carriedAfter);
   }
 
   #roomAt(bill: Bill, max: bigint, at: number): bigint {
     const first = Math.max(at, bill.period.from);
-    const { subject, period, now } = bill;
-    if (!this.#world.datesOverage() || at >= now) return room(bill, max);
-    const parts = this.#isOpenPart(period) ? this.#siblings(period) : [];
-    const paidUntil = Math.max(
-      ...parts.map(({ paidFrom, until }) => (paidFrom === period.paidFrom ? until : 0)),
+    return most(
+      room(bill, max),
+      this.#world.datesOverage() && at < bill.now ? this.#roomFor(bill, { first, last: first }) : 0n,
     );
-    const last = Math.min(now, paidUntil - 1);
-    const later =
-      last >= Math.max(first, period.until)
-        ? this.#world.history.highest(subject, first, last, period.nominalUntil)
-        : 0n;
-    return most(room(bill, most(max, later)), this.#roomFor(bill, { first, last: first }));
   }
 
   #spend(
@@ -466,7 +497,7 @@ export class NaiveCredits {
   }
 
   #put(bill: Bill): void {
-    this.#bills.set(bill.period.key, used(bill) === 0n ? { ...bill, carried: 0n } : bill);
+    this.#bills.set(bill.period.key, used(bill) === 0n ? { ...bill, carried: 0n, carriedAfter: 0n } : bill);
   }
 
   #save(bill: Bill, max: bigint): void {

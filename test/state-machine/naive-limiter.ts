@@ -32,6 +32,7 @@ import {
   type RuleResult,
   type Verdict,
 } from "../../src/state-machine/index.ts";
+import { closingTime } from "../../src/state-machine/limiter/closing.ts";
 import { toRuleOutcome } from "../../src/state-machine/limiter/operations/policy.ts";
 import { toPlanOutcome } from "../../src/state-machine/plans/operations.ts";
 import {
@@ -365,7 +366,11 @@ export class NaiveLimiter {
     this.#note("policies changed", before !== undefined);
     policy.settings = settings;
     this.policies.set(name, policy);
-    policy.periods.retentions.push({ since: this.#now, keepMs: settings.keepMs ?? NEVER });
+    policy.periods.retentions.push({
+      since: this.#now,
+      keepMs: settings.keepMs ?? NEVER,
+      lateMs: settings.lateMs,
+    });
     this.#recordMax(policy, undefined, settings.max, this.#now);
     return result;
   }
@@ -399,6 +404,7 @@ export class NaiveLimiter {
       history,
       notices: this.notices,
       periods: periods.stored,
+      closesAt: ({ nominalUntil }) => closingTime(periods.retentions, nominalUntil),
       isStored: ({ key }) => [...periods.stored].some((period) => period.key === key),
       isClosed: ({ nominalUntil: end }) => {
         const { closedUpTo = 0, settings: { lateMs = NEVER } = {} } = this.policies.get(name) ?? {};

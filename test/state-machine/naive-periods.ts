@@ -50,8 +50,11 @@ export interface NaivePeriod {
   /** False if `timestamps` may be incomplete, as in an adopted period or after a clock reset. */
   knowsTimestamps: boolean;
   readonly isAdopted: boolean;
-  /** The start of the paid period, if other stored periods may have some of its usage. */
+  /** The bounds of the paid period, if other stored periods may have some of its usage. */
   paidFrom?: number | undefined;
+  paidUntil?: number | undefined;
+  /** The end of the paid period to which the usage from after `until` belongs. */
+  spillUntil?: number | undefined;
   hadCounter: boolean;
   expiry: number;
   hasExpired: boolean;
@@ -92,8 +95,8 @@ export class NaivePeriods {
   readonly stored: Set<NaivePeriod> = new Set();
   /** Counters without a stored period were written until this time. */
   legacyUntil: number = NEVER;
-  /** The `expires` of each change of the policy. */
-  readonly retentions: { since: number; readonly keepMs: number }[] = [];
+  /** The `expires` and `lateEvents` of each change of the policy. */
+  readonly retentions: { since: number; readonly keepMs: number; readonly lateMs: number | undefined }[] = [];
   readonly #lengthMs: number;
   readonly #counter: (key: string) => Counter | undefined;
   readonly #note: (name: PeriodCase, isReached?: boolean) => void;
@@ -137,6 +140,12 @@ export class NaivePeriods {
     this.#removedUntil = Math.min(this.#removedUntil, time);
   }
 
+  endPaid(base: string, end: number, closedUpTo: number): void {
+    for (const period of this.near(base, [end]).filter(({ nominalUntil }) => nominalUntil > closedUpTo))
+      if (period.from < end && end < (period.paidUntil ?? 0)) period.paidUntil = end;
+      else if (period.until < end && end < (period.spillUntil ?? 0)) period.spillUntil = end;
+  }
+
   /** Returns the new ends. */
   endRunning(base: string, now: number): number[] {
     const ends: number[] = [];
@@ -166,6 +175,7 @@ export class NaivePeriods {
   /** Returns whether a period has got shorter. The periods that end by `closedUpTo` are closed. */
   endAt(base: string, end: number, now: number, closedUpTo: number, isScheduled: boolean): boolean {
     let hasEnded = false;
+    this.endPaid(base, end, closedUpTo);
     for (const period of this.#list(base)) {
       if (period.from >= end || period.until < end || period.nominalUntil <= closedUpTo) continue;
       const nominalUntil = Math.min(period.nominalUntil, isScheduled ? NEVER : Math.max(end, now + 1));
@@ -180,9 +190,13 @@ export class NaivePeriods {
 
   /** Lets the last period that began within the bounds reach their end, unless it is closed or would expire too early. */
   prolong(base: string, bounds: { from: number; until: number }, closedUpTo: number, keepMs = 0): void {
-    const parts = latestFirst(this.#list(base)).filter(({ from }) => contains(bounds, from));
-    for (const part of parts) part.paidFrom = bounds.from;
-    const [last] = parts;
+    const fragments = latestFirst(this.#list(base)).filter(({ from }) => contains(bounds, from));
+    for (const fragment of fragments) fragment.paidFrom = bounds.from;
+    for (const period of this.#list(base).filter(({ nominalUntil }) => nominalUntil > closedUpTo))
+      if (fragments.includes(period)) [period.paidUntil, period.spillUntil] = [bounds.until, undefined];
+      else if (period.until === bounds.from && contains(period.stamps, bounds.from))
+        [period.paidUntil, period.spillUntil] = [undefined, bounds.until];
+    const [last] = fragments;
     if (!last || last.isAdopted || last.until >= bounds.until) return;
     if (last.nominalUntil <= closedUpTo || last.expiry < bounds.until + keepMs) return;
     last.until = bounds.until;
@@ -305,12 +319,14 @@ export class NaivePeriods {
     for (let number = proposal.serial; taken.includes(key) || this.#counter(key); number++)
       key = `${plain}~${number}`;
     this.#note("periods cut to fit", from !== wanted.from || until !== wanted.until);
-    const parts = known.filter(({ paidFrom }) => paidFrom === wanted.from);
     const followsCut = known.some((one) => one.until === from && contains(one.stamps, from));
-    const start = parts.length > 0 ? wanted.from : undefined;
-    const isNew = followsCut && parts.every((one) => one.from < from);
-    const paidFrom = hasSubscriptions ? (isNew ? from : start) : undefined;
-    return { ...emptyPeriod(base, { key, from, until, nominalUntil: wanted.nominalUntil }), paidFrom };
+    const fragments = known.filter((one) => one.paidFrom === wanted.from && (one.from > from || !followsCut));
+    const paid =
+      fragments.length > 0
+        ? { paidFrom: wanted.from, paidUntil: Math.max(...fragments.map((one) => one.until)) }
+        : followsCut && { paidFrom: from };
+    const period = emptyPeriod(base, { key, from, until, nominalUntil: wanted.nominalUntil });
+    return { ...period, ...(hasSubscriptions && paid) };
   }
 
   /** The periods that can have the timestamp, their neighbours, and the adopted ones, whose bounds may be wrong. */

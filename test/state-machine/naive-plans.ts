@@ -50,7 +50,7 @@ export const SUBSCRIPTION_CASES = [
   "calendars of a scheduled change",
   "late usage under an earlier allowance",
   "usage under the next period's allowance",
-  "usage carried from another part",
+  "usage carried from another fragment",
   "holds settled without the policy",
   "room for overage",
   "notices of low credit",

@@ -78,13 +78,15 @@ export class PlanAudit {
       const { key, until, nominalUntil } = period;
       const [row, daily] = [readRow(table, key, "label"), readRow(table, key, "day")];
       const { used, granted, overage, carried, max } = row;
+      const events = model.counters.get(key)?.events ?? [];
+      // A fragment can have the refund for the usage of another.
+      const isShared = period.paidFrom !== undefined && events.some(({ by }) => by < 0n);
       const isDivided =
-        granted >= 0n && overage >= 0n && (granted + overage === 0n || granted + overage <= used);
+        granted >= 0n && overage >= 0n && (granted + overage === 0n || granted + overage <= used || isShared);
       this.#require(`the parts of ${key} lie within its usage`, isDivided);
       this.#equal(key, { used, granted, overage, carried }, credits.amounts(subject, period, model.time));
       if (until <= model.time)
         this.#equal(`the limit of ${key}`, max, history.maxAt(subject, until - 1, nominalUntil));
-      const events = model.counters.get(key)?.events ?? [];
       this.#equal(
         `the labels of ${key}`,
         addUp(row.subtotals),

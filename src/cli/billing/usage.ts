@@ -44,7 +44,7 @@ function selectColumns({
     ...amounts,
     ...STATE_COLUMNS,
     ...(overage ? OVERAGE_COLUMNS : []),
-    ...(plans ? (["plans"] as const) : []),
+    ...(plans ? (["plans", "carried"] as const) : []),
   ];
 }
 
@@ -55,8 +55,8 @@ function toLines({ parts, plans = [], ...fields }: UsageRow, withOverage: boolea
     plans: plans.map(({ plan = "no plan", from }) => `${plan} from ${from}`).join("; "),
   };
   if (parts === undefined) return [row];
-  const { used, included, granted, overage, ...period } = row;
-  const total = withOverage ? [{ ...period, included, granted, overage }] : [];
+  const { used, included, granted, overage, carried, ...period } = row;
+  const total = withOverage ? [{ ...period, included, granted, overage, ...(carried && { carried }) }] : [];
   return [...parts.map((part) => ({ ...period, ...part })), ...total];
 }
 

@@ -607,7 +607,7 @@ export interface LimitVerdict {
   readonly network?: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;
@@ -671,7 +671,7 @@ export interface LimitResult {
   readonly network?: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;
@@ -839,7 +839,7 @@ export interface SubjectUsage {
   readonly subject: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;
@@ -1007,7 +1007,7 @@ export interface UsageRow {
   readonly granted: bigint;
   /** The part of `used` that was recorded beyond the limit and the grants */
   readonly overage: bigint;
-  /** Usage that another row has included, and that counts against this `limit`. Absent if it is 0 */
+  /** Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0 */
   readonly carried?: bigint;
   /** The subject's plans in the period, oldest first. Absent if it had none that names the policy */
   readonly plans?: readonly PlanPhase[];
@@ -1227,7 +1227,7 @@ export interface SubjectLimit {
   readonly subject: string;
   /** The most that can be used at once: `max`, or the `burst` of a bucket */
   readonly limit: bigint;
-  /** How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced */
+  /** How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced */
   readonly used: bigint;
   /** How much is reserved. Absent if nothing is held */
   readonly held?: bigint;

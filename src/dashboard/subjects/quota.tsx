@@ -99,7 +99,8 @@ function Periods({ limit: current }: QuotaProps): VNode {
           ),
           State: describeState,
           Used: ({ used }) => <strong>{formatInteger(used)}</strong>,
-          Limit: ({ limit }) => formatInteger(limit),
+          Limit: ({ limit, carried }) =>
+            formatInteger(limit) + (carried ? ` (${formatInteger(carried)} used in another row)` : ""),
           Included: ({ included }) => formatInteger(included),
           "From credit": ({ granted }) => formatInteger(granted),
           Overage: ({ overage }) => formatInteger(overage),

@@ -8,7 +8,7 @@ import { eventFields, warnings } from "./usage.ts";
 const usage = z.object({
   limit: int64.describe("The most that can be used at once: `max`, or the `burst` of a bucket"),
   used: int64.describe(
-    "How much is used, rounded up and without holds. It exceeds `limit` if the limit was lowered or is not enforced",
+    "How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced",
   ),
   held: int64.describe("How much is reserved. Absent if nothing is held").optional(),
   remaining: int64.describe("How much is left; never negative. After a credit, it can exceed `limit`"),

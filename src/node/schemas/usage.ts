@@ -129,7 +129,9 @@ const row = z.object({
   granted: bigInteger.describe("The part of `used` that grants have paid for"),
   overage: bigInteger.describe("The part of `used` that was recorded beyond the limit and the grants"),
   carried: bigInteger
-    .describe("Usage that another row has included, and that counts against this `limit`. Absent if it is 0")
+    .describe(
+      "Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0",
+    )
     .optional(),
   plans: z
     .array(planPhase)

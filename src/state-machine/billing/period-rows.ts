@@ -166,8 +166,17 @@ function encodePeriod(period: StoredPeriod): wire.Wire {
     (period.hasReferrals ? HAS_REFERRALS : 0) |
     (period.hasExpired ? HAS_EXPIRED : 0) |
     (period.hasLedger ? HAS_LEDGER : 0);
-  const { latestAt, clockResets, expiresAt, paidFrom } = period;
-  return wire.wireTuple([...bounds, latestAt, clockResets, flags, expiresAt, paidFrom]);
+  const { latestAt, clockResets, expiresAt, paidFrom, paidUntil, spillUntil } = period;
+  return wire.wireTuple([
+    ...bounds,
+    latestAt,
+    clockResets,
+    flags,
+    expiresAt,
+    paidFrom,
+    paidUntil,
+    spillUntil,
+  ]);
 }
 
 function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
@@ -189,5 +198,7 @@ function decodePeriod(name: string, fields: readonly unknown[]): StoredPeriod {
     hasExpired: (flags & HAS_EXPIRED) !== 0,
     hasLedger: (flags & HAS_LEDGER) !== 0,
     paidFrom: wire.decodeOptional(fields[9], wire.decodeCount),
+    paidUntil: wire.decodeOptional(fields[10], wire.decodeCount),
+    spillUntil: wire.decodeOptional(fields[11], wire.decodeCount),
   };
 }

@@ -55,7 +55,9 @@ export const CLOCK_ERROR_MS = 300_000;
  * Ends a subject's running period as soon as possible, without leaving a counted timestamp outside it.
  * @returns the time from which the history of limits has the `max` that comes with the new period.
  */
-export function endRunningPeriod({ workingSet, totals }: Transaction, owner: PolicySubject): number {
+export function endRunningPeriod(transaction: Transaction, owner: PolicySubject): number {
+  const { workingSet, totals } = transaction;
+  endPaidPeriod(transaction, owner, totals.time + 1);
   const { time, clockResets = 0 } = totals;
   let since = time + 1;
   const rows = workingSet.rows(PERIODS);
@@ -68,6 +70,17 @@ export function endRunningPeriod({ workingSet, totals }: Transaction, owner: Pol
     if (until <= time + CLOCK_ERROR_MS) since = Math.max(since, until);
   }
   return since;
+}
+
+/** Keeps the plans from `end` on from covering the earlier fragments. */
+function endPaidPeriod({ workingSet, totals }: Transaction, owner: PolicySubject, end: number): void {
+  const rows = workingSet.rows(PERIODS);
+  for (const period of rows.near(owner, end)) {
+    const { from, until, paidUntil = 0, spillUntil = 0 } = period;
+    if (closingTime(owner.policy.closings, period.nominalUntil) <= totals.time) continue;
+    if (from < end && end < paidUntil) rows.put(totals, owner, { ...period, paidUntil: end });
+    else if (until < end && end < spillUntil) rows.put(totals, owner, { ...period, spillUntil: end });
+  }
 }
 
 /** Whether a new anchor leaves the running period alone, because that period belongs to the anchor's calendar. */
@@ -95,11 +108,13 @@ export function keepsRunningPeriod(
  * @param isScheduled - keeps the nominal end, so that {@link resumePeriod} can undo the change.
  */
 export function endPeriodAt(
-  { workingSet, totals }: Transaction,
+  transaction: Transaction,
   owner: PolicySubject,
   end: number,
   isScheduled = false,
 ): void {
+  const { workingSet, totals } = transaction;
+  endPaidPeriod(transaction, owner, end);
   const { time, clockResets = 0 } = totals;
   const rows = workingSet.rows(PERIODS);
   for (const period of rows.near(owner, end)) {
@@ -122,7 +137,7 @@ export function endPeriodAt(
 
 /**
  * Makes the stored periods end where the anchor's running period begins and ends. The periods within those bounds become its
- * parts. The last part continues, even if it has ended, like a trial whose extension arrives late.
+ * fragments. The last fragment continues, even if it has ended, like a trial whose extension arrives late.
  */
 export function fitPeriods(
   transaction: Transaction,
@@ -132,12 +147,19 @@ export function fitPeriods(
   const { workingSet, totals } = transaction;
   const [rows, { closings, settings }] = [workingSet.rows(PERIODS), owner.policy];
   for (const end of [from, until]) endPeriodAt(transaction, owner, end);
-  const parts = rows
-    .near(owner, from)
-    .filter((period) => from <= period.from && period.from < until)
-    .map((period) => ({ ...period, paidFrom: from }));
-  for (const part of parts) rows.put(totals, owner, part);
-  const [last] = parts.sort((a, b) => b.from - a.from);
+  for (const period of rows.near(owner, from)) {
+    const isOpen = closingTime(closings, period.nominalUntil) > totals.time;
+    if (from <= period.from && period.from < until)
+      rows.put(totals, owner, {
+        ...period,
+        paidFrom: from,
+        ...(isOpen && { paidUntil: until, spillUntil: undefined }),
+      });
+    else if (isOpen && period.until === from && period.searchUntil > from)
+      rows.put(totals, owner, { ...period, paidUntil: undefined, spillUntil: until });
+  }
+  const fragments = rows.near(owner, from).filter((period) => from <= period.from && period.from < until);
+  const [last] = fragments.sort((a, b) => b.from - a.from);
   if (last === undefined || last.until >= until || last.isInferred) return;
   const outlastsEnd = last.expiresAt === undefined || last.expiresAt >= until + (settings.keepMs ?? 0);
   if (!outlastsEnd || closingTime(closings, last.nominalUntil) <= totals.time) return;

@@ -25,16 +25,19 @@ export function periodKey({ policy, subject }: PolicySubject, name: string): str
   return `${policy.name}:${subject}:${name}`;
 }
 
-/** A new period continues the stored parts of its proposal, unless a request has ended the last part in the past. */
-function findPaidFrom(
-  from: number,
-  proposal: PeriodProposal,
-  near: readonly StoredPeriod[],
-): number | undefined {
+type PaidBounds = Pick<StoredPeriod, "paidFrom" | "paidUntil">;
+
+/**
+ * A new period joins the stored fragments of its proposal, unless a request has ended the last fragment in the past. After such an
+ * end, it is the first fragment of another paid period.
+ */
+function findPaidBounds(from: number, proposal: PeriodProposal, near: readonly StoredPeriod[]): PaidBounds {
   const followsSpill = near.some(({ until, searchUntil }) => until === from && searchUntil > until);
-  if (near.some((other) => other.paidFrom === proposal.from && (!followsSpill || other.from > from)))
-    return proposal.from;
-  return followsSpill ? from : undefined;
+  const joined = near.filter(
+    (other) => other.paidFrom === proposal.from && (!followsSpill || other.from > from),
+  );
+  if (joined.length === 0) return followsSpill ? { paidFrom: from } : {};
+  return { paidFrom: proposal.from, paidUntil: Math.max(...joined.map(({ until }) => until)) };
 }
 
 /** Lives for one limit of one check, and stores nothing. */
@@ -146,13 +149,16 @@ export class SubjectPeriods {
     const bounds = { name, from, until, nominalUntil: proposal.nominalUntil };
     const period = this.#create(
       bounds,
-      hasSubscriptionRules(this.#view.format) ? findPaidFrom(from, proposal, near) : undefined,
+      hasSubscriptionRules(this.#view.format) ? findPaidBounds(from, proposal, near) : {},
     );
     this.unstored.push(period);
     return period;
   }
 
-  #create({ name, from, until, nominalUntil }: PeriodBounds, paidFrom?: number): StoredPeriod {
+  #create(
+    { name, from, until, nominalUntil }: PeriodBounds,
+    { paidFrom, paidUntil }: PaidBounds = {},
+  ): StoredPeriod {
     return {
       name,
       from,
@@ -169,6 +175,8 @@ export class SubjectPeriods {
       hasExpired: false,
       hasLedger: false,
       paidFrom,
+      paidUntil,
+      spillUntil: undefined,
     };
   }
 

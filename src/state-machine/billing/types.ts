@@ -27,10 +27,13 @@ export interface StoredPeriod extends PeriodBounds {
   /** See credits/types.ts. */
   readonly hasLedger: boolean;
   /**
-   * The start of a paid period that a late request may have left in several *parts*, because recorded usage never moves.
-   * The periods with the same value share one allowance, also with the spilled usage of the period that ends then.
+   * The bounds of the paid period, if a late request may have left it in several stored periods, its *fragments*. These have
+   * the same `paidFrom`, and share one allowance. The usage that has spilled from the period before counts against it too.
    */
   readonly paidFrom?: number | undefined;
+  readonly paidUntil?: number | undefined;
+  /** The end of the paid period that begins at `until`, if a request has ended this period in the past. */
+  readonly spillUntil?: number | undefined;
 }
 
 /** The event `id`, whose timestamp lies in the period `name`, was counted in the period `target`. */

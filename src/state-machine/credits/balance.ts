@@ -9,6 +9,7 @@ import type { Allowance, LimitHistory } from "../billing/limit-history.ts";
 import { changeTime } from "../billing/past.ts";
 import type { StoredPeriod } from "../billing/types.ts";
 import type { Draft } from "../encoding/wire.ts";
+import { closingTime } from "../limiter/closing.ts";
 import type { LimitWriter } from "../limiter/meters.ts";
 import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { isLive, OpenAccount } from "./account.ts";
@@ -25,14 +26,27 @@ const REFUNDED_DRAWS_MAX = 50;
 export type PaidPeriod = Pick<StoredPeriod, "name" | "from" | "until" | "isInferred" | "hasLedger"> &
   Partial<StoredPeriod>;
 
-/** The other parts of a paid period. */
-export interface OtherParts {
-  /** Their usage that counts against the shared allowance. */
+/** The sums of the other fragments of a paid period. */
+export interface Fragments {
+  /** The usage that counts against the shared allowance. Refunds can make it negative. */
   readonly included: bigint;
+  readonly debt: bigint;
   /** False if a counter has expired. */
   readonly isComplete: boolean;
-  /** The end of the last part, ms since 1970. */
-  readonly until: number;
+}
+
+/** Absent for a closed period, whose ledger keeps what it has carried. */
+export interface Sharing {
+  readonly own?: Fragments | undefined;
+  /** Of the paid period into which this period has spilled. */
+  readonly next?: Fragments | undefined;
+}
+
+/** An expired counter gives no allowance back. */
+function updateCarried(stored: bigint, others: Fragments | undefined, reset?: bigint): bigint {
+  if (others === undefined) return stored;
+  const carried = reset === undefined ? others.included : greater(0n, others.included - reset);
+  return others.isComplete ? carried : greater(carried, stored);
 }
 
 interface Amounts {
@@ -40,7 +54,7 @@ interface Amounts {
   readonly recorded: bigint;
   /** The usage before a reset, which cluster version 5 has made without a ledger. */
   readonly offset: bigint;
-  readonly others?: OtherParts | undefined;
+  readonly sharing?: Sharing | undefined;
 }
 
 /** Changes nothing before {@link store}. A period within its allowance and without notices needs no ledger. */
@@ -48,21 +62,20 @@ export class Balance {
   readonly #history: LimitHistory;
   readonly #period: PaidPeriod;
   readonly #max: bigint;
-  readonly #paidUntil: number;
+  readonly #carriedAfter: bigint;
+  readonly #carriedDebt: bigint;
   readonly #ledger: Draft<Ledger>;
   readonly #notices: Notice[] = [];
   #account: OpenAccount | undefined;
   #recorded: bigint;
   #carried: bigint;
   #hasChanged = false;
-  #isReset = false;
   #hasRefund = false;
 
-  constructor(history: LimitHistory, period: PaidPeriod, { max, recorded, offset, others }: Amounts) {
+  constructor(history: LimitHistory, period: PaidPeriod, { max, recorded, offset, sharing }: Amounts) {
     this.#history = history;
     this.#period = period;
     this.#max = max;
-    this.#paidUntil = others?.until ?? 0;
     this.#recorded = recorded;
     this.#ledger = period.hasLedger
       ? { ...this.account.readLedger(period.name) }
@@ -79,8 +92,10 @@ export class Balance {
           notified: [],
         };
     this.#limitResets();
-    const { carried = 0n } = this.#ledger;
-    this.#carried = others?.isComplete ? others.included : greater(others?.included ?? 0n, carried);
+    const { carried = 0n, carriedAfter = 0n, resetCarried } = this.#ledger;
+    this.#carried = updateCarried(carried, sharing?.own, resetCarried);
+    this.#carriedAfter = updateCarried(carriedAfter, sharing?.next);
+    this.#carriedDebt = sharing?.own?.debt ?? 0n;
     if (this.#ledger.overage === 0n) return;
     if (this.#datesOverage) this.#coverOverages();
     else this.#applyRaises();
@@ -120,9 +135,23 @@ export class Balance {
     return this.#included - this.#ledger.resetIncluded - this.spilled;
   }
 
-  /** The overage since the latest reset. */
+  /** Like {@link charged}, with the usage from before a reset. */
+  get chargedEver(): bigint {
+    return this.#included - this.spilled;
+  }
+
+  /** The overage since the latest reset, with that of the other fragments. */
   get debt(): bigint {
+    return this.#debt + (this.#ledger.resetCarried === undefined ? this.#carriedDebt : 0n);
+  }
+
+  get #debt(): bigint {
     return this.#ledger.overage - this.#ledger.resetOverage;
+  }
+
+  /** The overage of the usage from after the period's end. */
+  get spilledOverage(): bigint {
+    return sumOverages(this.#overages().filter(({ last }) => last >= this.#period.until));
   }
 
   /** The unused part of the allowance. */
@@ -134,14 +163,11 @@ export class Balance {
   roomAt(at: number): bigint {
     if (!this.#datesOverage || at >= this.#history.view.time) return this.room;
     const first = Math.max(at, this.#period.from);
-    const room = greater(this.room, this.#roomFor({ first, last: first }, this.#allowances(first)));
-    const end = Math.min(this.#paidUntil, this.#history.view.time + 1);
-    const later = end > Math.max(first, this.#period.until) ? this.#history.allowances(first, end) : [];
-    return later.reduce((most, { max }) => greater(most, this.#roomUnder(max)), room);
+    return greater(this.room, this.#roomFor({ first, last: first }, this.#allowances(first)));
   }
 
   #roomUnder(max: bigint): bigint {
-    return greater(0n, greater(0n, max - this.#carried) - this.charged);
+    return greater(0n, max - this.charged - this.#carried);
   }
 
   get #included(): bigint {
@@ -212,15 +238,17 @@ export class Balance {
   spillSince(time: number, usedSince: bigint): void {
     const unpaid = sumOverages(this.#overages().filter(({ first }) => first >= time));
     // Grants may have paid for that usage, and the share that it never had must not pay for earlier overage.
-    const granted = this.debt > unpaid ? this.granted : 0n;
+    const granted = this.#debt > unpaid ? this.granted : 0n;
     const amount = lesser(usedSince - unpaid - granted - this.spilled, this.charged);
     if (amount > 0n) this.#spill(amount);
   }
 
-  payOverage(grant: Grant): void {
-    if (this.#ledger.overage === 0n) return;
+  /** @param amount - pays the latest overage, up to this much. */
+  payOverage(grant: Grant, amount: bigint = this.#ledger.overage): void {
+    if (amount === 0n) return;
     this.#hasChanged = true;
-    this.#ledger.overage = this.#draw(this.#ledger.overage, [grant]);
+    const unpaid = this.#draw(amount, [grant]);
+    this.#ledger.overage -= amount - unpaid;
     this.#limitResets();
   }
 
@@ -230,11 +258,14 @@ export class Balance {
     this.#ledger.notified = notified;
   }
 
-  /** Makes the whole allowance available again, and no longer shares it. Grants stay spent, and overage stays due. */
+  /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */
   reset(): void {
-    this.#isReset = this.#recorded > 0n || this.carried > 0n;
-    this.#hasChanged ||= this.#isReset;
-    this.#carried = 0n;
+    const isUsed = this.#recorded > 0n || this.#carried > 0n || this.#carriedDebt > 0n;
+    this.#hasChanged ||= isUsed;
+    if (isUsed && this.#period.paidFrom !== undefined) {
+      this.#ledger.resetCarried = (this.#ledger.resetCarried ?? 0n) + greater(0n, this.#carried);
+      this.#carried = 0n;
+    }
     this.#ledger.resetIncluded = greater(0n, this.#included - this.spilled);
     this.#ledger.resetOverage = this.#ledger.overage;
   }
@@ -242,22 +273,19 @@ export class Balance {
   /** @param period - stored if the ledger is the period's first. */
   store(writer: LimitWriter, period: StoredPeriod): void {
     const { view, owner } = this.#history;
-    const carried = this.#recorded === 0n || this.#carried === 0n ? undefined : this.#carried;
-    if (this.#hasChanged || carried !== this.#ledger.carried) {
+    const ledger = this.#ledger;
+    const carried = (this.#recorded !== 0n && this.#carried) || undefined;
+    const carriedAfter = (this.#recorded !== 0n && this.#carriedAfter) || undefined;
+    if (this.#hasChanged || carried !== ledger.carried || carriedAfter !== ledger.carriedAfter) {
       // Another period of the same check may have stored the account. With grants, `decide` refuses such a check.
       if (!owner.policy.hasGrants) this.#account = undefined;
-      if (this.#datesOverage) this.#ledger.overages = this.debt > 0n ? this.#overages() : undefined;
-      this.#ledger.updatedAt = view.time;
-      this.#ledger.carried = carried;
-      this.account.putLedger(this.#ledger);
-      if (!period.hasLedger || (this.#isReset && period.paidFrom !== undefined)) {
-        const stored = view.periods.period(owner, period.name) ?? period;
-        writer.putPeriod(owner, {
-          ...stored,
-          hasLedger: true,
-          paidFrom: this.#isReset ? undefined : stored.paidFrom,
-        });
-      }
+      if (this.#datesOverage) ledger.overages = this.#debt > 0n ? this.#overages() : undefined;
+      ledger.updatedAt = view.time;
+      ledger.carried = carried;
+      ledger.carriedAfter = carriedAfter;
+      this.account.putLedger(ledger);
+      if (!period.hasLedger)
+        writer.putPeriod(owner, { ...(view.periods.period(owner, period.name) ?? period), hasLedger: true });
     }
     this.#account?.store(writer);
     for (const notice of this.#notices) writer.putNotice(notice);
@@ -279,8 +307,8 @@ export class Balance {
   /** Refunds, grants and resets change only the total. The overage of cluster version 6 dates from the ledger's last change. */
   #overages(): readonly Overage[] {
     const { overages = [], updatedAt } = this.#ledger;
-    const undated = this.debt - sumOverages(overages);
-    if (undated <= 0n) return undated === 0n ? overages : limitOverages(overages, this.debt);
+    const undated = this.#debt - sumOverages(overages);
+    if (undated <= 0n) return undated === 0n ? overages : limitOverages(overages, this.#debt);
     return addOverage(
       overages,
       Math.min(updatedAt, this.#period.until - 1),
@@ -289,21 +317,32 @@ export class Balance {
     );
   }
 
+  /** When the allowances stop covering the usage from before the period's end, and from after it. Closing stops both. */
+  get #horizons(): readonly [own: number, spilled: number] {
+    const { until, nominalUntil = until, searchUntil = until, paidUntil = 0, spillUntil = 0 } = this.#period;
+    const closesAt =
+      paidUntil + spillUntil > 0 ? closingTime(this.#history.owner.policy.closings, nominalUntil) : 0;
+    return [
+      Math.max(until, Math.min(paidUntil, closesAt)),
+      Math.max(until, searchUntil, Math.min(spillUntil, closesAt)),
+    ];
+  }
+
   #allowances(since: number): Allowance[] {
-    const { until, searchUntil = until } = this.#period;
-    const end = Math.min(Math.max(until, searchUntil), this.#history.view.time + 1);
+    const end = Math.min(Math.max(...this.#horizons), this.#history.view.time + 1);
     return this.#history.allowances(Math.min(since, end - 1), end);
   }
 
-  /** Usage from after the period's end has the next period's limit to itself, which does not cover earlier usage. */
+  /** Usage from after the period's end has the next period's limit, which does not cover earlier usage. */
   #roomFor({ first, last }: Omit<Overage, "amount">, allowances: readonly Allowance[]): bigint {
-    const { until } = this.#period;
-    const [since, end] = last < until ? [first, until] : [Math.max(first, until), Number.POSITIVE_INFINITY];
+    const [{ until }, [ownEnd, spilledEnd]] = [this.#period, this.#horizons];
+    const [since, end] =
+      last < until ? [first, ownEnd] : [Math.min(Math.max(first, until), spilledEnd - 1), spilledEnd];
     let highest = 0n;
     for (const [position, allowance] of allowances.entries())
       if (allowance.since < end && (allowances[position + 1]?.since ?? end + 1) > since)
         highest = greater(highest, allowance.max);
-    return last < until ? this.#roomUnder(highest) : greater(0n, highest - this.spilled);
+    return last < until ? this.#roomUnder(highest) : greater(0n, highest - this.spilled - this.#carriedAfter);
   }
 
   #spill(amount: bigint): void {
@@ -371,7 +410,7 @@ export class Balance {
     const isBounded = hasSubscriptionRules(this.#history.view.format);
     let rest = lesser(ledger.granted, greater(0n, amount - ledger.overage));
     this.#hasRefund = true;
-    this.#hasChanged ||= this.#period.hasLedger;
+    this.#hasChanged ||= this.#period.hasLedger || this.#period.paidFrom !== undefined;
     ledger.overage = greater(0n, ledger.overage - amount);
     ledger.granted -= rest;
     for (let undone = 0; ledger.lastDraw !== undefined && rest > 0n; undone++) {
@@ -396,7 +435,9 @@ export class Balance {
     const ledger = this.#ledger;
     ledger.spilled &&= lesser(ledger.spilled, greater(0n, this.#included));
     if (!this.#period.hasLedger || (ledger.resetIncluded === 0n && ledger.resetOverage === 0n)) return;
-    const overage = lesser(lesser(ledger.resetOverage, ledger.overage), greater(0n, this.#recorded));
+    // A fragment can have more overage than usage, if it has the refund for another fragment.
+    const most = this.#period.paidFrom === undefined ? greater(0n, this.#recorded) : ledger.overage;
+    const overage = lesser(lesser(ledger.resetOverage, ledger.overage), most);
     const included = lesser(ledger.resetIncluded, greater(0n, this.#included));
     this.#hasChanged ||= overage !== ledger.resetOverage || included !== ledger.resetIncluded;
     [ledger.resetOverage, ledger.resetIncluded] = [overage, included];

@@ -10,6 +10,8 @@ const SUM: Field<bigint> = {
   decode: (value) => BigInt(typeof value === "number" ? value : decodeString(value)),
 };
 
+const OPTIONAL_SUM = optional(SUM);
+
 /* Every check that draws on a grant reads and writes the next four rows. With `tuple`, it takes a tenth more CPU time. */
 
 export const GRANT_ROW: Field<Grant> = {
@@ -59,8 +61,10 @@ export const LEDGER: Field<Ledger> = {
       ledger.lastDraw && DRAW.encode(ledger.lastDraw),
       ledger.notified,
       ledger.overages && OVERAGES.encode(ledger.overages),
-      ledger.spilled === undefined ? undefined : SUM.encode(ledger.spilled),
-      ledger.carried === undefined ? undefined : SUM.encode(ledger.carried),
+      OPTIONAL_SUM.encode(ledger.spilled),
+      OPTIONAL_SUM.encode(ledger.carried),
+      OPTIONAL_SUM.encode(ledger.carriedAfter),
+      OPTIONAL_SUM.encode(ledger.resetCarried),
     ]),
   decode(value) {
     const [
@@ -76,6 +80,8 @@ export const LEDGER: Field<Ledger> = {
       overages,
       spilled,
       carried,
+      carriedAfter,
+      resetCarried,
     ] = decodeArray(value);
     return {
       name: decodeString(name),
@@ -88,8 +94,10 @@ export const LEDGER: Field<Ledger> = {
       lastDraw: decodeOptional(last, DRAW.decode),
       notified: decodeArray(notified).map(decodeString),
       overages: decodeOptional(overages, OVERAGES.decode),
-      spilled: decodeOptional(spilled, SUM.decode),
-      carried: decodeOptional(carried, SUM.decode),
+      spilled: OPTIONAL_SUM.decode(spilled),
+      carried: OPTIONAL_SUM.decode(carried),
+      carriedAfter: OPTIONAL_SUM.decode(carriedAfter),
+      resetCarried: OPTIONAL_SUM.decode(resetCarried),
     };
   },
 };
@@ -124,7 +132,7 @@ const NOTICE_FIELDS = {
   percent: optional(COUNT),
 };
 const RELEASED_NOTICE = tuple<Omit<Notice, "left">>(NOTICE_FIELDS, "null");
-const LOW_NOTICE = tuple<Notice>({ ...NOTICE_FIELDS, left: optional(SUM) });
+const LOW_NOTICE = tuple<Notice>({ ...NOTICE_FIELDS, left: OPTIONAL_SUM });
 
 export const NOTICE: Field<Notice> = {
   encode: (notice) => (notice.left === undefined ? RELEASED_NOTICE : LOW_NOTICE).encode(notice),

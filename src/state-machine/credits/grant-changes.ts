@@ -2,6 +2,7 @@
 
 import { expiryTime } from "../apply/expiry.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
+import { LimitHistory } from "../billing/limit-history.ts";
 import { longestPeriodMs, withPast } from "../billing/past.ts";
 import type { PolicySubject } from "../billing/period-rows.ts";
 import { periodKey } from "../billing/subject-periods.ts";
@@ -17,6 +18,7 @@ import { CLOCK_SKEW } from "../periods/period-choice.ts";
 import type { Expiry } from "../types.ts";
 import { isLive, OpenAccount } from "./account.ts";
 import { updateClaims } from "./claims.ts";
+import { listSharing } from "./read-balance.ts";
 import { openBalance } from "./stored-balances.ts";
 import { type Grant, LIVE_GRANTS_MAX } from "./types.ts";
 
@@ -75,7 +77,7 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
   return { grant: addGrant(transaction, state, { policy, subject }, grant), hasChanged: true, time };
 }
 
-/** Returns the grant after it has paid the running period's overage. */
+/** Returns the grant after it has paid the overage of the running paid period. */
 function addGrant(
   { workingSet, totals }: Transaction,
   state: EntryState,
@@ -103,11 +105,19 @@ function addGrant(
     updateClaims(state, owner, period.name, balance);
     balance.store(state, period);
   }
+  const unspent = (): Grant => new OpenAccount(state.periods, owner).grant(grant.id) ?? grant;
+  for (const period of listSharing(state, new LimitHistory(state, owner, undefined), [time]).reverse()) {
+    const { until, paidUntil = 0, spillUntil = 0 } = period;
+    if (until > time || Math.max(paidUntil, spillUntil) <= time) continue;
+    const balance = openBalance(workingSet, state, owner, period);
+    balance.payOverage(unspent(), paidUntil > time ? balance.overage : balance.spilledOverage);
+    balance.store(state, period);
+  }
   const running = near.findLast(({ from, until }) => from <= time && time < until);
-  if (running === undefined) return grant;
+  if (running === undefined) return unspent();
   const balance = openBalance(workingSet, state, owner, running);
-  balance.payOverage(grant);
+  balance.payOverage(unspent());
   balance.forgetLowNotices();
   balance.store(state, running);
-  return balance.account.grant(grant.id) ?? grant;
+  return unspent();
 }

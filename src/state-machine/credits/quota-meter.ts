@@ -9,7 +9,7 @@ import type { PolicySettings, Rule } from "../limiter/types.ts";
 import type { EventRecord } from "../types.ts";
 import { Balance } from "./balance.ts";
 import { claimedCredit, updateClaims } from "./claims.ts";
-import { readOtherParts, storeParts } from "./read-balance.ts";
+import { readSharing, storeFragments } from "./read-balance.ts";
 
 interface Quota {
   readonly key: string;
@@ -43,7 +43,7 @@ export class QuotaMeter extends CounterMeter {
       max: rule.max,
       recorded: this.value - this.held,
       offset: this.value - super.used,
-      others: readOtherParts(view, quota.history, quota.period),
+      sharing: readSharing(view, quota.history, quota.period),
     });
   }
 
@@ -126,7 +126,7 @@ export class QuotaMeter extends CounterMeter {
     const { history, period } = this.#quota;
     if (this.#hasGrants) updateClaims(this.#view, history.owner, period.name, this.#balance);
     this.#balance.store(writer, period);
-    if (this.#balance.hasRefund && period.paidFrom !== undefined)
-      storeParts(this.#view, writer, history, [period.from]);
+    if (this.#balance.hasRefund && (period.paidFrom ?? period.spillUntil) !== undefined)
+      storeFragments(this.#view, writer, history, [period.from]);
   }
 }

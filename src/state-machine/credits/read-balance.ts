@@ -1,11 +1,12 @@
-/** Reads the balance of a period from its counter, its ledger and the other parts of its paid period. */
+/** Reads the balance of a period from its counter, its ledger and the other fragments of its paid period. */
 
-import { greater } from "../../base/index.ts";
 import type { LimitHistory } from "../billing/limit-history.ts";
 import { periodKey } from "../billing/subject-periods.ts";
+import type { StoredPeriod } from "../billing/types.ts";
 import { closingTime } from "../limiter/closing.ts";
 import { type LimitView, type LimitWriter, readOffset } from "../limiter/meters.ts";
-import { Balance, type OtherParts, type PaidPeriod } from "./balance.ts";
+import { OpenAccount } from "./account.ts";
+import { Balance, type Fragments, type PaidPeriod, type Sharing } from "./balance.ts";
 
 export type BalanceView = Pick<LimitView, "format" | "time" | "periods" | "counter" | "state">;
 
@@ -16,58 +17,78 @@ export function readBalance(
   period: PaidPeriod,
   recorded?: bigint,
 ): Balance {
-  return readPart(view, limits, period, { recorded, others: readOtherParts(view, limits, period) });
+  return readFragment(view, limits, period, { recorded, sharing: readSharing(view, limits, period) });
 }
 
-/** Returns undefined for a closed period, whose ledger keeps what it has carried. */
-export function readOtherParts(
+export function readSharing(
   view: BalanceView,
   limits: LimitHistory,
   period: PaidPeriod,
-): OtherParts | undefined {
-  if (!isOpenPart(view, limits, period)) return undefined;
-  const others = { included: 0n, isComplete: true, until: period.until };
-  for (const other of view.periods.near(limits.owner, period.from)) {
-    const isPart = other.paidFrom === period.paidFrom;
-    if (other.name === period.name || !(isPart || other.until === period.paidFrom)) continue;
-    if (isPart) others.until = Math.max(others.until, other.until);
-    if (view.counter(periodKey(limits.owner, other.name)) === undefined) {
-      others.isComplete &&= !other.hadCounter;
-    } else if (isPart || other.hasLedger) {
-      const { charged, spilled } = readPart(view, limits, other, {});
-      others.included += isPart ? greater(0n, charged) : spilled;
-    }
-  }
-  return others;
+): Sharing | undefined {
+  if (!isSharing(view, limits, period)) return undefined;
+  const { paidFrom, spillUntil, until } = period;
+  return {
+    own: paidFrom === undefined ? undefined : sumFragments(view, limits, period, paidFrom),
+    next: spillUntil === undefined ? undefined : sumFragments(view, limits, period, until),
+  };
+}
+
+/** The open periods near these times that share an allowance, newest first. */
+export function listSharing(
+  view: BalanceView,
+  limits: LimitHistory,
+  times: readonly number[],
+): StoredPeriod[] {
+  const near = view.periods.nearAny(limits.owner, times);
+  return near.filter((period) => isSharing(view, limits, period)).sort((a, b) => b.from - a.from);
 }
 
 /**
- * Stores the balances of the open parts near these times. It must follow a change that can cover the overage of several parts,
- * because a closed part has only its own ledger. The newest part comes first, and leaves room for the overage of the others.
+ * Call this after a change that can cover the overage of several fragments, because a closed fragment has only its own ledger.
+ * The newest fragment is stored first, and leaves room for the overage of the older fragments.
  */
-export function storeParts(
+export function storeFragments(
   view: BalanceView,
   writer: LimitWriter,
   limits: LimitHistory,
   times: readonly number[],
 ): void {
-  for (const period of view.periods.nearAny(limits.owner, times).sort((a, b) => b.from - a.from))
-    if (isOpenPart(view, limits, period)) readBalance(view, limits, period).store(writer, period);
+  for (const period of listSharing(view, limits, times))
+    readBalance(view, limits, period).store(writer, period);
 }
 
-function isOpenPart(
-  { time }: BalanceView,
-  { owner }: LimitHistory,
-  { paidFrom, until, nominalUntil = until }: PaidPeriod,
-): boolean {
-  return paidFrom !== undefined && closingTime(owner.policy.closings, nominalUntil) > time;
+function isSharing({ time }: BalanceView, { owner }: LimitHistory, period: PaidPeriod): boolean {
+  const { paidFrom, spillUntil, until, nominalUntil = until } = period;
+  return (paidFrom ?? spillUntil) !== undefined && closingTime(owner.policy.closings, nominalUntil) > time;
 }
 
-function readPart(
+function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, paidFrom: number): Fragments {
+  const [{ owner }, sums] = [limits, { included: 0n, debt: 0n, isComplete: true }];
+  for (const other of view.periods.near(owner, paidFrom)) {
+    const isFragment = other.paidFrom === paidFrom;
+    if (other.name === own.name || !(isFragment || (other.until === paidFrom && other.hasLedger))) continue;
+    if (view.counter(periodKey(owner, other.name)) === undefined) {
+      if (isFragment) sums.isComplete &&= !other.hadCounter;
+      else sums.included += new OpenAccount(view.periods, owner).readLedger(other.name).spilled ?? 0n;
+      continue;
+    }
+    const balance = readFragment(view, limits, other, {});
+    // A reset gives the allowance back only to the usage that follows it.
+    sums.included += !isFragment
+      ? balance.spilled
+      : other.from > own.from
+        ? balance.chargedEver
+        : balance.charged;
+    sums.debt += isFragment ? balance.debt - balance.spilledOverage : balance.spilledOverage;
+  }
+  return sums;
+}
+
+function readFragment(
   view: BalanceView,
   limits: LimitHistory,
   period: PaidPeriod,
-  { recorded, others }: { readonly recorded?: bigint | undefined; readonly others?: OtherParts | undefined },
+  { recorded, sharing }: { readonly recorded?: bigint | undefined; readonly sharing?: Sharing | undefined },
 ): Balance {
   const [history, key] = [limits.forPeriod(period), periodKey(limits.owner, period.name)];
   const { value = 0n, held = 0n } = view.counter(key) ?? {};
@@ -75,6 +96,6 @@ function readPart(
     max: history.maxBefore(period.until),
     recorded: recorded ?? value - held,
     offset: readOffset(view, key, true),
-    others,
+    sharing,
   });
 }

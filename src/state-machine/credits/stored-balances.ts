@@ -10,7 +10,7 @@ import { EntryState } from "../limiter/entry-state.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import type { Balance } from "./balance.ts";
-import { readBalance, storeParts } from "./read-balance.ts";
+import { readBalance, storeFragments } from "./read-balance.ts";
 
 /** One change of a subject reads at most this many events. It must be the same on all nodes. */
 const EVENTS_READ_MAX = 20_000;
@@ -31,15 +31,15 @@ export function openBalance(
   return readBalance(state, history, period, recorded);
 }
 
-/** See {@link storeParts}. */
-export function storeSubjectParts(
+/** See {@link storeFragments}. */
+export function storeSubjectFragments(
   transaction: Transaction,
   owner: PolicySubject,
   times: readonly number[],
 ): void {
   const state = new EntryState(transaction);
   const override = transaction.workingSet.rows(RULES).override(owner.policy, owner.subject);
-  storeParts(state, state, new LimitHistory(state, owner, override), times);
+  storeFragments(state, state, new LimitHistory(state, owner, override), times);
 }
 
 /** A time from which a change in the past applies. */
@@ -68,7 +68,7 @@ export class Backdating {
     for (const period of state.periods.nearAny(owner, [state.time, ...boundaries.map(({ time }) => time)])) {
       const isEnding = period.from < periodEnd && periodEnd < period.until && periodEnd <= state.time;
       if (
-        !(period.hasLedger || isEnding || period.paidFrom !== undefined) ||
+        !(period.hasLedger || isEnding || (period.paidFrom ?? period.spillUntil) !== undefined) ||
         closingTime(owner.policy.closings, period.nominalUntil) <= state.time
       )
         continue;

@@ -49,8 +49,12 @@ export interface Ledger {
   readonly overages?: readonly Overage[] | undefined;
   /** The usage from after the period's end that the next period's limit has covered. Only `asOf` ends a period in the past. */
   readonly spilled?: bigint | undefined;
-  /** The usage that the other parts of the paid period had included at `updatedAt`. A period without usage stores none. */
+  /** The usage that the other fragments had included at `updatedAt`. A period without usage stores none. */
   readonly carried?: bigint | undefined;
+  /** Likewise for the fragments of the next paid period, with which `spilled` shares its allowance. */
+  readonly carriedAfter?: bigint | undefined;
+  /** The carried usage from before a reset. Set if a fragment has been reset. */
+  readonly resetCarried?: bigint | undefined;
 }
 
 /** A period whose holds exceed what is left of its allowance, and so reserve credit. */

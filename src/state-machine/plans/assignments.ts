@@ -8,7 +8,7 @@ import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import { withMaxChange } from "../billing/past.ts";
 import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../billing/period-writes.ts";
 import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
-import { Backdating, storeSubjectParts } from "../credits/stored-balances.ts";
+import { Backdating, storeSubjectFragments } from "../credits/stored-balances.ts";
 import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import { hasSubscriptionRules, POLICY_CHANGED } from "../limiter/rules.ts";
@@ -137,8 +137,8 @@ export function decideAssignment(
     if (since < now || (asOf !== undefined && newPeriod !== undefined)) prepareLedgers(transaction, change);
     for (const decision of calendars) if ("store" in decision) decision.store(transaction);
     storeChange(transaction, change, stamp);
-    for (const policy of asOf === undefined ? [] : listAnchoredPolicies(workingSet, concerned))
-      storeSubjectParts(transaction, { policy, subject }, [since, now]);
+    for (const policy of isDated ? listAnchoredPolicies(workingSet, concerned) : [])
+      storeSubjectFragments(transaction, { policy, subject }, [since, now]);
   };
   const { after, reached, aligned } = change;
   // The anchor of a scheduled change that is due replaces the request's, and is never aligned.

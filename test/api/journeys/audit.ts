@@ -232,6 +232,7 @@ function auditCredit({ contract, invoices, topUps, unspentCredit, saw }: Books):
     // A period lasts until Raftally learns of its end.
     const lastKnown = Math.max(
       end,
+      ...calls.map(({ at }) => contract.periodAt(at).end),
       (listLearned(contract).find(({ anchor }) => anchor === end)?.learned.time ?? 0) + 1,
     );
     if (row.granted > 0) saw("credit spent");
