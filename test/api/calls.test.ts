@@ -26,7 +26,10 @@ it("gives each call the response of its own route, whatever the others are", asy
     { path: INCREMENT, headers: { "raftally-session": "id=9" } },
   ];
   const [shared, single] = [new LimitBench(), new LimitBench()];
-  for (const bench of [shared, single]) await bench.put("api", { max: 5, per: "month" });
+  for (const bench of [shared, single]) {
+    await bench.put("api", { max: 5, per: "month" });
+    await bench.limit({ policy: "api", subject: "first" });
+  }
   const comparable = (body: unknown) => ({ ...(body as Fields), instance: 0, index: 0, revision: 0 });
   for (const { call, status, body } of await run(shared, calls)) {
     const given: { path?: string; body?: object; headers?: Headers } = calls[call] ?? {};
@@ -36,14 +39,34 @@ it("gives each call the response of its own route, whatever the others are", asy
   expect(await shared.counters()).toEqual(await single.counters());
 });
 
+it("counts a call once whose calendar has changed since the last request", async () => {
+  const bench = new LimitBench();
+  await bench.put("api", { max: 5, per: "month" });
+  await run(bench, [CHECK]);
+  await bench.put("api", { max: 5, per: "month", zone: "Asia/Tokyo" });
+  const results = await run(bench, [CHECK, CHECK]);
+  expect(results.map(({ body }) => body["used"]).sort()).toEqual([2, 3]);
+});
+
+it("refuses a subject over its limit without writing", async () => {
+  const bench = new LimitBench();
+  await bench.put("api", { max: 1, window: "1m" });
+  for (const allowed of [true, false])
+    expect(await run(bench, [CHECK])).toMatchObject([{ body: { allowed } }]);
+  const { index } = bench.service;
+  expect(await run(bench, [CHECK])).toMatchObject([{ body: { allowed: false } }]);
+  expect(bench.service.index).toBe(index);
+});
+
 it("refuses malformed calls and other routes alone", async () => {
   const calls = [
     null,
     { path: INCREMENT, headers: { authorization: "x" } },
     { path: "/v1/calls" },
+    { path: "/v1/counters/a?by=2/increment" },
     { path: INCREMENT },
   ];
-  expect((await run(new LimitBench(), calls)).map(({ status }) => status)).toEqual([400, 400, 404, 200]);
+  expect((await run(new LimitBench(), calls)).map(({ status }) => status)).toEqual([400, 400, 404, 400, 200]);
 });
 
 it("keeps 64-bit amounts exact", async () => {
@@ -69,6 +92,7 @@ it("checks the permissions of each call", async () => {
   const settings = {
     access: { may: {} },
     "token:t": { hash: hashOfToken("t"), may: { limit: ["api:acme:"] } },
+    "token:u": { hash: hashOfToken("u"), may: { count: ["own:"] } },
   };
   for (const [name, value] of Object.entries(settings))
     await bench.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
@@ -77,8 +101,16 @@ it("checks the permissions of each call", async () => {
     { path: "/v1/usage", body: { ...CHECK.body, event: "e" } },
     { path: INCREMENT },
   ];
-  const results = await run(bench, [CHECK, ...others], { Authorization: "Bearer t" });
-  expect(results.map(({ status }) => status)).toEqual([200, 403, 403, 403]);
+  const statuses = async (calls: readonly unknown[], token: string) =>
+    (await run(bench, calls, { Authorization: `Bearer ${token}` })).map(({ status }) => status);
+  // The first request reads the policy, and the second has it cached.
+  for (const _ of [1, 2]) expect(await statuses([CHECK, ...others], "t")).toEqual([200, 403, 403, 403]);
+  expect(
+    await statuses(
+      ["/v1/counters/own:1/increment", INCREMENT].map((path) => ({ path, headers: {}, body: {} })),
+      "u",
+    ),
+  ).toEqual([200, 403]);
 });
 
 it("counts calls in the node's rate limit", async () => {

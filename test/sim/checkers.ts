@@ -100,7 +100,7 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     forwardedOnceInOrder(log, reference),
     forwardingIsBounded(profile.node),
     forwardedWritesSurvive(profile.node, now),
-    answersAreTrue(reference),
+    answersAreTrue(reference, (event) => coverage.count(event)),
     revocationsHold(reference, (event) => coverage.count(event)),
     requestsEndOnce(profile, now),
     logTime(now),

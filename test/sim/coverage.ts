@@ -5,6 +5,7 @@ import { isVoter, type NodeId } from "../../src/raft/index.ts";
 import { decodePayload, type Outcome } from "../../src/state-machine/index.ts";
 import type { QueryAnswer } from "../../src/store/index.ts";
 import { BILLING_CASES } from "../state-machine/naive-model.ts";
+import { JOINED_EVENTS } from "./checkers/answers-are-true.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";
 import { INVOICE_EVENTS } from "./checkers/invoices-hold.ts";
@@ -169,6 +170,7 @@ export type Counted = (
   | typeof BILLING_CASES
   | typeof LIMITER_EVENTS
   | typeof INVOICE_EVENTS
+  | typeof JOINED_EVENTS
 )[number];
 
 /** Each of these must happen in a large number of seeds. */
@@ -181,6 +183,7 @@ const COUNTED: readonly Counted[] = [
   ...BILLING_CASES,
   ...LIMITER_EVENTS,
   ...INVOICE_EVENTS,
+  ...JOINED_EVENTS,
 ];
 
 export class Coverage {

@@ -27,6 +27,7 @@ import {
   commandVersion,
   encodeBundle,
   type Item,
+  isRefusedWithOthers,
   type Limits,
   type Ticket,
 } from "../../src/state-machine/index.ts";
@@ -385,13 +386,14 @@ export class SimNode {
   #gather(
     id: number,
     { command, forwarding, accessVersion }: Attempt["event"] & { readonly kind: "write" },
+    mayJoin = true,
   ): void {
     const isAlone = this.#options.scripts?.needsOwnBundle(command) === true;
     if (isAlone || forwarding !== this.#forwarding || accessVersion !== this.#accessVersion)
       this.#sendBundle();
     this.#accessVersion = accessVersion;
     this.#forwarding = forwarding;
-    this.#gathered.push({ id, ticket: this.#combiner.add(command) });
+    this.#gathered.push({ id, ticket: this.#combiner.add(command, mayJoin) });
     if (isAlone || this.#gathered.length === BUNDLE_COMMANDS_MAX) this.#sendBundle();
     else if (this.#gathered.length === 1) {
       this.#later(this.#options.prng.real() * BUNDLE_MS, () => this.#sendBundle());
@@ -556,8 +558,18 @@ export class SimNode {
       const { writes, items } = defined(this.#bundles.get(bundle), "sim: each bundle ends once");
       this.#bundles.delete(bundle);
       const result = unpackResult(response.result, items);
-      for (const { id, ticket } of writes) this.#answer({ kind, id, result: resultOf(result, ticket) });
+      for (const { id, ticket } of writes)
+        if (result.kind === "applied" && isRefusedWithOthers(result.outcomes, ticket))
+          this.#later(0, () => this.#resend(id));
+        else this.#answer({ kind, id, result: resultOf(result, ticket) });
     }
+  }
+
+  /** The event has a new timeout, as with the bundler. */
+  #resend(id: number): void {
+    const { attempt } = defined(this.#waiting.get(id), "sim: an event waits for its result");
+    Object.assign(attempt, { askedMs: this.clock.ms, pausedMs: this.#pausedMs });
+    if (attempt.event.kind === "write") this.#gather(id, attempt.event, false);
   }
 
   #answer(answer: Answer): void {

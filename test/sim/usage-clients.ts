@@ -142,7 +142,13 @@ export class UsageClients {
   }
 
   #next(): void {
-    const operation = this.#operation();
+    let operation = this.#operation();
+    // Events that are sent at once, each by itself, can join one list.
+    if (operation.isUsage && this.#options.prng.chance(0.5)) {
+      for (const limit of operation.limits.slice(1))
+        this.#options.limiters.send({ ...operation, limits: [limit] }, () => undefined);
+      operation = { ...operation, limits: operation.limits.slice(0, 1) };
+    }
     this.#options.limiters.send(operation, (outcome) => {
       const at = outcome?.kind === "done" ? outcome.verdicts?.[0]?.event?.at : undefined;
       if (outcome?.kind === "done") this.#time = outcome.time ?? this.#time;

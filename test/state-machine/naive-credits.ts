@@ -56,6 +56,8 @@ interface Bill {
   changedAt?: number;
   isReset?: boolean;
   isRefund?: boolean;
+  /** The credit that other periods held before this change, which is what its verdict reports. */
+  claimed?: bigint | undefined;
 }
 
 interface Call extends Pick<Bill, "subject" | "period" | "now"> {
@@ -262,6 +264,7 @@ export class NaiveCredits {
           return edit ? record(after, reservedAt ?? (isUsage ? at : checkedAt)) : wrap(after, bill, held);
         },
         save: () => {
+          if (hasGrants && this.#isSharing(period)) bill.claimed = this.#heldElsewhere(bill);
           this.#save(hasGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
           const changes = account.save();
           if (bill.isReset || (bill.isRefund && period.paidFrom !== undefined))
@@ -278,7 +281,7 @@ export class NaiveCredits {
   /** What a check may use, including its period's holds. */
   #spendable(bill: Bill, allowance: bigint, { at, now, maxOverage }: Call): bigint {
     const credit = this.#credit(bill, Math.max(at, now));
-    const claimed = credit + granted(bill) > 0n ? this.#heldElsewhere(bill) : 0n;
+    const claimed = credit + granted(bill) > 0n ? (bill.claimed ?? this.#heldElsewhere(bill)) : 0n;
     const payable = allowance + most(0n, credit - claimed);
     const cap = most(0n, maxOverage - most(0n, claimed - credit));
     const overage = cap - (bill.overage - bill.beforeReset.overage) - (bill.otherDebt ?? 0n);
@@ -324,6 +327,7 @@ export class NaiveCredits {
       otherDebt: 0n,
       isReset: false,
       isRefund: false,
+      claimed: undefined,
     };
     bill.included +=
       (recorded ?? (counter(period.key)?.value ?? 0n) - sumHolds(counter(period.key))) - used(bill);

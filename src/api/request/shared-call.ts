@@ -57,6 +57,11 @@ export function splitUsualCalls(text: string): unknown[] | undefined {
   return calls;
 }
 
+/** The length of the body of a call from {@link splitUsualCalls}, or infinity for any other call. */
+export function usualBytes(item: unknown): number {
+  return item instanceof ParsedCall ? (item.body?.length ?? 0) : Number.POSITIVE_INFINITY;
+}
+
 function parseCall(item: unknown): ParsedCall {
   if (item instanceof ParsedCall) return item;
   const { path, headers, body } = check(sharedCall, item);

@@ -1,18 +1,11 @@
-/** Runs each call of a request through the handler of its own route, so that both ways have the same effects and responses. */
-
 import { z } from "zod";
 import { CALLS_MAX } from "../../base/index.ts";
-import type { ApiContext, Call } from "../http/call.ts";
-import { ProblemError } from "../http/problem.ts";
-import type { TextResponse } from "../http/text-response.ts";
 import { check, customBody } from "../request/body.ts";
 import { parseJson } from "../request/json.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
-import { SharedCall, sharedCall, splitUsualCalls } from "../request/shared-call.ts";
-import { callHandler, perNode, type RouteServices, route } from "../route.ts";
-import { checkRoutePermission } from "../steps/access.ts";
-import { turnCaller } from "../steps/turns.ts";
-import { CallResults } from "../streams/call-results.ts";
+import { sharedCall, splitUsualCalls } from "../request/shared-call.ts";
+import { perNode, route } from "../route.ts";
+import { CallList, toSharedRoute } from "../steps/call-list.ts";
 import { recordUsage } from "./billing/record-usage.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
 import { confirmHold, releaseHold, resizeHold } from "./counters/hold-changes.ts";
@@ -26,56 +19,10 @@ const callList = <Item extends z.ZodType>(item: Item) =>
 const uncheckedList = callList(z.unknown());
 
 const sharedRoutes = perNode((node) =>
-  [checkLimit, recordUsage, incrementCounter, confirmHold, releaseHold, resizeHold].map((declaration) => ({
-    pattern: new RegExp(`^${declaration.path.replace(":key", "[!-.0-~]+")}$`),
-    permission: declaration.permission,
-    handler: callHandler(declaration, node),
-    times: node.metrics.routeTimes(declaration),
-  })),
+  [checkLimit, recordUsage, incrementCounter, confirmHold, releaseHold, resizeHold].map((declaration) =>
+    toSharedRoute(declaration, node),
+  ),
 );
-
-interface SharedRequest {
-  readonly context: ApiContext;
-  readonly outer: Call;
-  readonly node: RouteServices;
-  readonly results: CallResults;
-  readonly beganMs: number;
-  readonly isAlone: boolean;
-}
-
-async function runCall(
-  { context, outer, node, results, beganMs, isAlone }: SharedRequest,
-  item: unknown,
-  position: number,
-): Promise<void> {
-  const caller = outer.authorization?.caller;
-  let found: ReturnType<typeof sharedRoutes>[number] | undefined;
-  let response: TextResponse;
-  try {
-    const call = new SharedCall(context, outer, item, isAlone);
-    found = sharedRoutes(node).find(({ pattern }) => pattern.test(call.target));
-    // The request itself was counted for its first call.
-    if (position > 0 && node.throttle.hasCharged(context)) await node.throttle.charge(context, caller);
-    if (found === undefined)
-      throw new ProblemError(
-        "ROUTE_NOT_FOUND",
-        "path must be /v1/limit, /v1/usage, or /v1/counters/KEY/increment, /confirm, /release or /resize",
-      );
-    if (caller !== undefined) checkRoutePermission(caller, found.permission);
-    response = await found.handler(context, call);
-  } catch (error) {
-    response = node.respondToError(error as Error, outer);
-  }
-  const { status, source } = response;
-  found?.times.observe(status, beganMs);
-  // A response that was relayed from a leader of an old release has no source.
-  const replayed =
-    source === undefined
-      ? response.headers.get("Idempotency-Replayed")
-      : source.headers["Idempotency-Replayed"];
-  const body = source?.text ?? (await response.text());
-  results.add(`{"call":${position},"status":${status},${replayed ? '"replayed":true,' : ""}"body":${body}}`);
-}
 
 const EXAMPLE = {
   calls: [
@@ -121,11 +68,7 @@ export const runCalls = route({
   },
   errors: ["INVALID_HEADER", "FOREIGN_ORIGIN"],
   curl: { options: `--json '${JSON.stringify(EXAMPLE)}'`, target: "/v1/calls" },
-  handle({ context, call: outer, body: calls }, node) {
-    const results = new CallResults(calls.length, outer.requestId());
-    const isAlone = calls.length > 0 && node.turns.isAlone(turnCaller(outer));
-    const request = { context, outer, node, results, beganMs: performance.now(), isAlone };
-    for (const [position, item] of calls.entries()) void runCall(request, item, position);
-    return results.response;
+  handle({ context, call, body: calls }, node) {
+    return new CallList({ context, outer: call, node }, sharedRoutes(node), calls).run();
   },
 });

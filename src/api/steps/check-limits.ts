@@ -20,6 +20,7 @@ import type {
 import { unescapeSubject } from "../../node/service/index.ts";
 import {
   type CheckLimits,
+  type Command,
   type IdempotencyToken,
   isExtendedCheck,
   isForever,
@@ -43,6 +44,8 @@ export interface LimitRequest {
   readonly isList?: boolean;
 }
 
+type CheckServices = Pick<RouteServices, "service" | "limiter" | "metrics" | "authenticator">;
+
 /** `time` is the cluster time of the check. Usage has no `verdicts`, but an outcome for each event in `parts`. */
 export type Checked = DoneOutcome & { readonly verdicts: readonly CheckVerdict[]; readonly time: number };
 
@@ -62,25 +65,38 @@ export function requireLimiter(service: NodeService): Promise<void> {
  */
 export async function checkLimits(
   caller: Caller,
-  { operation, idempotency, isDryRun = false, isList = false }: LimitRequest,
-  node: Pick<RouteServices, "service" | "limiter" | "metrics" | "authenticator">,
+  request: LimitRequest,
+  node: CheckServices,
   forward = false,
 ): Promise<Checked | RefusedOutcome | NodeRefusal | Redirect> {
-  const { service } = node;
+  const [{ service }, { operation, isDryRun = false, isList = false }] = [node, request];
   if (service.cluster.view.clusterVersion < LIMITER_VERSION) await requireLimiter(service);
   if (service.cluster.view.clusterVersion < PLANS_VERSION && isExtendedCheck(operation))
     await requireClusterVersion(service, PLANS_VERSION, "a slot, a renewal, label or ifClosed");
   if (isForever(operation.hold))
     await requireClusterVersion(service, SUBSCRIPTIONS_VERSION, "a hold that lasts forever");
-  const command = toCommand(operation, isDryRun ? undefined : idempotency);
+  const command = toCheckCommand(request);
   authorizeWrite(caller, command, isList);
   const steps = node.limiter.check(withTenant(command, caller.tenant) as LimitCommand, isDryRun, (limits) =>
     authorizeWrite(caller, { operation: { ...operation, limits } }, isList),
   );
   const result = await runCheck(service, steps, caller.accessVersion, forward);
-  if (result.kind !== "applied") return result;
+  return result.kind === "applied" ? finishCheck(caller, request, result, node) : result;
+}
+
+export function toCheckCommand({ operation, idempotency, isDryRun }: LimitRequest): Command {
+  return toCommand(operation, isDryRun ? undefined : idempotency);
+}
+
+export function finishCheck(
+  caller: Caller,
+  request: LimitRequest,
+  result: CheckResult & { readonly kind: "applied" },
+  node: CheckServices,
+): Checked | RefusedOutcome | Promise<Checked> {
+  const { operation, isDryRun } = request;
   const { outcome, index } = result;
-  node.authenticator.idempotencyKeys.count(caller.token, command, outcome);
+  node.authenticator.idempotencyKeys.count(caller.token, toCheckCommand(request), outcome);
   if (outcome.kind === "refused") return outcome;
   const checked = withNetworks(
     isDryRun ? withoutSlots(toChecked(outcome)) : toChecked(outcome),
@@ -91,9 +107,9 @@ export async function checkLimits(
     node.metrics.limits.count(result.limits ?? operation.limits, verdicts);
   if (!verdicts.some(waitsForHolds)) return checked;
   const shortened = verdicts.map((verdict, position) =>
-    withHoldExpiries(service, verdict, operation.limits[position]?.cost ?? 0n, { index, time }),
+    withHoldExpiries(node.service, verdict, operation.limits[position]?.cost ?? 0n, { index, time }),
   );
-  return { ...checked, verdicts: await Promise.all(shortened) };
+  return Promise.all(shortened).then((all) => ({ ...checked, verdicts: all }));
 }
 
 export function toChecked(outcome: DoneOutcome): Checked {

@@ -1,6 +1,7 @@
 /** Responds to the HTTP requests that have one limit check, and formats verdicts. */
 
 import { defined, INT64_MAX, LIMITER_VERSION, printString } from "../../base/index.ts";
+import type { Caller } from "../../node/access/index.ts";
 import type { NodeRefusal } from "../../node/service/index.ts";
 import { availableAmount, isRefusal, type Verdict } from "../../state-machine/index.ts";
 import type { Call } from "../http/call.ts";
@@ -13,9 +14,10 @@ import {
   checkLimits,
   type LimitRequest,
   requireLimiter,
+  toCheckCommand,
 } from "./check-limits.ts";
 import { eventFields, formatTimestamp, heldField } from "./response-bodies.ts";
-import { authorizeWrite, type RefusedOutcome, refusalDetails, toCommand, writeHeaders } from "./write.ts";
+import { authorizeWrite, type RefusedOutcome, refusalDetails, writeHeaders } from "./write.ts";
 
 /** Like `performWrite`. @param format - returns the response, or its JSON body. */
 export function performLimit(
@@ -36,8 +38,6 @@ function submitLimit(
   node: RouteServices,
   format: (checked: Checked) => string | Response,
 ): Promise<Response> {
-  const { operation, idempotency, isDryRun, isList = false } = check;
-  const command = toCommand(operation, isDryRun ? undefined : idempotency);
   let caller = call.authorization?.caller;
   return node.toLeader<Checked | RefusedOutcome | NodeRefusal>({
     call,
@@ -45,18 +45,32 @@ function submitLimit(
       caller = current;
     },
     submit: ({ forward }) => checkLimits(defined(caller, "limit: the caller is known"), check, node, forward),
-    respond(result) {
-      if (result.kind === "done") {
-        if (operation.resets === true) node.audit.record(call, caller?.token, { reset: true }, result);
-        const body = format(result);
-        return typeof body === "string" ? textResponse(body, writeHeaders(call, result)) : body;
-      }
-      if (caller !== undefined) authorizeWrite(caller, command, isList);
-      const details = result.kind === "refused" ? refusalDetails(result, operation, isList) : result;
-      return problemResponse(result.code, details, call.requestId());
-    },
-    repeatable: command.idempotency !== undefined,
+    respond: (result) => respondToCheck({ call, caller, check, format }, result, node),
+    repeatable: check.idempotency !== undefined && !check.isDryRun,
   });
+}
+
+interface CheckRequest {
+  readonly call: Call;
+  readonly caller: Caller | undefined;
+  readonly check: LimitRequest;
+  format(checked: Checked): string | Response;
+}
+
+export function respondToCheck(
+  { call, caller, check, format }: CheckRequest,
+  result: Checked | RefusedOutcome | NodeRefusal,
+  node: RouteServices,
+): Response {
+  const { operation, isList = false } = check;
+  if (result.kind === "done") {
+    if (operation.resets === true) node.audit.record(call, caller?.token, { reset: true }, result);
+    const body = format(result);
+    return typeof body === "string" ? textResponse(body, writeHeaders(call, result)) : body;
+  }
+  if (caller !== undefined) authorizeWrite(caller, toCheckCommand(check), isList);
+  const details = result.kind === "refused" ? refusalDetails(result, operation, isList) : result;
+  return problemResponse(result.code, details, call.requestId());
 }
 
 export function remainingAmount(verdict: Verdict): bigint {

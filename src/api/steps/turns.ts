@@ -15,24 +15,32 @@ import {
 const BYTES_PER_WEIGHT = 128;
 
 /** Each limit, event or operation in a list is a JSON object. */
-function weigh(text: string): number {
+function weighBody(text: string): number {
   let objects = 0;
   for (let at = text.indexOf("{", 1); at >= 0; at = text.indexOf("{", at + 1)) objects++;
-  return Math.max(objects, Math.floor(text.length / BYTES_PER_WEIGHT));
+  return Math.max(objects, weighText(text.length));
+}
+
+export function weighText(bytes: number): number {
+  return Math.floor(bytes / BYTES_PER_WEIGHT);
 }
 
 export function turnCaller({ authorization, address }: Call): TurnCaller {
   return { key: fairnessKey(authorization?.caller, address), tenant: authorization?.caller.tenant };
 }
 
+interface Turn {
+  readonly call: Call;
+  readonly text?: string | undefined;
+  readonly mayBeBulk?: boolean;
+  /** Replaces the weight of `text`. */
+  weigh?(): number;
+}
+
 /** @throws {ProblemError} (rejects) OVERLOADED, without having called `work`. */
 export function runInTurn<T>(
   node: { readonly bulk: BulkQueue; readonly turns: CallerTurns },
-  {
-    call,
-    text = "",
-    mayBeBulk,
-  }: { readonly call: Call; readonly text?: string | undefined; readonly mayBeBulk?: boolean },
+  { call, text = "", mayBeBulk, weigh }: Turn,
   work: () => T | Promise<T>,
 ): T | Promise<T> {
   if (mayBeBulk && text.length >= (call.bodyText === undefined ? BULK_BYTES_MIN : SHARED_BULK_BYTES_MIN))
@@ -41,7 +49,7 @@ export function runInTurn<T>(
   let queuedMs: number | undefined;
   const onQueued = (): number => {
     queuedMs = performance.now();
-    return weigh(text);
+    return weigh?.() ?? weighBody(text);
   };
   return node.turns.run(turnCaller(call), onQueued, () => {
     if (queuedMs !== undefined && (call.socket?.destroyed || performance.now() - queuedMs >= WAIT_MS_MAX))

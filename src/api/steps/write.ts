@@ -44,11 +44,8 @@ interface Write {
  * Checks the caller's permissions and applies the write. On a follower, the request is redirected or forwarded to the
  * leader.
  */
-export function performWrite(
-  write: Write,
-  { service, toLeader, authenticator, audit }: NodeAccess,
-): Promise<Response> {
-  const { call, command } = write;
+export function performWrite(write: Write, node: NodeAccess): Promise<Response> {
+  const [{ call, command }, { service, toLeader }] = [write, node];
   let authorized = call.authorization?.caller;
   // A request that is forwarded is authorized again, and only then may its caller and tenant become known.
   const authorize = (caller: Caller): void => {
@@ -65,19 +62,27 @@ export function performWrite(
       const accessVersion = authorized?.accessVersion;
       return forward ? service.forward(owned, accessVersion) : service.write(owned, accessVersion);
     },
-    respond: (result) => {
-      if (result.kind === "applied") {
-        const { outcome } = result;
-        authenticator.idempotencyKeys.count(authorized?.token, command, outcome);
-        if (outcome.kind === "done") {
-          const change = write.audited?.(outcome) ?? findOverwrites(command.operation, outcome);
-          audit.record(call, authorized?.token, change, outcome);
-        }
-      }
-      return respondToWrite(write, result, service);
-    },
+    respond: (result) => finishWrite(write, authorized, result, node),
     repeatable: command.idempotency !== undefined,
   });
+}
+
+export function finishWrite(
+  write: Write,
+  caller: Caller | undefined,
+  result: Exclude<WriteResult, Redirect>,
+  { service, authenticator, audit }: NodeAccess,
+): Response | Promise<Response> {
+  const { call, command } = write;
+  if (result.kind === "applied") {
+    const { outcome } = result;
+    authenticator.idempotencyKeys.count(caller?.token, command, outcome);
+    if (outcome.kind === "done") {
+      const change = write.audited?.(outcome) ?? findOverwrites(command.operation, outcome);
+      audit.record(call, caller?.token, change, outcome);
+    }
+  }
+  return respondToWrite(write, result, service);
 }
 
 /** @throws {ProblemError} NOT_ALLOWED or TOKEN_REQUIRED. */

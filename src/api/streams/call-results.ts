@@ -24,7 +24,8 @@ export class CallResults {
     if (expected === 0) this.#finish();
   }
 
-  add(result: string): void {
+  add(position: number, status: number, isReplayed: boolean, body: string): void {
+    const result = `{"call":${position},"status":${status},${isReplayed ? '"replayed":true,' : ""}"body":${body}}`;
     if (this.#unsent === "") setImmediate(() => this.#send());
     this.#unsent += `${this.#added++ === 0 ? "" : SEPARATOR}${result}\n`;
     if (this.#added === this.#expected) this.#finish();

@@ -18,8 +18,8 @@ export interface NodeService {
   readonly version: string;
   readonly cluster: ClusterWatch;
   /**
-   * Resolves at the latest after the write timeout (5 s by default). A command that needs a later cluster version is refused
-   * (`withUpgradeGate`).
+   * Resolves at the latest after the write timeout (5 s by default), which starts again for a usage event whose list was
+   * refused. A command that needs a later cluster version is refused (`withUpgradeGate`).
    */
   write(command: Command, accessVersion?: AccessVersion): Promise<WriteResult>;
   /**

@@ -10,18 +10,47 @@ import type { HoldsPage } from "../../../src/state-machine/index.ts";
 import type { Query } from "../../../src/store/index.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
-import { type Reference, sameOutcome, textOf } from "./reference.ts";
+import { type Execution, type Reference, sameOutcome, splitUsage, textOf } from "./reference.ts";
 
-export function answersAreTrue(reference: Reference): Partial<Observer> {
+export const JOINED_EVENTS = ["usage events that shared a list"] as const;
+
+export function answersAreTrue(
+  reference: Reference,
+  count?: (event: (typeof JOINED_EVENTS)[number]) => void,
+): Partial<Observer> {
+  const joined = new Map<Execution, Execution[]>();
+
+  /** A list gives each event its own result, and its refusal only to the event that caused it. */
+  function listJoined(execution: Execution): Execution[] {
+    const { outcome } = execution;
+    const events =
+      joined.get(execution) ??
+      (splitUsage(execution.command) ?? []).flatMap((command, at): Execution[] => {
+        if (outcome.kind === "refused" && outcome.position !== at) return [];
+        const own =
+          outcome.kind === "done"
+            ? { ...outcome, parts: outcome.parts?.slice(at, at + 1) ?? [] }
+            : { ...outcome, position: 0 };
+        return [{ ...execution, command, text: textOf(command), outcome: own }];
+      });
+    joined.set(execution, events);
+    return events;
+  }
+
   function checkWrite(who: string, text: string, result: WriteResult & { kind: "applied" }): void {
     const { index, term, outcome } = result;
-    const mine = reference
-      .executionsAt(index)
-      .find(
-        (one) => !one.claimed && one.term === term && one.text === text && sameOutcome(one.outcome, outcome),
-      );
+    const executions = reference.executionsAt(index);
+    const isMine = (one: Execution): boolean =>
+      !one.claimed && one.term === term && one.text === text && sameOutcome(one.outcome, outcome);
+    const mine =
+      executions.find(isMine) ??
+      executions
+        .filter(({ claimed }) => !claimed)
+        .flatMap(listJoined)
+        .find(isMine);
     if (mine === undefined) fail(`${who} was told of an outcome at ${index} that is not in the log: ${text}`);
     else mine.claimed = true;
+    if (mine !== undefined && !executions.includes(mine)) count?.("usage events that shared a list");
   }
 
   function checkRead(who: string, query: Query, result: ReadResult & { kind: "answer" }): void {

@@ -228,6 +228,12 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
   return `${words.join("; ")} | ${onceText(once)}${tenant === undefined ? "" : ` of ${tenant}`}`;
 }
 
+/** The events of a command with usage, each as a command of its own. A bundle can have joined them. */
+export function splitUsage({ operation, idempotency, ...others }: Command): Command[] | undefined {
+  if (operation.kind !== "limit" || !operation.isUsage || idempotency !== undefined) return undefined;
+  return operation.limits.map((limit) => ({ ...others, operation: { ...operation, limits: [limit] } }));
+}
+
 /** Puts fields into a fixed order, so that equal values give equal texts. */
 export function canonicalText(value: unknown): string {
   return JSON.stringify(value, (_, part: unknown) => {

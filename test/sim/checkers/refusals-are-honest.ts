@@ -4,15 +4,25 @@
  * was acknowledged or had an unknown outcome.
  */
 
+import type { Command, Outcome } from "../../../src/state-machine/index.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
-import { type Reference, textOf } from "./reference.ts";
+import { type Reference, splitUsage, textOf } from "./reference.ts";
 
 interface Tally {
   asked: number;
   acknowledged: number;
   /** Attempts that were refused or redirected, and did not happen. */
   refused: number;
+}
+
+function listTexts(command: Command): string[] {
+  return (splitUsage(command) ?? [command]).map(textOf);
+}
+
+/** Such a list has no effect, and the node sends its other events again. */
+function isRefusedUsage(command: Command, outcome: Outcome): boolean {
+  return outcome.kind === "refused" && splitUsage(command) !== undefined;
 }
 
 export function refusalsAreHonest(reference: Reference): Partial<Observer> {
@@ -28,20 +38,21 @@ export function refusalsAreHonest(reference: Reference): Partial<Observer> {
 
   return {
     asked(_node, { event }) {
-      if (event.kind === "write") tally(textOf(event.command)).asked++;
+      if (event.kind === "write") for (const text of listTexts(event.command)) tally(text).asked++;
     },
     answered(_node, attempt, { result }) {
       if (attempt?.event.kind !== "write") return;
-      const one = tally(textOf(attempt.event.command));
-      if (result.kind === "applied") one.acknowledged++;
-      else if (result.kind === "redirect") one.refused++;
-      else if (result.kind === "failed" && result.code !== "OUTCOME_UNKNOWN") one.refused++;
+      const { command } = attempt.event;
+      for (const one of listTexts(command).map(tally))
+        if (result.kind === "applied" && !isRefusedUsage(command, result.outcome)) one.acknowledged++;
+        else if (result.kind !== "failed" || result.code !== "OUTCOME_UNKNOWN") one.refused++;
     },
     ended() {
       const inLog = new Map<string, number>();
       // Only the script scheduler writes lists, and scripts-are-serializable.ts checks them.
-      for (const { text, command } of reference.executions())
-        if (command.operation.kind !== "list") inLog.set(text, (inLog.get(text) ?? 0) + 1);
+      for (const { command, outcome } of reference.executions())
+        if (command.operation.kind !== "list" && !isRefusedUsage(command, outcome))
+          for (const text of listTexts(command)) inLog.set(text, (inLog.get(text) ?? 0) + 1);
       for (const [text, times] of inLog) {
         const { asked, refused } = tally(text);
         if (times > asked - refused) {

@@ -9,8 +9,8 @@ import { ownProperty, parseJson } from "../../request/json.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
 import { periodOptions } from "../../request/period.ts";
 import { policyName } from "../../request/rules.ts";
-import { route } from "../../route.ts";
-import { isConcurrent, performLimit, remainingAmount } from "../../steps/limit.ts";
+import { writeRoute } from "../../route.ts";
+import { isConcurrent, remainingAmount } from "../../steps/limit.ts";
 import { READ_ERRORS } from "../../steps/read.ts";
 import { formatTimestamp } from "../../steps/response-bodies.ts";
 import { jsonContent } from "../content.ts";
@@ -100,7 +100,7 @@ const COUNTED = {
   remaining: 998_766,
 };
 
-export const recordUsage = route({
+export const recordUsage = writeRoute({
   method: "POST",
   path: "/v1/usage",
   bulk: true,
@@ -143,13 +143,16 @@ export const recordUsage = route({
   },
   errors: [...READ_ERRORS, "POLICY_NOT_FOUND", "POLICY_CHANGED", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '${JSON.stringify(EVENT)}'`, target: "/v1/usage" },
-  handle({ call, body }, node) {
+  toWrite({ body }) {
     const isList = "events" in body;
     const limits = (isList ? body.events : [body]).map(toLimit);
     const operation = { kind: "limit", limits, isUsage: true } as const;
-    return performLimit(call, { operation, isList }, node, ({ parts }) => {
-      const results = defined(parts, "usage: each event has an outcome").map(formatResult);
-      return isList ? `{"results":[${results.join(",")}]}` : results.join();
-    });
+    return {
+      check: { operation, isList },
+      format({ parts }) {
+        const results = defined(parts, "usage: each event has an outcome").map(formatResult);
+        return isList ? `{"results":[${results.join(",")}]}` : results.join();
+      },
+    };
   },
 });

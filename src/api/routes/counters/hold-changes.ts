@@ -6,8 +6,8 @@ import { jsonBody } from "../../request/body.ts";
 import { eventId, expiry, int64, onceId } from "../../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../../request/parameters.ts";
 import { checkEventPeriod, periodOptions, toPeriodChoice } from "../../request/period.ts";
-import { route } from "../../route.ts";
-import { CHANGE_RESPONDER, performWrite, toCommand } from "../../steps/write.ts";
+import { writeRoute } from "../../route.ts";
+import { toCommand } from "../../steps/write.ts";
 import { counterDone, POSITION, ROW } from "../content.ts";
 
 export const releaseOptions = z.strictObject({
@@ -84,7 +84,7 @@ const IN_PERIOD =
   "send `at` as well, or use the full key from the response that created the hold.";
 const AS_CONFIRM = "A hold that was created with `per` is selected as in `POST /v1/counters/{key}/confirm`.";
 
-export const confirmHold = route({
+export const confirmHold = writeRoute({
   method: "POST",
   path: "/v1/counters/:key/confirm",
   permission: "count",
@@ -112,13 +112,12 @@ export const confirmHold = route({
   },
   errors: ["WRONG_TYPE", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/confirm" },
-  handle({ call, param: key, headers: idempotency, body }, node) {
-    const command = toCommand(toResolveHold(key, "confirm", body), idempotency);
-    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
-  },
+  toWrite: ({ param: key, headers: idempotency, body }) => ({
+    command: toCommand(toResolveHold(key, "confirm", body), idempotency),
+  }),
 });
 
-export const releaseHold = route({
+export const releaseHold = writeRoute({
   method: "POST",
   path: "/v1/counters/:key/release",
   permission: "count",
@@ -144,13 +143,12 @@ export const releaseHold = route({
   },
   errors: ["WRONG_TYPE", "HOLD_NOT_FOUND", "CLOCK_SKEW", "UPGRADE_PENDING"],
   curl: { options: `--json '{"once":"order-17"}'`, target: "/v1/counters/visits/release" },
-  handle({ call, param: key, headers: idempotency, body }, node) {
-    const command = toCommand(toResolveHold(key, "release", body), idempotency);
-    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
-  },
+  toWrite: ({ param: key, headers: idempotency, body }) => ({
+    command: toCommand(toResolveHold(key, "release", body), idempotency),
+  }),
 });
 
-export const resizeHold = route({
+export const resizeHold = writeRoute({
   method: "POST",
   path: "/v1/counters/:key/resize",
   permission: "count",
@@ -192,8 +190,7 @@ export const resizeHold = route({
     "UPGRADE_PENDING",
   ],
   curl: { options: `--json '{"once":"order-17","by":2,"max":100}'`, target: "/v1/counters/visits/resize" },
-  handle({ call, param: key, headers: idempotency, body }, node) {
-    const command = toCommand(toResizeHold(key, body), idempotency);
-    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
-  },
+  toWrite: ({ param: key, headers: idempotency, body }) => ({
+    command: toCommand(toResizeHold(key, body), idempotency),
+  }),
 });

@@ -5,8 +5,8 @@ import { eventId, expiry, int64, onceId, oneOf } from "../../request/fields.ts";
 import { parseJson } from "../../request/json.ts";
 import { IDEMPOTENT, KEY } from "../../request/parameters.ts";
 import { checkEventPeriod, periodOptions, toEventPeriods, toPeriodChoice } from "../../request/period.ts";
-import { route } from "../../route.ts";
-import { CHANGE_RESPONDER, performWrite, toCommand } from "../../steps/write.ts";
+import { writeRoute } from "../../route.ts";
+import { toCommand } from "../../steps/write.ts";
 import { counterDone, POSITION, ROW } from "../content.ts";
 
 /** The options of an increment, alone or in a batch. */
@@ -108,7 +108,7 @@ function parseIncrement(text: string): IncrementBody {
   return body;
 }
 
-export const incrementCounter = route({
+export const incrementCounter = writeRoute({
   method: "POST",
   path: "/v1/counters/:key/increment",
   permission: "increment",
@@ -222,8 +222,7 @@ export const incrementCounter = route({
     options: `--json '{"by":5}' -H 'Idempotency-Key: "order-17"'`,
     target: "/v1/counters/visits/increment",
   },
-  handle({ call, param: key, headers: idempotency, body }, node) {
-    const command = toCommand(toAdd(key, body), idempotency);
-    return performWrite({ call, command, responder: CHANGE_RESPONDER }, node);
-  },
+  toWrite: ({ param: key, headers: idempotency, body }) => ({
+    command: toCommand(toAdd(key, body), idempotency),
+  }),
 });

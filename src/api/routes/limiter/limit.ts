@@ -15,8 +15,8 @@ import { parseJson } from "../../request/json.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
 import { encodePeriod, type PeriodOptions, periodOptions, periodProblem } from "../../request/period.ts";
 import { fieldSchemas, policyName, toSettings } from "../../request/rules.ts";
-import { route } from "../../route.ts";
-import { limitText, performLimit } from "../../steps/limit.ts";
+import { writeRoute } from "../../route.ts";
+import { limitText } from "../../steps/limit.ts";
 import { READ_ERRORS } from "../../steps/read.ts";
 import { jsonContent } from "../content.ts";
 
@@ -146,7 +146,7 @@ const ALLOWED = {
   retryAfterMs: 0,
 };
 
-export const checkLimit = route({
+export const checkLimit = writeRoute({
   method: "POST",
   path: "/v1/limit",
   permission: "limit",
@@ -226,9 +226,9 @@ export const checkLimit = route({
     "UPGRADE_PENDING",
   ],
   curl: { options: `--json '{"key":"logins:ada","max":5,"window":"15m"}'`, target: "/v1/limit" },
-  handle({ call, headers: idempotency, body }, node) {
+  toWrite({ headers: idempotency, body }) {
     const isList = body.limits !== undefined;
     const request = { operation: toCheck(body), idempotency, isDryRun: body.dryRun, isList };
-    return performLimit(call, request, node, (checked) => limitText(checked, isList));
+    return { check: request, format: (checked) => limitText(checked, isList) };
   },
 });

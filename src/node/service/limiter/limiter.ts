@@ -127,19 +127,38 @@ export class Limiter {
       const result = yield* this.#attempt(request, resolved, isDryRun);
       if (result.kind !== "applied") return result;
       const { outcome } = result;
-      const code = outcome.kind === "refused" ? outcome.code : undefined;
       if (!isDryRun) this.#remember(limits, outcome);
-      if (code !== "POLICY_CHANGED" || attempt === ATTEMPTS_MAX)
+      if (!isOutdated(outcome) || attempt === ATTEMPTS_MAX)
         return limits === given ? result : { ...result, limits };
       const failure = yield* this.#load(limits, "linearizable");
       if (failure !== undefined) return failure;
     }
   }
 
+  /**
+   * Returns the command that {@link check} would write first, or undefined if it would read first or replace an address.
+   * Pass its outcome to {@link accept}.
+   */
+  resolve(request: LimitCommand): LimitCommand | undefined {
+    const { operation } = request;
+    for (const limit of operation.limits)
+      if (this.#cached(limit) === undefined || this.#expectsRefusal(limit, operation)) return undefined;
+    if (this.#withNetworks(operation.limits) !== operation.limits) return undefined;
+    return withLimits(
+      request,
+      operation.limits.map((limit) => this.#withPeriods(limit)),
+    );
+  }
+
+  /** Returns false if the command had no effect because it was out of date, so that it needs {@link check}. */
+  accept(limits: readonly Limit[], outcome: Outcome): boolean {
+    this.#remember(limits, outcome);
+    return !isOutdated(outcome);
+  }
+
   *#attempt(request: LimitCommand, limits: readonly Limit[], isDryRun: boolean): LimitCheck {
     const { operation } = request;
-    const isSame = limits.every((limit, at) => limit === operation.limits[at]);
-    const command = isSame ? request : { ...request, operation: { ...operation, limits } };
+    const command = withLimits(request, limits);
     if (isDryRun || limits.some((limit) => this.#expectsRefusal(limit, operation))) {
       const read = yield* readStep({ kind: "limit", command }, "linearizable");
       if (!("answer" in read)) return read;
@@ -282,6 +301,16 @@ export class Limiter {
     }
     return undefined;
   }
+}
+
+function withLimits(request: LimitCommand, limits: readonly Limit[]): LimitCommand {
+  const { operation } = request;
+  const isSame = limits.every((limit, at) => limit === operation.limits[at]);
+  return isSame ? request : { ...request, operation: { ...operation, limits } };
+}
+
+function isOutdated(outcome: Outcome): boolean {
+  return outcome.kind === "refused" && outcome.code === "POLICY_CHANGED";
 }
 
 function propose(
