@@ -29,6 +29,9 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
       - run: sudo env "PATH=$PATH" "TEST_SEED=$SEED" .ci/run --all --shard "$SHARD"
         env:

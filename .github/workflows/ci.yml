@@ -35,6 +35,9 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # As root, for the tests that trace, mount or install. sudo keeps the PATH that setup-node has set.
       - run: sudo env "PATH=$PATH" .ci/run
 

@@ -1,6 +1,7 @@
 name: release
 
-# Publishes raftally and raftally-client to npm, and the image to GitHub's registry. See "Releases" in CONTRIBUTING.md.
+# Publishes raftally and raftally-client to npm, raftally to PyPI, and the image to GitHub's registry.
+# See "Releases" in CONTRIBUTING.md.
 on:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
@@ -36,6 +37,7 @@ jobs:
       # npm accepts a package's provenance only if the package names the repository that publishes it.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm pack && npm run pack:client
+      - run: pipx run build clients/python
       - name: Build the image, and count with it
         run: |
           docker build --tag raftally .
@@ -46,6 +48,11 @@ jobs:
         with:
           name: packages
           path: raftally-*.tgz
+          if-no-files-found: error
+      - uses: actions/upload-artifact@v4
+        with:
+          name: python
+          path: clients/python/dist
           if-no-files-found: error
 
   image:
@@ -106,3 +113,17 @@ jobs:
         env:
           PACKAGE: ${{ matrix.package }}
           DIST_TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
+
+  # Like the job npm, this job may publish, so it runs no code of the project.
+  pypi:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: python
+          path: dist
+      - uses: pypa/gh-action-pypi-publish@release/v1

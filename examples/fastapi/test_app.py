@@ -1,75 +1,58 @@
-import json
+from collections.abc import Iterator
 from typing import Any
 from unittest.mock import patch
 
-import httpx
 import pytest
 from fastapi.testclient import TestClient
+from raftally.testing import Node
 
-from app import create_app
-from conftest import Node
-from raftally import Raftally
+from app import app
 
-
-def order(raftally: Raftally, max_words: int) -> Any:
-    api = TestClient(create_app(raftally), raise_server_exceptions=False)
-    body = {"customer": "acme", "text": "This costs four words. These are free.", "max_words": max_words}
-    return api.post("/summaries", json=body)
+api = TestClient(app, raise_server_exceptions=False, headers={"customer": "acme"})
 
 
-def usage(raftally: Raftally, query: str) -> list[tuple[str, int]]:
-    rows = raftally.call("GET", f"/v1/usage?policy=words&{query}")["usage"]
-    return [(row["start"][:7], row["used"]) for row in rows]
+@pytest.fixture(autouse=True)
+def january(raftally_node: Node) -> Iterator[None]:
+    raftally_node.advance(to="2100-01-31T12:00:00Z")
+    client = raftally_node.client
+    client.put_policy("api", max=60, window="1m", algorithm="sliding")
+    client.put_policy("jobs", max=1, algorithm="concurrent")
+    client.put_policy("words", max=10, per="month", late_events="3d", notify_below=3)
+    client.put_plan("pro", {"words": {"max": 100}})
+    with patch("app.raftally", client):
+        yield
 
 
-def test_month_end(node: Node, raftally: Raftally) -> None:
-    assert order(raftally, 10).json()["summary"] == "This costs four words"
-    refused = order(raftally, 7)
+def order(max_words: int) -> Any:
+    return api.post(
+        "/summaries", json={"text": "This costs four words. These are free.", "max_words": max_words}
+    )
+
+
+def test_tiers_and_credits() -> None:
+    with patch("services.summarize", side_effect=RuntimeError):
+        assert order(10).status_code == 500
+    assert order(10).json()["summary"] == "This costs four words"
+    refused = order(7)
     assert refused.status_code == 429
     assert 0 < int(refused.headers["Retry-After"]) <= 12 * 3600
-    assert "Retry-After" not in order(raftally, 11).headers
 
+    for _ in range(2):
+        api.post("/payments", json={"id": "order-1", "customer": "acme", "words": 5}).raise_for_status()
+    assert [order(12).status_code, order(11).status_code] == [429, 200]
+    api.post("/payments", json={"id": "order-2", "customer": "acme", "plan": "pro"}).raise_for_status()
+    assert order(90).status_code == 200
+
+
+def test_month_end(raftally_node: Node) -> None:
     def work_past_midnight(text: str, max_words: int) -> list[str]:
-        node.control("/advance", to="2030-02-01T00:00:01Z")
+        raftally_node.advance(to="2100-02-01T00:00:01Z")
         return ["still", "January"]
 
-    with patch("app.summarize", work_past_midnight):
-        assert order(raftally, 6).status_code == 200
-    assert order(raftally, 10).status_code == 200
+    with patch("services.summarize", work_past_midnight):
+        assert order(6).status_code == 200
+    assert order(10).status_code == 200
 
-    invoices = "closedFrom=2030-01-01T00:00:00Z"
-    assert usage(raftally, invoices) == []
-    node.control("/advance", by="3d")
-    assert usage(raftally, invoices) == [("2030-01", 6)]
-    assert usage(raftally, "period=current") == [("2030-02", 4)]
-
-
-def test_lost_responses_count_once(raftally: Raftally) -> None:
-    def lose_first_attempt(response: httpx.Response) -> None:
-        if "Raftally-Retry" not in response.request.headers:
-            raise httpx.ReadTimeout("lost")
-
-    raftally.http.event_hooks["response"] = [lose_first_attempt]
-    assert order(raftally, 10).status_code == 200
-    assert raftally.call("POST", "/v1/limit", policy="words", subject="acme")["used"] == 5
-
-
-def test_failures_lose_no_quota_or_usage(raftally: Raftally, caplog: pytest.LogCaptureFixture) -> None:
-    with patch("app.summarize", side_effect=RuntimeError):
-        assert order(raftally, 10).status_code == 500
-
-    def fail_to_connect(request: httpx.Request) -> None:
-        raise httpx.ConnectError("down")
-
-    def work_into_outage(text: str, max_words: int) -> list[str]:
-        raftally.retry_seconds = 0
-        raftally.http.event_hooks["request"] = [fail_to_connect]
-        return ["unbilled"]
-
-    with patch("app.summarize", work_into_outage):
-        assert order(raftally, 10).status_code == 200
-    logged = json.loads(caplog.messages[0].split("): ")[-1])
-    assert order(raftally, 1).status_code == 503
-
-    raftally.http.event_hooks["request"] = []
-    assert raftally.call("POST", "/v1/usage", **logged)["remaining"] == 9
+    raftally_node.advance("3d")
+    rows = raftally_node.client.usage("words", closed_from="2100-01-01T00:00:00Z")["usage"]
+    assert [(row["key"], row["used"]) for row in rows] == [("words:acme:2100-01", 2)]

@@ -56,7 +56,8 @@ export type Capability =
   | "limits"
   | "django-redis"
   | "rest-framework"
-  | "fastapi"
+  | "oldest-python"
+  | "recent-python"
   | "php-limiters"
   | "litellm"
   | "rack-attack"
@@ -80,6 +81,10 @@ export const CONDA_PYTHON: string = join(import.meta.dirname, "../../.build/cond
 
 /** The Python of the conda environment with LiteLLM, which `.ci/run --all` creates. */
 export const LITELLM_PYTHON: string = join(import.meta.dirname, "../../.build/litellm/bin/python");
+
+/** `.ci/run` installs these two with the tools and libraries that the Python package needs. */
+export const OLDEST_PYTHON: string = join(import.meta.dirname, "../../.build/oldest-python/bin/python");
+export const RECENT_PYTHON: string = join(import.meta.dirname, "../../.build/recent-python/bin/python");
 
 /** Debian has no Traefik, so `.ci/run` installs it from conda-forge. */
 export const TRAEFIK: string = join(import.meta.dirname, "../../.build/traefik/bin/traefik");
@@ -169,15 +174,15 @@ export const CAPABILITIES: Readonly<Record<Capability, CapabilityInfo>> = {
     package: "python3-djangorestframework",
     probe: () => probeModule("/usr/bin/python3", ["-c", "import rest_framework"]),
   },
-  fastapi: {
-    lack: "FastAPI, with python3-httpx, python3-uvicorn, python3-pytest, python3-flake8 and python3-mypy",
-    package: "python3-fastapi",
-    probe: () =>
-      ["fastapi", "httpx", "uvicorn", "pytest", "flake8", "mypy"].every((name) =>
-        existsSync(`/usr/lib/python3/dist-packages/${name}`),
-      )
-        ? "present"
-        : "absent",
+  "oldest-python": {
+    lack: "the Python 3.10 from conda-forge that `.ci/run` installs with micromamba",
+    package: undefined,
+    probe: () => (existsSync(OLDEST_PYTHON) ? "present" : "refused"),
+  },
+  "recent-python": {
+    lack: "the Python 3.14 from conda-forge that `.ci/run --all` installs with micromamba",
+    package: undefined,
+    probe: () => (existsSync(RECENT_PYTHON) ? "present" : "refused"),
   },
   "php-limiters": {
     lack: "Laravel's Redis component, with php-redis, php-symfony-cache and php-symfony-rate-limiter",

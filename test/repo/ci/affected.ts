@@ -116,6 +116,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   bench: { tests: ["repo/bench/*"] },
   bin: { tests: PACKAGES },
   chaos: { tests: ["chaos/**/*", "e2e/cluster", "cli/local/cluster"], commands: MORE_CHAOS },
+  clients: { tests: ["repo/examples/fastapi"] },
   docs: { tests: ["repo/docs/*", "dashboard/manual"] },
   examples: {
     tests: ["repo/examples/*", "api/journeys/*", "repo/prometheus/*", "repo/docs/code-blocks"],

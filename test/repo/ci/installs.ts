@@ -34,12 +34,6 @@ const LIBRARIES = [
   "python3-redis",
   "python3-limits",
   "python3-django-redis",
-  "python3-fastapi",
-  "python3-httpx",
-  "python3-uvicorn",
-  "python3-pytest",
-  "python3-flake8",
-  "python3-mypy",
   "ruby-redis",
   "ruby-rack-attack",
   "php-redis",
@@ -48,6 +42,10 @@ const LIBRARIES = [
   "php-symfony-cache",
   "php-symfony-rate-limiter",
 ];
+
+const PYTHON_TOOLS = "-c conda-forge httpx fastapi-core uvicorn pytest hatchling python-build pip";
+/** A new release of a linter must not fail an unchanged commit. */
+const PYTHON_LINTERS = "mypy=1.20 ruff=0.16";
 
 function hasCommand(name: string): boolean {
   return spawnSync("sh", ["-c", `command -v ${name}`]).status === 0;
@@ -79,7 +77,7 @@ function conda(name: string, packages: string): readonly Job[] {
   return hasCommand("micromamba") ? [`micromamba create -q -y -p "$PWD/.build/${name}" ${packages}`] : [];
 }
 
-/** @param isLongRun whether to include the Python libraries from conda-forge, which take minutes to install. */
+/** @param isLongRun whether to include the Python rate limiters from conda-forge, which take minutes to install. */
 export function listInstalls(jobs: readonly Job[], isLongRun: boolean): readonly Job[] {
   const has = (prefix: string): boolean => jobs.some((job) => job.startsWith(prefix));
   const hasLimiters = has("test/redis/limiter-clients.") || has("test/redis/resending-clients.");
@@ -89,6 +87,10 @@ export function listInstalls(jobs: readonly Job[], isLongRun: boolean): readonly
     has("test/e2e/oldest-node.") ? npm("test/e2e/oldest-node") : [],
     has("test/client/runtimes.") ? npm("test/client/runtimes") : [],
     has("test/repo/examples/gateways.") ? conda("traefik", "-c conda-forge traefik=3.7") : [],
+    has("test/repo/examples/fastapi.slow.")
+      ? conda("oldest-python", `${PYTHON_TOOLS} ${PYTHON_LINTERS} python=3.10`)
+      : [],
+    has("test/repo/examples/fastapi.long.") ? conda("recent-python", `${PYTHON_TOOLS} python=3.14`) : [],
     hasLimiters ? npm("test/redis/limiters") : [],
     hasLimiters && isLongRun ? conda("conda", "-f test/redis/limiters/environment.yml") : [],
     hasLimiters && isLongRun ? conda("litellm", "-f test/redis/limiters/litellm.yml") : [],

@@ -1,4 +1,4 @@
-/** Writes the generated parts of docs/ and of the client: `npm run docs`. A test compares them with the files. */
+/** Writes the generated parts of docs/ and of the clients: `npm run docs`. A test compares them with the files. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -8,6 +8,7 @@ import { COMMANDS } from "../../../src/redis/commands.ts";
 import { apiReference } from "./api-reference.ts";
 import { generatedWire, WIRE_FILE } from "./client-wire.ts";
 import { writeDiagrams } from "./diagrams.ts";
+import { generatedPython } from "./python-types.ts";
 
 /** The expected content of the two pages of the API reference. */
 export function generatedApi(): ReturnType<typeof apiReference> {
@@ -44,5 +45,6 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   writeFileSync(OTHER_API_FILE, other);
   writeFileSync(REDIS_FILE, generatedRedis());
   writeFileSync(WIRE_FILE, generatedWire());
+  for (const [path, text] of generatedPython()) writeFileSync(path, text);
   await writeDiagrams();
 }

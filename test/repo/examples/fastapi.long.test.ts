@@ -1,18 +1,28 @@
-/** The FastAPI example bills calls on three real nodes that require tokens, while the leader is killed. */
+/** With a recent Python, the FastAPI example bills calls on three nodes that require tokens, while the leader is killed. */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
-import { expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../../chaos/index.ts";
 import { reservePort } from "../../../src/cli/shared/index.ts";
 import { operatorToken } from "../../../src/node/access/index.ts";
-import { requires } from "../../support/capability.ts";
-import { EXAMPLE, PYTHON } from "./python.ts";
+import { RECENT_PYTHON, requires } from "../../support/capability.ts";
+import { Installation } from "./python.ts";
 
 const SECRET = "the secret of the FastAPI test";
 const CALLERS = 6;
 const CALLS = 90;
+
+const python = new Installation();
+let installed: Promise<void> | undefined;
+
+beforeEach(async (context) => {
+  requires(context, "recent-python");
+  installed ??= python.install(RECENT_PYTHON);
+  await installed;
+});
+afterAll(() => python.remove());
 
 /** Relays to the leader until it has billed a third of the calls. Then it kills the leader, whose last responses are lost. */
 async function startFatalProxy(cluster: Cluster, leader: string): Promise<string> {
@@ -33,22 +43,28 @@ async function startFatalProxy(cluster: Cluster, leader: string): Promise<string
 
 async function startApi(urls: readonly string[], token: string): Promise<string> {
   const port = await reservePort();
-  const args = `-B -m uvicorn --factory app:from_environment --log-level warning --port ${port}`.split(" ");
+  const args = `-m uvicorn app:app --log-level warning --port ${port}`.split(" ");
   const env = { RAFTALLY_URL: urls.join(), RAFTALLY_TOKEN: token };
-  const api = spawn(PYTHON, args, { cwd: EXAMPLE, env, stdio: ["ignore", 2, 2] });
+  const api = spawn(python.python, args, { cwd: python.example, env, stdio: ["ignore", 2, 2] });
   onTestFinished(() => void api.kill("SIGKILL"));
   const url = `http://127.0.0.1:${port}/summaries`;
   await expect.poll(async () => (await fetch(url)).status).toBe(405);
   return url;
 }
 
-it("bills every call once although the leader is killed", async (context) => {
-  requires(context, "fastapi");
+it("passes the tests of the package and of the example", async () => {
+  for (const folder of [python.tests, python.example])
+    expect(await python.run(folder, ["-m", "pytest", "-q", "--tb=short"])).toMatch(/^\d+ passed/m);
+});
+
+it("bills every call once although the leader is killed", async () => {
   const cluster = await Cluster.start({ flags: ["--secret", SECRET, "--election-timeout", "2s"] });
   onTestFinished(() => cluster.stop());
   const operator = cluster.client(0, { token: operatorToken(SECRET), timeoutMs: 120_000 });
   await operator.policies.put("words", { max: 10_000, per: "month" });
-  const { token } = await operator.createToken("api", { count: ["words:"] });
+  await operator.policies.put("api", { max: CALLS, window: "1h" });
+  await operator.policies.put("jobs", { max: CALLERS, algorithm: "concurrent" });
+  const { token } = await operator.createToken("api", { count: ["api:", "jobs:", "words:"] });
   const leader = await cluster.leader();
   await operator.setAccess({});
   const followers = cluster.nodes.filter(({ id }) => id !== leader).map(({ url }) => url);
@@ -61,8 +77,8 @@ it("bills every call once although the leader is killed", async (context) => {
   const sold = new Map<string, bigint>();
   const buy = async (caller: number): Promise<void> => {
     for (let words = 1; words <= CALLS / CALLERS; words++) {
-      const body = JSON.stringify({ customer: "acme", text: "word ".repeat(words), max_words: 50 });
-      const headers = { "content-type": "application/json" };
+      const body = JSON.stringify({ text: "word ".repeat(words), max_words: 50 });
+      const headers = { "content-type": "application/json", customer: "acme" };
       const response = await fetch(apis[caller % 2] ?? "", { method: "POST", headers, body });
       expect(response.status).toBe(200);
       sold.set(((await response.json()) as { id: string }).id, BigInt(words));

@@ -1,71 +1,55 @@
-/** Lints and runs the Python code of examples/fastapi and docs/how-to/python.md. */
+/** Checks the Python package, examples/fastapi and docs/how-to/python.md with the oldest supported Python. */
 
-import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { beforeEach, expect, it } from "vitest";
-import { EXECUTABLE } from "../../../chaos/index.ts";
-import { requires } from "../../support/capability.ts";
+import { readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { afterAll, beforeEach, expect, it } from "vitest";
+import { OLDEST_PYTHON, requires } from "../../support/capability.ts";
 import { blocksOf, ROOT } from "../docs/blocks.ts";
-import { EXAMPLE, PYTHON } from "./python.ts";
+import { Installation, PACKAGE } from "./python.ts";
 
-const PYTEST = ["pytest", "-q", "-p", "no:cacheprovider"];
+const MYPY = ["-m", "mypy", "--cache-dir", join(ROOT, ".build/mypy")];
+const PYTEST = ["-m", "pytest", "-q", "--tb=short"];
 
-/** Continues the page's code. Each "node" is the same real one, which applies all three attempts. */
-const FAILOVER_TEST = `
-def test_failover(node, monkeypatch):
-    request, attempts = httpx.Client.request, []
+const python = new Installation();
+let installed: Promise<void> | undefined;
 
-    def unreliable(self, method, url, **options):
-        attempts.append((url[0], options["headers"].get("Raftally-Retry")))
-        response = request(self, method, node["url"] + url[1:], **options)
-        if url[0] == "a":
-            raise httpx.ReadTimeout("lost")
-        return httpx.Response(504) if url[0] == "b" else response
+beforeEach(async (context) => {
+  requires(context, "oldest-python");
+  installed ??= python.install(OLDEST_PYTHON);
+  await installed;
+});
+afterAll(() => python.remove());
 
-    monkeypatch.setattr(httpx.Client, "request", unreliable)
-    call = connect(["a", "b", "c"], node["token"])
-    assert call("POST", "/v1/limit", key="once", max=5)["used"] == 1
-    with pytest.raises(ValueError, match="POLICY_NOT_FOUND"):
-        call("POST", "/v1/limit", policy="none", subject="acme")
-    assert attempts == [("a", None), ("b", "true"), ("c", "true"), ("c", None)]
-`;
-
-let directory: string;
-
-beforeEach((context) => {
-  requires(context, "fastapi");
-  directory = mkdtempSync(join(tmpdir(), "raftally-python-"));
-  const script = `#!/bin/sh\nexec "${process.execPath}" "${EXECUTABLE}" "$@"\n`;
-  writeFileSync(join(directory, "raftally"), script, { mode: 0o755 });
-  return () => rmSync(directory, { recursive: true });
+it("gives the wheel the version of the npm package", async () => {
+  const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { version: string };
+  const code = "from importlib.metadata import version; print(version('raftally'))";
+  expect((await python.run(python.tests, ["-c", code])).trim()).toBe(version.replace("-rc.", "rc"));
 });
 
-/** Runs a Python module, and returns its output if it fails. */
-function findFailure(...args: readonly string[]): Promise<string | undefined> {
-  const options = { cwd: EXAMPLE, env: { PATH: `${directory}:${process.env["PATH"]}` } };
-  return new Promise((resolve) => {
-    execFile(PYTHON, ["-B", "-m", ...args], options, (error, out) =>
-      resolve(error === null ? undefined : error.message + out),
-    );
-  });
-}
-
-it("finds no lint or type error in the example", async () => {
-  expect(await findFailure("flake8", "--jobs=1")).toBeUndefined();
-  expect(await findFailure("mypy", "--cache-dir", join(ROOT, ".build/mypy"), ".")).toBeUndefined();
+it("finds no lint, format or type error", async () => {
+  const ruff = join(dirname(OLDEST_PYTHON), "ruff");
+  for (const folder of [PACKAGE, python.example]) {
+    await python.run(folder, ["check", "--no-cache"], ruff);
+    await python.run(folder, ["format", "--no-cache", "--diff"], ruff);
+  }
+  expect(await python.run(PACKAGE, [...MYPY, "src", "tests"])).toMatch(/^Success/);
+  expect(await python.run(python.example, [...MYPY, "."])).toMatch(/^Success/);
 });
 
-it("passes the example's own tests", async () => {
-  expect(await findFailure(...PYTEST)).toBeUndefined();
+it("passes the package's tests", async () => {
+  expect(await python.run(python.tests, PYTEST)).toMatch(/^\d+ passed/m);
 });
 
-it("passes the manual's test, and fails over with the manual's client", async () => {
-  const blocks = blocksOf("docs/how-to/python.md").map(({ text }) => text);
-  const file = join(directory, "test_manual.py");
-  writeFileSync(file, [...blocks, FAILOVER_TEST.trimStart()].join("\n\n\n"));
-  // E402 is about the imports of the second block.
-  expect(await findFailure("flake8", "--extend-ignore=E402", file)).toBeUndefined();
-  expect(await findFailure(...PYTEST, `${file}::test_month_end`, `${file}::test_failover`)).toBeUndefined();
+it("passes the example's tests, and runs the manual's code", async () => {
+  const app = readFileSync(join(python.example, "app.py"), "utf8").trim();
+  const blocks = blocksOf("docs/how-to/python.md")
+    .filter(({ language }) => language === "python")
+    .map(({ text }) => text.trim());
+  expect(blocks).toContain(app);
+  const others = blocks.filter((text) => text !== app);
+  const tests = others.filter((text) => text.includes("def test_"));
+  const script = others.filter((text) => !tests.includes(text)).join("\n");
+  const scriptTest = `def test_script(raftally_node):\n    exec(${JSON.stringify(script)}, {})`;
+  writeFileSync(join(python.example, "test_manual.py"), [...tests, scriptTest].join("\n"));
+  expect(await python.run(python.example, PYTEST)).toMatch(/^\d+ passed/m);
 });

@@ -1,0 +1,107 @@
+"""Sends the middleware's checks, and tells an outage from an overload or a blocked event loop."""
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable
+from typing import Any
+
+from ._client import AsyncClient
+from ._errors import OutcomeUnknown, RaftallyError, Refused
+from .types import LimitResult
+
+log = logging.getLogger("raftally")
+
+# The circuit breaker opens after this many failures in a row. A check is also tried this often at most.
+FAILURES_MAX = 3
+EXTENDED_TIMEOUT_SECONDS_MAX = 2.5
+# An overload is assumed to last for a pause and this many timeouts, in which a probe can show an outage.
+OVERLOAD_TIMEOUTS = 8
+# This many checks at once can all time out at a healthy cluster.
+BURST_CHECKS_MIN = 32
+TICK_SECONDS = 0.01
+
+
+def is_outage(error: RaftallyError) -> bool:
+    """Any other error proves that the cluster responds, or that the client is misconfigured."""
+    return error.code == "DISK_FULL" if isinstance(error, Refused) else not error.misconfigured
+
+
+class Checker:
+    def __init__(self, client: AsyncClient, timeout: float, pause: float) -> None:
+        self._client, self._timeout, self._pause = client, timeout, pause
+        self._failures = self._in_flight = self._results = 0
+        self._failed_at = self._probe_at = self._overloaded_until = 0.0
+        # The time for which the event loop has been blocked. Timers then fire before responses are read.
+        self._stalled = self._ticked_at = 0.0
+        self._timer: asyncio.TimerHandle | None = None
+
+    @property
+    def is_open(self) -> bool:
+        return self._failures >= FAILURES_MAX
+
+    @property
+    def is_paused(self) -> bool:
+        """While the breaker is open, only one check at a time runs, as a probe."""
+        return self.is_open and time.monotonic() < self._probe_at
+
+    @property
+    def is_overloaded(self) -> bool:
+        return time.monotonic() < self._overloaded_until
+
+    async def check(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
+        """Returns None in an outage. If the check may have counted, `fields` gets its idempotency key."""
+        self._in_flight += 1
+        if self._in_flight == 1:
+            self._ticked_at = time.monotonic()
+            self._tick()
+        try:
+            return await self._repeat(fields, is_flood)
+        finally:
+            self._in_flight -= 1
+            if self._in_flight == 0 and self._timer is not None:
+                self._timer.cancel()
+
+    async def _repeat(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
+        results_before, stalled = self._results, 0.0
+        for attempt in range(1, FAILURES_MAX + 1):
+            if self.is_paused:
+                break
+            start, stalled_before = time.monotonic(), self._measure_stalls()
+            timeout = max(
+                self._timeout, min(attempt * self._timeout + 4 * stalled, EXTENDED_TIMEOUT_SECONDS_MAX)
+            )
+            if self.is_open:
+                self._probe_at = start + timeout + self._pause
+            try:
+                result = await self._client.limit(**fields, timeout=timeout)
+            except RaftallyError as error:
+                if not is_outage(error):
+                    self._failures = 0
+                    raise
+                log.error("a rate limit check failed: %s", error)
+                if isinstance(error, OutcomeUnknown):
+                    fields["idempotency_key"] = error.idempotency_key
+                now, stalled = time.monotonic(), self._measure_stalls() - stalled_before
+                is_busy = self._results > results_before or self._in_flight >= BURST_CHECKS_MIN
+                if is_busy or error.code == "TOO_MANY_REQUESTS":
+                    self._overloaded_until = now + self._pause + OVERLOAD_TIMEOUTS * self._timeout
+                if stalled > timeout / 4 and attempt < FAILURES_MAX:
+                    continue
+                # Checks that overlap a counted failure belong to the same stall of the cluster.
+                if start >= self._failed_at:
+                    self._failures, self._failed_at = self._failures + 1, now
+                self._probe_at = now + self._pause
+                if not is_flood():
+                    break
+            else:
+                self._failures, self._results = 0, self._results + 1
+                return result
+        return None
+
+    def _measure_stalls(self) -> float:
+        return self._stalled + max(0, time.monotonic() - self._ticked_at - 2 * TICK_SECONDS)
+
+    def _tick(self) -> None:
+        self._stalled, self._ticked_at = self._measure_stalls(), time.monotonic()
+        self._timer = asyncio.get_running_loop().call_later(TICK_SECONDS, self._tick)

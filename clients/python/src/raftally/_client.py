@@ -1,0 +1,231 @@
+"""The two clients, which perform the steps of a call with threads or with asyncio."""
+
+import asyncio
+import os
+import re
+import ssl
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing
+from datetime import timedelta
+from typing import Any, ParamSpec, TypeVar, cast
+
+import anyio
+import httpx
+from typing_extensions import Self
+
+from ._operations import Operations
+from ._reservation import AsyncReservation, Reservation
+from ._retries import Caller, Reply, Send, Steps
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Page = TypeVar("Page", bound=Mapping[str, Any])
+
+# Further requests of an `AsyncClient` wait for a connection.
+IN_FLIGHT_MAX = 32
+
+
+class BaseClient(Operations):
+    def __init__(
+        self,
+        urls: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        timeout: float = 10,
+        attempt_timeout: float = 1.5,
+        ca: str | os.PathLike[str] | None = None,
+        transport: httpx.BaseTransport | httpx.AsyncBaseTransport | None = None,
+    ) -> None:
+        """The defaults of `urls` and `token` are RAFTALLY_URL and RAFTALLY_TOKEN. Timeouts are in seconds."""
+        if urls is None:
+            urls = os.environ.get("RAFTALLY_URL") or "http://127.0.0.1:4000"
+        bases = [url.strip().rstrip("/") for url in (urls.split(",") if isinstance(urls, str) else urls)]
+        if not bases or not all(re.fullmatch(r"https?://[^\s/?#@]+[^\s?#]*", url) for url in bases):
+            raise ValueError("urls must be http or https URLs without a query")
+        if any(httpx.URL(url).userinfo for url in bases):
+            raise ValueError("urls must not contain credentials; pass a token instead")
+        token = (os.environ.get("RAFTALLY_TOKEN", "") if token is None else token).strip()
+        if not re.fullmatch("[!-~]*", token):
+            raise ValueError("a token consists of printable ASCII characters, without spaces")
+        if not (timeout > 0 and attempt_timeout > 0):
+            raise ValueError("timeouts must be positive")
+        self._caller, self._timeout, self._attempt_timeout = Caller(bases), timeout, attempt_timeout
+        # httpx drops Authorization on a redirect to another host or port, so followers forward instead.
+        headers = {"Accept": "application/json", "Prefer": "forward"}
+        self._open(
+            headers={**headers, "Authorization": f"Bearer {token}"} if token else headers,
+            verify=httpx.create_ssl_context() if ca is None else ssl.create_default_context(cafile=ca),
+            limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
+            transport=transport,
+        )
+
+    def _open(self, **settings: Any) -> None:
+        raise NotImplementedError
+
+
+def find_cursor(page: Mapping[str, Any]) -> Any:
+    return page.get("cursor") if page.get("more") else page.get("next")
+
+
+class Client(BaseClient):
+    """Create one client for the process. Threads can share it."""
+
+    def _open(self, **settings: Any) -> None:
+        self._http = httpx.Client(**settings)
+
+    def reserve(
+        self,
+        subject: str | int,
+        costs: Mapping[str, int],
+        *,
+        hold: str | timedelta = "1m",
+        event: str | None = None,
+        label: str | None = None,
+    ) -> AbstractContextManager[Reservation]:
+        """Reserves the cost in each policy for a `with` block, or raises `LimitExceeded`."""
+        return Reservation(self, subject, costs, hold, event, label)._keep()
+
+    def pages(self, read: Callable[P, Page], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[Page]:
+        """Iterates over the pages of a method, as in `client.pages(client.usage, "tokens")`."""
+        while True:
+            yield (page := read(*args, **kwargs))
+            if (cursor := find_cursor(page)) is None:
+                return
+            kwargs["cursor"] = cursor
+
+    def close(self) -> None:
+        self._http.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _run(self, steps: Steps[T]) -> T:
+        with closing(steps):
+            try:
+                step = next(steps)
+                while True:
+                    if isinstance(step, Send):
+                        step = steps.send(self._send(step))
+                    else:
+                        time.sleep(step)
+                        step = next(steps)
+            except StopIteration as end:
+                return cast(T, end.value)
+
+    def _send(self, step: Send) -> Reply:
+        call = step.call
+        try:
+            return self._http.request(
+                call.method, step.url, content=call.body, headers=call.headers, timeout=step.timeout
+            )
+        except httpx.RequestError as error:
+            return error
+
+
+class Pool:
+    """The connections and tasks of one event loop. A test client may start a new loop for each request."""
+
+    def __init__(self) -> None:
+        # httpx needs quadratic time to manage many connections, so each request in flight has its own client.
+        self.idle: list[httpx.AsyncClient] = []
+        self.room = asyncio.Semaphore(IN_FLIGHT_MAX)
+        self.tasks: set[asyncio.Task[Any]] = set()
+
+
+class AsyncClient(BaseClient):
+    """The client for asyncio. A write whose task is cancelled may still be applied."""
+
+    _is_async = True
+
+    def _open(self, **settings: Any) -> None:
+        self._settings = settings
+        self._pools: dict[asyncio.AbstractEventLoop, Pool] = {}
+
+    def reserve(
+        self,
+        subject: str | int,
+        costs: Mapping[str, int],
+        *,
+        hold: str | timedelta = "1m",
+        event: str | None = None,
+        label: str | None = None,
+    ) -> AbstractAsyncContextManager[AsyncReservation]:
+        """Reserves the cost in each policy for an `async with` block, or raises `LimitExceeded`."""
+        return AsyncReservation(self, subject, costs, hold, event, label)._keep()
+
+    async def pages(
+        self, read: Callable[P, Awaitable[Page]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncIterator[Page]:
+        """Iterates over the pages of a method, as in `client.pages(client.usage, "tokens")`."""
+        while True:
+            yield (page := await read(*args, **kwargs))
+            if (cursor := find_cursor(page)) is None:
+                return
+            kwargs["cursor"] = cursor
+
+    async def aclose(self) -> None:
+        """Waits until cancelled tasks have freed their holds, and closes the connections."""
+        pool = self._find_pool()
+        while pool.tasks:
+            await asyncio.wait(pool.tasks)
+        self._pools.pop(asyncio.get_running_loop(), None)
+        for http in pool.idle:
+            await http.aclose()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    def _find_pool(self) -> Pool:
+        loop = asyncio.get_running_loop()
+        if loop not in self._pools:
+            for closed in [other for other in list(self._pools) if other.is_closed()]:
+                self._pools.pop(closed, None)
+            self._pools[loop] = Pool()
+        return self._pools[loop]
+
+    def _spawn(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Starts work that outlives the cancellation of its caller."""
+        task, tasks = asyncio.create_task(work), self._find_pool().tasks
+        tasks.add(task)
+        task.add_done_callback(tasks.discard)
+        return task
+
+    async def _run(self, steps: Steps[T]) -> T:
+        with closing(steps):
+            try:
+                step = next(steps)
+                while True:
+                    if isinstance(step, Send):
+                        step = steps.send(await self._send(step))
+                    else:
+                        await asyncio.sleep(step)
+                        step = next(steps)
+            except StopIteration as end:
+                return cast(T, end.value)
+
+    async def _send(self, step: Send) -> Reply:
+        pool, call, start = self._find_pool(), step.call, time.monotonic()
+        try:
+            # The rest of the time is for the response, so that a queue does not cause unknown outcomes.
+            with anyio.fail_after(step.timeout / 2):
+                await pool.room.acquire()
+        except TimeoutError:
+            return httpx.PoolTimeout(f"{IN_FLIGHT_MAX} other requests are in flight")
+        http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
+        try:
+            timeout = max(step.timeout / 2, step.timeout - (time.monotonic() - start))
+            return await http.request(
+                call.method, step.url, content=call.body, headers=call.headers, timeout=timeout
+            )
+        except httpx.RequestError as error:
+            return error
+        finally:
+            pool.idle.append(http)
+            pool.room.release()

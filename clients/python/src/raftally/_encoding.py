@@ -1,0 +1,66 @@
+"""Turns arguments into the parts of a request."""
+
+import json
+import re
+from collections.abc import Mapping
+from datetime import date, timedelta
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from ._errors import Refused
+
+UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
+DURATION_PART = r"([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d|w)"
+
+
+def format_path(template: str, *segments: str | int) -> str:
+    for segment in segments:
+        # None must not become the key "None", and httpx resolves dot segments.
+        if not isinstance(segment, str | int) or segment in ("", ".", ".."):
+            raise Refused("INVALID_KEY", f"{segment!r} cannot be a key, a name or an ID")
+    return template.format(*(quote(s if isinstance(s, str) else str(s), safe="") for s in segments))
+
+
+def format_value(value: object) -> Any:
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, timedelta):
+        # A number in a duration has at most nine digits.
+        return f"{value.days}d{value.seconds * 1000 + value.microseconds // 1000}ms"
+    if isinstance(value, Mapping):
+        return dict(value)
+    raise TypeError(f"a request cannot contain a value of the type {type(value).__name__}")
+
+
+def rename_fields(fields: Mapping[str, object]) -> dict[str, object]:
+    """Turns `as_of` into `asOf`, and `from_` into `from`."""
+    return {re.sub("_(.?)", lambda match: match[1].upper(), name): value for name, value in fields.items()}
+
+
+def format_body(fields: Mapping[str, object]) -> str:
+    return json.dumps(rename_fields(fields), default=format_value, separators=(",", ":"))
+
+
+def format_query(fields: Mapping[str, object]) -> str:
+    pairs = [
+        (name, value if isinstance(value, str | int) else format_value(value))
+        for name, value in rename_fields(fields).items()
+        if value is not None
+    ]
+    return f"?{urlencode(pairs)}" if pairs else ""
+
+
+def quote_idempotency_key(key: str) -> str:
+    """Returns a quoted string (RFC 8941), so that a key may itself start with a quote."""
+    if not re.fullmatch("[ -~]{1,255}", key) or key != key.strip():
+        detail = "an idempotency key must be 1 to 255 printable ASCII characters, without spaces at its ends"
+        raise Refused("INVALID_HEADER", detail)
+    return json.dumps(key)
+
+
+def parse_seconds(duration: str | timedelta) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    if not isinstance(duration, str) or not re.fullmatch(f"(?:{DURATION_PART})+", duration):
+        raise ValueError(f'{duration!r} is neither a timedelta nor a duration such as "5m"')
+    return sum(float(amount) * UNIT_SECONDS[unit] for amount, unit in re.findall(DURATION_PART, duration))

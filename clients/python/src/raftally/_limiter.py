@@ -1,0 +1,278 @@
+"""Decides whether to serve a request, for the middleware and the FastAPI dependency.
+
+A flood must not pass for an outage. So the requests of a subject wait in its lane while it has a check in
+flight. Those that fit the last result then share one check, and one refusal answers the others.
+"""
+
+import asyncio
+import functools
+import inspect
+import ipaddress
+import logging
+import math
+from collections import OrderedDict
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any, Generic, Literal, TypeVar
+
+from typing_extensions import TypedDict, Unpack
+
+from ._allowance import Allowance
+from ._checks import Checker
+from ._client import AsyncClient
+from ._errors import RaftallyError
+from ._results import find_room, format_headers, is_concurrent, list_verdicts
+from .types import Limit, LimitResult
+
+R = TypeVar("R")
+T = TypeVar("T")
+FromRequest = Callable[[R], T | Awaitable[T]]
+Subject = str | int | None
+log = logging.getLogger("raftally")
+
+COST_MAX = 2**63 - 1
+REMEMBERED_SUBJECTS_MAX = 20_000
+SLOT_CHECKS_MAX = 16
+FLOOD_REQUESTS_MIN = 32
+# The cluster holds a slot for 60 s, so the slot survives one failed renewal.
+RENEW_SECONDS = 20
+
+
+class Options(TypedDict, Generic[R], total=False):
+    cost: int | FromRequest[R, int]
+    skip: FromRequest[R, bool]
+    fail: Literal["open", "closed", "local"]
+    timeout: float
+    pause: float
+
+
+@dataclass
+class Decision:
+    # None if the request is served.
+    status: int | None = None
+    headers: dict[str, str] = field(default_factory=dict)
+    # Frees the request's slot.
+    end: Callable[[], asyncio.Task[None] | None] = lambda: None
+
+
+@dataclass(eq=False)
+class Waiter:
+    cost: int
+    decision: asyncio.Future[Decision]
+
+
+@dataclass
+class Lane:
+    policies: tuple[str, ...]
+    subject: str
+    waiters: list[Waiter]
+    last: Allowance | None = None
+    # The cost that fits after the last result, or -1 if the next check is for a single request.
+    room: float = -1
+    is_flooded: bool = False
+
+
+def list_undecided(waiters: list[Waiter]) -> list[Waiter]:
+    return [waiter for waiter in waiters if not waiter.decision.done()]
+
+
+def find_network(subject: str) -> str:
+    """Returns what a policy with `subjects="ip"` counts."""
+    with suppress(ValueError):
+        address = ipaddress.IPv6Address(subject)
+        return str(address.ipv4_mapped or ipaddress.IPv6Network((int(address), 64), strict=False))
+    return subject
+
+
+async def evaluate(option: Any, request: object) -> Any:
+    value = option(request) if callable(option) else option
+    return await value if inspect.isawaitable(value) else value
+
+
+class Limiter(Generic[R]):
+    def __init__(
+        self,
+        client: AsyncClient,
+        policy: str | Sequence[str] | FromRequest[R, str | Sequence[str]],
+        **options: Unpack[Options[R]],
+    ) -> None:
+        if not isinstance(client, AsyncClient):
+            raise TypeError("a rate limit needs an AsyncClient")
+        if unknown := options.keys() - Options.__optional_keys__:
+            raise TypeError(f"unknown options: {', '.join(unknown)}")
+        self._client, self._policy, self._options = client, policy, options
+        self._fail, self._pause = options.get("fail", "open"), options.get("pause", 1)
+        if self._fail not in ("open", "closed", "local"):
+            raise ValueError('fail must be "open", "closed" or "local"')
+        timeout = options.get("timeout", 0.25)
+        if not (timeout > 0 and self._pause > 0):
+            raise ValueError("timeout and pause must be positive")
+        self._checker = Checker(client, timeout, self._pause)
+        self._lanes: dict[int, Lane] = {}
+        self._remembered: OrderedDict[int, Allowance] = OrderedDict()
+        self._ip_policies: set[str] = set()
+        self._concurrent_policies: set[str] = set()
+
+    @asynccontextmanager
+    async def admit(self, request: R, subject: FromRequest[R, Subject]) -> AsyncIterator[Decision]:
+        """Holds the request's slot during the block. An error of configuration never fails open."""
+        if await evaluate(self._options.get("skip"), request):
+            yield Decision()
+            return
+        names = await evaluate(self._policy, request)
+        cost = await evaluate(self._options.get("cost", 1), request)
+        who = await evaluate(subject, request)
+        # A cost often comes from the request, and a visitor must not be able to refund earlier requests.
+        if not isinstance(cost, int) or not 0 <= cost <= COST_MAX:
+            raise ValueError("cost must be a 64-bit integer, 0 or more")
+        if not isinstance(who, str | int | None):
+            raise TypeError(f"a subject must be a string or an integer, not {type(who).__name__}")
+        policies = (names,) if isinstance(names, str) else tuple(names)
+        text = who if isinstance(who, str) else "" if who is None else str(who)
+        decision: asyncio.Future[Decision] = asyncio.get_running_loop().create_future()
+        self._enqueue(Lane(policies, text or "-", [Waiter(cost, decision)]))
+        try:
+            yield await decision
+        finally:
+            if not decision.cancelled() and not decision.exception() and (ending := decision.result().end()):
+                await asyncio.shield(ending)
+
+    def _find_key(self, lane: Lane) -> int:
+        """A hash keeps long subjects out of memory. The addresses of one network share a lane."""
+        is_ip = self._ip_policies.issuperset(lane.policies)
+        return hash((lane.policies, find_network(lane.subject) if is_ip else lane.subject))
+
+    def _enqueue(self, lane: Lane) -> None:
+        key = hash((self._find_key(lane), asyncio.get_running_loop()))
+        if self._checker.is_paused:
+            self._decide_locally(lane, lane.waiters)
+        elif known := self._lanes.get(key):
+            known.waiters += lane.waiters
+            known.is_flooded |= len(known.waiters) >= FLOOD_REQUESTS_MIN
+        else:
+            self._lanes[key] = lane
+            self._client._spawn(self._drain(key, lane))
+
+    async def _drain(self, key: int, lane: Lane) -> None:
+        try:
+            while lane.waiters:
+                # Later requests wait for the next batch, so that cheap requests cannot starve a costly one.
+                batch, lane.waiters = lane.waiters, []
+                await self._decide(lane, batch)
+        finally:
+            del self._lanes[key]
+
+    async def _decide(self, lane: Lane, batch: list[Waiter]) -> None:
+        while batch := list_undecided(batch):
+            fitting, room = [], min(lane.room, COST_MAX)
+            for waiter in batch:
+                if waiter.cost <= room:
+                    fitting.append(waiter)
+                    room -= waiter.cost
+            if not fitting:
+                await self._check(lane, [min(batch, key=lambda waiter: waiter.cost)], batch)
+            elif self._concurrent_policies.isdisjoint(lane.policies):
+                await self._check(lane, fitting, fitting)
+            else:
+                # A shared slot would stay taken until the last of its requests ends.
+                await asyncio.gather(*(self._check(lane, [w], [w]) for w in fitting[:SLOT_CHECKS_MAX]))
+
+    async def _check(self, lane: Lane, group: list[Waiter], affected: list[Waiter]) -> None:
+        """Counts the requests of `group`. A refusal or a failure applies to all `affected` requests."""
+        cost = sum(waiter.cost for waiter in group)
+        fields = {"subject": lane.subject, "cost": cost, "limits": [{"policy": p} for p in lane.policies]}
+        try:
+            result = await self._checker.check(fields, lambda: lane.is_flooded)
+        except Exception as error:
+            for waiter in list_undecided(affected):
+                waiter.decision.set_exception(error)
+            return
+        if result is None:
+            is_served = self._decide_locally(lane, affected)
+            slots = self._concurrent_policies.intersection(lane.policies)
+            # The repeat counts in the other limits too, which is right only if the request is served.
+            if "idempotency_key" in fields and slots and (is_served or slots == set(lane.policies)):
+                self._client._spawn(self._free_lost_slot(lane, fields))
+            return
+        self._remember(lane, result)
+        decision = Decision(None if result["allowed"] else 429, format_headers(lane.policies, result))
+        if not result["allowed"] and len(group) > 1:
+            # Another process has taken some of the room, but a part of the group may still fit.
+            lane.room = -1
+            return
+        waiters = list_undecided(group if result["allowed"] else affected)
+        if "slot" in result:
+            decision.end = self._keep_slot(lane, result["slot"]["id"])
+        if not waiters:
+            decision.end()
+        for waiter in waiters:
+            waiter.decision.set_result(decision)
+
+    def _remember(self, lane: Lane, result: LimitResult) -> None:
+        verdicts = list_verdicts(result)
+        lane.last, lane.room = Allowance(result), min(map(find_room, verdicts))
+        for policy, verdict in zip(lane.policies, verdicts, strict=True):
+            if is_concurrent(verdict):
+                self._concurrent_policies.add(policy)
+            if "network" in verdict:
+                self._ip_policies.add(policy)
+            elif policy in self._ip_policies and find_network(lane.subject) != lane.subject:
+                self._ip_policies.remove(policy)
+        if self._fail != "closed":
+            key = self._find_key(lane)
+            self._remembered[key] = lane.last
+            self._remembered.move_to_end(key)
+            if len(self._remembered) > REMEMBERED_SUBJECTS_MAX:
+                self._remembered.popitem(last=False)
+
+    def _decide_locally(self, lane: Lane, waiters: list[Waiter]) -> bool:
+        """Returns whether any request is served."""
+        # Visitors can cause a flood or an overload, and must not turn the limit off that way.
+        is_flood = lane.is_flooded and not self._checker.is_open
+        is_local = self._fail == "local" or self._checker.is_overloaded
+        allowance = self._remembered.get(self._find_key(lane)) if is_local else None
+        allowance = allowance or (lane.last if is_flood else None)
+        is_served = False
+        for waiter in list_undecided(waiters):
+            if self._fail == "closed" or (is_flood and allowance is None):
+                decision = Decision(503, {"Retry-After": str(math.ceil(self._pause))})
+            elif allowance is None:
+                decision = Decision()
+            elif refusal := allowance.spend(waiter.cost):
+                decision = Decision(429, format_headers(lane.policies, refusal))
+            else:
+                decision = Decision(end=functools.partial(allowance.finish, waiter.cost))
+            is_served |= decision.status is None
+            waiter.decision.set_result(decision)
+        return is_served
+
+    async def _change_slot(self, lane: Lane, event: str, **change: Any) -> bool:
+        """Returns false if the slot has expired."""
+        limits: list[Limit] = [{"policy": p} for p in lane.policies if p in self._concurrent_policies]
+        try:
+            await self._client.limit(subject=lane.subject, limits=limits, event=event, **change)
+        except RaftallyError as error:
+            log.error("cannot renew or free a slot: %s", error)
+            return error.code != "HOLD_NOT_FOUND"
+        return True
+
+    def _keep_slot(self, lane: Lane, event: str) -> Callable[[], asyncio.Task[Any]]:
+        async def renew() -> None:
+            is_held = True
+            while is_held:
+                await asyncio.sleep(RENEW_SECONDS)
+                is_held = await self._change_slot(lane, event, renew=True, hold="60s")
+
+        def end() -> asyncio.Task[Any]:
+            renewing.cancel()
+            return self._client._spawn(self._change_slot(lane, event, release=True))
+
+        renewing = asyncio.create_task(renew())
+        return end
+
+    async def _free_lost_slot(self, lane: Lane, fields: dict[str, Any]) -> None:
+        """A check without a response may have taken a slot. Only its repeat reveals the slot's ID."""
+        with suppress(RaftallyError):
+            if slot := (await self._client.limit(**fields)).get("slot"):
+                await self._change_slot(lane, slot["id"], release=True)

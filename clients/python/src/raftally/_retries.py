@@ -1,0 +1,152 @@
+"""Carries out one call: picks nodes, retries, and stops at the deadline. The clients do the I/O."""
+
+import random
+import time
+from collections import deque
+from collections.abc import Generator, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import httpx
+
+from ._codes import FINAL, PERMANENT, RETRYABLE
+from ._errors import OutcomeUnknown, Refused, Unavailable
+
+# With less time left, another attempt would probably turn "not applied" into "unknown".
+LAST_ATTEMPT_SECONDS_MIN = 0.1
+# The cluster forgets an idempotency key after ten minutes, so a later retry could count twice.
+KEY_SECONDS_MAX = 540
+UNKNOWN_KEYS_MAX = 10_000
+NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+
+@dataclass
+class Call:
+    method: str
+    path: str
+    body: str | None
+    headers: dict[str, str]
+    required_fields: frozenset[str]
+    is_write: bool
+    idempotency_key: str | None
+    timeout: float
+    attempt_timeout: float
+
+
+@dataclass
+class Send:
+    call: Call
+    url: str
+    timeout: float
+
+
+T = TypeVar("T")
+Reply = httpx.Response | httpx.RequestError
+# Yields a request and receives its `Reply`, or yields the seconds to sleep.
+Steps = Generator[Send | float, Any, T]
+
+
+@dataclass
+class Failure:
+    code: str
+    detail: str
+    may_have_counted: bool
+    is_retryable: bool
+    retry_after: float = 0
+    misconfigured: bool = False
+    problem: Any = None
+
+
+def classify(call: Call, reply: Reply) -> dict[str, Any] | Failure:
+    if isinstance(reply, httpx.RequestError):
+        is_untrusted = "CERTIFICATE_VERIFY_FAILED" in str(reply) or "WRONG_VERSION_NUMBER" in str(reply)
+        was_sent = not isinstance(reply, NEVER_SENT)
+        return Failure("UNREACHABLE", repr(reply), was_sent, not is_untrusted, misconfigured=is_untrusted)
+    try:
+        body = reply.json()
+    except ValueError:
+        body = None
+    status = reply.status_code
+    if reply.is_success and isinstance(body, dict) and call.required_fields <= body.keys():
+        return body
+    is_transient = status >= 500 or status in (408, 425, 429)
+    if reply.is_success or not isinstance(body, dict) or not {"code", "outcome"} <= body.keys():
+        # A proxy such as Traefik responds with 404 while no node is running.
+        is_wrong = not is_transient and status != 404
+        detail = f"status {status}, but not a response of Raftally"
+        return Failure("UNEXPECTED_ANSWER", detail, True, is_transient, misconfigured=is_wrong)
+    code = body["code"]
+    # A node sends 408 on a connection that has stayed unused.
+    is_retryable = code in RETRYABLE or status == 408 or (is_transient and code not in PERMANENT)
+    is_unknown, wait = body["outcome"] != "not-applied", body.get("retryAfterMs", 0) / 1000
+    return Failure(code, body.get("detail", ""), is_unknown, is_retryable, wait, problem=body)
+
+
+class Caller:
+    """Each call starts at the node that responded last. Threads can share an instance."""
+
+    def __init__(self, urls: Sequence[str]) -> None:
+        self._urls = urls
+        self._preferred = 0
+        self._unknown_keys: deque[str | None] = deque(maxlen=UNKNOWN_KEYS_MAX)
+
+    def run(self, call: Call) -> Steps[Any]:
+        if call.idempotency_key is not None and call.idempotency_key in self._unknown_keys:
+            call.headers["Raftally-Retry"] = "true"
+        try:
+            return (yield from self._try_nodes(call))
+        except (OutcomeUnknown, GeneratorExit):
+            # The program may repeat a call that has failed or was cancelled.
+            self._unknown_keys.append(call.idempotency_key)
+            raise
+
+    def _try_nodes(self, call: Call) -> Steps[Any]:
+        now = time.monotonic()
+        deadline = now + call.timeout
+        failures: dict[str, Failure] = {}
+        is_unknown = False
+        backoff = 1
+        while True:
+            first, count = self._preferred, len(self._urls)
+            round_failures = []
+            for node in [*range(first, count), *range(first)]:
+                now, url = time.monotonic() if failures else now, self._urls[node]
+                needed = min(LAST_ATTEMPT_SECONDS_MIN, call.timeout / 4) if call.is_write else 0
+                if deadline - now <= (needed if failures and not is_unknown else 0):
+                    break
+                timeout = min(deadline - now, call.attempt_timeout * backoff)
+                result = classify(call, (yield Send(call, url + call.path, timeout)))
+                if not isinstance(result, Failure):
+                    self._preferred = node
+                    return result
+                if result.problem and not result.may_have_counted and not result.is_retryable:
+                    if is_unknown and result.code not in FINAL:
+                        detail = f"an earlier attempt may have counted before this refusal: {result.detail}"
+                        raise OutcomeUnknown(detail, call.idempotency_key)
+                    raise Refused(result.code, result.detail, result.problem)
+                if call.is_write and result.may_have_counted:
+                    is_unknown = True
+                    if call.idempotency_key is not None:
+                        # This makes a refusal final, so that a delayed attempt cannot count after it.
+                        call.headers["Raftally-Retry"] = "true"
+                        deadline = min(deadline, now + KEY_SECONDS_MAX)
+                if self._preferred == node:
+                    self._preferred = (node + 1) % count
+                failures.pop(url, None)
+                failures[url] = result
+                round_failures.append(result)
+            jittered = min(0.05 * backoff, 1) * random.uniform(0.5, 1)
+            pause = max([jittered, *(failure.retry_after for failure in round_failures)])
+            if time.monotonic() + pause >= deadline or not any(f.is_retryable for f in round_failures):
+                raise describe_failures(call, failures, is_unknown)
+            yield pause
+            backoff = min(2 * backoff, 256)
+
+
+def describe_failures(call: Call, failures: dict[str, Failure], is_unknown: bool) -> Exception:
+    last = next(reversed(failures.values()), Failure("UNREACHABLE", "", False, False))
+    detail = "; ".join(f"{url}: {failure.detail}" for url, failure in failures.items())
+    detail = detail or "the deadline had passed before the first attempt"
+    error = OutcomeUnknown(detail, call.idempotency_key) if is_unknown else Unavailable(last.code, detail)
+    error.misconfigured = last.misconfigured
+    return error

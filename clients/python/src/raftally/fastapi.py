@@ -1,0 +1,62 @@
+"""A rate limit as a FastAPI dependency, and responses for the errors of the client."""
+
+import logging
+from collections.abc import AsyncIterator, Sequence
+from typing import Annotated, Any
+
+from fastapi import Depends, HTTPException, Request, Response, params
+from fastapi.responses import JSONResponse
+from typing_extensions import Unpack
+
+from ._client import AsyncClient
+from ._errors import LimitExceeded, OutcomeUnknown, Unavailable
+from ._limiter import FromRequest, Limiter, Options, Subject, evaluate
+
+__all__ = ["EXCEPTION_HANDLERS", "rate_limit"]
+
+log = logging.getLogger("raftally")
+
+
+def rate_limit(
+    client: AsyncClient,
+    *,
+    policy: str | Sequence[str] | FromRequest[Request, str | Sequence[str]],
+    subject: params.Depends | FromRequest[Request, Subject],
+    **options: Unpack[Options[Request]],
+) -> Any:
+    """Returns an item for `dependencies=[…]`. `subject` is a function of the request, or `Depends(…)`."""
+    if not (isinstance(subject, params.Depends) or callable(subject)):
+        raise TypeError("subject must be a function of the request, or Depends(…)")
+    limiter = Limiter(client, policy, **options)
+
+    async def find_subject(request: Request) -> Any:
+        return await evaluate(subject, request)
+
+    source = subject if isinstance(subject, params.Depends) else Depends(find_subject)
+
+    async def check(request: Request, response: Response, who: Annotated[Any, source]) -> AsyncIterator[None]:
+        async with limiter.admit(request, lambda _: who) as decision:
+            if decision.status is not None:
+                raise HTTPException(decision.status, headers=decision.headers)
+            for name, value in decision.headers.items():
+                response.headers.append(name, value)
+            yield
+
+    return Depends(check)
+
+
+async def refuse(_: Request, error: LimitExceeded) -> Response:
+    return JSONResponse({"detail": "Too Many Requests", "policy": error.policy}, 429, error.headers)
+
+
+async def report_outage(_: Request, error: Exception) -> Response:
+    log.error("a call failed: %s", error)
+    return JSONResponse({"detail": "Service Unavailable"}, 503, {"Retry-After": "1"})
+
+
+EXCEPTION_HANDLERS: dict[Any, Any] = {
+    LimitExceeded: refuse,
+    Unavailable: report_outage,
+    OutcomeUnknown: report_outage,
+}
+"""Pass these to `FastAPI(exception_handlers=…)`."""

@@ -1,0 +1,128 @@
+from datetime import date, datetime, timedelta, timezone
+from typing import Any
+
+import pytest
+from starlette.background import BackgroundTask
+from typing_extensions import assert_type
+
+from raftally import AsyncClient, Client, Refused
+from raftally.testing import Node
+from raftally.types import Incremented
+
+
+def test_counters(client: Client, name: str) -> None:
+    assert client.get(name) is None
+    revision = client.set(name, 2**63 - 2, if_revision=0)["revision"]
+    assert assert_type(client.increment(name), Incremented)["value"] == 2**63 - 1
+    for outdated in (0, revision):
+        with pytest.raises(Refused, match="REVISION_MISMATCH"):
+            client.set(name, 1, if_revision=outdated)
+    assert client.expire(name, timedelta(days=30))["expiresAt"].startswith("2100-02")
+    assert client.delete(name)["changed"]
+    numbers = client.allocate(name, 10)
+    assert (numbers["from"], numbers["to"]) == (1, 10)
+    client.increment(name, 3, per="day", at=datetime(2100, 1, 2, 23, tzinfo=timezone(timedelta(hours=-2))))
+    history = client.history(name, per="day", from_=date(2100, 1, 2), to=date(2100, 1, 3))
+    assert [period["value"] for period in history["periods"]] == [0, 3]
+
+
+def test_holds_and_batches(client: Client, name: str) -> None:
+    client.batch(
+        [{"op": "set", "key": name, "value": 10}, {"key": name, "by": -2, "event": "a", "hold": "1h"}]
+    )
+    client.increment(name, -3, event="b", hold=timedelta(hours=1))
+    assert client.resize(name, -4, event="a")["value"] == 3
+    assert client.holds(name)["held"] == -7
+    client.confirm(name, event="a")
+    assert client.release(name, event="b")["value"] == 6
+    assert [event["by"] for event in client.events(name)["events"]] == [-4]
+    with pytest.raises(Refused) as refusal:
+        client.batch([{"key": name}, {"key": name, "by": -8, "min": 0}])
+    assert refusal.value.problem and refusal.value.problem["position"] == 1
+    assert client.sum(prefix=name)["sum"] == 6
+
+
+def test_text_stays_text(client: Client, name: str) -> None:
+    keys = [f"{name}+ &{end}" for end in ("/../x", "?a=1#b", "%2F{}", "é😀")]
+    for key in keys:
+        assert client.increment(key, idempotency_key=f'"{keys.index(key)}\\{name}')["key"] == key
+    pages = list(client.pages(client.counters, prefix=f"{name}+ &", limit=3))
+    assert [row["key"] for page in pages for row in page["counters"]] == sorted(keys)
+    assert len(pages) == 2
+
+
+@pytest.mark.parametrize("key", ["", ".", "..", None])
+def test_refuses_keys_that_would_change_the_path(client: Client, key: Any) -> None:
+    with pytest.raises(Refused, match="INVALID_KEY"):
+        client.delete(key)
+
+
+@pytest.mark.parametrize(
+    "options", [{"maximum": 1}, {"by": 1.5}, {"idempotency_key": "a\nb"}, {"expires": datetime(2200, 1, 1)}]
+)
+def test_refuses_wrong_options(client: Client, name: str, options: Any) -> None:
+    with pytest.raises(Refused, match="INVALID_"):
+        client.increment(name, **options)
+    assert client.get(name) is None
+
+
+def test_limits(client: Client, name: str) -> None:
+    assert client.limit("api", name, cost=20, dry_run=True)["allowed"]
+    assert client.limit(subject=name, limits=[{"policy": "api", "cost": 20}, {"policy": "tokens"}])["allowed"]
+    assert not client.limit("api", name)["allowed"]
+    assert client.reset("api", name)["used"] == 0
+    client.update_override("api", name, max=5)
+    assert client.limit("api", name)["remaining"] == 4
+    client.update_override("api", name, max=None)
+    assert client.limit("api", name)["remaining"] == 18
+    assert client.limit(key=name, max=3, window=timedelta(minutes=1))["windowMs"] == 60_000
+
+
+def test_billing(node: Node, client: Client, name: str) -> None:
+    client.put_policy(name, max=10, per="hour", late_events="1m", notify_at=[50, 100])
+    client.put_plan(name, {name: {"max": 20, "maxOverage": 5}})
+    client.update_subject(name, plan=name, as_of="2100-01-01T00:00:00Z")
+    assert client.subject(name)["plan"] == name
+    client.grant(name, name, "order/1", 7)
+    client.grant(name, name, "order/2", 9)
+    client.void_grant(name, name, "order/2")
+    assert [grant["id"] for grant in client.grants(name, name)["grants"]] == ["order/1", "order/2"]
+    for status in ("counted", "duplicate"):
+        [result] = client.record(
+            [{"policy": name, "subject": name, "event": "a", "by": 30, "label": "large"}]
+        )
+        assert result["status"] == status
+    notices = [notice for page in client.pages(client.notices, limit=1) for notice in page["notices"]]
+    assert [notice.get("percent") for notice in notices if notice["policy"] == name] == [50, 100, None]
+
+    node.advance("62m")
+    [row] = client.usage(name, closed_from="2100-01-01T01:00:00+01:00", group_by="label")["usage"]
+    assert (row["included"], row["granted"], row["overage"]) == (20, 7, 3)
+    assert row["parts"] == [{"label": "large", "used": 30}]
+
+
+@pytest.mark.anyio
+async def test_async_client(aclient: AsyncClient, name: str) -> None:
+    assert await aclient.get(name) is None
+    await BackgroundTask(aclient.increment, name)()
+    assert (await aclient.delete(name))["changed"]
+    for key in "abc":
+        assert assert_type(await aclient.increment(name + key, 2), Incremented)["value"] == 2
+    assert [
+        len(page["counters"]) async for page in aclient.pages(aclient.counters, prefix=name, limit=2)
+    ] == [2, 1]
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"urls": "localhost:4000"},
+        {"urls": []},
+        {"urls": "http://a:b@localhost"},
+        {"token": "a\nb"},
+        {"timeout": 0},
+    ],
+)
+def test_refuses_wrong_settings(options: Any) -> None:
+    with pytest.raises(ValueError):
+        Client(**options)

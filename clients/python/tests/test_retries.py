@@ -1,0 +1,101 @@
+import pickle
+import time
+from typing import Any
+
+import httpx
+import pytest
+from faults import Forward, Script, deliver, lose_request, lose_response, refuse_connection, respond
+
+from raftally import Client, OutcomeUnknown, Refused, Unavailable
+from raftally.testing import Node
+
+
+@pytest.fixture(autouse=True)
+def pauses(monkeypatch: pytest.MonkeyPatch) -> list[float]:
+    """Time passes only in the client's pauses."""
+    slept: list[float] = []
+    monkeypatch.setattr(time, "sleep", slept.append)
+    monkeypatch.setattr(time, "monotonic", lambda: sum(slept))
+    return slept
+
+
+def connect(node: Node, script: Script) -> Client:
+    return Client(node.url, transport=script, timeout=60, attempt_timeout=30)
+
+
+def test_counts_once_through_lost_responses(node: Node, name: str) -> None:
+    script = Script(refuse_connection, lose_response, respond(504), lose_response, deliver)
+    assert connect(node, script).increment(name)["value"] == 1
+    assert ["Raftally-Retry" in request.headers for request in script.requests] == [False] * 2 + [True] * 3
+
+
+def test_stays_at_the_node_that_responded(node: Node, name: str) -> None:
+    script = Script(refuse_connection, deliver)
+    client = Client([node.url + "/down", node.url], transport=script, timeout=60, attempt_timeout=30)
+    assert [client.increment(name)["value"] for _ in range(2)] == [1, 2]
+    assert len(script.requests) == 3
+
+
+def test_a_delayed_attempt_cannot_count_after_a_refusal(node: Node, name: str) -> None:
+    delayed: list[Forward] = []
+
+    def delay(forward: Forward) -> httpx.Response:
+        delayed.append(forward)
+        return lose_request(forward)
+
+    node.client.limit("api", name, cost=20)
+    assert not connect(node, Script(delay, deliver)).limit("api", name)["allowed"]
+    node.client.reset("api", name)
+    delayed[0]().read()
+    assert node.client.limit("api", name)["used"] == 1
+
+
+def test_an_unknown_outcome_can_be_repeated(node: Node, name: str) -> None:
+    script = Script(lose_response, refuse_connection)
+    client = connect(node, script)
+    with pytest.raises(OutcomeUnknown) as unknown:
+        client.increment(name)
+    script.faults = [deliver]
+    key = pickle.loads(pickle.dumps(unknown.value)).idempotency_key
+    assert client.increment(name, idempotency_key=key)["value"] == 1
+    assert "Raftally-Retry" in script.requests[-1].headers
+
+
+@pytest.mark.parametrize(
+    ("faults", "error", "code"),
+    [
+        ([refuse_connection], Unavailable, "UNREACHABLE"),
+        ([respond(503, code="NO_LEADER", outcome="not-applied")], Unavailable, "NO_LEADER"),
+        ([respond(503, code="NEW", outcome="not-applied")], Unavailable, "NEW"),
+        ([respond(507, code="DISK_FULL", outcome="not-applied")], Refused, "DISK_FULL"),
+        ([respond(409, code="NEW", outcome="new")], OutcomeUnknown, "OUTCOME_UNKNOWN"),
+        ([respond(200, hello="world")], OutcomeUnknown, "OUTCOME_UNKNOWN"),
+        ([lose_request, deliver], Refused, "LIMIT_REACHED"),
+        (
+            [lose_request, respond(401, code="TOKEN_REQUIRED", outcome="not-applied")],
+            OutcomeUnknown,
+            "OUTCOME_UNKNOWN",
+        ),
+    ],
+)
+def test_errors_of_a_write(node: Node, name: str, faults: Any, error: Any, code: str) -> None:
+    with pytest.raises(error) as raised:
+        connect(node, Script(*faults)).increment(name, max=0)
+    assert raised.value.code == code
+
+
+def test_a_read_has_no_unknown_outcome(node: Node, name: str) -> None:
+    with pytest.raises(Unavailable):
+        connect(node, Script(lose_request)).get(name)
+
+
+def test_waits_as_long_as_the_node_asks(node: Node, name: str, pauses: list[float]) -> None:
+    throttle = respond(429, code="TOO_MANY_REQUESTS", outcome="not-applied", retryAfterMs=7000)
+    connect(node, Script(throttle, deliver)).increment(name)
+    assert pauses == [7]
+
+
+def test_stops_before_the_cluster_forgets_the_key(node: Node, name: str, pauses: list[float]) -> None:
+    with pytest.raises(OutcomeUnknown):
+        connect(node, Script(lose_request)).increment(name, timeout=3600)
+    assert 500 < sum(pauses) < 600
