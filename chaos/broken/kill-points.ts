@@ -13,6 +13,7 @@ import {
   Fuse,
   NODE_POINTS,
   type NodePoint,
+  SEGMENT_VARIABLE,
   SMALL_VARIABLE,
 } from "../faulty/index.ts";
 import type { Random } from "../random.ts";
@@ -24,6 +25,8 @@ import { type Role, spring, type Trap, type Way } from "./trap.ts";
 export const SMALL = 50;
 /** A node that missed this many entries needs a snapshot, wherever the last one was taken. */
 export const LAG: number = 4 * SMALL;
+/** The entries between two snapshots fill several segments. */
+const SEGMENT_BYTES = 2_000;
 
 interface Planned {
   readonly roles: readonly Role[];
@@ -73,7 +76,11 @@ export async function stageKillPoints(): Promise<Stage> {
     const cluster = await Cluster.start({
       launch: (id) => ({
         program: FAULTY_NODE,
-        env: { [FUSE_VARIABLE]: fuse(id).path, [SMALL_VARIABLE]: String(SMALL) },
+        env: {
+          [FUSE_VARIABLE]: fuse(id).path,
+          [SMALL_VARIABLE]: String(SMALL),
+          [SEGMENT_VARIABLE]: String(SEGMENT_BYTES),
+        },
       }),
     });
     return { cluster: stagedWith(cluster, directory, cleanUp), run: (act) => visitAll(cluster, act, fuse) };

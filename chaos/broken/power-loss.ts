@@ -6,13 +6,20 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { FAULTY_NODE, FUSE_VARIABLE, SEGMENT_VARIABLE } from "../faulty/index.ts";
 import { type Act, served } from "../scenario.ts";
 import type { PowerLoss } from "../shim/power-loss.ts";
-import type { Machines } from "./machines.ts";
+import { Machines } from "./machines.ts";
 
 /** The number of power failures. Each of them must have undone at least one change. */
 export const POWER_LOSSES = 6;
 const SERVED = 400;
+
+/** The first node runs with the product's thresholds. The others have a log of many small segments, and an unarmed fuse. */
+export function mixedMachines(): Promise<Machines> {
+  const env = { [FUSE_VARIABLE]: "unarmed.fuse", [SEGMENT_VARIABLE]: "2000" };
+  return Machines.start((id) => (id === "n1" ? {} : { program: FAULTY_NODE, env }));
+}
 
 /** Totals over all power failures. */
 interface Sum {
@@ -32,8 +39,12 @@ export async function losePower(machines: Machines, act: Act, times: number = PO
   for (let round = 0; round < times; round++) {
     // With slow syncs the power more often fails between a write and its sync.
     for (const id of machines.ids) machines.disk(id).control.delaySyncs(random.pick([0, 1, 4]));
+    await served(load, SERVED / 2);
+    // A killed node's start relies on a state.db that the power failure may then take back.
+    await cluster.kill(random.pick(machines.ids.slice(1)));
+    await cluster.startAll();
     const snapshot = takeSnapshot(machines, act);
-    await served(load, SERVED + random.below(100));
+    await served(load, SERVED / 2 + random.below(100));
     await loseOnce(machines, act, sum);
     await snapshot;
     while (random.chance(0.4)) {

@@ -6,7 +6,7 @@ import { FULL_DISKS, needsSmallDisk, stageFullDisks } from "./full-disk.ts";
 import { KILL_POINTS, stageKillPoints } from "./kill-points.ts";
 import { KILLED_SYSCALLS, killSyscalls, restlessMachines } from "./kill-syscalls.ts";
 import { Machines, needsShim } from "./machines.ts";
-import { losePower, POWER_LOSSES } from "./power-loss.ts";
+import { losePower, mixedMachines, POWER_LOSSES } from "./power-loss.ts";
 import { SLOW_DISKS, slowDisks } from "./slow-disk.ts";
 import { needsStrace, STRACED, stageStrace } from "./strace.ts";
 
@@ -31,7 +31,7 @@ export const BROKEN_MACHINES: readonly Scenario[] = [
     about:
       "all nodes at once lose power under load, six times and also while they recover; unsynced writes are lost",
     needs: { "power-loss": POWER_LOSSES },
-    ...shimmed((machines, act) => losePower(machines, act)),
+    ...shimmed((machines, act) => losePower(machines, act), mixedMachines),
   },
   {
     name: "kill-points",

@@ -14,6 +14,11 @@ export const FUSE_VARIABLE = "RAFTALLY_CHAOS_FUSE";
  * snapshots.
  */
 export const SMALL_VARIABLE = "RAFTALLY_CHAOS_SNAPSHOT_ENTRIES";
+/**
+ * If set, the log has segments of this many bytes, and about one segment of it stays in memory. A start then leaves
+ * segments unread. Without `SMALL_VARIABLE`, a snapshot is due whenever the log has a quarter of the last one's size.
+ */
+export const SEGMENT_VARIABLE = "RAFTALLY_CHAOS_SEGMENT_BYTES";
 
 export class Fuse {
   readonly path: string;

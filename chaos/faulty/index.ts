@@ -10,5 +10,5 @@
  *     … the process ends by SIGKILL …
  *     fuse.isBlown                      // true only if the fuse killed it
  */
-export { FAULTY_NODE, FUSE_VARIABLE, Fuse, SMALL_VARIABLE } from "./fuse.ts";
+export { FAULTY_NODE, FUSE_VARIABLE, Fuse, SEGMENT_VARIABLE, SMALL_VARIABLE } from "./fuse.ts";
 export { NODE_POINTS, type NodePoint } from "./points.ts";

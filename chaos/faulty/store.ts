@@ -32,6 +32,7 @@ export function faultyStore(store: NodeStore, fuse: Fuse): NodeStore {
     },
     retainLog: (retention) => store.retainLog(retention),
     loadEntries: (from, through) => store.loadEntries(from, through),
+    checkLog: () => store.checkLog(),
     query: (queries) => store.query(queries),
     totals: () => store.totals(),
     digests: () => store.digests(),

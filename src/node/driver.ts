@@ -204,6 +204,7 @@ export class NodeDriver {
     this.#tickedMs = performance.now();
     this.#wait(this.#tickedMs);
     this.#schedule(setImmediate);
+    this.#await(this.#keeper.checkLog(), () => undefined);
   }
 
   /**

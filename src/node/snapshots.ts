@@ -345,6 +345,16 @@ export class SnapshotKeeper {
     if (this.#options.mayTake()) await this.takeWithRoom();
   }
 
+  /** Checks the older part of the log. A new snapshot replaces that part if it is damaged. */
+  async checkLog(): Promise<void> {
+    const damage = await this.#options.store.checkLog();
+    if (damage === undefined) return;
+    this.#options.onAlarm(
+      `An older part of the log is damaged (${damage}). state.db has those entries, so a new snapshot is being taken. Check the disk.`,
+    );
+    if (this.#options.mayTake()) await this.takeWithRoom();
+  }
+
   /**
    * Protects the file of a leader's snapshot from deletion while the snapshot is being installed. The file must remain
    * until the state has been restored from it, even if a newer snapshot arrives first.

@@ -22,6 +22,8 @@ export interface Disk {
   list(directory: string): Promise<readonly string[] | undefined>;
   /** Reads the whole file into a new buffer. Returns undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
+  /** Returns undefined if the file does not exist. */
+  size(path: string): Promise<number | undefined>;
   /** Creates a file, or truncates an existing one. */
   create(path: string): Promise<DiskFile>;
   open(path: string): Promise<DiskFile>;
@@ -140,6 +142,8 @@ export const realDisk: Disk = {
   list: (directory) => unlessMissing(fs.promises.readdir(directory)),
 
   read: (path) => unlessMissing(fs.promises.readFile(path)),
+
+  size: fileSize,
 
   async create(path) {
     return new RealFile(await call<number>((end) => fs.open(path, "w", 0o640, end)));

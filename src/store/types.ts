@@ -71,7 +71,7 @@ export interface Recovered {
   readonly base: SnapshotMeta;
   readonly snapshot: SnapshotMeta | undefined;
   /** The last entry that was left on disk because of `logBytesMax`. `entries` then begins after it, not after `base`. */
-  readonly unloaded?: SnapshotMeta;
+  readonly unloaded?: SnapshotMeta | undefined;
   readonly entries: readonly Entry[];
   readonly applied: Index;
   /** The approximate size of the applied entries after `snapshot`. Absent if they lie in one segment. */
@@ -314,6 +314,11 @@ export interface NodeStore {
    * whichever comes first. Resolves to an empty list if the entries are deleted, damaged or skipped.
    */
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]>;
+  /**
+   * Slowly checks the segments of the log that the start did not read. Resolves to a description of the damage, if there is
+   * any. The store remains usable, but cannot rebuild state.db until the log is compacted behind a new snapshot.
+   */
+  checkLog(): Promise<string | undefined>;
   /** Applies entries that follow the last applied one, in one transaction. */
   apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<PackedApplied>;
   /** Runs the queries after all previously requested applies. */

@@ -82,7 +82,7 @@ export function scriptedDriver(script: Script): NodeDriver {
   return new NodeDriver({
     clusterId: "test",
     reducer: reducer as unknown as NodeReducer,
-    store: store as NodeStore,
+    store: { checkLog: async () => undefined, ...store } as NodeStore,
     own: OWN,
     wantsVote: false,
     onLaterVersion: () => Promise.resolve(),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type Entry, index, term } from "../../src/raft/index.ts";
+import { type Entry, entryBytes, index, term } from "../../src/raft/index.ts";
 import { decodePayload } from "../../src/state-machine/index.ts";
 import { add, Cluster, type Member } from "./cluster.ts";
 
@@ -356,7 +356,7 @@ describe("snapshots", () => {
     ["the latest", 900, 10_000],
     ["a bound, where the latest is larger than that,", 10_000, 900],
   ])("begin after as many bytes as %s has, if that is more", (_, bytes, snapshotBytesMax) => {
-    const { cluster, leader } = led(1, { node: { snapshotBytes: 400, snapshotBytesMax } });
+    const { cluster, leader } = led(3, { version: 6, node: { snapshotBytes: 400, snapshotBytesMax } });
     grow(cluster, leader, 7);
     expect(leader.snapshotsAsked).toBe(1);
     cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
@@ -371,12 +371,41 @@ describe("snapshots", () => {
     [256, 10],
     [10_000, 20],
   ])("wait for more entries if the state is large: %i MiB, %i entries", (mib, entries) => {
-    const { cluster, leader } = led(1, { node: { snapshotEntries: 2 } });
+    const { cluster, leader } = led(3, { version: 6, node: { snapshotEntries: 2 } });
     grow(cluster, leader, 2);
     cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: mib * 2 ** 20 });
     grow(cluster, leader, entries - 1);
     expect(leader.snapshotsAsked).toBe(1);
     grow(cluster, leader, 1);
+    expect(leader.snapshotsAsked).toBe(2);
+  });
+
+  /** A leader whose latest snapshot is as large as 120 entries. */
+  function withLargeSnapshot(): { cluster: Cluster; leader: Member; bytes: number } {
+    const { cluster, leader } = led(1, {
+      node: { snapshotEntries: 2, snapshotBytes: 400, snapshotBytesMax: 800 },
+    });
+    grow(cluster, leader, 2);
+    const bytes = 120 * entryBytes(leader.appended.at(-1) as Entry);
+    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
+    return { cluster, leader, bytes };
+  }
+
+  it("wait until the log has a quarter of the size of a large snapshot", () => {
+    const { cluster, leader } = withLargeSnapshot();
+    grow(cluster, leader, 27);
+    expect(leader.snapshotsAsked).toBe(1);
+    grow(cluster, leader, 6);
+    expect(leader.snapshotsAsked).toBe(2);
+  });
+
+  it("count the log from the snapshot of a backup", () => {
+    const { cluster, leader, bytes } = withLargeSnapshot();
+    grow(cluster, leader, 20);
+    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes });
+    grow(cluster, leader, 27);
+    expect(leader.snapshotsAsked).toBe(1);
+    grow(cluster, leader, 6);
     expect(leader.snapshotsAsked).toBe(2);
   });
 

@@ -1,4 +1,4 @@
-import { readdirSync, statSync, truncateSync } from "node:fs";
+import { readdirSync, rmSync, statSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
@@ -119,6 +119,50 @@ describe("a follower that lacks entries which the others have unloaded", { timeo
     await until(() => back.traces("install").length > 0, "it installs a snapshot");
     expect(new Set(await cluster.digests()).size).toBe(1);
     expect(JSON.stringify(running.map((machine) => machine.traces("alarm")))).toContain("is damaged");
+  });
+});
+
+describe("a node whose start leaves segments unread", { timeout: PATIENT_MS }, () => {
+  const parts: typeof REAL_PARTS = {
+    ...REAL_PARTS,
+    openStore: (directory, onFailure, limits) =>
+      REAL_PARTS.openStore(directory, onFailure, { ...limits, segmentBytes: 2_000 }),
+  };
+
+  async function restart(...ids: string[]): Promise<Machine[]> {
+    for (const id of ids) await cluster.crash(id);
+    const machines = await Promise.all(ids.map((id) => cluster.start(id, { parts })));
+    await Promise.all(machines.map(({ started }) => started));
+    return machines;
+  }
+
+  it("sends a follower the entries of those segments", async () => {
+    cluster = await Cluster.formed();
+    await cluster.crash("n3");
+    await restart("n1", "n2");
+    await grow(30, 5);
+    await restart("n1", "n2");
+    await grow(1, 1);
+    const back = await cluster.start("n3");
+    await expectEqualStates();
+    expect(back.traces("install")).toEqual([]);
+  });
+
+  it("replaces a damaged segment with a snapshot, from which it can rebuild its state", async () => {
+    cluster = await Cluster.formed(undefined, 1);
+    await restart("n1");
+    await cluster.write({ kind: "add", key: "early", by: 7n });
+    await grow(30, 5);
+    const { directory } = cluster.site("n1");
+    const oldest = join(directory, "log", readdirSync(join(directory, "log")).sort()[0] ?? "");
+    truncateSync(oldest, 100);
+    const [healing] = await restart("n1");
+    await until(() => statSync(oldest, { throwIfNoEntry: false }) === undefined, "the segment is deleted");
+    expect(healing?.traces("alarm")).toHaveLength(1);
+    await cluster.crash("n1");
+    rmSync(join(directory, "state.db"));
+    await cluster.start("n1", { parts });
+    expect(await (await cluster.leader()).value("early")).toBe(7n);
   });
 });
 

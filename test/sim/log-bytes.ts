@@ -12,6 +12,7 @@ import {
   minIndex,
   type SnapshotMeta,
 } from "../../src/raft/index.ts";
+import { CorruptionError } from "../../src/store/errors.ts";
 import { encodeAppend, encodeSegment, toRecords } from "../../src/store/log/wal.ts";
 import type { WalOwner } from "../../src/store/log/wal-format.ts";
 import { type LogOnDisk, LogReader } from "../../src/store/log/wal-read.ts";
@@ -166,6 +167,7 @@ export class LogBytes {
 
   /** Reads entries back from the durable bytes, as `Wal.read` does. */
   load(from: Index, through: Index): readonly Entry[] {
+    if (from <= (this.#shape.missing()?.to ?? 0)) this.#checkUnread();
     const found = this.#shape.locate(from);
     const file = [...this.#retainedFiles, ...this.#files].find(({ segment }) => segment === found?.segment);
     if (found === undefined || file === undefined) return [];
@@ -177,6 +179,15 @@ export class LogBytes {
     for (;;) {
       const step = reading.next();
       if (step.done === true) return step.value;
+    }
+  }
+
+  /** Does the work of the slow pass. The entries of a damaged log stay missing. */
+  #checkUnread(): void {
+    try {
+      this.#shape.complete(this.read().shape);
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error;
     }
   }
 
@@ -242,7 +253,8 @@ export class LogBytes {
     const { owner } = this.#options;
     const numbers = this.#files.map(({ segment }) => segment);
     const reader = new LogReader(owner, numbers, limit);
-    for (const { segment, bytes, length } of this.#files) reader.take(segment, bytes.subarray(0, length));
+    for (const { segment, bytes, length } of this.#files.slice(-reader.wanted.length))
+      reader.take(segment, bytes.subarray(0, length));
     return reader.end();
   }
 

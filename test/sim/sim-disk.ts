@@ -23,10 +23,16 @@ import {
   withKnownCommit,
 } from "../../src/store/directory/open.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
-import { splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
+import type { LoadedEntries } from "../../src/store/log/wal-unloaded.ts";
+import { resumeFrom, START_SEGMENTS } from "../../src/store/log/wal-unread.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { LocalSnapshot } from "../../src/store/types.ts";
-import { checkFound, checkFoundAgain } from "./checkers/recovery-gives-what-was-synced.ts";
+import {
+  checkFound,
+  checkFoundAgain,
+  checkResumed,
+  checkSameRepair,
+} from "./checkers/recovery-gives-what-was-synced.ts";
 import type { LogBytes, LogFound, Remains } from "./log-bytes.ts";
 import { LogImage } from "./log-image.ts";
 import { CLUSTER_ID, copyStateFile, createStateFile, type StateFile, type StateMeta } from "./state-file.ts";
@@ -80,6 +86,8 @@ export class SimDisk {
   /** The state as last written back, and earlier ones that a power failure may return to, because state.db is not synced. */
   state: StateFile;
   #earlier: StateFile[];
+  /** The number of starts that have left segments unread. */
+  shortStarts = 0;
 
   /**
    * @param bytes left out by tests of checkers, whose logs could not really be written.
@@ -279,9 +287,13 @@ export class SimDisk {
    * Recovers as `openStore` does: it reads and checks everything before it changes anything.
    * @param diesBefore the process dies before this step that changes the disk, counted from 0. The result is then
    *   undefined.
+   * @param bytesMax the process may hold only this much of its applied entries.
    * @throws {CorruptionError} if acknowledged data is damaged.
    */
-  recover(diesBefore: number = Number.POSITIVE_INFINITY): Recovered | undefined {
+  recover(
+    diesBefore: number = Number.POSITIVE_INFINITY,
+    bytesMax: number = Number.POSITIVE_INFINITY,
+  ): Recovered | undefined {
     const did: Repaired[] = [];
     let left = diesBefore;
     const dies = (): boolean => left-- <= 0;
@@ -297,6 +309,10 @@ export class SimDisk {
     };
     const repair = planRepair(found);
     if (this.#isRotten) throw new Violation("bit rot is found", "a damaged log was read as if it were whole");
+    if (exceeds(log.entries, bytesMax)) {
+      const { unloaded, entries } = this.#readLatest(bytesMax);
+      checkSameRepair(planRepair({ ...found, unloaded, entries }), repair);
+    }
     if (dies()) return undefined;
     this.#open(log);
     if (log.tailBytes > 0) did.push("cut the tail");
@@ -334,13 +350,25 @@ export class SimDisk {
   }
 
   /** Reads the recovered log as a process does that may hold only `bytesMax` of its applied entries. */
-  unload({ base, entries, applied }: Recovered, bytesMax: number): ReturnType<typeof splitUnloaded> {
-    if (entries.reduce((sum, entry) => sum + entryBytes(entry), 0) <= bytesMax) return { entries };
-    const read = this.#log.read({ bytesMax }).entries;
-    return splitUnloaded(base, [
-      ...read.slice(0, applied - base.index),
-      ...entries.slice(applied - base.index),
-    ]);
+  unload({ base, entries, applied }: Recovered, bytesMax: number): LoadedEntries {
+    if (!exceeds(entries, bytesMax)) return { entries };
+    const log = this.#readLatest(bytesMax);
+    checkResumed(log, this.synced);
+    this.#log.open(log);
+    if (log.shape.missing() !== undefined) this.shortStarts++;
+    if ((log.unloaded?.index ?? 0) <= applied) return { unloaded: log.unloaded, entries: log.entries };
+    // As on a disk without room for a replay, Raft gets the entries that the state lacks.
+    const unloaded = applied > base.index ? this.state.position : undefined;
+    return { unloaded, entries: entries.slice(applied - base.index) };
+  }
+
+  /** Reads only as many segments as the state needs. */
+  #readLatest(bytesMax: number): LogFound {
+    for (let segmentsMax = START_SEGMENTS; ; segmentsMax *= 2) {
+      const log = this.#log.read({ bytesMax, segmentsMax });
+      const resumed = resumeFrom(log, this.state.position);
+      if (resumed !== undefined) return { ...log, ...resumed };
+    }
   }
 
   /** Makes everything that recovery found durable. A second recovery must find the same. */
@@ -384,6 +412,10 @@ export class SimDisk {
     this.state.rows.close();
     this.state = state;
   }
+}
+
+function exceeds(entries: readonly Entry[], bytesMax: number): boolean {
+  return entries.reduce((sum, entry) => sum + entryBytes(entry), 0) > bytesMax;
 }
 
 function isDamaged({ isRotten, manifest }: SnapshotFile): boolean {

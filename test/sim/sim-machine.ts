@@ -25,6 +25,8 @@ export interface SimMachineOptions {
   readonly queue: EventQueue;
   readonly prng: Prng;
   readonly diskMs: number;
+  /** Multiplies the size that is reported for a snapshot. */
+  readonly snapshotScale: number;
   /** Returns the duration of a restore, ms. */
   readonly restoreMs: () => number;
   /** Called if the snapshot that the log begins with is damaged. The process cannot continue. */
@@ -124,7 +126,7 @@ export class SimMachine {
 
   /** Copies the state file after a write-back. The copy may be ahead of what the process knows. */
   takeSnapshot(): void {
-    const { disk, prng, diskMs, later, step, mayWrite } = this.#options;
+    const { disk, prng, diskMs, later, step, mayWrite, snapshotScale } = this.#options;
     const copyFile = (): void => {
       const copy = copyStateFile(disk.state);
       later(prng.real() * diskMs * 3, () => {
@@ -134,7 +136,7 @@ export class SimMachine {
         step({
           kind: "snapshotTaken",
           snapshot: copy.position,
-          bytes: Math.min(500, 5 * copy.position.index),
+          bytes: snapshotScale * Math.min(500, 5 * copy.position.index),
         });
       });
     };

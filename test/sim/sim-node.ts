@@ -72,6 +72,8 @@ interface SimNodeOptions {
   readonly segmentBytes: number;
   /** Whether the state is in SQLite. */
   readonly sqlite: boolean;
+  /** Whether snapshots count as large, so that the log grows to a quarter of their size. */
+  readonly hasLargeSnapshots?: boolean;
   readonly state: StateSettings;
   /** The speed of its clock; 1 is exact. */
   readonly clockRate: number;
@@ -184,6 +186,7 @@ export class SimNode {
       ...shared,
       later,
       limits: options.limits,
+      snapshotScale: options.hasLargeSnapshots === true ? 40 : 1,
       state: options.state,
       restoreMs: options.perils.restoreMs,
       mayWrite: () => this.#mayWrite(),
@@ -232,7 +235,7 @@ export class SimNode {
     const dies = perils.diesRecovering();
     let recovered: Recovered | undefined;
     try {
-      recovered = this.disk.recover(dies?.before);
+      recovered = this.disk.recover(dies?.before, this.#options.raft.cachedBytesMax);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       return perils.onRefusal(this, error);

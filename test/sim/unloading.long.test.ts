@@ -1,5 +1,7 @@
 import { expect, it } from "vitest";
 import { range } from "./batch.ts";
+import type { Observer } from "./observer.ts";
+import type { SimDisk } from "./sim-disk.ts";
 import { World } from "./world.ts";
 
 it("keeps every promise while nodes hold only a few applied entries in memory (P15)", {
@@ -9,4 +11,15 @@ it("keeps every promise while nodes hold only a few applied entries in memory (P
     const profile = { cachedEntries: 4 ** (seed % 3) };
     expect(() => new World(seed, { length: "short", profile }).run(), `seed ${seed}`).not.toThrow();
   }
+});
+
+it("keeps every promise while starts read only the latest segments", { timeout: 900_000 }, () => {
+  const disks = new Set<SimDisk>();
+  const observers: Partial<Observer>[] = [{ started: ({ disk }) => disks.add(disk) }];
+  for (const seed of range(41, 56)) {
+    const profile = { cachedEntries: 4, segmentBytes: 700, crashEveryMs: 400 };
+    const world = new World(seed, { length: "short", profile, observers });
+    expect(() => world.run(), `seed ${seed}`).not.toThrow();
+  }
+  expect([...disks].reduce((sum, { shortStarts }) => sum + shortStarts, 0)).toBeGreaterThan(20);
 });

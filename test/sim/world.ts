@@ -289,6 +289,7 @@ export class World {
       diskMs: profile.diskMs,
       segmentBytes: profile.segmentBytes,
       sqlite: profile.sqlite,
+      hasLargeSnapshots: profile.cachedEntries > 1,
       state: {
         cacheBytes: profile.cacheBytes,
         writeBackDelayMs: profile.writeBackDelayMs,

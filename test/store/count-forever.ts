@@ -14,14 +14,14 @@ import { increments, positionOf } from "./formed-directory.ts";
 const [directory = ""] = process.argv.slice(2);
 const identity = await loadIdentity(directory);
 if (identity === undefined) throw new Error("there is no identity");
-const store = await openStore({ directory, identity, segmentBytes: 4_000 });
-const { base, entries, applied, hardState } = store.recovered;
+const store = await openStore({ directory, identity, segmentBytes: 300, logBytesMax: 500 });
+const { base, unloaded = base, entries, applied, hardState } = store.recovered;
 await store.apply(
   entries.filter((entry) => entry.index > applied),
   false,
 );
 writeSync(1, "open\n");
-let last: { index: number; chain: number } = entries.at(-1) ?? base;
+let last: { index: number; chain: number } = entries.at(-1) ?? unloaded;
 let commit = hardState.commit;
 for (let round = 1; ; round++) {
   const append = increments(last, 5);

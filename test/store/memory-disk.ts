@@ -99,6 +99,10 @@ export class MemoryDisk implements Disk {
     return inode && Buffer.from(inode.bytes);
   }
 
+  async size(path: string): Promise<number | undefined> {
+    return this.peek(path)?.length;
+  }
+
   async create(path: string): Promise<DiskFile> {
     await this.#step(`create ${path}`);
     const inode: Inode = { bytes: Buffer.alloc(0), durable: Buffer.alloc(0), dirty: new Set() };

@@ -8,18 +8,24 @@ import {
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type Entry, index, nodeId, term } from "../../src/raft/index.ts";
 import { lockDirectory } from "../../src/store/directory/lock.ts";
 import { openStore } from "../../src/store/directory/open.ts";
 import { realDisk } from "../../src/store/disk.ts";
 import { CorruptionError, IdentityError } from "../../src/store/errors.ts";
-import { type NodeStore, type SnapshotManifest, StorageFailure } from "../../src/store/index.ts";
+import {
+  inspectDirectory,
+  type NodeStore,
+  recoverDirectory,
+  type SnapshotManifest,
+  StorageFailure,
+} from "../../src/store/index.ts";
 import { segmentName } from "../../src/store/log/wal-format.ts";
 import type { Identity } from "../../src/store/types.ts";
 import { form, hits, increments, positionOf } from "./formed-directory.ts";
-import { temporaryDirectory } from "./real-log.ts";
+import { flip, temporaryDirectory } from "./real-log.ts";
 
 const SEGMENT_BYTES = 2_000;
 
@@ -272,6 +278,118 @@ describe("a store", { timeout: 180_000 }, () => {
     expect(failures).toHaveLength(1);
     await store.close();
     expect(await hits(await open())).toBe(5n);
+  });
+});
+
+describe("a store with a long log", { timeout: 180_000 }, () => {
+  const segments = (): string[] => readdirSync(join(data, "log")).sort();
+
+  /** Leaves a snapshot at 20, state.db at 400, and a copy of state.db at 300. */
+  async function fill(): Promise<Entry[]> {
+    let store = await open();
+    const { base } = store.recovered;
+    const first = await grow(store, base, 20);
+    await store.write({ seq: 1, append: [], compact: (await store.takeSnapshot()).meta });
+    const second = await grow(store, first, 280);
+    await store.close();
+    copyFileSync(join(data, "state.db"), join(directory.path, "older.db"));
+    store = await open();
+    await grow(store, second, 100);
+    await store.close();
+    return increments(base, 400);
+  }
+
+  async function openCounting(): Promise<{ store: NodeStore; read: Set<string> }> {
+    const read = new Set<string>();
+    const disk = {
+      ...realDisk,
+      read: (path: string) => {
+        if (path.endsWith(".wal")) read.add(basename(path));
+        return realDisk.read(path);
+      },
+    };
+    const store = await openStore({
+      directory: data,
+      identity,
+      disk,
+      segmentBytes: SEGMENT_BYTES,
+      logBytesMax: 500,
+    });
+    opened.push(store);
+    return { store, read };
+  }
+
+  function damageSecondSegment(): void {
+    const path = join(data, "log", segments()[1] ?? "");
+    writeFileSync(path, flip(readFileSync(path), 900));
+  }
+
+  it("reads two segments at its start, and the others when a follower needs them", async () => {
+    const entries = await fill();
+    const { store, read } = await openCounting();
+    expect([...read]).toEqual(segments().slice(-2));
+    expect(store.recovered).toMatchObject({ applied: 400, base: { index: 20 } });
+    expect(store.recovered.grownBytes).toBeGreaterThan((segments().length - 2) * SEGMENT_BYTES * 0.6);
+    expect(await store.loadEntries(index(21), index(23))).toEqual(entries.slice(20, 23));
+    expect(await store.checkLog()).toBeUndefined();
+  });
+
+  it("reads back to an older state.db, but no further than twice as far", async () => {
+    await fill();
+    copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
+    const { store, read } = await openCounting();
+    expect(read.size).toBeGreaterThan(2);
+    expect(read.size).toBeLessThan(segments().length);
+    await store.apply(
+      store.recovered.entries.filter((entry) => entry.index > store.recovered.applied),
+      false,
+    );
+    expect(await hits(store)).toBe(400n);
+  });
+
+  it("rebuilds a missing state.db, and holds only the latest entries", async () => {
+    await fill();
+    rmSync(join(data, "state.db"));
+    const { store } = await openCounting();
+    expect(store.recovered.entries.length).toBeLessThan(10);
+    await store.apply(store.recovered.entries, false);
+    expect(await hits(store)).toBe(400n);
+  });
+
+  it("reports a damaged older segment later, and refuses it only if the state lacks its entries", async () => {
+    await fill();
+    damageSecondSegment();
+    const { store } = await openCounting();
+    expect(await store.checkLog()).toContain(segments()[1]);
+    expect(await store.loadEntries(index(21), index(23))).toEqual([]);
+    expect(await hits(store)).toBe(400n);
+    await store.close();
+    rmSync(join(data, "state.db"));
+    expect(await refusal(openCounting())).toBeInstanceOf(CorruptionError);
+  });
+
+  it("reports a lost first segment", async () => {
+    await fill();
+    for (const name of segments().slice(0, 2)) rmSync(join(data, "log", name));
+    expect(await (await openCounting()).store.checkLog()).toBeDefined();
+  });
+
+  it("refuses a state.db of another history among the unloaded entries", async () => {
+    await fill();
+    const path = join(directory.path, "n2");
+    const other = await open(path, await form(path, "n2"));
+    await other.apply(increments(other.recovered.base, 300, 2), false);
+    await other.close();
+    copyFileSync(join(path, "state.db"), join(data, "state.db"));
+    expect(await refusal(openCounting())).toMatchObject({ name: "CorruptionError", file: "state.db" });
+  });
+
+  it("is inspected and recovered with every entry", async () => {
+    await fill();
+    copyFileSync(join(directory.path, "older.db"), join(data, "state.db"));
+    expect(await inspectDirectory(data)).toMatchObject({ log: { entries: 380 }, failing: [] });
+    const recovery = await recoverDirectory({ directory: data, clusterId: "c2" });
+    expect(await hits(await open(data, recovery.identity))).toBe(400n);
   });
 });
 

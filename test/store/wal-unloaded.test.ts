@@ -4,7 +4,7 @@ import { type Entry, entryBytes } from "../../src/raft/index.ts";
 import { CorruptionError } from "../../src/store/errors.ts";
 import { createLog, Wal } from "../../src/store/log/wal.ts";
 import { readLog } from "../../src/store/log/wal-read.ts";
-import { loadChunks, splitUnloaded } from "../../src/store/log/wal-unloaded.ts";
+import { loadChunks } from "../../src/store/log/wal-unloaded.ts";
 import { contentsAfter, EMPTY, INITIAL_BASE, OWNER, randomWrite } from "./log-model.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 
@@ -28,17 +28,20 @@ it("reads any log within a limit, and keeps the latest entries whole", async () 
     await wal.close();
 
     const found = await readLog(disk, DIRECTORY, OWNER, { bytesMax: BYTES_MAX });
-    const { unloaded = log.base, entries } = splitUnloaded(log.base, found.entries);
+    const { unloaded = log.base, entries } = found;
+    const loadable = { ...found, base: log.base, load: wal.read.bind(wal) };
     const streamed: Entry[] = [];
-    for await (const chunk of loadChunks(found.entries, (from, through) => wal.read(from, through)))
-      streamed.push(...chunk);
+    for await (const chunk of loadChunks(loadable, log.base.index)) streamed.push(...chunk);
     expect(streamed).toEqual(log.entries);
     expect(entries).toEqual(log.entries.slice(unloaded.index - log.base.index));
-    const commands = entries.slice(1).filter(({ kind }) => kind === "command");
-    expect(commands.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
+    expect(unloaded.index).toBeLessThanOrEqual(log.hardState.commit);
+    const committed = entries.filter((entry) => entry.index <= log.hardState.commit);
+    expect(committed.reduce((sum, entry) => sum + entryBytes(entry), 0)).toBeLessThanOrEqual(BYTES_MAX);
     if (unloaded === log.base) continue;
     unloadedLogs++;
-    await expect(loadChunks(found.entries, async () => []).next()).rejects.toThrow(CorruptionError);
+    await expect(loadChunks({ ...loadable, load: async () => [] }, log.base.index).next()).rejects.toThrow(
+      CorruptionError,
+    );
     const earlier = log.entries.slice(0, unloaded.index - log.base.index);
     const change = earlier.findLast(({ kind }) => kind === "configuration");
     expect(unloaded).toMatchObject({

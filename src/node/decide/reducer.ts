@@ -10,6 +10,7 @@ import {
   defined,
   FORWARDING_VERSION,
   joined,
+  SUBSCRIPTIONS_VERSION,
   TIMED_VERSION,
   takeAll,
   versionFormats,
@@ -273,7 +274,8 @@ export class NodeReducer {
       responses: this.#responses(),
       digests: this.#divergence.takeDigests(),
       takeSnapshot:
-        this.mayTakeSnapshot && this.#snapshots.maybeBegin(this.#raft.applied, snapshotAfterBytes),
+        this.mayTakeSnapshot &&
+        this.#snapshots.maybeBegin(this.#raft.applied, snapshotAfterBytes, this.clusterVersion),
       sendSnapshot: this.#sendableSnapshots(ready.sendSnapshot),
       loadEntries: ready.loadEntries,
       trace,
@@ -808,6 +810,8 @@ class LogTime {
 
 /** A snapshot of `snapshotBytesMax` or more multiplies `snapshotEntries` by this. */
 const SNAPSHOT_ENTRIES_FACTOR_MAX = 10;
+/** A snapshot of more than `snapshotBytes` is not replaced before the log has grown by this share of its size. */
+const SNAPSHOT_LOG_SHARE_MIN = 1 / 4;
 
 type SnapshotSettings = Pick<NodeSettings, "snapshotEntries" | "snapshotBytes" | "snapshotBytesMax">;
 
@@ -849,20 +853,26 @@ class SnapshotTrigger {
    * Returns whether to take a snapshot now. If so, the snapshot counts as in progress until {@link taken} is called.
    * @param growthMax - lowers the threshold in bytes while disk space is scarce, or a peer waits for a snapshot.
    */
-  maybeBegin(applied: number, growthMax: number): boolean {
+  maybeBegin(applied: number, growthMax: number, clusterVersion: number): boolean {
     if (this.#underWay) return false;
     const entries = applied - this.#index;
     if (entries <= 0) return false;
     const { snapshotEntries, snapshotBytes, snapshotBytesMax } = this.#settings;
     const growth = Math.max(snapshotBytes, Math.min(this.#size, snapshotBytesMax));
     const factor = Math.max(1, SNAPSHOT_ENTRIES_FACTOR_MAX * Math.min(1, this.#size / snapshotBytesMax));
-    if (entries < snapshotEntries * factor && this.#bytes < Math.min(growth, growthMax)) return false;
+    const isLong = entries >= snapshotEntries * factor || this.#bytes >= growth;
+    // Until the upgrade, a node may return to a release that holds every entry in memory at its start.
+    const isLarge = clusterVersion >= SUBSCRIPTIONS_VERSION && this.#size > snapshotBytes;
+    const isEarly = isLarge && this.#bytes < this.#size * SNAPSHOT_LOG_SHARE_MIN;
+    if ((!isLong || isEarly) && this.#bytes < growthMax) return false;
     this.#underWay = true;
     this.#bytes = 0;
     return true;
   }
 
   taken(snapshot: SnapshotMeta, bytes: number): void {
+    // A backup's snapshot did not begin in `maybeBegin`, but it postpones the next large copy too.
+    if (!this.#underWay && bytes > this.#settings.snapshotBytes) this.#bytes = 0;
     this.#underWay = false;
     this.#size = bytes;
     this.restored(snapshot.index);

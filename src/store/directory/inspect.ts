@@ -17,9 +17,9 @@ import { assert } from "../../base/index.ts";
 import { index, NO_CONFIGURATION, type SnapshotMeta } from "../../raft/index.ts";
 import { diskBytes, fileSize, realDisk } from "../disk.ts";
 import { CorruptionError, stateDamage, stateFailure } from "../errors.ts";
-import { readRange } from "../log/wal-range.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
-import { type LoadEntries, loadData, OFFLINE_LIMIT } from "../log/wal-unloaded.ts";
+import { loadEntry, OFFLINE_LIMIT, positionAfter } from "../log/wal-unloaded.ts";
+import { checkUnloaded, toLoadable } from "../log/wal-unread.ts";
 import { findMismatch } from "../snapshots/snapshot-content.ts";
 import { SNAPSHOT_ADVICE, snapshotName } from "../snapshots/snapshot-manifest.ts";
 import { readSnapshots } from "../snapshots/snapshot-store.ts";
@@ -152,7 +152,7 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
   if (member !== undefined && log !== undefined) {
     await recordDamage(async () => checkMembers(member, log));
     if (snapshots !== undefined && state !== undefined) {
-      const start = await recordDamage(async () => planStart(log, snapshots, state));
+      const start = await recordDamage(() => planStart(directory, log, snapshots, state));
       rebuilt.push(...(start?.rebuilt ?? []));
       // Replay the log only if no damage was found, because a damaged file could make a valid entry fail.
       if (start !== undefined && damage.length === 0)
@@ -194,9 +194,14 @@ function listSnapshots(directory: string, { clusterId }: Identity): Promise<Loca
   return readSnapshots(realDisk, join(directory, "snapshots"), clusterId);
 }
 
-function summarizeLog({ shape, entries, segments, tornBytes }: LogOnDisk): DirectoryReport["log"] {
+function summarizeLog({ shape, segments, tornBytes }: LogOnDisk): DirectoryReport["log"] {
   const { base, last, hardState } = shape;
-  const outline = { entries: entries.length, last: last.index, base: base.index, term: hardState.term };
+  const outline = {
+    entries: last.index - base.index,
+    last: last.index,
+    base: base.index,
+    term: hardState.term,
+  };
   return { ...outline, segments: segments.length, tornBytes };
 }
 
@@ -302,17 +307,20 @@ interface StartPlan {
  * Works out what the node would do at its next start. Returns undefined if state.db exists but was not inspected.
  * @throws {CorruptionError} if the node would refuse to start because of damage.
  */
-function planStart(
+async function planStart(
+  directory: string,
   log: LogOnDisk,
   snapshots: readonly LocalSnapshot[],
   state: FoundState,
-): StartPlan | undefined {
+): Promise<StartPlan | undefined> {
   const { hardState, base } = log.shape;
   if ("skipped" in state && !state.isRebuilt) return undefined;
   const position = "position" in state ? state.position : { ...base, index: index(0) };
   const ordered = snapshots.toSorted((a, b) => a.manifest.meta.index - b.manifest.meta.index);
-  const found = { hardState, base, entries: log.entries, state: position, snapshots: ordered };
+  const found = { ...log, hardState, base, state: position, snapshots: ordered };
   const repair = planRepair(found);
+  const metas = snapshots.map(({ manifest }) => manifest.meta);
+  await checkUnloaded({ disk: realDisk, directory }, log, { snapshots: metas, state: position });
   const rebuilt: DirectoryReport["rebuilt"][number][] = [];
   // A newly created node has no state.db yet, so that does not count as a rebuild.
   if ("skipped" in state && log.shape.last.index > 0) rebuilt.push("state.db");
@@ -340,23 +348,21 @@ async function replay({ restore, log }: StartPlan, source: ReplaySource): Promis
   if (restore !== undefined)
     await copyWritable(join(directory, "snapshots", `${snapshotName(restore.manifest.meta)}.db`), path);
   const initial = base.index === 0 ? base.configuration : NO_CONFIGURATION;
-  const skip = findPendingSkip(skips, entries)?.index;
+  const loadable = { ...toLoadable({ disk: realDisk, directory }, files), ...log };
+  const skip = await findPendingSkip(skips, loadable);
   const committed = Math.max(hardState.commit, readCommitNote(directory, entries));
-  const load: LoadEntries = (from, through) =>
-    readRange({ ...files, disk: realDisk, directory }, from, through);
   const failures = await findFailingEntries({
     path,
     clusterId: member.clusterId,
     initial,
-    entries,
-    load,
+    log: loadable,
     skip,
   });
   const stopping: StoppingEntry[] = [];
   for (const failure of failures) {
-    const entry = entries[failure.index - base.index - 1];
+    const entry = await loadEntry(loadable, failure.index);
     assert(entry?.kind === "command", "inspect: only an entry with commands can fail");
-    const content = readContent(await loadData(entry, load));
+    const content = readContent(entry.data);
     stopping.push({ ...failure, ...content, isCommitted: failure.index <= committed });
   }
   return stopping;
@@ -385,9 +391,8 @@ async function checkSnapshot(directory: string, { manifest }: LocalSnapshot, inU
  * checksum but decides which peers may connect.
  * @throws {CorruptionError} if the two disagree on a member's incarnation.
  */
-function checkMembers({ members }: Identity, { shape, entries }: LogOnDisk): void {
-  const changed = entries.findLast((entry) => entry.kind === "configuration");
-  const known = (changed?.configuration ?? shape.base.configuration).members;
+function checkMembers({ members }: Identity, { shape, unloaded, entries }: LogOnDisk): void {
+  const known = positionAfter(unloaded ?? shape.base, entries).configuration.members;
   const other = members.find(({ id, incarnation }) => {
     const inLog = known.find((member) => member.id === id);
     return inLog !== undefined && incarnation !== inLog.incarnation;

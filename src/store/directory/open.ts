@@ -24,13 +24,21 @@ import { Wal } from "../log/wal.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { chainAt } from "../log/wal-shape.ts";
 import {
-  isUnloaded,
+  type LoadableLog,
   type LoadEntries,
-  type LoadLimit,
+  type LoadedEntries,
   loadChunks,
   OFFLINE_LIMIT,
-  splitUnloaded,
+  positionAfter,
 } from "../log/wal-unloaded.ts";
+import {
+  checkUnloaded,
+  type LogLocation,
+  otherHistory,
+  resumeFrom,
+  START_SEGMENTS,
+  UnreadSegments,
+} from "../log/wal-unread.ts";
 import { SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { type StateLimits, StateStore } from "../state/state-store.ts";
 import type {
@@ -53,8 +61,10 @@ import { OFFLINE_CACHE_BYTES } from "./replay.ts";
 import { findPendingSkip, readSkips } from "./skip-list.ts";
 
 export interface StoreLimits extends StateLimits {
-  /** The maximum size of the applied entries in `recovered`; no limit by default. */
+  /** The maximum size of the applied entries in `recovered`. Without it, a start reads and returns the whole log. */
   readonly logBytesMax?: number;
+  /** The segment size in bytes at which the log starts a new segment file; 8 MiB by default. */
+  readonly segmentBytes?: number;
 }
 
 interface OpenStoreOptions extends StoreLimits {
@@ -65,8 +75,6 @@ interface OpenStoreOptions extends StoreLimits {
   readonly lock?: DirectoryLock;
   /** Called once when the store fails, even if no call is waiting. The process must exit. */
   readonly onFailure?: (failure: Error) => void;
-  /** The segment size in bytes at which the log starts a new segment file; 8 MiB by default. */
-  readonly segmentBytes?: number;
   /** The file system used for the log and the snapshot folder. Tests pass their own. */
   readonly disk?: Disk;
 }
@@ -79,9 +87,16 @@ const REPLAY_ROOM_BYTES = 134_217_728;
 
 interface StoreParts {
   readonly wal: Wal;
+  readonly unread: UnreadSegments;
   readonly load: LoadEntries;
   readonly state: StateStore;
   readonly snapshots: SnapshotStore;
+}
+
+/** The log and the state between two steps of a start. */
+interface Resumed extends Omit<Recovered, "tornBytes" | "applied"> {
+  /** The last entry that the state has applied. */
+  readonly position: SnapshotMeta;
 }
 
 /**
@@ -102,9 +117,8 @@ export async function openStore(options: OpenStoreOptions): Promise<NodeStore> {
   }
 }
 
-/** The content of a stopped node's directory. `entries` is the whole log, but only `load` returns their data. */
-export interface StoppedStore extends Recovered {
-  readonly load: LoadEntries;
+/** The content of a stopped node's directory. `load` may fail for entries that the state contains. */
+export interface StoppedStore extends Recovered, Resumed, LoadableLog {
   readonly digest: number;
 }
 
@@ -126,10 +140,16 @@ export async function readStore(
   }
 }
 
-async function readWholeLog(options: OpenStoreOptions, limit: LoadLimit): Promise<LogOnDisk> {
-  const { directory, identity, disk = realDisk } = options;
+/** Reads the latest `segmentsMax` segments, or the whole log without `logBytesMax`. */
+async function readLatest(options: OpenStoreOptions, segmentsMax: number): Promise<LogOnDisk> {
+  const { directory, identity, disk = realDisk, logBytesMax: bytesMax } = options;
   try {
-    return await readLog(disk, directory, identity, limit);
+    return await readLog(
+      disk,
+      directory,
+      identity,
+      bytesMax === undefined ? undefined : { bytesMax, segmentsMax },
+    );
   } catch (error) {
     // Wrap file system errors. The store's own errors pass through unchanged.
     if (error instanceof Error && "code" in error && "syscall" in error)
@@ -138,8 +158,47 @@ async function readWholeLog(options: OpenStoreOptions, limit: LoadLimit): Promis
   }
 }
 
+/** Reads twice as many segments as before, until they have every entry that state.db lacks. */
+async function readBackTo(
+  state: SnapshotMeta,
+  latest: LogOnDisk,
+  options: OpenStoreOptions,
+): Promise<LogOnDisk> {
+  let log = latest;
+  for (let count = 2 * START_SEGMENTS; ; count *= 2) {
+    const resumed = resumeFrom(log, state);
+    if (resumed !== undefined) return { ...log, ...resumed };
+    log = await readLatest(options, state.index <= log.shape.base.index ? log.segments.length : count);
+  }
+}
+
+/** Checks the log against state.db and the snapshots, opens it for writing, and plans the repair. */
+async function openLog(
+  options: OpenStoreOptions,
+  log: LogOnDisk,
+  { state, snapshots }: Pick<StoreParts, "state" | "snapshots">,
+): Promise<{ readonly parts: StoreParts; readonly found: StoreContent; readonly repair: Repair }> {
+  const { directory, identity: owner, disk = realDisk, segmentBytes } = options;
+  const location: LogLocation = { disk, directory, owner };
+  const { shape, unloaded, entries } = log;
+  const { hardState, base } = shape;
+  const found = { hardState, base, unloaded, entries, state: state.opened, snapshots: snapshots.all() };
+  // Check the files before `Wal.open` truncates an incomplete write at the end of the log. If that write turns out
+  // to hold committed entries, it can then still be salvaged.
+  const repair = planRepair(found);
+  const metas = found.snapshots.map(({ manifest }) => manifest.meta);
+  await checkUnloaded(location, log, { snapshots: metas, state: state.opened });
+  const wal = await Wal.open({ ...location, ...(segmentBytes && { segmentBytes }) }, log);
+  const unread = new UnreadSegments(location, log, metas);
+  const load: LoadEntries = async (from, through) => {
+    await unread.locate(from);
+    return await wal.read(from, through);
+  };
+  return { parts: { wal, unread, state, snapshots, load }, found, repair };
+}
+
 class OpenStore implements NodeStore {
-  recovered: Recovered;
+  recovered: Recovered & Resumed;
   readonly #parts: StoreParts;
   readonly #lock: DirectoryLock;
   /** The index of the last entry that an operator has skipped; 0 if there is none. */
@@ -152,7 +211,7 @@ class OpenStore implements NodeStore {
 
   private constructor(
     parts: StoreParts,
-    recovered: Recovered,
+    recovered: Recovered & Resumed,
     start: { options: OpenStoreOptions; lock: DirectoryLock; lastSkipped: number },
   ) {
     this.#parts = parts;
@@ -167,10 +226,9 @@ class OpenStore implements NodeStore {
     lock: DirectoryLock,
     use: "node" | "offline",
   ): Promise<OpenStore> {
-    const { directory, identity, disk = realDisk, segmentBytes } = options;
-    const bytesMax = options.logBytesMax ?? Number.POSITIVE_INFINITY;
+    const { directory, identity, disk = realDisk } = options;
     // Read the log before any file is changed, so that a damaged log is left untouched for the operator to examine.
-    const log = await readWholeLog(options, { bytesMax });
+    const latest = await readLatest(options, START_SEGMENTS);
     const skips = await readSkips(disk, directory);
     let store: OpenStore | undefined;
     const early: { failure?: Error } = {};
@@ -188,7 +246,7 @@ class OpenStore implements NodeStore {
         onFailure,
       });
       opened.push(snapshots);
-      const { hardState, base } = log.shape;
+      const { base } = latest.shape;
       // `initial` is the configuration for a state.db that has to be created. It is needed only if the log starts at
       // index 0. Otherwise the new state.db is restored from a snapshot right away.
       const initial = base.index === 0 ? base.configuration : NO_CONFIGURATION;
@@ -202,31 +260,18 @@ class OpenStore implements NodeStore {
         onFailure,
       });
       opened.push(state);
-      const found = {
-        hardState,
-        base,
-        entries: log.entries,
-        state: state.opened,
-        snapshots: snapshots.all(),
-      };
-      // Check the files before `Wal.open` truncates an incomplete write at the end of the log. If that write turns out
-      // to hold committed entries, it can then still be salvaged.
-      const repair = planRepair(found);
-      const wal = await Wal.open(
-        { disk, directory, owner: identity, ...(segmentBytes && { segmentBytes }) },
-        log,
-      );
-      opened.push(wal);
-      const parts: StoreParts = { wal, state, snapshots, load: (from, through) => wal.read(from, through) };
+      const log = await readBackTo(state.opened, latest, options);
+      const { parts, found, repair } = await openLog(options, log, { state, snapshots });
+      opened.push(parts.wal);
       const repaired = await applyRepair(repair, found, parts);
-      const skip = findPendingSkip(skips, repaired.entries);
+      const skip = await findPendingSkip(skips, { ...repaired, load: parts.load });
       const whole = skip === undefined ? repaired : await completeSkip(skip, repaired, parts);
       const recovered = use === "node" ? await loadForNode(whole, parts, directory) : whole;
       if (early.failure !== undefined) throw early.failure;
       const lastSkipped = skips.at(-1)?.index ?? 0;
       store = new OpenStore(
         parts,
-        { ...recovered, tornBytes: log.tornBytes },
+        { ...recovered, applied: recovered.position.index, tornBytes: log.tornBytes },
         { options, lock, lastSkipped },
       );
       return store;
@@ -268,9 +313,11 @@ class OpenStore implements NodeStore {
   loadEntries(from: Index, through: Index): Promise<readonly Entry[]> {
     // Return no entries if `from` is at or before an entry that an operator has skipped. The skipped entry may still be
     // on disk, but must never reach a follower. An empty result makes the leader send a snapshot instead.
-    return this.#run(async () =>
-      from <= this.#lastSkipped ? [] : await this.#parts.wal.read(from, through),
-    );
+    return this.#run(async () => (from <= this.#lastSkipped ? [] : await this.#parts.load(from, through)));
+  }
+
+  checkLog(): Promise<string | undefined> {
+    return this.#run(() => this.#parts.unread.check());
   }
 
   apply(entries: readonly Entry[], wantOutcomes: boolean): Promise<PackedApplied> {
@@ -358,8 +405,9 @@ class OpenStore implements NodeStore {
   }
 
   async #close(): Promise<void> {
-    const { wal, state, snapshots } = this.#parts;
+    const { wal, unread, state, snapshots } = this.#parts;
     try {
+      await unread.close();
       // The log is closed last, so that calls made before `close` can still complete.
       await snapshots.close();
       await state.close().finally(() => wal.close());
@@ -401,23 +449,16 @@ async function restoreFrom({ state, snapshots }: StoreParts, meta: SnapshotMeta)
 }
 
 /** Finishes the work that a crash interrupted, and returns the recovered state. */
-async function applyRepair(
-  repair: ReturnType<typeof planRepair>,
-  found: Parameters<typeof planRepair>[0],
-  parts: StoreParts,
-): Promise<Omit<Recovered, "tornBytes">> {
-  const { hardState, base, entries, write } = repairedLog(repair, found);
-  let applied = found.state.index;
+async function applyRepair(repair: Repair, found: StoreContent, parts: StoreParts): Promise<Resumed> {
+  const { write, hardState, ...log } = repairedLog(repair, found);
+  const position = repair.restore?.manifest.meta ?? found.state;
   if (write !== undefined) await parts.wal.append(write);
-  if (repair.restore !== undefined) {
-    const { index } = await restoreFrom(parts, repair.restore.manifest.meta);
-    applied = index;
-  }
+  if (repair.restore !== undefined) await restoreFrom(parts, position);
   if (repair.takeSnapshot) await parts.snapshots.take(parts.state);
-  await parts.snapshots.removePartsUpTo(applied);
+  await parts.snapshots.removePartsUpTo(position.index);
   const latest = parts.snapshots.latest()?.manifest.meta;
-  const snapshot = latest !== undefined && latest.index >= base.index ? latest : undefined;
-  return { hardState: withKnownCommit(hardState, applied, base), base, snapshot, entries, applied };
+  const snapshot = latest !== undefined && latest.index >= log.base.index ? latest : undefined;
+  return { ...log, hardState: withKnownCommit(hardState, position.index, log.base), snapshot, position };
 }
 
 /**
@@ -426,45 +467,48 @@ async function applyRepair(
  * entry receives the snapshot instead.
  */
 async function completeSkip(
-  skip: Entry,
-  before: Omit<Recovered, "tornBytes">,
+  skip: number,
+  before: Resumed,
   { wal, state, snapshots, load }: StoreParts,
-): Promise<Omit<Recovered, "tornBytes">> {
-  const unapplied = before.entries.filter(
-    (entry) => entry.index > before.applied && entry.index <= skip.index,
-  );
-  for await (const chunk of loadChunks(unapplied, load)) await state.apply(chunk, false, skip.index);
+): Promise<Resumed> {
+  for await (const chunk of loadChunks({ ...before, load }, before.position.index, skip))
+    await state.apply(chunk, false, skip);
   const { meta } = await snapshots.take(state);
   const hardState = withKnownCommit(before.hardState, meta.index, meta);
   await wal.append({ seq: 0, hardState, append: [], compact: meta });
   const entries = before.entries.filter((entry) => entry.index > meta.index);
-  return { hardState, base: meta, snapshot: meta, entries, applied: meta.index };
+  const unloaded = (before.unloaded?.index ?? 0) > meta.index ? before.unloaded : undefined;
+  return { hardState, base: meta, snapshot: meta, unloaded, entries, position: meta };
 }
 
 /**
- * Raft needs every unapplied entry in memory. Unloaded entries are therefore applied here, as long as they are committed
- * and the disk has room. The others get their data back.
+ * Raft needs every unapplied entry in memory. Unloaded entries are therefore applied here, as long as the disk has room.
+ * The others are loaded.
  */
 async function loadForNode(
-  found: Omit<Recovered, "tornBytes">,
+  found: Resumed,
   { wal, state, load }: StoreParts,
   directory: string,
-): Promise<Omit<Recovered, "tornBytes">> {
-  const { base, hardState, snapshot } = found;
-  const entries = [...found.entries];
-  let { applied } = found;
-  const lacking = entries.slice(applied - base.index, entries.findLastIndex(isUnloaded) + 1);
-  let hasRoom = true;
-  for await (const chunk of loadChunks(lacking, load)) {
-    hasRoom &&= await hasRoomToReplay(state, directory);
-    const due = hasRoom ? chunk.filter((entry) => entry.index <= hardState.commit) : [];
-    if (due.length > 0) applied = (await state.apply(due, false)).index;
-    for (const entry of chunk.slice(due.length)) entries[entry.index - base.index - 1] = entry;
+): Promise<Resumed> {
+  const { base, snapshot, unloaded } = found;
+  let { position } = found;
+  const lacking: Entry[] = [];
+  for await (const chunk of loadChunks({ ...found, load }, position.index, unloaded?.index ?? 0)) {
+    if (lacking.length === 0 && (await hasRoomToReplay(state, directory))) {
+      await state.apply(chunk, false);
+      position = positionAfter(position, chunk);
+    } else lacking.push(...chunk);
   }
   // The disk guard assumes that state.db contains the applied entries.
-  if (applied > found.applied) await state.flush();
-  const grownBytes = wal.bytesBetween((snapshot ?? base).index, applied);
-  return { ...found, ...splitUnloaded(base, entries), applied, ...(grownBytes > 0 && { grownBytes }) };
+  if (position !== found.position) await state.flush();
+  const grownBytes = wal.bytesBetween((snapshot ?? base).index, position.index);
+  const resumed = { ...found, position, ...(grownBytes > 0 && { grownBytes }) };
+  if (lacking.length === 0) return resumed;
+  return {
+    ...resumed,
+    unloaded: position.index > base.index ? position : undefined,
+    entries: [...lacking, ...found.entries],
+  };
 }
 
 async function hasRoomToReplay(state: StateStore, directory: string): Promise<boolean> {
@@ -477,15 +521,15 @@ async function hasRoomToReplay(state: StateStore, directory: string): Promise<bo
 /* Consistency checks between the log, state.db and the snapshots, and repair planning. No I/O. */
 
 /** The contents of a data directory at startup. */
-export interface StoreContent {
+export interface StoreContent extends LoadedEntries {
   readonly hardState: HardState;
   readonly base: SnapshotMeta;
-  /** The consecutive entries after `base`. */
-  readonly entries: readonly Entry[];
   /** The last applied position of state.db. */
   readonly state: SnapshotMeta;
   readonly snapshots: readonly LocalSnapshot[];
 }
+
+type LogContent = Omit<StoreContent, "state" | "snapshots">;
 
 interface Repair {
   /** A fully received snapshot whose installation still has to be recorded in the log. */
@@ -500,12 +544,13 @@ interface Repair {
 }
 
 /**
- * Cross-checks the log, state.db and the snapshots, and decides which repairs are needed.
+ * Cross-checks the log, state.db and the snapshots, and decides which repairs are needed. Positions among the unloaded
+ * entries are left to `checkUnloaded`.
  * @throws {CorruptionError} if they contradict each other, or acknowledged data is missing.
  */
 export function planRepair(found: StoreContent): Repair {
-  const { base, entries, state, snapshots } = found;
-  const last = entries.at(-1)?.index ?? base.index;
+  const { base, unloaded = base, entries, state, snapshots } = found;
+  const last = unloaded.index + entries.length;
   checkAgreement("state.db", state, found);
   const known = knownCommitted(found);
   let isAheadOfLog = false;
@@ -530,10 +575,17 @@ export function planRepair(found: StoreContent): Repair {
 }
 
 /** The last index up to which the log is known to be committed. */
-function knownCommitted({ hardState, base, entries, state, snapshots }: StoreContent): Index {
+function knownCommitted({
+  hardState,
+  base,
+  unloaded = base,
+  entries,
+  state,
+  snapshots,
+}: StoreContent): Index {
   const agreeing = snapshots
     .map(({ manifest }) => manifest.meta)
-    .filter(({ index: at, chain }) => chainAt(base, entries, at) === chain);
+    .filter(({ index: at, chain }) => chainAt(unloaded, entries, at) === chain);
   const positions = [hardState.commit, base.index, state.index, ...agreeing.map((meta) => meta.index)];
   return index(Math.max(...positions));
 }
@@ -545,11 +597,11 @@ function knownCommitted({ hardState, base, entries, state, snapshots }: StoreCon
 function supersedesLog(
   { manifest, origin }: LocalSnapshot,
   known: Index,
-  { base, entries }: StoreContent,
+  { base, unloaded = base, entries }: StoreContent,
 ): boolean {
   const { meta } = manifest;
   if (origin === "taken" || meta.index <= known) return false;
-  const held = entries[meta.index - base.index - 1];
+  const held = entries[meta.index - unloaded.index - 1];
   // The snapshot replaces the log only if the terms differ. The same term with a different chain hash is not a Raft
   // conflict: it means that the log or the snapshot is damaged.
   return held !== undefined && held.term !== meta.term;
@@ -559,30 +611,26 @@ function supersedesLog(
 function checkAgreement(
   file: string,
   at: EntryId & { readonly chain: number },
-  { base, entries }: StoreContent,
+  { base, unloaded = base, entries }: StoreContent,
 ): void {
-  const last = entries.at(-1)?.index ?? base.index;
+  const last = unloaded.index + entries.length;
   if (at.index > last) {
     const found = `entry ${at.index} was committed (it is in ${file}), and the log ends at entry ${last}`;
     throw new CorruptionError({ file: "log/", found });
   }
-  const chain = chainAt(base, entries, at.index);
-  if (chain === undefined || chain === at.chain) return;
-  throw new CorruptionError({
-    file,
-    found: `up to entry ${at.index} it holds a different history than the log (the chain hashes differ)`,
-  });
+  const chain = chainAt(unloaded, entries, at.index);
+  if (chain !== undefined && chain !== at.chain) throw otherHistory(file, at.index);
 }
 
 /** Returns the log as it will be after `repair`, and the log write that records the repair, if one is needed. */
 export function repairedLog(
   { install }: Repair,
-  { hardState, base, entries }: Pick<StoreContent, "hardState" | "base" | "entries">,
-): Pick<StoreContent, "hardState" | "base" | "entries"> & { readonly write: LogWrite | undefined } {
-  if (install === undefined) return { hardState, base, entries, write: undefined };
+  { hardState, base, unloaded, entries }: LogContent,
+): LogContent & { readonly write: LogWrite | undefined } {
+  if (install === undefined) return { hardState, base, unloaded, entries, write: undefined };
   const after = hardStateAfterInstall(hardState, install);
   const write: LogWrite = { seq: 0, hardState: after, append: [], install };
-  return { hardState: after, base: install, entries: [], write };
+  return { hardState: after, base: install, unloaded: undefined, entries: [], write };
 }
 
 /**

@@ -9,7 +9,6 @@ import { join } from "node:path";
 import { assert, defined } from "../../base/index.ts";
 import {
   type Configuration,
-  type Entry,
   type EntryId,
   type HardState,
   type Index,
@@ -23,7 +22,7 @@ import {
 import { type Disk, realDisk, writeFile } from "../disk.ts";
 import { CorruptionError, IdentityError, toStoreError } from "../errors.ts";
 import { LOG_FOLDER } from "../log/wal-format.ts";
-import { type LoadEntries, loadChunks } from "../log/wal-unloaded.ts";
+import { type LoadableLog, loadChunks, positionAfter } from "../log/wal-unloaded.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
 import { readMeta } from "../state/sqlite-schema.ts";
 import { StateStore } from "../state/state-store.ts";
@@ -258,9 +257,7 @@ interface SurvivorLog {
   readonly last: EntryId & { readonly chain: number };
   /** The latest configuration in the log, committed or not (§6 of the Raft paper). */
   readonly configuration: Configuration;
-  /** The entries that state.db has not applied yet. */
-  readonly entries: readonly Entry[];
-  readonly load: LoadEntries;
+  readonly log: LoadableLog;
 }
 
 /**
@@ -268,17 +265,11 @@ interface SurvivorLog {
  * data.
  */
 async function readSurvivorLog(disk: Disk, directory: string, old: Identity): Promise<SurvivorLog> {
-  const { hardState, base, entries, applied, load } = await readStore({ directory, identity: old, disk });
-  const changed = entries.findLast((entry) => entry.kind === "configuration");
-  const configuration = changed?.configuration ?? base.configuration;
+  const log = await readStore({ directory, identity: old, disk });
+  const last = positionAfter(log.unloaded ?? log.base, log.entries);
+  const { configuration } = last;
   if (isNoConfiguration(configuration)) throw receivedNothing(directory, old);
-  return {
-    hardState,
-    last: entries.at(-1) ?? base,
-    configuration,
-    entries: entries.filter((entry) => entry.index > applied),
-    load,
-  };
+  return { hardState: log.hardState, last, configuration, log };
 }
 
 function receivedNothing(directory: string, { clusterId }: Identity): IdentityError {
@@ -297,11 +288,7 @@ function recoveredMember(old: Identity, configuration: Configuration, { peer, ap
 }
 
 /** Applies the remaining log entries to the copy of state.db in the folder `staging`. */
-async function applyRemaining(
-  staging: string,
-  clusterId: string,
-  { entries, load }: SurvivorLog,
-): Promise<void> {
+async function applyRemaining(staging: string, clusterId: string, { log }: SurvivorLog): Promise<void> {
   const state = await StateStore.open({
     path: join(staging, STATE_FILE),
     clusterId,
@@ -309,7 +296,7 @@ async function applyRemaining(
     cacheBytes: OFFLINE_CACHE_BYTES,
   });
   try {
-    for await (const chunk of loadChunks(entries, load)) await state.apply(chunk, false);
+    for await (const chunk of loadChunks(log, state.opened.index)) await state.apply(chunk, false);
     // Flush explicitly: the copy of state.db has no log from which unflushed changes could be replayed.
     await state.flush();
   } finally {

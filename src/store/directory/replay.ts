@@ -4,7 +4,7 @@ import { NEWEST_VERSION } from "../../base/index.ts";
 import { type Entry, versionOf } from "../../raft/index.ts";
 import { type DecodedPayload, decodePayload } from "../../state-machine/index.ts";
 import { blameEntry, EntryFailure, type EntryFailureDetails } from "../entry-failure.ts";
-import { CHUNK_ENTRIES, type LoadEntries, loadChunks } from "../log/wal-unloaded.ts";
+import { CHUNK_ENTRIES, type LoadableLog, loadChunks } from "../log/wal-unloaded.ts";
 import { StateDatabase } from "../state/state-database.ts";
 import type { StateWorkerOptions } from "../state/state-protocol.ts";
 import { WAL_BYTES_MAX } from "../state/state-store.ts";
@@ -25,9 +25,10 @@ export interface FailingEntry extends EntryFailureDetails {
 }
 
 export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax" | "load"> {
-  /** The log entries to replay. Entries that the copy of state.db already includes are ignored. */
-  readonly entries: readonly Entry[];
-  readonly load: LoadEntries;
+  /** Entries that the copy of state.db already includes are ignored. */
+  readonly log: LoadableLog;
+  /** The last index to replay; the end of the log by default. */
+  readonly through?: number;
   readonly skip: number | undefined;
 }
 
@@ -36,8 +37,8 @@ export interface ReplayOptions extends Omit<StateWorkerOptions, "walBytesMax" | 
  * @throws {Error} if the copy of state.db is damaged or cannot be written.
  */
 export async function findFailingEntries({
-  entries,
-  load,
+  log,
+  through,
   skip,
   ...file
 }: ReplayOptions): Promise<FailingEntry[]> {
@@ -70,8 +71,7 @@ export async function findFailingEntries({
     }
   };
   try {
-    const unapplied = entries.filter(({ index }) => index > state.position.index);
-    for await (const loaded of loadChunks(unapplied, load)) {
+    for await (const loaded of loadChunks(log, state.position.index, through)) {
       replay(loaded);
       if (failures.length >= FAILURES_MAX) break;
     }

@@ -1,11 +1,11 @@
 /** `skipped.json`: the log entries that an operator has told this node to skip. */
 
 import { join } from "node:path";
-import type { Entry } from "../../raft/index.ts";
 import { type Disk, replaceFile } from "../disk.ts";
 import type { EntryName } from "../entry-failure.ts";
 import { CorruptionError, NewerFormatError } from "../errors.ts";
 import { countField, MalformedJson, parseJsonText, parseObject, stringField } from "../json.ts";
+import { type LoadableLog, loadEntry } from "../log/wal-unloaded.ts";
 
 const SKIP_FILE = "skipped.json";
 const FORMAT = 1;
@@ -49,13 +49,12 @@ export async function writeSkips(disk: Disk, directory: string, entries: readonl
 }
 
 /**
- * Returns the log entry that is listed in `skips` but is still in `log`, if any. Completing a skip removes the entry
+ * Returns the index of the entry that is listed in `skips` but is still in `log`, if any. Completing a skip removes the entry
  * from the log. Only the last skip can be incomplete, because the store completes each skip before it accepts another.
  */
-export function findPendingSkip(skips: readonly Skip[], log: readonly Entry[]): Entry | undefined {
+export async function findPendingSkip(skips: readonly Skip[], log: LoadableLog): Promise<number | undefined> {
   const last = skips.at(-1);
   if (last === undefined) return undefined;
-  return log.find(
-    ({ index, chain, kind }) => index === last.index && chain === last.chain && kind === "command",
-  );
+  const entry = await loadEntry(log, last.index);
+  return entry?.kind === "command" && entry.chain === last.chain ? entry.index : undefined;
 }

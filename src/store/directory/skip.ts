@@ -10,9 +10,9 @@ import { type Entry, isNoConfiguration, NO_CONFIGURATION } from "../../raft/inde
 import { type Disk, realDisk } from "../disk.ts";
 import { describeFailure, type EntryName } from "../entry-failure.ts";
 import { NoRoom, toStoreError } from "../errors.ts";
-import { loadData } from "../log/wal-unloaded.ts";
+import { loadChunks, loadEntry } from "../log/wal-unloaded.ts";
 import { copyState } from "../snapshots/snapshot-job.ts";
-import type { Identity, Recovered } from "../types.ts";
+import type { Identity } from "../types.ts";
 import { refuseHalfRecovered, STAGING_FOLDER, STATE_FILE } from "./directory.ts";
 import { IDENTITY_FILE, loadIdentity } from "./identity.ts";
 import { lockDirectory } from "./lock.ts";
@@ -63,7 +63,7 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
     const earlier = skips.find((skip) => skip.index === index && skip.chain === chain);
     const data =
       earlier === undefined
-        ? await loadData(findEntry(position, options), position.load)
+        ? (await findEntry(position, options)).data
         : Buffer.from(earlier.payload, "base64");
     if (earlier === undefined) {
       await dryRun(identity, position, options);
@@ -90,11 +90,12 @@ const NO_SKIP_NEEDED =
  * Returns the log entry to skip.
  * @throws {SkipRefused} if this node does not have the entry, or must not skip it.
  */
-function findEntry(
-  { base, entries, applied, snapshot }: Recovered,
+async function findEntry(
+  log: StoppedStore,
   { index, chain }: EntryName,
-): Extract<Entry, { kind: "command" }> {
-  const entry = entries.find((one) => one.index === index);
+): Promise<Extract<Entry, { kind: "command" }>> {
+  const { base, unloaded = base, entries, applied, snapshot } = log;
+  const entry = index > applied ? await loadEntry(log, index) : undefined;
   if (entry !== undefined && entry.chain !== chain) {
     throw new SkipRefused(
       `entry ${index} of this node does not have the chain hash ${chain}. Copy the index and the hash from the exit ` +
@@ -113,13 +114,12 @@ function findEntry(
     );
   }
   if (entry === undefined) {
-    const last = entries.at(-1)?.index ?? base.index;
+    const last = entries.at(-1)?.index ?? unloaded.index;
     throw new SkipRefused(
       `the log of this node ends at entry ${last}, before entry ${index}. ${NO_SKIP_NEEDED}`,
     );
   }
-  const isConfigured = entries.some((one) => one.kind === "configuration" && one.index < index);
-  if (isNoConfiguration(base.configuration) && !isConfigured) {
+  if (!(await isConfiguredAt(log, index))) {
     throw new SkipRefused(
       `this node was still joining at entry ${index} and cannot take a snapshot there. Skip the entry on the other ` +
         "nodes, and replace this node with a new one.",
@@ -128,17 +128,21 @@ function findEntry(
   return entry;
 }
 
+/** The log of a node that has joined begins without a configuration. */
+async function isConfiguredAt(log: StoppedStore, index: number): Promise<boolean> {
+  if (!isNoConfiguration(log.position.configuration)) return true;
+  for await (const chunk of loadChunks(log, log.position.index, index))
+    if (chunk.some(({ kind }) => kind === "configuration")) return true;
+  return false;
+}
+
 /**
  * Checks a skip before it is recorded, by replaying the log up to the entry on a copy of state.db. The skip is refused
  * if an earlier entry fails, because the node could then never reach the entry to skip. Without `force`, the skip is
  * also refused if the entry applies without an error, because this node would diverge from the others.
  * @throws {SkipRefused | NoRoom} (rejects)
  */
-async function dryRun(
-  { clusterId }: Identity,
-  { entries: log, load }: StoppedStore,
-  options: SkipOptions,
-): Promise<void> {
+async function dryRun({ clusterId }: Identity, log: StoppedStore, options: SkipOptions): Promise<void> {
   const { directory, index, force } = options;
   const scratch = join(directory, STAGING_FOLDER);
   const path = join(scratch, STATE_FILE);
@@ -146,14 +150,13 @@ async function dryRun(
   await mkdir(scratch, { mode: 0o750 });
   try {
     await copyState(join(directory, STATE_FILE), path);
-    const entries = log.filter((entry) => entry.index <= index);
     const skip = force ? index : undefined;
     const [failure] = await findFailingEntries({
       path,
       clusterId,
       initial: NO_CONFIGURATION,
-      entries,
-      load,
+      log,
+      through: index,
       skip,
     });
     if (failure === undefined) {

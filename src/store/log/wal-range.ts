@@ -6,7 +6,7 @@ import { type Entry, type Index, minIndex } from "../../raft/index.ts";
 import type { Disk } from "../disk.ts";
 import { StorageFailure } from "../errors.ts";
 import { LOG_FOLDER, retainedName, segmentName } from "./wal-format.ts";
-import type { LogOnDisk } from "./wal-read.ts";
+import { freeSegment, type LogOnDisk } from "./wal-read.ts";
 import { readEntries } from "./wal-retained.ts";
 
 interface LogFiles extends Pick<LogOnDisk, "shape" | "segments"> {
@@ -25,9 +25,7 @@ export async function readRange(log: LogFiles, from: Index, through: Index): Pro
   const reading = readEntries(content.subarray(0, bytes), range);
   let step = reading.next();
   for (; step.done !== true; step = reading.next()) await nextTurn();
-  // The entries are copies. V8 would free the segment only in a full collection, after several more have been read.
-  const { buffer } = content;
-  if (buffer instanceof ArrayBuffer && buffer.byteLength === content.length) buffer.transfer(0);
+  freeSegment(content);
   return step.value;
 }
 

@@ -5,7 +5,7 @@
 
 import { join } from "node:path";
 import { crc32c, defined, type Hash52, InvariantViolation } from "../../base/index.ts";
-import { chainHash, type Entry, type Index } from "../../raft/index.ts";
+import { chainHash, type Entry, type Index, type SnapshotMeta } from "../../raft/index.ts";
 import type { Disk } from "../disk.ts";
 import { CorruptionError, NewerFormatError } from "../errors.ts";
 import { MalformedJson } from "../json.ts";
@@ -27,7 +27,16 @@ import {
   type WalOwner,
 } from "./wal-format.ts";
 import { LogShape } from "./wal-shape.ts";
-import { isUnloaded, type LoadLimit, unloadOldest } from "./wal-unloaded.ts";
+import {
+  findExcess,
+  type LoadedEntries,
+  type LoadLimit,
+  unloadThrough,
+  withLaterConfiguration,
+} from "./wal-unloaded.ts";
+
+/** `LogReader.takeInSteps` yields after this many bytes, so that a running node is not held up. */
+const STEP_BYTES = 65_536;
 
 export interface SegmentOnDisk {
   readonly segment: number;
@@ -43,10 +52,9 @@ interface AppendOnDisk {
   readonly bytes: Uint8Array;
 }
 
-export interface LogOnDisk {
+/** If segments are unread, `unloaded` and `entries` are valid only after `resumeFrom`. */
+export interface LogOnDisk extends LoadedEntries {
   readonly shape: LogShape;
-  /** The entries after `shape.base`, in order. With a `LoadLimit`, the oldest may be unloaded. */
-  readonly entries: Entry[];
   /** Oldest first. New appends go to the last segment. */
   readonly segments: readonly SegmentOnDisk[];
   /** The initial CRC value for checksumming writes to the last segment (see `appendSeed`). */
@@ -67,6 +75,7 @@ export interface LogOnDisk {
 
 interface ReadState {
   readonly shape: LogShape;
+  unloaded?: SnapshotMeta | undefined;
   entries: Entry[];
   nextAppend: number;
 }
@@ -93,19 +102,32 @@ export async function readLog(
   const names = (await disk.list(folder)) ?? [];
   const numbers = names.flatMap((name) => segmentNumber(name) ?? []).sort((a, b) => a - b);
   const reader = new LogReader(owner, numbers, limit);
-  for (const segment of numbers) {
-    const content = await disk.read(join(folder, segmentName(segment)));
-    if (content === undefined) {
-      const file = `${LOG_FOLDER}/${segmentName(segment)}`;
-      throw new CorruptionError({ file, found: "the segment vanished while it was read" });
-    }
-    reader.take(segment, content);
-  }
-  return { ...reader.end(), leftovers: names.filter(isTemporary) };
+  for (const segment of reader.wanted) reader.take(segment, await readSegmentFile(disk, directory, segment));
+  const log = reader.end();
+  const unread: SegmentOnDisk[] = [];
+  for (const segment of numbers.slice(0, -reader.wanted.length))
+    unread.push({ segment, bytes: (await disk.size(join(folder, segmentName(segment)))) ?? 0 });
+  return { ...log, segments: [...unread, ...log.segments], leftovers: names.filter(isTemporary) };
+}
+
+/** @throws {CorruptionError} if the file is missing. */
+export async function readSegmentFile(disk: Disk, directory: string, segment: number): Promise<Uint8Array> {
+  const file = `${LOG_FOLDER}/${segmentName(segment)}`;
+  const content = await disk.read(join(directory, file));
+  if (content === undefined)
+    throw new CorruptionError({ file, found: "the segment vanished while it was read" });
+  return content;
+}
+
+/** Decoded entries are copies. V8 would free the segment only in a full collection, after several more have been read. */
+export function freeSegment({ buffer, length }: Uint8Array): void {
+  if (buffer instanceof ArrayBuffer && buffer.byteLength === length) buffer.transfer(0);
 }
 
 /** Reads a log segment by segment, so that only one segment has to be in memory. Does no I/O. */
 export class LogReader {
+  /** The numbers of the segments to read, in order. */
+  readonly wanted: readonly number[];
   readonly #owner: WalOwner;
   readonly #numbers: readonly number[];
   readonly #limit: LoadLimit | undefined;
@@ -122,17 +144,30 @@ export class LogReader {
     this.#limit = limit;
     this.#owner = owner;
     this.#numbers = numbers;
+    this.wanted = numbers.slice(-(limit?.segmentsMax ?? numbers.length));
   }
 
-  /** Reads the next segment. Segments must be passed in order. Throws like {@link readLog}. */
+  /** Reads the next of the wanted segments. Throws like {@link readLog}. */
   take(segment: number, content: Uint8Array): void {
+    Array.from(this.takeInSteps(segment, content));
+  }
+
+  /** Like {@link take}, but yields wherever the caller may pause. */
+  *takeInSteps(segment: number, content: Uint8Array): Generator<undefined, void> {
     const file = `${LOG_FOLDER}/${segmentName(segment)}`;
     const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
     const isLast = segment === this.#numbers.at(-1);
     const context = { file, segment, owner: this.#owner, isLast, before: this.#segments.at(-1) };
-    const { reading, lastAt, end, seed } = readSegment(bytes, context, this.#reading);
+    const steps = readSegment(bytes, context, this.#reading);
+    let step = steps.next();
+    for (; step.done !== true; step = steps.next()) {
+      // Entries that outlive a pause would stay until V8's next full collection.
+      if (this.#limit?.bytesMax === 0) unloadExcess(step.value, this.#limit);
+      yield;
+    }
+    const { reading, lastAt, end, seed } = step.value;
     this.#reading = reading;
-    if (this.#limit !== undefined) unloadOldest(reading.entries, this.#limit);
+    if (this.#limit !== undefined) unloadExcess(reading, this.#limit);
     this.#segments.push({ segment, bytes: end });
     if (!isLast) return;
     const tailBytes = bytes.length - end;
@@ -145,11 +180,21 @@ export class LogReader {
    * @throws {CorruptionError} if committed entries are missing.
    */
   end(): Omit<LogOnDisk, "leftovers"> {
-    const { shape, entries, nextAppend } = defined(this.#reading, "log: there is at least one segment");
+    const { shape, unloaded, entries, nextAppend } = defined(
+      this.#reading,
+      "log: there is at least one segment",
+    );
+    if (this.wanted.length === this.#numbers.length) checkNoneMissing(shape, this.#segments);
     checkEnd(shape, this.#segments);
     const last = defined(this.#last, "log: its last segment has been read");
-    return { shape, entries, segments: this.#segments, nextAppend, ...last };
+    return { shape, unloaded, entries, segments: this.#segments, nextAppend, ...last };
   }
+}
+
+function unloadExcess(reading: ReadState, limit: LoadLimit): void {
+  const { base, hardState } = reading.shape;
+  const through = findExcess(reading.entries, hardState.commit, limit);
+  Object.assign(reading, unloadThrough(base, reading, through));
 }
 
 function checkNumbers(numbers: readonly number[]): void {
@@ -168,7 +213,7 @@ function checkNumbers(numbers: readonly number[]): void {
   }
 }
 
-function checkEnd(shape: LogShape, segments: readonly SegmentOnDisk[]): void {
+function checkNoneMissing(shape: LogShape, segments: readonly SegmentOnDisk[]): void {
   const missing = shape.missing();
   if (missing !== undefined) {
     const first = defined(segments[0], "log: there is at least one segment").segment;
@@ -177,6 +222,9 @@ function checkEnd(shape: LogShape, segments: readonly SegmentOnDisk[]): void {
       found: `the segments up to this one are missing, and with them the entries ${missing.from} to ${missing.to}`,
     });
   }
+}
+
+function checkEnd(shape: LogShape, segments: readonly SegmentOnDisk[]): void {
   const end = defined(segments.at(-1), "log: there is at least one segment");
   const violation = shape.violation();
   if (violation !== undefined) {
@@ -188,6 +236,14 @@ function checkEnd(shape: LogShape, segments: readonly SegmentOnDisk[]): void {
   }
 }
 
+interface SegmentRead {
+  readonly reading: ReadState;
+  /** The offset of the last intact append. */
+  readonly lastAt: number;
+  readonly end: number;
+  readonly seed: number;
+}
+
 interface SegmentContext {
   readonly file: string;
   readonly segment: number;
@@ -196,11 +252,11 @@ interface SegmentContext {
   readonly before: SegmentOnDisk | undefined;
 }
 
-function readSegment(
+function* readSegment(
   bytes: Buffer,
   context: SegmentContext,
   soFar: ReadState | undefined,
-): { readonly reading: ReadState; readonly lastAt: number; readonly end: number; readonly seed: number } {
+): Generator<ReadState, SegmentRead> {
   const { file, segment, before } = context;
   const header = decodeSegmentHeader(bytes, file, context.owner);
   const start = { file, offset: 0 };
@@ -241,6 +297,7 @@ function readSegment(
     reading = replayAppend(records, location, reading, next === header.firstAppend);
     lastAt = at;
     at = read.end;
+    if (Math.floor(at / STEP_BYTES) > Math.floor(lastAt / STEP_BYTES)) yield reading;
   }
   if (reading === undefined || next === header.firstAppend) {
     throw damage({ file, offset: at }, "the append that opens every segment is missing");
@@ -300,7 +357,7 @@ function replayAppend(
   if (first?.kind !== "restate") {
     throw damage(location, "the segment does not begin with a summary of the previous log");
   }
-  const reading = soFar ?? { shape: new LogShape(first.base), entries: [], nextAppend: 0 };
+  const reading: ReadState = soFar ?? { shape: new LogShape(first.base), entries: [], nextAppend: 0 };
   if (soFar === undefined) replayRecord(first, location, reading);
   const contradiction = reading.shape.contradiction(first);
   if (contradiction !== undefined) throw damage(location, contradiction);
@@ -331,9 +388,14 @@ function replayRecord(record: LogRecord, location: RecordLocation, reading: Read
       return;
     case "install":
       reading.entries = [];
+      reading.unloaded = undefined;
       return;
     case "compact":
       reading.entries = reading.entries.filter((entry) => entry.index > record.base.index);
+      reading.unloaded =
+        reading.unloaded !== undefined && reading.unloaded.index > record.base.index
+          ? withLaterConfiguration(reading.unloaded, record.base)
+          : undefined;
       return;
     default:
       return;
@@ -351,7 +413,7 @@ function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
     if (entry.kind === "command" && crc32c(entry.data) !== entry.crc) {
       return `the data of entry ${entry.index} does not match its own checksum`;
     }
-    const previous = reading.entries.at(-1) ?? reading.shape.base;
+    const previous = reading.entries.at(-1) ?? reading.unloaded ?? reading.shape.base;
     // If the previous entry was in a deleted segment, its hash is unknown. The next `compact` record supplies that
     // hash, and this entry is checked against it then.
     return previous.index === entry.index - 1 ? checkLink(previous, entry) : undefined;
@@ -362,7 +424,7 @@ function checkLinks(record: LogRecord, reading: ReadState): string | undefined {
       return `the log is compacted to entry ${held.index} with a chain hash that does not match that entry`;
     }
     const successor = reading.entries.find((entry) => entry.index === record.base.index + 1);
-    return successor === undefined || isUnloaded(successor) ? undefined : checkLink(record.base, successor);
+    return successor === undefined ? undefined : checkLink(record.base, successor);
   }
   return undefined;
 }

@@ -70,7 +70,7 @@ export class LogShape {
     return undefined;
   }
 
-  /** Returns the range of entries after `base` that no segment contains, or undefined if no entries are missing. */
+  /** Returns the range of entries after `base` that are in none of the segments that were read, if there is one. */
   missing(): { readonly from: Index; readonly to: Index } | undefined {
     const hole = this.#ranges[0];
     if (hole === undefined || hole.segment !== 0) return undefined;
@@ -78,7 +78,18 @@ export class LogShape {
     return { from: index(this.base.index + 1), to: after === undefined ? this.last.index : before(after) };
   }
 
-  /** The number of the segment that holds the first entry after `base`. Undefined if the log has no entries. */
+  /** Takes the segments of the missing entries from `whole`, which is the result of reading all segments of this log. */
+  complete(whole: LogShape): void {
+    const missing = this.missing();
+    if (missing === undefined) return;
+    this.#ranges = [...whole.#ranges.filter(({ first }) => first <= missing.to), ...this.#ranges.slice(1)];
+    this.#compacted = whole.#compacted;
+  }
+
+  /**
+   * The number of the segment that holds the first entry after `base`. Undefined if the log has no entries, and 0 if that
+   * entry is missing, so that no unread segment is deleted.
+   */
   firstSegment(): number | undefined {
     return this.#ranges[0]?.segment;
   }
@@ -221,7 +232,7 @@ interface EntryRange {
   readonly first: Index;
   /** Undefined for entries in deleted segments, where only the number of entries is known. */
   readonly term: Term | undefined;
-  /** The number of the segment file that holds the entries, or 0 if that file was deleted. */
+  /** The number of the segment file that holds the entries, or 0 if that file was deleted or is unread. */
   readonly segment: number;
 }
 

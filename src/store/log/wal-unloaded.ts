@@ -1,16 +1,17 @@
 /**
- * Limits the memory that a long log takes when read. The reader checks every entry, but keeps the data of the
- * latest ones only. An entry without its data is unloaded (rule P15 in raft/DESIGN.md).
+ * Limits the memory that a long log takes when read. The reader keeps only the latest entries. The earlier ones are
+ * unloaded (rule P15 in raft/DESIGN.md), and are read again by segment when they are needed.
  */
 
-import { InvariantViolation } from "../../base/index.ts";
-import { type Entry, entryBytes, type Index, type SnapshotMeta } from "../../raft/index.ts";
+import { type Entry, entryBytes, type Index, index, type SnapshotMeta } from "../../raft/index.ts";
 import { CorruptionError } from "../errors.ts";
 import { LOG_FOLDER } from "./wal-format.ts";
 
 export interface LoadLimit {
-  /** The latest entries keep their data, up to this total size. */
+  /** The latest entries stay in memory up to this total size. Uncommitted entries stay whatever their size. */
   readonly bytesMax: number;
+  /** Only this many of the latest segments are read; all by default. */
+  readonly segmentsMax?: number;
 }
 
 /** The limit of the commands that work on the directory of a stopped node. */
@@ -19,70 +20,85 @@ export const OFFLINE_LIMIT: LoadLimit = { bytesMax: 0 };
 /** Reads entries from the log's files, like `Wal.read`. */
 export type LoadEntries = (from: Index, through: Index) => Promise<readonly Entry[]>;
 
+export interface LoadedEntries {
+  /** The last unloaded entry, which is committed. Undefined if `entries` begins after the log's base. */
+  readonly unloaded?: SnapshotMeta | undefined;
+  readonly entries: readonly Entry[];
+}
+
+export interface LoadableLog extends LoadedEntries {
+  readonly base: SnapshotMeta;
+  readonly load: LoadEntries;
+}
+
 /** The number of log entries applied at a time. It limits memory use, because applying may copy the payloads. */
 export const CHUNK_ENTRIES = 1_000;
 /** A small entry takes several times its size in memory, so the number of loaded entries is limited too. */
 const LOADED_ENTRIES_MAX = 50_000;
 
-const NO_DATA = new Uint8Array(0);
-
-export function isUnloaded(entry: Entry): boolean {
-  return entry.kind === "command" && entry.data === NO_DATA;
-}
-
-/**
- * Drops the data of the commands beyond the limit, in place. The first entry keeps its data: if its predecessor was in a
- * deleted segment, its chain hash has not been checked yet.
- */
-export function unloadOldest(entries: Entry[], { bytesMax }: LoadLimit): void {
+/** Returns the index of the last committed entry beyond the limit, or 0 if all entries fit. */
+export function findExcess(entries: readonly Entry[], commit: Index, { bytesMax }: LoadLimit): number {
   let bytes = 0;
-  for (let at = entries.length - 1; at > 0; at--) {
-    const entry = entries[at] as Entry;
-    if (isUnloaded(entry)) return;
+  const excess = entries.findLast((entry, at) => {
     bytes += entryBytes(entry);
-    const isExcess = bytes > bytesMax || entries.length - at > LOADED_ENTRIES_MAX;
-    if (isExcess && entry.kind === "command") entries[at] = { ...entry, data: NO_DATA };
-  }
+    return bytes > bytesMax || entries.length - at > LOADED_ENTRIES_MAX;
+  });
+  return Math.min(excess?.index ?? 0, commit);
 }
 
-/** Splits the entries after `base` into the position of the last unloaded one, and the entries that follow it. */
-export function splitUnloaded(
-  base: SnapshotMeta,
-  entries: readonly Entry[],
-): { readonly unloaded?: SnapshotMeta; readonly entries: readonly Entry[] } {
-  const last = entries.findLast(isUnloaded);
-  if (last === undefined) return { entries };
-  const { index, term, chain } = last;
-  const change = entries.findLast((entry) => entry.kind === "configuration" && entry.index < index);
-  const { configuration, configurationIndex } =
-    change?.kind === "configuration" ? { ...change, configurationIndex: change.index } : base;
+/** Drops the entries up to index `through`. */
+export function unloadThrough(base: SnapshotMeta, log: LoadedEntries, through: number): LoadedEntries {
+  const dropped = log.entries.filter((entry) => entry.index <= through);
+  if (dropped.length === 0) return log;
   return {
-    unloaded: { index, term, chain, configuration, configurationIndex },
-    entries: entries.slice(index - base.index),
+    unloaded: positionAfter(log.unloaded ?? base, dropped),
+    entries: log.entries.slice(dropped.length),
   };
 }
 
+/** Returns the position of the last of `entries`, which follow `start`. */
+export function positionAfter(start: SnapshotMeta, entries: readonly Entry[]): SnapshotMeta {
+  const { index, term, chain } = entries.at(-1) ?? start;
+  const change = entries.findLast((entry) => entry.kind === "configuration");
+  const { configuration, configurationIndex } =
+    change === undefined ? start : { ...change, configurationIndex: change.index };
+  return { index, term, chain, configuration, configurationIndex };
+}
+
+/** Takes the configuration from `other` if that is later, because its entry may be in a segment that was not read. */
+export function withLaterConfiguration(position: SnapshotMeta, other: SnapshotMeta): SnapshotMeta {
+  const { configuration, configurationIndex } = other;
+  return configurationIndex > position.configurationIndex
+    ? { ...position, configuration, configurationIndex }
+    : position;
+}
+
 /**
- * Yields consecutive entries with their data, in chunks. Only one segment is in memory at a time.
+ * Yields the entries after index `after` in chunks, up to `through` or the end of the log. Only one segment is in memory
+ * at a time.
  * @throws {CorruptionError} if a segment has changed since the log was read.
  */
 export async function* loadChunks(
-  entries: readonly Entry[],
-  load: LoadEntries,
+  { base, unloaded = base, entries, load }: LoadableLog,
+  after: number,
+  through: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<readonly Entry[]> {
-  for (let at = 0; at < entries.length; ) {
-    const from = (entries[at] as Entry).index;
-    const loaded = await load(from, (entries.at(-1) as Entry).index);
+  const last = Math.min(through, unloaded.index + entries.length);
+  for (let at = after; at < last; ) {
+    const loaded =
+      at < unloaded.index
+        ? await load(index(at + 1), index(Math.min(last, unloaded.index)))
+        : entries.slice(at - unloaded.index, last - unloaded.index);
+    if (loaded.length === 0)
+      throw new CorruptionError({ file: `${LOG_FOLDER}/`, found: `entry ${at + 1} can no longer be read` });
     at += loaded.length;
-    if (loaded.length === 0 || loaded.at(-1)?.chain !== entries[at - 1]?.chain)
-      throw new CorruptionError({ file: `${LOG_FOLDER}/`, found: `entry ${from} can no longer be read` });
     for (let start = 0; start < loaded.length; start += CHUNK_ENTRIES)
       yield loaded.slice(start, start + CHUNK_ENTRIES);
   }
 }
 
-/** Returns the data of an entry that may be unloaded. Throws like {@link loadChunks}. */
-export async function loadData(entry: Entry, load: LoadEntries): Promise<Uint8Array> {
-  for await (const [loaded] of loadChunks([entry], load)) if (loaded?.kind === "command") return loaded.data;
-  throw new InvariantViolation("log: only an entry with commands has data");
+/** Returns undefined if the index is outside the log. Throws like {@link loadChunks}. */
+export async function loadEntry(log: LoadableLog, at: number): Promise<Entry | undefined> {
+  if (at > log.base.index) for await (const [entry] of loadChunks(log, at - 1, at)) return entry;
+  return undefined;
 }

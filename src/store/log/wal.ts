@@ -177,7 +177,7 @@ export class Wal {
 
   /** Estimates the size of the entries after `after` up to `through`, to within a segment. */
   bytesBetween(after: Index, through: Index): number {
-    const first = this.#shape.locate(index(after + 1))?.segment ?? this.#current.segment;
+    const first = this.#shape.locate(index(after + 1))?.segment ?? 0;
     const last = this.#shape.locate(through)?.segment ?? 0;
     return [...this.#sealed, this.#current]
       .filter(({ segment }) => segment > first && segment <= last)
