@@ -8,6 +8,7 @@ import { output } from "../child.ts";
 import { numberText } from "../report/format.ts";
 import { sampleOf, scrape } from "../rows/metrics.ts";
 import { type EventCluster, PATIENT, poll, TIMEOUT_MS } from "./cluster.ts";
+import type { LoneNode } from "./entries.ts";
 import { AT, POLICY, type UsageEvent } from "./load.ts";
 import type { Phases } from "./phases.ts";
 
@@ -80,8 +81,11 @@ async function redeliver(client: RaftallyClient, events: readonly UsageEvent[]):
   return `all ${numberText(events.length)} are duplicates`;
 }
 
-/** @param directory the directory in which `startRaftally` has installed the program */
-export async function runFaults(system: EventCluster, phases: Phases, directory: string): Promise<void> {
+/**
+ * @param directory the directory in which `startRaftally` has installed the program
+ * @returns the restored node, which is stopped
+ */
+export async function runFaults(system: EventCluster, phases: Phases, directory: string): Promise<LoneNode> {
   const { cluster, load } = system;
   const raftally = (...args: readonly string[]): Promise<string> =>
     output(process.execPath, [join(directory, "program/bin/raftally.js"), ...args], {
@@ -105,10 +109,12 @@ export async function runFaults(system: EventCluster, phases: Phases, directory:
   const killRestored = async (): Promise<void> => {
     if (cluster.isRunning(RESTORED)) await cluster.kill(RESTORED);
   };
+  const start = (): Promise<void> =>
+    waitUntilReady(cluster, RESTORED, cluster.startStranger(RESTORED, RESTORED, data));
   process.once("exit", killRestored);
   await phases.underLoad("restore", async () => {
     await raftally("restore", file, "--data", data, "--id", RESTORED, "--cluster-id", RESTORED);
-    await waitUntilReady(cluster, RESTORED, cluster.startStranger(RESTORED, RESTORED, data));
+    await start();
     return "the new node is ready";
   });
   await phases.underLoad("redeliver to the restored node", async () => {
@@ -118,4 +124,5 @@ export async function runFaults(system: EventCluster, phases: Phases, directory:
   await killRestored();
   const recorded = load.sample(SAMPLE);
   await phases.underLoad("redeliver to the cluster", () => redeliver(system.client, recorded));
+  return { cluster, id: RESTORED, data, start };
 }

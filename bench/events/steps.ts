@@ -25,6 +25,13 @@ interface Measured {
   read(): Promise<Reading>;
 }
 
+interface Steps {
+  readonly events: number;
+  readonly step: number;
+  /** No step begins after this value of `performance.now()`. */
+  readonly untilMs?: number;
+}
+
 const MICROS_PER_TICK = 10_000;
 const COLUMNS = [
   "total events",
@@ -60,7 +67,7 @@ function formatRow(cells: readonly (number | string | undefined)[]): string {
 /** @returns the events per second of each step */
 export async function measureSteps(
   system: Measured,
-  { events, step }: { readonly events: number; readonly step: number },
+  { events, step, untilMs = Infinity }: Steps,
   print: Print,
 ): Promise<readonly number[]> {
   const { load, checks } = system;
@@ -69,7 +76,7 @@ export async function measureSteps(
   const rates: number[] = [];
   let before = await system.read();
   await checks?.lap();
-  while (load.sent < events) {
+  while (load.sent < events && performance.now() < untilMs) {
     const count = Math.min(step, events - load.sent);
     const [beganMs, ownCpu] = [performance.now(), process.cpuUsage()];
     await load.run(count);

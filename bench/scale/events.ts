@@ -12,6 +12,7 @@ import { checkOut, findCommit, installMissingPackages } from "../contenders/inst
 import { checkMemory, leaderUrl, startRaftally } from "../contenders/raftally-cluster.ts";
 import { CHECK_POLICY, Checks } from "../events/checks.ts";
 import { EventCluster } from "../events/cluster.ts";
+import { runEntries } from "../events/entries.ts";
 import { runExpiry } from "../events/expire.ts";
 import { runFaults } from "../events/faults.ts";
 import { POLICY } from "../events/load.ts";
@@ -29,6 +30,7 @@ const { values } = parseArgs({
   options: {
     events: { type: "string", default: "1000000" },
     step: { type: "string", default: "250000" },
+    minutes: { type: "string" },
     subjects: { type: "string", default: "10000" },
     connections: { type: "string", default: "4" },
     batch: { type: "string", default: "100" },
@@ -39,6 +41,7 @@ const { values } = parseArgs({
     postgres: { type: "boolean" },
     faults: { type: "boolean" },
     "fault-rate": { type: "string" },
+    entries: { type: "string" },
     expire: { type: "boolean" },
   },
 });
@@ -52,6 +55,7 @@ function parseCount(name: keyof typeof values): number {
 const plan = {
   events: parseCount("events"),
   step: parseCount("step"),
+  untilMs: values.minutes === undefined ? Infinity : performance.now() + 60_000 * parseCount("minutes"),
   subjects: parseCount("subjects"),
   connections: parseCount("connections"),
   batch: parseCount("batch"),
@@ -106,11 +110,16 @@ async function measureRaftally(context: StartContext, postgresRates: readonly nu
     if (index + 1 < rates.length)
       printRatio(`rate of the last step relative to step ${index + 1}`, rates.at(-1), rates[index]);
     const phases = new Phases(system, checks, print, faultRate ?? (rates.at(-1) ?? 0) / 2);
-    if (values.faults) await runFaults(system, phases, context.directory);
+    const restored = values.faults ? await runFaults(system, phases, context.directory) : undefined;
     await phases.run("usage report", () => system.verifyTotals());
     if (values.expire) await runExpiry(system, phases, plan.step);
     print(`- ${numberText(system.load.sent)} events in total, ${system.retries} retries`);
     if (phases.hasFailed || cluster.crashes.length > 0) process.exitCode = 1;
+    checkMemory(context.world);
+    if (restored === undefined || values.entries === undefined) return;
+    await checks.stop();
+    for (const { id } of cluster.nodes) if (cluster.isRunning(id)) await cluster.kill(id);
+    await runEntries(restored, parseCount("entries"), print);
     checkMemory(context.world);
   } finally {
     for (const crash of cluster.crashes) print(`- FAILED: ${crash}`);

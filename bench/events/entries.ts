@@ -1,0 +1,79 @@
+/** Gives a large node a long log of small entries, and then restarts it with and without its database. */
+
+import { readdirSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { Client } from "undici";
+import type { Cluster } from "../../chaos/index.ts";
+import { peakMb } from "../contenders/memory-limit.ts";
+import { numberText } from "../report/format.ts";
+import { sampleOf, scrape } from "../rows/metrics.ts";
+import { PATIENT } from "./cluster.ts";
+import { AT, POLICY } from "./load.ts";
+import type { Print } from "./steps.ts";
+
+export interface LoneNode {
+  readonly cluster: Cluster;
+  readonly id: string;
+  readonly data: string;
+  /** Resolves when the node is ready. */
+  start(): Promise<void>;
+}
+
+const SUBJECTS = 10_000;
+
+async function sumUsage({ cluster, id }: LoneNode): Promise<bigint> {
+  let total = 0n;
+  for await (const { used } of cluster.clientOf(id, PATIENT).usage.list({ policy: POLICY, at: AT }))
+    total += used;
+  return total;
+}
+
+/** Waits for each response, so that each event is an entry of its own. */
+async function sendSingly(url: string, count: number): Promise<void> {
+  const [client, headers] = [new Client(url), { "content-type": "application/json" }];
+  for (let sent = 0; sent < count; sent++) {
+    const body = `{"policy":"${POLICY}","subject":"customer-${sent % SUBJECTS}","event":"${crypto.randomUUID()}"}`;
+    const text = await (
+      await client.request({ method: "POST", path: "/v1/usage", headers, body })
+    ).body.text();
+    if (!text.includes('"status":"counted"')) throw new Error(`an event was not counted: ${text}`);
+  }
+  await client.close();
+}
+
+function logMb(data: string): number {
+  const files = readdirSync(data, { recursive: true, encoding: "utf8" }).filter((name) =>
+    name.endsWith(".wal"),
+  );
+  return files.reduce((total, name) => total + statSync(join(data, name)).size, 0) / 1e6;
+}
+
+/** @throws {Error} if an event is lost */
+export async function runEntries(node: LoneNode, count: number, print: Print): Promise<void> {
+  const { cluster, id, data } = node;
+  const restart = async (name: string, prepare?: () => void): Promise<void> => {
+    if (cluster.isRunning(id)) await cluster.kill(id);
+    prepare?.();
+    const beganMs = performance.now();
+    await node.start();
+    const seconds = (performance.now() - beganMs) / 1_000;
+    const costs = `${numberText(seconds)} s; ${numberText(logMb(data))} MB of log`;
+    print(`- ${name}: ${costs}; peak RSS ${numberText(peakMb(cluster.pid(id)))} MiB`);
+  };
+  await restart("restart the restored node");
+  const [before, { url }] = [await sumUsage(node), cluster.node(id)];
+  const first = await scrape(url);
+  await sendSingly(url, count);
+  const last = await scrape(url);
+  const [entries, snapshots] = ["raftally_raft_commit_index", "raftally_snapshots_taken_total"].map(
+    (name) => sampleOf(last, name) - sampleOf(first, name),
+  );
+  print(`- ${numberText(count)} single events: ${numberText(entries ?? 0)} entries, ${snapshots} snapshots`);
+  await restart("restart after them");
+  await restart("restart without state.db", () => {
+    for (const name of readdirSync(data)) if (name.startsWith("state.db")) rmSync(join(data, name));
+  });
+  const added = (await sumUsage(node)) - before;
+  if (added !== BigInt(count)) throw new Error(`the rebuilt node has ${added} of ${count} events`);
+  print("- the rebuilt node has every event");
+}
