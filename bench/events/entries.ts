@@ -2,6 +2,7 @@
 
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "undici";
 import type { Cluster } from "../../chaos/index.ts";
 import { peakMb } from "../contenders/memory-limit.ts";
@@ -20,6 +21,8 @@ export interface LoneNode {
 }
 
 const SUBJECTS = 10_000;
+/** After its start, a node checks the older part of its log. */
+const LOG_CHECK_MS = 30_000;
 
 async function sumUsage({ cluster, id }: LoneNode): Promise<bigint> {
   let total = 0n;
@@ -58,7 +61,10 @@ export async function runEntries(node: LoneNode, count: number, print: Print): P
     await node.start();
     const seconds = (performance.now() - beganMs) / 1_000;
     const costs = `${numberText(seconds)} s; ${numberText(logMb(data))} MB of log`;
-    print(`- ${name}: ${costs}; peak RSS ${numberText(peakMb(cluster.pid(id)))} MiB`);
+    const peak = (): string => numberText(peakMb(cluster.pid(id)));
+    const whenReady = peak();
+    await sleep(LOG_CHECK_MS);
+    print(`- ${name}: ${costs}; peak RSS ${whenReady} MiB, and ${peak()} MiB half a minute later`);
   };
   await restart("restart the restored node");
   const [before, { url }] = [await sumUsage(node), cluster.node(id)];
@@ -69,6 +75,7 @@ export async function runEntries(node: LoneNode, count: number, print: Print): P
     (name) => sampleOf(last, name) - sampleOf(first, name),
   );
   print(`- ${numberText(count)} single events: ${numberText(entries ?? 0)} entries, ${snapshots} snapshots`);
+  if (snapshots !== 0) process.exitCode = 1;
   await restart("restart after them");
   await restart("restart without state.db", () => {
     for (const name of readdirSync(data)) if (name.startsWith("state.db")) rmSync(join(data, name));

@@ -10,6 +10,7 @@ import {
 } from "node:fs";
 import { basename, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { judgeDirectory } from "../../src/cli/doctor/directory.ts";
 import { type Entry, index, nodeId, term } from "../../src/raft/index.ts";
 import { lockDirectory } from "../../src/store/directory/lock.ts";
 import { openStore } from "../../src/store/directory/open.ts";
@@ -359,6 +360,9 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
   it("reports a damaged older segment later, and refuses it only if the state lacks its entries", async () => {
     await fill();
     damageSecondSegment();
+    const findings = judgeDirectory({ report: await inspectDirectory(data), syncs: undefined });
+    expect(findings).toContainEqual(expect.objectContaining({ code: "older-log-damaged" }));
+    expect(findings).not.toContainEqual(expect.objectContaining({ code: "corruption" }));
     const { store } = await openCounting();
     expect(await store.checkLog()).toContain(segments()[1]);
     expect(await store.loadEntries(index(21), index(23))).toEqual([]);
@@ -366,6 +370,22 @@ describe("a store with a long log", { timeout: 180_000 }, () => {
     await store.close();
     rmSync(join(data, "state.db"));
     expect(await refusal(openCounting())).toBeInstanceOf(CorruptionError);
+  });
+
+  it("reports an older segment with a bad sector, and keeps running", async () => {
+    await fill();
+    const bad = join(data, "log", segments()[1] ?? "");
+    const read = (path: string) =>
+      path === bad ? Promise.reject(Object.assign(new Error(path), { code: "EIO" })) : realDisk.read(path);
+    const store = await openStore({
+      directory: data,
+      identity,
+      disk: { ...realDisk, read },
+      logBytesMax: 500,
+    });
+    opened.push(store);
+    expect(await store.checkLog()).toContain(bad);
+    expect(await hits(store)).toBe(400n);
   });
 
   it("reports a lost first segment", async () => {

@@ -52,8 +52,19 @@ function emptiness({ directory, identity, damage }: DirectoryReport): readonly F
   ];
 }
 
-function damage({ directory, damage }: DirectoryReport): readonly Finding[] {
+function damage({ directory, damage, isOlderLogDamaged }: DirectoryReport): readonly Finding[] {
   return damage.map((error): Finding => {
+    if (isOlderLogDamaged && damage.length === 1)
+      return {
+        code: "older-log-damaged",
+        severity: "warning",
+        about: directory,
+        what: `An older part of the log in ${directory} is damaged or unreadable.`,
+        todo:
+          "Start the node, and check the disk. If state.db has the damaged entries, the node replaces that part with a new " +
+          "snapshot. Otherwise it refuses to start, and says what to do.",
+        section: "Replace a lost disk",
+      };
     const base = { about: directory, what: sentence(error.message) } as const;
     if (error.name === "NewerFormatError" || ("code" in error && error.code === "newerFormat")) {
       const todo = "Start the newer version of Raftally. An older one cannot read this directory.";

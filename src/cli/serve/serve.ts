@@ -46,6 +46,9 @@ import { isSupervised, sendReport } from "./report.ts";
 import { acceptedSecrets, watchSecrets } from "./secrets.ts";
 import { type ServeConfig, serveConfig } from "./serve-config.ts";
 
+/** A start that takes longer may be replaying a long log, whose garbage would exceed the memory limit with V8's defaults. */
+const SLOW_START_MS = 1_000;
+
 /** @throws {UsageError} if the configuration is invalid. */
 export async function serve(
   parsed: { readonly values: ServeValues },
@@ -169,8 +172,12 @@ class Server {
       const { join } = this.#config;
       if (join !== undefined)
         this.#log.debug({ as: join.as, told: join.told }, "joining the cluster, unless already a member");
-      node = await this.#startNode(service, api);
-      for (const flag of collectorFlags) setFlagsFromString(flag);
+      const tuneCollector = (): void => {
+        for (const flag of collectorFlags) setFlagsFromString(flag);
+      };
+      const timer = setTimeout(tuneCollector, SLOW_START_MS);
+      node = await this.#startNode(service, api).finally(() => clearTimeout(timer));
+      tuneCollector();
       this.#log.info(
         { pid: process.pid, url: this.#ownUrl(), listen: formatAddress(this.#config.listen) },
         "ready",

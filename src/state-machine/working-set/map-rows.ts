@@ -39,11 +39,13 @@ export function writeMapChanges({ deleted, values }: MapChanges, writer: TableWr
   writer.put(starts, (start, to) => to.push(...values.slice(start, start + width)));
 }
 
-const KEY_BYTES = 80;
+const KEY_BYTES = 112;
 
 class Layer<Row> {
   /** Null for a row that does not exist. */
   readonly rows: Map<Key, Row | null> = new Map();
+  /** The counted size of each row, because a row can grow in place. */
+  readonly sizes: Map<Key, number> = new Map();
   bytes = 0;
 }
 
@@ -118,9 +120,10 @@ export class MapRows<Row> {
   }
 
   #set(layer: Layer<Row>, key: Key, row: Row | null): void {
-    const before = layer.rows.get(key);
-    if (before === undefined) layer.bytes += KEY_BYTES + (typeof key === "string" ? key.length : 0);
-    if (!before && row !== null) layer.bytes += this.#table.bytes(row);
+    const size =
+      KEY_BYTES + (typeof key === "string" ? key.length : 0) + (row === null ? 0 : this.#table.bytes(row));
+    layer.bytes += size - (layer.sizes.get(key) ?? 0);
+    layer.sizes.set(key, size);
     layer.rows.set(key, row);
   }
 }

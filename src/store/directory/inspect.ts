@@ -19,7 +19,7 @@ import { diskBytes, fileSize, realDisk } from "../disk.ts";
 import { CorruptionError, stateDamage, stateFailure } from "../errors.ts";
 import { type LogOnDisk, readLog } from "../log/wal-read.ts";
 import { loadEntry, OFFLINE_LIMIT, positionAfter } from "../log/wal-unloaded.ts";
-import { checkUnloaded, toLoadable } from "../log/wal-unread.ts";
+import { checkUnloaded, START_SEGMENTS, toLoadable } from "../log/wal-unread.ts";
 import { findMismatch } from "../snapshots/snapshot-content.ts";
 import { SNAPSHOT_ADVICE, snapshotName } from "../snapshots/snapshot-manifest.ts";
 import { readSnapshots } from "../snapshots/snapshot-store.ts";
@@ -83,6 +83,8 @@ export interface DirectoryReport {
   readonly skipped: readonly number[];
   /** Errors for damaged, inconsistent or unreadable files. Each message tells the operator what to do. */
   readonly damage: readonly Error[];
+  /** Whether the log's damage lies before the segments that every start reads. The node can then usually repair it. */
+  readonly isOlderLogDamaged?: boolean;
   /** The size of the file system and the space available to this user. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number };
 }
@@ -143,6 +145,8 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
     (await recordDamage(() =>
       readWithRetries(inUse, () => readLog(realDisk, directory, member, OFFLINE_LIMIT)),
     ));
+  const isOlderLogDamaged =
+    member !== undefined && log === undefined && (await hasSoundEnd(directory, member));
   const snapshots =
     member && (await recordDamage(() => readWithRetries(inUse, () => listSnapshots(directory, member))));
   for (const snapshot of snapshots ?? []) await recordDamage(() => checkSnapshot(directory, snapshot, inUse));
@@ -181,8 +185,17 @@ async function inspect(directory: string, scratch: Scratch): Promise<DirectoryRe
     failing,
     skipped: skips.map((skip) => skip.index),
     damage,
+    ...(isOlderLogDamaged && { isOlderLogDamaged }),
     disk,
   };
+}
+
+function hasSoundEnd(directory: string, owner: Identity): Promise<boolean> {
+  const reading = readLog(realDisk, directory, owner, { ...OFFLINE_LIMIT, segmentsMax: START_SEGMENTS });
+  return reading.then(
+    () => true,
+    () => false,
+  );
 }
 
 function findUnfinished(directory: string): "restore" | "recovery" | undefined {

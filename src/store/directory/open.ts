@@ -168,7 +168,9 @@ async function readBackTo(
   for (let count = 2 * START_SEGMENTS; ; count *= 2) {
     const resumed = resumeFrom(log, state);
     if (resumed !== undefined) return { ...log, ...resumed };
-    log = await readLatest(options, state.index <= log.shape.base.index ? log.segments.length : count);
+    if (state.index > log.shape.base.index) log = await readLatest(options, count);
+    // A rebuild loads the entries as it applies them.
+    else log = await readLatest({ ...options, logBytesMax: 0 }, log.segments.length);
   }
 }
 

@@ -102,7 +102,11 @@ export async function readLog(
   const names = (await disk.list(folder)) ?? [];
   const numbers = names.flatMap((name) => segmentNumber(name) ?? []).sort((a, b) => a - b);
   const reader = new LogReader(owner, numbers, limit);
-  for (const segment of reader.wanted) reader.take(segment, await readSegmentFile(disk, directory, segment));
+  for (const segment of reader.wanted) {
+    const content = await readSegmentFile(disk, directory, segment);
+    reader.take(segment, content);
+    freeSegment(content);
+  }
   const log = reader.end();
   const unread: SegmentOnDisk[] = [];
   for (const segment of numbers.slice(0, -reader.wanted.length))
@@ -119,7 +123,7 @@ export async function readSegmentFile(disk: Disk, directory: string, segment: nu
   return content;
 }
 
-/** Decoded entries are copies. V8 would free the segment only in a full collection, after several more have been read. */
+/** Empties the buffer, which V8 would free only in a full collection, after several more were read. Decoded entries are copies. */
 export function freeSegment({ buffer, length }: Uint8Array): void {
   if (buffer instanceof ArrayBuffer && buffer.byteLength === length) buffer.transfer(0);
 }

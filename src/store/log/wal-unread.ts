@@ -99,6 +99,9 @@ export class UnreadSegments {
       // A compaction deletes the segments, even while they are being read.
       if (!this.#isNeeded) return undefined;
       if (error instanceof CorruptionError) return `${error.file}: ${error.found}`;
+      // A bad sector would otherwise stop the node after each start.
+      if ((error as NodeJS.ErrnoException).code === "EIO")
+        return `a segment is unreadable: ${(error as Error).message}`;
       throw toStoreError("check the log", error);
     });
     return this.#checking;
