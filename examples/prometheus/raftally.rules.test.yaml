@@ -288,6 +288,9 @@ tests:
         alertname: RaftallyBackupMissing
         exp_alerts: []
       - eval_time: 20m
+        alertname: RaftallyWebhookBehind
+        exp_alerts: []
+      - eval_time: 20m
         alertname: RaftallyCertificateEnds
         exp_alerts: []
       - eval_time: 20m
@@ -798,6 +801,22 @@ tests:
           - exp_labels: { severity: "warning", job: "raftally" }
             exp_annotations:
               summary: "A backup of raftally is overdue by 9m 0s."
+
+  # RaftallyWebhookBehind
+  - interval: 5s
+    input_series:
+      - series: 'raftally_webhook_lag_seconds{job="raftally", instance="127.0.0.1:4000", webhook="shop", last_error="HTTP 500"}'
+        values: '0+5x240'
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RaftallyWebhookBehind
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyWebhookBehind
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally", instance: "127.0.0.1:4000", webhook: "shop", last_error: "HTTP 500" }
+            exp_annotations:
+              summary: "The webhook shop is 20m 0s behind. Its last error is HTTP 500."
 
   # RaftallyCertificateEnds
   - interval: 5s

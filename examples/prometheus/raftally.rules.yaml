@@ -193,6 +193,12 @@ groups:
         annotations:
           summary: "A backup of {{ $labels.job }} is overdue by {{ $value | humanizeDuration }}."
 
+      - alert: RaftallyWebhookBehind
+        expr: raftally_webhook_lag_seconds > 900
+        labels: { severity: warning }
+        annotations:
+          summary: "The webhook {{ $labels.webhook }} is {{ $value | humanizeDuration }} behind. Its last error is {{ $labels.last_error }}."
+
       - alert: RaftallyCertificateEnds
         expr: raftally_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }

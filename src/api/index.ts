@@ -26,3 +26,4 @@ export type { PageControl } from "./pages/control.ts";
 export type { PageOptions } from "./pages/page.ts";
 export { parseExpiry, parseTimestamp } from "./request/expiry.ts";
 export { type OperatorRequest, parseBearer } from "./steps/access.ts";
+export { WebhookSender } from "./webhooks/sender.ts";

@@ -43,6 +43,8 @@ export type ErrorCode =
   | "TOKEN_NOT_FOUND"
   | "TOO_MANY_REQUESTS"
   | "UPGRADE_PENDING"
+  | "WEBHOOK_EXISTS"
+  | "WEBHOOK_NOT_FOUND"
   | "COUNTER_NOT_FOUND"
   | "HOLD_NOT_FOUND"
   | "HOLD_TOO_SMALL"
@@ -117,6 +119,8 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   TOKEN_NOT_FOUND: refused(404, "No token has this name."),
   TOO_MANY_REQUESTS: later(429, "The request rate limit was exceeded."),
   UPGRADE_PENDING: later(503, "Some members do not run this version yet."),
+  WEBHOOK_EXISTS: refused(409, "A webhook with this name already exists."),
+  WEBHOOK_NOT_FOUND: refused(404, "No webhook has this name."),
   COUNTER_NOT_FOUND: decided(404, "There is no such counter."),
   HOLD_NOT_FOUND: decided(404, "There is no such hold."),
   HOLD_TOO_SMALL: decided(409, "The hold does not cover this amount."),

@@ -43,6 +43,7 @@ export {
   TIMESTAMP_MS_MAX,
   TOKEN_NAME,
   USAGE_MAX,
+  WEBHOOK_SECRET_PREFIX,
 } from "./limits.ts";
 export { ListenError } from "./listening.ts";
 export { insertSorted, joined, takeAll } from "./lists.ts";

@@ -16,6 +16,7 @@ import { POLICY_COMMANDS, POLICY_GROUP } from "./limiter/policies.ts";
 import { PLAN_COMMANDS, PLAN_GROUP } from "./plans/commands.ts";
 import { type Command, type CommandGroup, type Option, SHARED } from "./shared/index.ts";
 import { DATA_COMMANDS } from "./storage/commands.ts";
+import { WEBHOOK_COMMANDS, WEBHOOK_GROUP } from "./webhooks/commands.ts";
 
 export const COMMANDS: readonly Command[] = [
   ...NODE_COMMANDS,
@@ -25,6 +26,7 @@ export const COMMANDS: readonly Command[] = [
   ...POLICY_COMMANDS,
   ...PLAN_COMMANDS,
   ...METERING_COMMANDS,
+  ...WEBHOOK_COMMANDS,
   ...DIAGNOSTIC_COMMANDS,
   ...TOKEN_COMMANDS,
   ...MEMBER_COMMANDS,
@@ -37,6 +39,7 @@ export const COMMANDS: readonly Command[] = [
 export const GROUPS: readonly CommandGroup[] = [
   POLICY_GROUP,
   PLAN_GROUP,
+  WEBHOOK_GROUP,
   TOKEN_GROUP,
   ACCESS_GROUP,
   LOCAL_GROUP,

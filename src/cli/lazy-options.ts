@@ -125,6 +125,10 @@ export const RESTORE_OPTIONS = {
     "without-tokens",
     "Do not restore API tokens. Create new ones with raftally token create.",
   ),
+  withoutWebhooks: toggle(
+    "without-webhooks",
+    "Do not restore webhooks, so that a rehearsal sends no invoices.",
+  ),
   resetClock: toggle(
     "reset-clock",
     "Set the cluster time back to this machine's clock, if the backup's time is ahead.",

@@ -140,6 +140,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "./types.ts";
+import { Webhooks } from "./webhooks/webhooks.ts";
 
 type BatchOperation = Operation | ExpireOperation | SettleOperation | ResizeOperation | EventHoldOperation;
 
@@ -173,6 +174,8 @@ export class RaftallyClient {
   readonly grants: Grants = new Grants(this.#requests);
   /** The notices about thresholds and used-up credit. */
   readonly notices: Notices = new Notices(this.#requests);
+  /** The URLs to which the leader posts notices and closed periods. */
+  readonly webhooks: Webhooks = new Webhooks(() => this.#caller);
   readonly #options: CallerOptions;
   readonly #scanTimeoutMs: number;
   readonly #caller: Caller;

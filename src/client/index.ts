@@ -221,3 +221,12 @@ export type {
   WatchResync,
   WriteOptions,
 } from "./types.ts";
+export type {
+  AddWebhookOptions,
+  ClosedPeriod,
+  Webhook,
+  WebhookHeaders,
+  WebhookMessage,
+  WebhookSecret,
+} from "./webhooks/types.ts";
+export { InvalidWebhook, verifyWebhook } from "./webhooks/verify.ts";

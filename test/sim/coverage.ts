@@ -20,6 +20,13 @@ import { STATE_EVENTS } from "./sim-state.ts";
 import type { Standing } from "./standing.ts";
 import { SqliteRows } from "./state-file.ts";
 
+const WEBHOOK_EVENTS = [
+  "periods that a webhook delivered",
+  "notices that a webhook delivered",
+  "parked messages that a webhook delivered",
+  "messages that a webhook repeated",
+] as const;
+
 const SCRIPT_EVENTS = [
   "scripts acknowledged",
   "read-only scripts acknowledged",
@@ -171,6 +178,7 @@ export type Counted = (
   | typeof LIMITER_EVENTS
   | typeof INVOICE_EVENTS
   | typeof JOINED_EVENTS
+  | typeof WEBHOOK_EVENTS
 )[number];
 
 /** Each of these must happen in a large number of seeds. */
@@ -184,6 +192,7 @@ const COUNTED: readonly Counted[] = [
   ...LIMITER_EVENTS,
   ...INVOICE_EVENTS,
   ...JOINED_EVENTS,
+  ...WEBHOOK_EVENTS,
 ];
 
 export class Coverage {

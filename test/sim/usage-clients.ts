@@ -93,7 +93,13 @@ export class UsageClients {
     ];
     const [subject, dice] = [prng.pick(SUBJECTS), prng.real() * (limiters.isUpgraded ? 1 : 0.5)];
     if (!this.#created.has(BILLED) || dice < 0.25)
-      return putPolicy(BILLED, { max, unit: this.#unit, anchor, lateMs });
+      return putPolicy(BILLED, {
+        max,
+        unit: this.#unit,
+        anchor,
+        lateMs,
+        ...(limiters.isUpgraded && { notifyAt: [20, 50] }),
+      });
     if (!this.#created.has(PACED)) return putPolicy(PACED, { max: 12n, windowMs: 1_500 });
     if (dice < 0.5) return putOverride(BILLED, subject, prng.chance(0.8) ? { anchor } : undefined);
     if (dice < 0.6)

@@ -51,6 +51,7 @@ import { UsageClients } from "./usage-clients.ts";
 import { Views } from "./views.ts";
 import { Violation } from "./violation.ts";
 import { START_MS, underVirtualClocks } from "./wall-clock.ts";
+import { WebhookClients } from "./webhook-clients.ts";
 import { Workload } from "./workload.ts";
 
 /** Once all faults are gone, the cluster must elect, serve and converge within this virtual time, ms. */
@@ -112,6 +113,7 @@ export class World {
   readonly #revocations: Revocations;
   readonly #limiters: LimitClients;
   readonly #billers: UsageClients;
+  readonly #webhooks: WebhookClients;
   readonly #subscribers: PlanClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
@@ -177,6 +179,7 @@ export class World {
     this.#limiters = new LimitClients({ ...known, prng: stream("limit clients") });
     this.#subscribers = new PlanClients({ ...known, prng: stream("plan clients"), limiters: this.#limiters });
     this.#billers = new UsageClients({ ...known, prng: stream("usage clients"), limiters: this.#limiters });
+    this.#webhooks = new WebhookClients({ ...known, prng: stream("webhook"), limiters: this.#limiters });
     const views = this.#views;
     this.#operator = new Operator({ ...known, prng: stream("operator"), views, log: this.#log });
     this.#announcer = new Announcer({
@@ -261,9 +264,15 @@ export class World {
         coverage: this.#coverage,
         standing: this.#standing,
       }),
-      { ended: () => this.#billers.checker.ended(this.#limiters.checker.ended(reference.table)) },
+      { ended: () => this.#checkBilling(reference) },
       { drained: (node, effects) => this.#hash(node, effects) },
     ]);
+  }
+
+  #checkBilling({ table }: Reference): void {
+    const [model, { checker }] = [this.#limiters.checker.ended(table), this.#billers];
+    checker.ended(model);
+    this.#webhooks.ended(table.settings(), (before) => checker.listClosed(before), model.notices);
   }
 
   /** Independent random streams, so that leaving out one fault does not change the others. */
@@ -347,6 +356,7 @@ export class World {
     this.#scripts.start();
     this.#limiters.start();
     this.#billers.start();
+    if (this.profile.billers > 0) this.#webhooks.start();
     this.#subscribers.start();
     this.#operator.start();
     this.#announcer.start();
@@ -362,6 +372,7 @@ export class World {
     this.#revocations.stop();
     this.#limiters.stop();
     this.#billers.stop();
+    this.#webhooks.stop();
     this.#subscribers.stop();
     this.#scripts.rest();
     this.#roster.keep();

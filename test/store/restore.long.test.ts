@@ -66,7 +66,7 @@ describe("a restore", { timeout: 120_000 }, () => {
     expect(await restoreBackup(options(file))).toMatchObject({ settings, digest: manifest.digest });
     expect(await opened(data)).toMatchObject({ digest: manifest.digest, settings });
     data = join(directory.path, "without");
-    const restored = await restoreBackup(options(file, { withoutSettings: "token:" }));
+    const restored = await restoreBackup(options(file, { withoutSettings: ["token:"] }));
     expect(restored.settings).toEqual(settings);
     expect(restored.digest).not.toBe(manifest.digest);
     expect(await opened(data)).toMatchObject({ digest: restored.digest, settings: ["access"], hits: 3n });

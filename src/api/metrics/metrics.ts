@@ -1,12 +1,18 @@
 /**
  * Serves `/metrics` for Prometheus. Request durations are measured here, and everything else comes from the node's
  * telemetry. To keep cardinality low, no label holds a key, path or caller, apart from the optional counter export, the
- * names of policies, and the few tokens that send the most idempotency keys.
+ * names of policies and webhooks, and the few tokens that send the most idempotency keys.
  */
 
 import { assert, Buckets, ERRORS, sumCounts } from "../../base/index.ts";
 import type { IdempotencyKeyCounts } from "../../node/access/index.ts";
-import { type LimitActivity, type NodeService, threadUse } from "../../node/service/index.ts";
+import {
+  type LimitActivity,
+  type NodeService,
+  parseWebhooks,
+  type StoredWebhook,
+  threadUse,
+} from "../../node/service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
 import { backupDueMs } from "../streams/backup.ts";
@@ -148,8 +154,18 @@ export class Metrics {
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
       backupDueMs: await backupDueMs(this.#service),
+      webhooks: await this.#readWebhooks(),
     });
     return text + counters;
+  }
+
+  async #readWebhooks(): Promise<readonly StoredWebhook[]> {
+    const { isLeader, settingsChanged } = this.#service.cluster.view;
+    const read =
+      isLeader && settingsChanged > 0 ? await this.#service.read({ kind: "settings" }, "stale") : undefined;
+    return read?.kind === "answer" && read.answer.kind === "settings"
+      ? parseWebhooks(read.answer.settings)
+      : [];
   }
 
   /**

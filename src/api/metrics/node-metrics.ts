@@ -5,9 +5,11 @@ import {
   COUNTS,
   type CountMetric,
   type CountName,
+  findLagMs,
   type LimitActivity,
   type NodeMeasures,
   type NodeStatus,
+  type StoredWebhook,
   type ThreadUse,
 } from "../../node/service/index.ts";
 
@@ -18,6 +20,8 @@ export interface Scrape extends NodeMeasures {
   /** When the TLS certificate expires, in Unix ms. */
   readonly certificateEndsMs: number | undefined;
   readonly memoryLimitBytes: number | undefined;
+  /** Empty unless this node leads. */
+  readonly webhooks: readonly StoredWebhook[];
   readonly http: readonly HttpUse[];
   /** The new idempotency keys of all threads, largest count first. Empty if the caller may not see token names. */
   readonly recentKeys: KeysByToken;
@@ -308,6 +312,16 @@ const HEALTH: readonly NodeMetric[] = [
     "The Unix time by which the next scheduled backup is due. Absent until a backup job reports a " +
       "schedule, as `raftally backup` does when it runs with `--every`.",
     ({ backupDueMs }) => (backupDueMs === undefined ? [] : [{ labels: {}, value: backupDueMs / 1_000 }]),
+  ),
+  gauge(
+    "webhook_lag_seconds",
+    "The age of a webhook's oldest message that is being sent or is parked. The label has its last error. Only the leader has this metric.",
+    ({ webhooks }) =>
+      webhooks.map((stored) => ({
+        labels: { webhook: stored.webhook.name, last_error: stored.progress.lastError?.reason ?? "none" },
+        value: findLagMs(stored, Date.now()) / 1_000,
+      })),
+    ["webhook", "last_error"],
   ),
   gauge(
     "certificate_expiry_timestamp_seconds",

@@ -125,6 +125,16 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "List the tokens with `GET /v1/tokens`.",
     "there is no token named shop",
   ),
+  WEBHOOK_EXISTS: explain(
+    "A webhook with this name already exists.",
+    "Choose another name. If you have lost the existing webhook's secret, rotate it.",
+    "a webhook named default already exists; remove it first, or choose another name",
+  ),
+  WEBHOOK_NOT_FOUND: explain(
+    "No webhook has this name.",
+    "List the webhooks with `GET /v1/webhooks`.",
+    "there is no webhook named shop",
+  ),
   TOO_MANY_REQUESTS: explain(
     "The client has exceeded the node's `--rate-limit` or its token's rate limit, or the client's tenant " +
       "has too many open event streams on this node. For a rate limit, the `RateLimit` header shows how many " +

@@ -37,6 +37,7 @@ import { PLAN_ROUTES } from "./plans/plans.ts";
 import { readSubjectLimits } from "./plans/subject-limits.ts";
 import { findSubjects, listRefusals } from "./plans/subject-lookup.ts";
 import { openSession } from "./sessions.ts";
+import { WEBHOOK_ROUTES } from "./webhooks/webhooks.ts";
 
 /** The reference and the help list the routes in this order. */
 export const ROUTES: readonly RouteDeclaration[] = [
@@ -60,6 +61,7 @@ export const ROUTES: readonly RouteDeclaration[] = [
   listUsage,
   ...GRANT_ROUTES,
   listNotices,
+  ...WEBHOOK_ROUTES,
   ...READ_ROUTES,
   listHolds,
   listEvents,

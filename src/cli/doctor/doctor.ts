@@ -6,8 +6,8 @@ import { printExact } from "../../client/index.ts";
 import type { DOCTOR_OPTIONS } from "../lazy-options.ts";
 import { EXIT, type ParsedBy, printable, type Terminal, withLocalNodes, wrap } from "../shared/index.ts";
 import { pollCluster } from "../survey/index.ts";
-import { anonymousFindings } from "./anonymous.ts";
 import { type Examined, examineDirectory, NOTHING } from "./examine.ts";
+import { operatorFindings } from "./operator-checks.ts";
 
 export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: Terminal): Promise<number> {
   const { data, url, timeout, json, token } = parsed.values;
@@ -16,8 +16,8 @@ export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: 
   const nodes = hasUrl ? await pollCluster(withLocalNodes(url, data), timeout, token) : [];
   const cluster = hasUrl ? examineCluster(nodes, url) : NOTHING;
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
-  const anonymous = await anonymousFindings(nodes, timeout, token);
-  const findings = [...cluster.findings, ...anonymous, ...directory.findings];
+  const settings = await operatorFindings(nodes, timeout, token);
+  const findings = [...cluster.findings, ...settings, ...directory.findings];
   const unchecked = [...cluster.unchecked, ...directory.unchecked];
   const wrong = findings.filter(({ severity }) => severity !== "note");
   const isInconclusive = unchecked.length > 0 && wrong.length === 0;

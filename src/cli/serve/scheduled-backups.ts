@@ -176,7 +176,6 @@ async function testRestore(part: string, folder: string): ReturnType<typeof rest
       id: nodeId("trial"),
       peer: "127.0.0.1:4100",
       api: "http://127.0.0.1:4000",
-      withoutSettings: undefined,
     });
   } catch (error) {
     const refusal = explainBackupError(error);

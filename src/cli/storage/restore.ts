@@ -16,7 +16,7 @@ import {
   recoverDirectory,
   restoreBackup,
 } from "../../node/index.ts";
-import { describeClockReset, nodeId } from "../../node/service/index.ts";
+import { describeClockReset, nodeId, WEBHOOK_SETTING, WEBHOOK_SETTINGS } from "../../node/service/index.ts";
 import { TOKEN_SETTING } from "../../state-machine/index.ts";
 import { clockResetLines } from "../cluster/clock-reset.ts";
 import type { RECOVER_OPTIONS, RESTORE_OPTIONS } from "../lazy-options.ts";
@@ -37,7 +37,7 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
   const [file = ""] = parsed.positionals;
   const { values } = parsed;
   const directory = requireDataOption(parsed, "restore");
-  const { id, clusterId, withoutTokens, resetClock, json } = values;
+  const { id, clusterId, withoutTokens, withoutWebhooks, resetClock, json } = values;
   if (id === undefined)
     throw new UsageError(
       "--id (or RAFTALLY_ID) is required: specify the ID of the new cluster's first node",
@@ -50,7 +50,10 @@ export async function restore(parsed: ParsedBy<typeof RESTORE_OPTIONS>, terminal
     );
   }
   const { peer, api } = reachableOwnAddress(id, values, "restore");
-  const withoutSettings = withoutTokens ? TOKEN_SETTING : undefined;
+  const withoutSettings = [
+    ...(withoutTokens ? [TOKEN_SETTING] : []),
+    ...(withoutWebhooks ? [WEBHOOK_SETTINGS] : []),
+  ];
   const restored = await preservingOwner(directory, () =>
     restoreBackup({ file, directory, clusterId, id: nodeId(id), peer, api, withoutSettings, resetClock }),
   );
@@ -83,6 +86,7 @@ function restoredJson(restored: Restored, data: string): Json {
     ...newClusterJson(restored, revision, data),
     ended: restored.ended,
     tokens: countTokens(restored),
+    webhooks: listWebhooks(restored),
     clockReset: restored.clockReset && describeClockReset(restored.clockReset),
     from: { clusterId, index: meta.index, term: meta.term },
   };
@@ -104,6 +108,27 @@ function tokenLines(
   return [
     `${what} restored: tokens revoked since the backup are valid again; use --without-tokens to restore none`,
   ];
+}
+
+function listWebhooks({ settings }: Restored): string[] {
+  return settings.flatMap((name) =>
+    name.startsWith(WEBHOOK_SETTING) ? name.slice(WEBHOOK_SETTING.length) : [],
+  );
+}
+
+function webhookLines(
+  restored: Restored,
+  { withoutWebhooks }: ParsedBy<typeof RESTORE_OPTIONS>["values"],
+): readonly string[] {
+  const names = listWebhooks(restored).join(", ");
+  if (names === "") return [];
+  if (withoutWebhooks) return [`webhooks in the backup not restored: ${names}`];
+  return wrap(
+    `Webhooks restored: ${names}. They send again every notice and period that they had not delivered by ` +
+      `${new Date(restored.time).toISOString()}. A period keeps its webhook-id, but lacks the usage since then. For a ` +
+      "rehearsal, restore with --without-webhooks.",
+    0,
+  );
 }
 
 function revisionLine(newRevision: number): string {
@@ -138,6 +163,7 @@ function formatRestored(
       ? []
       : [`expired since the backup, and deleted when the node starts: ${countOf(ended, "counter")}`]),
     ...tokenLines(restored, parsed.values),
+    ...webhookLines(restored, parsed.values),
     revisionLine(restored.newRevision),
     ...clockLines(restored),
     "",

@@ -20,6 +20,7 @@ type Section =
   | "Back up and restore"
   | "Rolling restart and upgrade"
   | "Shrink the data directory"
+  | "A webhook is behind"
   | "HTTPS"
   | "Ask the doctor";
 

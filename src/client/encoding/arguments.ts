@@ -54,6 +54,7 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "../types.ts";
+import type { AddWebhookOptions } from "../webhooks/types.ts";
 import {
   BOOLEAN,
   CALLBACK,
@@ -159,7 +160,7 @@ const COMBINING: Fields<CombiningOptions> = {
 
 type Method =
   | ("notices" | "followNotices")
-  | ("client" | "combining" | "call" | "createToken" | "reserve" | "settle")
+  | ("addWebhook" | "client" | "combining" | "call" | "createToken" | "reserve" | "settle")
   | ("holds" | "history" | "top" | "limit" | "putPolicy" | "changePolicy" | "overrides" | "activity")
   | ("increment" | "set" | "expire" | "delete" | "allocate" | "confirm" | "release" | "write")
   | ("events" | "usage" | "listUsage" | "changeOverride")
@@ -170,6 +171,7 @@ export const OPTIONS: Readonly<Record<Method, Shape>> = {
   client: new Shape(CLIENT, { subject: "the options of RaftallyClient", toError: rangeError }),
   combining: new Shape(COMBINING, { subject: "the options of combining()", toError: rangeError }),
   call: writeOptions<CallOptions>("this call", CALL),
+  addWebhook: writeOptions<AddWebhookOptions>("webhooks.add()", { ...CALL, name: STRING, from: EXPIRY }),
   createToken: writeOptions<CreateTokenOptions>("createToken()", {
     ...CALL,
     expires: EXPIRY,

@@ -114,7 +114,7 @@ export const BatchResult: Readers<BatchResult> = {
 };
 
 export interface Warning {
-  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
+  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` or `PERIODS_STILL_OPEN` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
   readonly code: string;
   readonly detail: string;
 }
@@ -1138,6 +1138,158 @@ export const Notices: Readers<Notices> = {
   cursor: string,
   more: boolean,
   gap: boolean,
+};
+
+export interface Webhook {
+  readonly name: string;
+  readonly url: string;
+  /** The webhook gets the notices from this time on, and the periods that end after it */
+  readonly from: string;
+  /** `behind`: a message is being retried. `paused`: too many messages are parked. `stopped`: the receiver has responded with 410 */
+  readonly state: "active" | "behind" | "paused" | "stopped";
+  /** The age of the oldest message that is being sent or is parked; 0 if there is none */
+  readonly lagMs: number;
+  /** The number of messages that wait for a later retry */
+  readonly parked: number;
+  /** The latest failure, such as `HTTP 500` or `ECONNREFUSED` */
+  readonly lastError?: string;
+  readonly lastErrorAt?: string;
+}
+export const Webhook: Readers<Webhook> = {
+  name: string,
+  url: string,
+  from: string,
+  state: oneOf("active", "behind", "paused", "stopped"),
+  lagMs: number,
+  parked: number,
+  lastError: optional(string),
+  lastErrorAt: optional(string),
+};
+
+export interface Webhooks {
+  readonly webhooks: readonly Webhook[];
+}
+export const Webhooks: Readers<Webhooks> = {
+  webhooks: list(object(Webhook)),
+};
+
+export interface WebhookSecret {
+  readonly name: string;
+  readonly url: string;
+  /** The webhook gets the notices from this time on, and the periods that end after it */
+  readonly from: string;
+  /** The signing secret */
+  readonly secret: string;
+  /** Reasons why an invoice may be wrong or missing. Absent if there are none */
+  readonly warnings?: readonly Warning[];
+}
+export const WebhookSecret: Readers<WebhookSecret> = {
+  name: string,
+  url: string,
+  from: string,
+  secret: string,
+  warnings: optional(list(object(Warning))),
+};
+
+export interface ClosedPeriod {
+  readonly subject: string;
+  /** True if `subject` is only the beginning of a long subject; otherwise absent */
+  readonly shortened?: boolean;
+  /** The key of the period's counter. It identifies the period of this subject */
+  readonly key: string;
+  readonly start: string;
+  /** The start of the next period */
+  readonly end: string;
+  /** The amount that was counted, without holds */
+  readonly used: bigint;
+  /** The amount that is reserved; 0 for a closed period */
+  readonly held: bigint;
+  /** The subject's `max` just before the period's end, or now if the period is running */
+  readonly limit: bigint;
+  /** If true, `used` no longer changes through the policy */
+  readonly closed: boolean;
+  /** When the period closes or closed; absent for never */
+  readonly closesAt?: string;
+  /** The part of `used` that is neither `granted` nor `overage` */
+  readonly included: bigint;
+  /** The part of `used` that grants have paid for */
+  readonly granted: bigint;
+  /** The part of `used` that was recorded beyond the limit and the grants */
+  readonly overage: bigint;
+  /** Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0 */
+  readonly carried?: bigint;
+  /** The subject's plans in the period, oldest first. Absent if it had none that names the policy */
+  readonly plans?: readonly PlanPhase[];
+  /** Only with `groupBy`: subtotals that add up to `used` */
+  readonly parts?: readonly UsagePart[];
+  readonly policy: string;
+}
+export const ClosedPeriod: Readers<ClosedPeriod> = {
+  subject: string,
+  shortened: optional(boolean),
+  key: string,
+  start: string,
+  end: string,
+  used: int64,
+  held: int64,
+  limit: int64,
+  closed: boolean,
+  closesAt: optional(string),
+  included: int64,
+  granted: int64,
+  overage: int64,
+  carried: optional(int64),
+  plans: optional(list(object(PlanPhase))),
+  parts: optional(list(object(UsagePart))),
+  policy: string,
+};
+
+export interface Gap {
+  readonly lost: "notices" | "periods";
+  /** Only for `periods` */
+  readonly policy?: string;
+  readonly detail: string;
+}
+export const Gap: Readers<Gap> = {
+  lost: oneOf("notices", "periods"),
+  policy: optional(string),
+  detail: string,
+};
+
+export interface NoticeMessage {
+  readonly type: "notice";
+  /** When the notice was stored */
+  readonly timestamp: string;
+  readonly data: Notice;
+}
+export const NoticeMessage: Readers<NoticeMessage> = {
+  type: oneOf("notice"),
+  timestamp: string,
+  data: object(Notice),
+};
+
+export interface PeriodMessage {
+  readonly type: "period.closed";
+  /** When the period closed */
+  readonly timestamp: string;
+  readonly data: ClosedPeriod;
+}
+export const PeriodMessage: Readers<PeriodMessage> = {
+  type: oneOf("period.closed"),
+  timestamp: string,
+  data: object(ClosedPeriod),
+};
+
+export interface GapMessage {
+  readonly type: "gap";
+  /** A time near the lost data */
+  readonly timestamp: string;
+  readonly data: Gap;
+}
+export const GapMessage: Readers<GapMessage> = {
+  type: oneOf("gap"),
+  timestamp: string,
+  data: object(Gap),
 };
 
 export interface PlanLimit {

@@ -11,6 +11,7 @@ import { GRANT_SCHEMAS } from "./grants.ts";
 import { LIMIT_SCHEMAS } from "./limits.ts";
 import { PLAN_SCHEMAS } from "./plans.ts";
 import { eventFields, statementFields, USAGE_SCHEMAS, warning } from "./usage.ts";
+import { WEBHOOK_SCHEMAS } from "./webhooks.ts";
 
 const key = z.string().meta({ description: "The counter's key" });
 const value = int64.describe("The counter's value");
@@ -641,6 +642,7 @@ export const RESPONSE_SCHEMAS = {
   ...PLAN_SCHEMAS,
   ...USAGE_SCHEMAS,
   ...GRANT_SCHEMAS,
+  ...WEBHOOK_SCHEMAS,
   Leader: leader,
   Member: member,
   Configuration: configuration,

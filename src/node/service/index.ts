@@ -104,4 +104,17 @@ export type {
 } from "./types.ts";
 export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
+export { Delivery, type DeliveryStep, type PostFailure } from "./webhooks/delivery.ts";
+export { Interrupted, type Message } from "./webhooks/messages.ts";
+export {
+  findLagMs,
+  listOrphans,
+  PARKED_MAX,
+  parseWebhooks,
+  type StoredWebhook,
+  WEBHOOK_SETTING,
+  WEBHOOK_SETTINGS,
+  WEBHOOKS_MAX,
+  type Webhook,
+} from "./webhooks/settings.ts";
 export { createWriters } from "./writers.ts";

@@ -41,8 +41,8 @@ interface RestoreOptions {
   readonly peer: string;
   /** The URL that clients are sent to, without a trailing slash. */
   readonly api: string;
-  /** Omits the cluster settings whose names start with this prefix. */
-  readonly withoutSettings?: string | undefined;
+  /** Omits the cluster settings whose names start with one of these prefixes. */
+  readonly withoutSettings?: readonly string[];
   /** Sets the cluster time back to this machine's clock, if it is ahead. */
   readonly resetClock?: boolean;
 }
@@ -115,7 +115,7 @@ function removeParts(directory: string): void {
 }
 
 async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restored> {
-  const { file, directory, clusterId, id, peer, api, withoutSettings, resetClock } = options;
+  const { file, directory, clusterId, id, peer, api, withoutSettings = [], resetClock } = options;
   const path = join(directory, STATE_FILE);
   await writeRestoreMarker(disk, options);
   const backup = await extractBackup(file, path, disk);
@@ -133,7 +133,7 @@ async function restoreInto(disk: Disk, options: RestoreOptions): Promise<Restore
     base,
     termAtLeast: base.term,
   });
-  const isWhole = withoutSettings === undefined && clockReset === undefined;
+  const isWhole = withoutSettings.length === 0 && clockReset === undefined;
   assert(!isWhole || digest === backup.digest, "restore: the state has the digest of the backup");
   await replaceIdentity(disk, directory, identity);
   await disk.remove(join(directory, RESTORING_FILE));

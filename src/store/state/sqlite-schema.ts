@@ -93,16 +93,16 @@ export function countExpired(database: Database, time: number): number {
 }
 
 /**
- * Removes the settings whose names start with `prefix`. Call this only on a state.db that no node uses yet, because
+ * Removes the settings whose names start with one of `prefixes`. Call this only on a state.db that no node uses yet, because
  * replicas must stay identical.
  * @returns the names of all settings before the removal.
  */
-export function removeSettings(database: Database, prefix: string | undefined): readonly string[] {
+export function removeSettings(database: Database, prefixes: readonly string[]): readonly string[] {
   const reader = new RowReader(database.name);
   const { totals, ...meta } = readMeta(database);
   const stored = hasTable(database, SETTINGS) ? [...readTable(database, SETTINGS, totals.settings)] : [];
   const rows = stored.map((columns) => reader.row(SETTINGS, columns));
-  const gone = prefix === undefined ? [] : rows.filter(({ name }) => name.startsWith(prefix));
+  const gone = rows.filter(({ name }) => prefixes.some((prefix) => name.startsWith(prefix)));
   if (gone.length > 0) {
     const digest = gone.reduce((sum, row) => digestRemove(sum, SETTINGS.hash(row)), totals.digest);
     const settings = totals.settings - gone.length;

@@ -60,6 +60,8 @@ export function answersAreTrue(
     // invoices-hold.ts checks what the invoice job makes of these reads.
     if (["periodCounters", "claims", "storedPeriods", "periodLimits", "statement"].includes(query.kind))
       return;
+    // webhook-clients.ts checks what a delivery makes of these reads.
+    if (query.kind === "policies" || query.kind === "notices") return;
     if (query.kind === "get") {
       const key = answer.kind === "get" && query.per !== undefined ? (answer.key ?? "") : query.key;
       if (!key.startsWith(query.key)) fail(`${who} read ${key} in the place of ${query.key}`);

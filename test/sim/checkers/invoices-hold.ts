@@ -137,6 +137,12 @@ export class InvoicesHold {
     }
   }
 
+  /** After {@link ended}: the totals of the periods that had closed before a time, by key. */
+  listClosed(before: number): Map<string, bigint> {
+    const closed = [...this.#periods].filter(([, { closedBy = before }]) => closedBy < before);
+    return new Map(closed.map(([key, { total }]) => [key, total]));
+  }
+
   #close(): void {
     for (const period of this.#periods.values())
       if (period.end + this.#lateMs <= this.#time) period.closedBy ??= this.#time;

@@ -3,14 +3,12 @@ import { z } from "zod";
 import { PAGE_MAX, PLANS_VERSION } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import {
-  describeSubject,
   escapeSubject,
   type NodeService,
-  type UsageRow,
   type UsageSelection,
   usagePage,
 } from "../../../node/service/index.ts";
-import { type Grouping, LABELS_MAX, withNetwork } from "../../../state-machine/index.ts";
+import { LABELS_MAX, withNetwork } from "../../../state-machine/index.ts";
 import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { pageCursor } from "../../request/cursor.ts";
@@ -24,6 +22,7 @@ import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, readAsCaller, withCaller } from "../../steps/read.ts";
 import { exactJson, formatTimestamp } from "../../steps/response-bodies.ts";
 import { RULE_ERRORS, requirePolicy } from "../../steps/rules.ts";
+import { describeRow } from "../../steps/usage-bodies.ts";
 import { jsonContent } from "../content.ts";
 import { uncached } from "../respond.ts";
 
@@ -125,40 +124,6 @@ async function readPolicy(call: Call, service: NodeService, given: Given, closed
     if (polls === POLLS_MAX) throw new ProblemError("READ_TIMEOUT", "the log has not reached closedTo yet");
     await sleep(POLL_MS);
   }
-}
-
-function describeParts({ used, subtotals }: UsageRow, groupBy: Grouping): ResponseBody<"UsagePart">[] {
-  const entries = [...(subtotals ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
-  const parts = entries.map(([name, used]) =>
-    typeof name === "string" ? { label: name, used } : { day: formatTimestamp(name).split("T")[0], used },
-  );
-  const rest = parts.reduce((left, part) => left - part.used, used);
-  return rest === 0n ? parts : [...parts, { [groupBy]: null, used: rest }];
-}
-
-function describeRow(row: UsageRow, groupBy: Grouping | undefined): ResponseBody<"UsageRow"> {
-  const { key, used, held, granted, overage, closesAt, isClosed: closed } = row;
-  const subject = row.override?.settings?.fullSubject;
-  return {
-    ...(subject === undefined ? describeSubject(row.subject) : { subject }),
-    key,
-    start: formatTimestamp(row.from),
-    end: formatTimestamp(row.until),
-    used,
-    held,
-    limit: row.max,
-    closed,
-    closesAt: Number.isFinite(closesAt) ? formatTimestamp(closesAt) : null,
-    included: used - granted - overage,
-    granted,
-    overage,
-    carried: row.carried || undefined,
-    plans:
-      row.plans.length === 0
-        ? undefined
-        : row.plans.map(({ plan = null, from }) => ({ plan, from: formatTimestamp(from) })),
-    parts: groupBy && describeParts(row, groupBy),
-  };
 }
 
 export const listUsage = route({

@@ -1,33 +1,23 @@
 import { z } from "zod";
 import { formatExactDuration, PAGE_MAX, PLANS_VERSION } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
-import { describeSubject, type NodeService } from "../../../node/service/index.ts";
-import { NOTICE_KEPT_MS, NOTICES_KEPT, type Notice } from "../../../state-machine/index.ts";
+import { type NodeService } from "../../../node/service/index.ts";
+import { NOTICE_KEPT_MS, NOTICES_KEPT } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { pageCursor } from "../../request/cursor.ts";
 import { choice, query, wholeNumber } from "../../request/query.ts";
 import { route } from "../../route.ts";
 import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, readAsCaller, readState } from "../../steps/read.ts";
-import { exactJson, formatTimestamp } from "../../steps/response-bodies.ts";
+import { exactJson } from "../../steps/response-bodies.ts";
 import { listingNeeds, mayInspect, RULE_ERRORS } from "../../steps/rules.ts";
+import { describeNotice, encodeNoticeCursor, type NoticeCursor } from "../../steps/usage-bodies.ts";
 import { jsonContent } from "../content.ts";
 import { uncached } from "../respond.ts";
 
 const PAGE_DEFAULT = 100;
 
-/** A restored cluster reuses the serials of the notices that its backup lacks, so the time tells them apart. */
-interface Cursor {
-  readonly serial: number;
-  /** 0 if the notice had been removed when the cursor was made. */
-  readonly time: number;
-}
-
-function encodeCursor({ serial, time }: Cursor): string {
-  return pageCursor.encode([`${serial}`, `${time}`]);
-}
-
-function decodeCursor(cursor: string): Cursor {
+function decodeCursor(cursor: string): NoticeCursor {
   const parts = pageCursor.decode(cursor);
   if (parts.length === 2 && parts.every((part) => /^[0-9]{1,15}$/.test(part)))
     return { serial: Number(parts[0]), time: Number(parts[1]) };
@@ -35,7 +25,7 @@ function decodeCursor(cursor: string): Cursor {
 }
 
 /** For a cursor whose notice was lost in a restore: the serial of the last notice that the reader has had. */
-async function findLastShared(service: NodeService, cursor: Cursor, latest: number): Promise<number> {
+async function findLastShared(service: NodeService, cursor: NoticeCursor, latest: number): Promise<number> {
   let [low, high] = [0, Math.min(latest, cursor.serial - 1)];
   while (low < high) {
     const after = Math.floor((low + high) / 2);
@@ -48,22 +38,6 @@ async function findLastShared(service: NodeService, cursor: Cursor, latest: numb
     else low = after + 1;
   }
   return low;
-}
-
-function describeNotice(notice: Notice & Cursor): ResponseBody<"Notice"> {
-  const { policy, subject, name, percent, left, used, max, time } = notice;
-  return {
-    cursor: encodeCursor(notice),
-    kind: left !== undefined ? "low" : percent === undefined ? "exhausted" : "threshold",
-    policy,
-    ...describeSubject(subject),
-    key: `${policy}:${subject}:${name}`,
-    percent,
-    remaining: left,
-    used,
-    limit: max,
-    recordedAt: formatTimestamp(time),
-  };
 }
 
 const EXAMPLE = {
@@ -137,7 +111,7 @@ export const listNotices = route({
         .filter(({ policy, subject }) => mayInspect(call, `${policy}:${subject}:`))
         .map(describeNotice)
         .filter(({ kind }) => kind !== "low" || kind === include),
-      cursor: encodeCursor(last),
+      cursor: encodeNoticeCursor(last),
       more: last.serial < latest,
       gap: isLost || (text !== undefined && cursor.serial < removed),
     } satisfies ResponseBody<"Notices">;

@@ -2,7 +2,7 @@
 
 import { flushCompileCache } from "node:module";
 import { parentPort, workerData } from "node:worker_threads";
-import { type ApiServer, createApi, Metrics, serveApi } from "../../../api/index.ts";
+import { type ApiServer, createApi, Metrics, serveApi, WebhookSender } from "../../../api/index.ts";
 import { defined, ListenError } from "../../../base/index.ts";
 import { Authenticator, memberToken } from "../../../node/access/index.ts";
 import { CallerTurns, OwnThrottling, type Throttling, trustOnly } from "../../../node/service/index.ts";
@@ -55,6 +55,10 @@ const api = createApi(service, {
   onError: (error, requestId) => node.notify("reportError", toCloneableError(error), requestId),
   ...(settings.reportsRequests ? { onRequest: (request) => node.notify("logRequest", request) } : {}),
 });
+const webhooks =
+  settings.threadIndex === 0
+    ? new WebhookSender(service, (error) => node.notify("reportError", toCloneableError(error)))
+    : undefined;
 let server: ApiServer | undefined;
 let redis: RedisServer | undefined;
 /** The default timeout for a Redis write that is forwarded to the leader, ms. */
@@ -124,6 +128,7 @@ node.serve<FrontEndCalls>({
   tokenUses: () => access.used,
   metrics: (withCounters) => metrics.text(withCounters),
   close: async (graceMs) => {
+    webhooks?.close();
     await Promise.all([server?.close(graceMs), redis?.close(graceMs)]);
     // Let the thread exit. The reply to this call is still sent.
     port.unref();

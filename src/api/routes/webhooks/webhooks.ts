@@ -1,0 +1,254 @@
+import { z } from "zod";
+import { SUBSCRIPTIONS_VERSION, TOKEN_NAME } from "../../../base/index.ts";
+import type { ResponseBody } from "../../../node/schemas/index.ts";
+import {
+  findLagMs,
+  type NodeService,
+  PARKED_MAX,
+  parseWebhooks,
+  type StoredWebhook,
+  WEBHOOK_SETTING,
+  WEBHOOKS_MAX,
+  type Webhook,
+} from "../../../node/service/index.ts";
+import type { Call } from "../../http/call.ts";
+import { ProblemError, problemResponse } from "../../http/problem.ts";
+import { pathOf } from "../../http/target.ts";
+import { jsonBody, noBody } from "../../request/body.ts";
+import { checkedString } from "../../request/fields.ts";
+import { NOT_IDEMPOTENT } from "../../request/parameters.ts";
+import { periodOptions } from "../../request/period.ts";
+import { type PathInput, type RouteServices, route } from "../../route.ts";
+import { requireClusterVersion } from "../../steps/cluster-version.ts";
+import { LINEARIZABLE, READ_ERRORS, readState } from "../../steps/read.ts";
+import { formatTimestamp } from "../../steps/response-bodies.ts";
+import { createSecret, wallClock } from "../../webhooks/post.ts";
+import { changeSetting } from "../change-setting.ts";
+import { jsonContent } from "../content.ts";
+import { uncached } from "../respond.ts";
+import { findWarnings } from "./warnings.ts";
+
+const URL_LENGTH_MAX = 2_000;
+/** After a rotation, the previous secret also signs for a day. */
+const OVERLAP_MS = 86_400_000;
+const OPERATOR = '-H "Authorization: Bearer $OPERATOR"';
+const HOOK = { name: "default", url: "https://shop.example/raftally", from: "2026-12-24T08:00:00.000Z" };
+const SECRET = `whsec_${"A".repeat(43)}=`;
+
+const NAME: PathInput<string> = {
+  parameters: [
+    {
+      name: "name",
+      in: "path",
+      required: true,
+      schema: z.string(),
+      example: "default",
+      description: "The name of the webhook.",
+    },
+  ],
+  parse: (call) => pathOf(call.target).split("/")[3] ?? "",
+};
+
+function urlProblem(text: string): string | undefined {
+  const url = URL.parse(text);
+  if (url?.protocol !== "http:" && url?.protocol !== "https:") return "must be an http: or https: URL";
+  return url.href.length > URL_LENGTH_MAX ? `must have at most ${URL_LENGTH_MAX} characters` : undefined;
+}
+
+async function readWebhooks(service: NodeService): Promise<StoredWebhook[]> {
+  return parseWebhooks((await readState(service, { kind: "settings" }, LINEARIZABLE)).answer.settings);
+}
+
+async function requireWebhook(service: NodeService, name: string): Promise<Webhook> {
+  const found = (await readWebhooks(service)).find(({ webhook }) => webhook.name === name);
+  if (found !== undefined) return found.webhook;
+  throw new ProblemError("WEBHOOK_NOT_FOUND", `there is no webhook named ${name.slice(0, 64)}`);
+}
+
+function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webhook"> {
+  const { webhook, progress, parked } = stored;
+  const { lastError, isStopped, pendingSince } = progress;
+  const isFailing = lastError !== undefined && (pendingSince !== undefined || parked.size > 0);
+  return {
+    name: webhook.name,
+    url: webhook.url,
+    from: formatTimestamp(webhook.from),
+    state: isStopped ? "stopped" : parked.size >= PARKED_MAX ? "paused" : isFailing ? "behind" : "active",
+    lagMs: findLagMs(stored, now),
+    parked: parked.size,
+    lastError: lastError?.reason,
+    lastErrorAt: lastError && formatTimestamp(lastError.time),
+  };
+}
+
+function storeWebhook(call: Call, webhook: Webhook, extra: object, node: RouteServices): Promise<Response> {
+  const { name, url, from, secret, previous } = webhook;
+  const isNew = previous === undefined;
+  const operation = {
+    kind: "setting",
+    name: WEBHOOK_SETTING + name,
+    value: JSON.stringify(webhook),
+  } as const;
+  const body = JSON.stringify({ name, url, from: formatTimestamp(from), secret, ...extra });
+  const detail = `a webhook named ${name} already exists; remove it first, or choose another name`;
+  return changeSetting(
+    call,
+    isNew ? { ...operation, ifAbsent: true } : operation,
+    {
+      done: () => uncached(call, body),
+      refused: ({ code }) =>
+        code === "REVISION_MISMATCH"
+          ? problemResponse("WEBHOOK_EXISTS", { detail }, call.requestId())
+          : undefined,
+    },
+    node,
+  );
+}
+
+const listWebhooks = route({
+  method: "GET",
+  path: "/v1/webhooks",
+  permission: "operator",
+  id: "listWebhooks",
+  tag: "Metering",
+  summary: "List the webhooks, with their lag and last error",
+  description: "Returns the state of each webhook as the leader has last stored it, but never a secret.",
+  help: 'for operators; POST {"url":"https://…"}, DELETE /v1/webhooks/{name}, POST /v1/webhooks/{name}/rotate',
+  responses: {
+    200: {
+      description: "The webhooks, by name.",
+      content: jsonContent("Webhooks", {
+        one: { webhooks: [{ ...HOOK, state: "active", lagMs: 0, parked: 0 }] },
+      }),
+    },
+  },
+  errors: READ_ERRORS,
+  curl: { options: OPERATOR, target: "/v1/webhooks" },
+  async handle({ call }, { service }) {
+    const webhooks = (await readWebhooks(service)).map((stored) => describeWebhook(stored, Date.now()));
+    return uncached(call, JSON.stringify({ webhooks }));
+  },
+});
+
+const addWebhook = route({
+  method: "POST",
+  path: "/v1/webhooks",
+  permission: "operator",
+  id: "addWebhook",
+  tag: "Metering",
+  summary: "Register a URL for notices and closed periods",
+  description:
+    "The leader posts a `NoticeMessage` for each notice, a `PeriodMessage` for each period that closes, and a `GapMessage` if " +
+    "data has expired before it was delivered. It signs them as Standard Webhooks specifies. Save the `secret`, which is not " +
+    `shown again. If the response is lost, rotate the secret. A cluster has at most ${WEBHOOKS_MAX} webhooks.`,
+  help: false,
+  headers: NOT_IDEMPOTENT,
+  body: jsonBody({
+    name: "WebhookBody",
+    schema: z.strictObject({
+      url: checkedString(urlProblem, "INVALID_BODY").meta({
+        description: "The receiver's http: or https: URL",
+      }),
+      name: checkedString(
+        (name) =>
+          TOKEN_NAME.test(name)
+            ? undefined
+            : "must have 1 to 64 lowercase letters, digits, dots, underscores or hyphens",
+        "INVALID_BODY",
+      )
+        .meta({ description: "The webhook's name, `default` by default" })
+        .optional(),
+      from: periodOptions.at.meta({
+        type: "string",
+        description:
+          "The webhook gets the notices from this timestamp on, and the periods that end after it. The default is now.",
+      }),
+    }),
+    missing: 'a webhook needs a body such as {"url":"https://shop.example/raftally"}',
+    examples: { one: { url: "http://127.0.0.1:8080/raftally" } },
+  }),
+  responses: {
+    200: {
+      description: "The webhook is registered.",
+      content: jsonContent("WebhookSecret", { one: { ...HOOK, secret: SECRET } }),
+    },
+  },
+  errors: ["WEBHOOK_EXISTS", "READ_TIMEOUT", "STATE_DIVERGED", "SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  curl: { options: `${OPERATOR} --json '{"url":"http://127.0.0.1:8080/raftally"}'`, target: "/v1/webhooks" },
+  async handle({ call, body: { url, name = "default", from: given } }, node) {
+    const { service } = node;
+    await requireClusterVersion(service, SUBSCRIPTIONS_VERSION, "a webhook");
+    if ((await readWebhooks(service)).length >= WEBHOOKS_MAX)
+      throw new ProblemError("SETTINGS_LIMIT", `there are ${WEBHOOKS_MAX} webhooks, the most possible`);
+    const { time, appliedTime } = (await readState(service, { kind: "rules", subjects: [] }, LINEARIZABLE))
+      .answer;
+    // A cluster has no time before its first entry that needs one.
+    const from = given ?? (time || Date.now());
+    const warnings = await findWarnings(service, from, appliedTime);
+    const webhook = { id: crypto.randomUUID(), name, url: new URL(url).href, from, secret: createSecret() };
+    return storeWebhook(call, webhook, warnings.length > 0 ? { warnings } : {}, node);
+  },
+});
+
+const rotateSecret = route({
+  method: "POST",
+  path: "/v1/webhooks/:name/rotate",
+  permission: "operator",
+  id: "rotateWebhookSecret",
+  tag: "Metering",
+  summary: "Give a webhook a new signing secret",
+  description:
+    "For 24 hours, each message also has a signature with the previous secret. A second rotation retires that secret at once.",
+  help: false,
+  param: NAME,
+  headers: NOT_IDEMPOTENT,
+  body: noBody("rotating a secret"),
+  responses: {
+    200: {
+      description: "The new secret.",
+      content: jsonContent("WebhookSecret", { one: { ...HOOK, secret: SECRET } }),
+    },
+  },
+  errors: ["WEBHOOK_NOT_FOUND", "READ_TIMEOUT", "UPGRADE_PENDING"],
+  curl: { options: `-X POST ${OPERATOR}`, target: "/v1/webhooks/default/rotate" },
+  async handle({ call, param: name }, node) {
+    const webhook = await requireWebhook(node.service, name);
+    const previous = { secret: webhook.secret, until: wallClock() + OVERLAP_MS };
+    return storeWebhook(call, { ...webhook, secret: createSecret(), previous }, {}, node);
+  },
+});
+
+const removeWebhook = route({
+  method: "DELETE",
+  path: "/v1/webhooks/:name",
+  permission: "operator",
+  id: "removeWebhook",
+  tag: "Metering",
+  summary: "Remove a webhook",
+  description:
+    "Its pending and parked messages are not delivered. The polling routes still have their content.",
+  help: false,
+  param: NAME,
+  headers: NOT_IDEMPOTENT,
+  body: noBody("removing a webhook"),
+  responses: {
+    200: {
+      description: "The webhook is removed.",
+      content: jsonContent("WebhookRemoved", { one: { removed: "default" } }),
+    },
+  },
+  errors: ["WEBHOOK_NOT_FOUND", "READ_TIMEOUT", "UPGRADE_PENDING"],
+  curl: { options: `-X DELETE ${OPERATOR}`, target: "/v1/webhooks/default" },
+  async handle({ call, param: name }, node) {
+    await requireWebhook(node.service, name);
+    const operation = { kind: "setting", name: WEBHOOK_SETTING + name, value: undefined } as const;
+    return changeSetting(
+      call,
+      operation,
+      { done: () => uncached(call, JSON.stringify({ removed: name })) },
+      node,
+    );
+  },
+});
+
+export const WEBHOOK_ROUTES = [listWebhooks, addWebhook, rotateSecret, removeWebhook];

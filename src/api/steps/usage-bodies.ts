@@ -1,0 +1,68 @@
+/** Usage rows and notices, as the polling routes and webhooks send them. */
+
+import type { ResponseBody } from "../../node/schemas/index.ts";
+import { describeSubject, type UsageRow } from "../../node/service/index.ts";
+import type { Grouping, Notice } from "../../state-machine/index.ts";
+import { pageCursor } from "../request/cursor.ts";
+import { formatTimestamp } from "./response-bodies.ts";
+
+function describeParts({ used, subtotals }: UsageRow, groupBy: Grouping): ResponseBody<"UsagePart">[] {
+  const entries = [...(subtotals ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
+  const parts = entries.map(([name, used]) =>
+    typeof name === "string" ? { label: name, used } : { day: formatTimestamp(name).split("T")[0], used },
+  );
+  const rest = parts.reduce((left, part) => left - part.used, used);
+  return rest === 0n ? parts : [...parts, { [groupBy]: null, used: rest }];
+}
+
+export function describeRow(row: UsageRow, groupBy: Grouping | undefined): ResponseBody<"UsageRow"> {
+  const { key, used, held, granted, overage, closesAt, isClosed: closed } = row;
+  const subject = row.override?.settings?.fullSubject;
+  return {
+    ...(subject === undefined ? describeSubject(row.subject) : { subject }),
+    key,
+    start: formatTimestamp(row.from),
+    end: formatTimestamp(row.until),
+    used,
+    held,
+    limit: row.max,
+    closed,
+    closesAt: Number.isFinite(closesAt) ? formatTimestamp(closesAt) : null,
+    included: used - granted - overage,
+    granted,
+    overage,
+    carried: row.carried || undefined,
+    plans:
+      row.plans.length === 0
+        ? undefined
+        : row.plans.map(({ plan = null, from }) => ({ plan, from: formatTimestamp(from) })),
+    parts: groupBy && describeParts(row, groupBy),
+  };
+}
+
+/** A restored cluster reuses the serials of the notices that its backup lacks, so the time tells them apart. */
+export interface NoticeCursor {
+  readonly serial: number;
+  /** 0 if the notice had been removed when the cursor was made. */
+  readonly time: number;
+}
+
+export function encodeNoticeCursor({ serial, time }: NoticeCursor): string {
+  return pageCursor.encode([`${serial}`, `${time}`]);
+}
+
+export function describeNotice(notice: Notice & NoticeCursor): ResponseBody<"Notice"> {
+  const { policy, subject, name, percent, left, used, max, time } = notice;
+  return {
+    cursor: encodeNoticeCursor(notice),
+    kind: left !== undefined ? "low" : percent === undefined ? "exhausted" : "threshold",
+    policy,
+    ...describeSubject(subject),
+    key: `${policy}:${subject}:${name}`,
+    percent,
+    remaining: left,
+    used,
+    limit: max,
+    recordedAt: formatTimestamp(time),
+  };
+}

@@ -1,0 +1,74 @@
+/** `client.webhooks`: the URLs to which the leader posts notices and closed periods. */
+
+import { CHANGE_ATTEMPT_MS } from "../admin/operations.ts";
+import type { Caller } from "../connection/call.ts";
+import { OPTIONS } from "../encoding/arguments.ts";
+import { callLimits, formatTime } from "../encoding/checks.ts";
+import { printExact } from "../encoding/json.ts";
+import type { Readers } from "../encoding/readers.ts";
+import * as wire from "../encoding/wire.ts";
+import { decoder, pathSegment } from "../limiter/policies.ts";
+import type { CallOptions } from "../types.ts";
+import type { AddWebhookOptions, Webhook, WebhookSecret } from "./types.ts";
+
+const PATH = "/v1/webhooks";
+const HEADERS = { accept: "application/json", "content-type": "application/json" };
+
+/** Every method needs the operator's permission. If a new secret is lost with `OutcomeUnknown`, rotate it. */
+export class Webhooks {
+  readonly #caller: () => Caller;
+
+  constructor(caller: () => Caller) {
+    this.#caller = caller;
+  }
+
+  async list(options: CallOptions = {}): Promise<readonly Webhook[]> {
+    OPTIONS.call.check(options);
+    const request = { method: "GET", path: PATH, headers: HEADERS } as const;
+    const read = { request, effect: { kind: "none" }, decode: decoder(wire.Webhooks) } as const;
+    return (await this.#caller().run({ ...callLimits(options), ...read })).webhooks;
+  }
+
+  /**
+   * Returns the signing secret, which is not shown again.
+   * @throws {Refused} WEBHOOK_EXISTS.
+   */
+  async add(url: string, options: AddWebhookOptions = {}): Promise<WebhookSecret> {
+    OPTIONS.addWebhook.check(options);
+    const body = printExact({ url, name: options.name, from: formatTime(options.from) });
+    return this.#change({ method: "POST", path: PATH, body }, options, wire.WebhookSecret);
+  }
+
+  /**
+   * Returns a new secret. The previous secret also signs for 24 hours.
+   * @throws {Refused} WEBHOOK_NOT_FOUND.
+   */
+  async rotate(name: string, options: CallOptions = {}): Promise<WebhookSecret> {
+    OPTIONS.call.check(options);
+    return this.#change({ method: "POST", path: `${webhookPath(name)}/rotate` }, options, wire.WebhookSecret);
+  }
+
+  /** @throws {Refused} WEBHOOK_NOT_FOUND. */
+  async remove(name: string, options: CallOptions = {}): Promise<void> {
+    OPTIONS.call.check(options);
+    await this.#change({ method: "DELETE", path: webhookPath(name) }, options, {});
+  }
+
+  #change<T>(
+    request: { readonly method: "POST" | "DELETE"; readonly path: string; readonly body?: string },
+    options: CallOptions,
+    readers: Readers<T>,
+  ): Promise<T> {
+    return this.#caller().run({
+      ...callLimits(options),
+      request: { ...request, headers: HEADERS },
+      effect: { kind: "change" },
+      attemptTimeoutMs: CHANGE_ATTEMPT_MS,
+      decode: decoder(readers),
+    });
+  }
+}
+
+function webhookPath(name: string): string {
+  return `${PATH}/${pathSegment("the name of a webhook", name)}`;
+}

@@ -1,0 +1,50 @@
+/** The responses about webhooks, and the messages that they post. */
+
+import { z } from "zod";
+import { whole } from "./fields.ts";
+import { GRANT_SCHEMAS } from "./grants.ts";
+import { USAGE_SCHEMAS, warnings } from "./usage.ts";
+
+const registration = {
+  name: z.string(),
+  url: z.string(),
+  from: z.iso
+    .datetime()
+    .describe("The webhook gets the notices from this time on, and the periods that end after it"),
+};
+
+const webhook = z.object({
+  ...registration,
+  state: z
+    .enum(["active", "behind", "paused", "stopped"])
+    .describe(
+      "`behind`: a message is being retried. `paused`: too many messages are parked. `stopped`: the receiver has responded with 410",
+    ),
+  lagMs: whole.describe("The age of the oldest message that is being sent or is parked; 0 if there is none"),
+  parked: whole.describe("The number of messages that wait for a later retry"),
+  lastError: z.string().describe("The latest failure, such as `HTTP 500` or `ECONNREFUSED`").optional(),
+  lastErrorAt: z.iso.datetime().optional(),
+});
+
+const closedPeriod = USAGE_SCHEMAS.UsageRow.extend({ policy: z.string() });
+
+const gap = z.object({
+  lost: z.enum(["notices", "periods"]),
+  policy: z.string().describe("Only for `periods`").optional(),
+  detail: z.string(),
+});
+
+const message = <Type extends string, Data extends z.ZodType>(type: Type, time: string, data: Data) =>
+  z.object({ type: z.enum([type]), timestamp: z.iso.datetime().describe(time), data });
+
+export const WEBHOOK_SCHEMAS = {
+  Webhook: webhook,
+  Webhooks: z.object({ webhooks: z.array(webhook) }),
+  WebhookSecret: z.object({ ...registration, secret: z.string().describe("The signing secret"), warnings }),
+  WebhookRemoved: z.object({ removed: z.string() }),
+  ClosedPeriod: closedPeriod,
+  Gap: gap,
+  NoticeMessage: message("notice", "When the notice was stored", GRANT_SCHEMAS.Notice),
+  PeriodMessage: message("period.closed", "When the period closed", closedPeriod),
+  GapMessage: message("gap", "A time near the lost data", gap),
+};

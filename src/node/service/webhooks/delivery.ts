@@ -1,0 +1,289 @@
+/**
+ * Decides what one webhook sends next. It is a generator of steps, so that the simulator can run it. A position is stored only
+ * after its messages were delivered or parked, so a new leader may repeat a message, but never skips one.
+ */
+
+import { type Command, type Policy, readPast } from "../../../state-machine/index.ts";
+import type { ReadStep } from "../read-steps.ts";
+import type { ReadResult, WriteResult } from "../types.ts";
+import {
+  closesPeriods,
+  Interrupted,
+  type Message,
+  noticeMessage,
+  periodMessage,
+  readAgain,
+  readAnswer,
+  readClosed,
+  toKey,
+} from "./messages.ts";
+import {
+  type MessageKey,
+  PARKED_MAX,
+  type Progress,
+  parseWebhooks,
+  stateSetting,
+  type Webhook,
+} from "./settings.ts";
+
+export type DeliveryStep =
+  | ReadStep
+  | { readonly kind: "write"; readonly command: Command }
+  | { readonly kind: "wait"; readonly ms: number }
+  /** Its runner calls `onFailure` before it continues, unless the receiver has accepted the message. */
+  | { readonly kind: "post"; readonly message: Message; onFailure(failure: PostFailure): void };
+
+export interface PostFailure {
+  /** Such as "HTTP 500" or "ECONNREFUSED". */
+  readonly reason: string;
+  readonly status?: number | undefined;
+  readonly retryAfterMs?: number | undefined;
+}
+
+type Steps<Result = void> = Generator<DeliveryStep, Result, ReadResult | WriteResult>;
+
+export interface DeliveryOptions {
+  /** The shortest wait, ms. All other waits are multiples of it. */
+  readonly tickMs: number;
+  /** Both clocks are in ms. */
+  monotonic(): number;
+  wallClock(): number;
+}
+
+/** With ticks of a second, the longest wait is an hour. */
+const WAIT_TICKS_MAX = 3_600;
+/** A position that has passed no message is stored this seldom. */
+const IDLE_SAVE_TICKS = 600;
+/** A pass reads the recent counters of all subjects, so the next pass waits this many times as long as its reads took. */
+const PASS_PAUSE_FACTOR = 20;
+const PAGE_NOTICES = 100;
+/** A message is parked after this many refusals, or after this many failures that suggest an outage. */
+const ATTEMPTS_MAX = { refused: 3, unavailable: 10 } as const;
+const UNAVAILABLE: ReadonlySet<number | undefined> = new Set([undefined, 408, 429, 502, 503, 504]);
+const GONE = 410;
+
+interface Parked {
+  readonly key: MessageKey;
+  attempts: number;
+  dueMs: number;
+}
+
+export class Delivery {
+  readonly #webhook: Webhook;
+  readonly #options: DeliveryOptions;
+  readonly #parked = new Map<number, Parked>();
+  #progress: Progress = { closedFrom: 0 };
+  #saved = { text: "", atMs: 0 };
+  #hasUnsavedMessages = false;
+  /** The policies of the running pass, in the order of their keys. */
+  #policies: readonly Policy[] | undefined;
+  #passMs = 0;
+  #nextPassMs = 0;
+  #lastGap = "";
+
+  constructor(webhook: Webhook, options: DeliveryOptions) {
+    this.#webhook = webhook;
+    this.#options = options;
+  }
+
+  /**
+   * Returns if the webhook is removed or stopped.
+   * @throws {Interrupted} Continue with a new `Delivery`.
+   */
+  *run(): Steps {
+    const { settings } = yield* readAnswer({ kind: "settings" }, "linearizable");
+    const stored = parseWebhooks(settings).find(({ webhook }) => webhook.id === this.#webhook.id);
+    if (stored === undefined) return;
+    this.#progress = stored.progress;
+    this.#saved = { text: JSON.stringify(stored.progress), atMs: this.#options.monotonic() };
+    this.#hasUnsavedMessages = stored.progress.pendingSince !== undefined;
+    for (const [slot, key] of stored.parked)
+      this.#parked.set(slot, { key, attempts: ATTEMPTS_MAX.refused, dueMs: 0 });
+    while (!this.#progress.isStopped) {
+      const isBusy = [yield* this.#retryParked(), yield* this.#sendNotices(), yield* this.#sendPeriods()];
+      if (isBusy.includes(true)) continue;
+      if (this.#hasUnsavedMessages || this.#ticksSinceSave >= IDLE_SAVE_TICKS) yield* this.#save();
+      yield { kind: "wait", ms: this.#options.tickMs };
+    }
+  }
+
+  get #isPaused(): boolean {
+    return this.#parked.size >= PARKED_MAX || this.#progress.isStopped === true;
+  }
+
+  get #ticksSinceSave(): number {
+    return (this.#options.monotonic() - this.#saved.atMs) / this.#options.tickMs;
+  }
+
+  /** Like the next two methods, returns whether more may be due at once. */
+  *#retryParked(): Steps<boolean> {
+    const nowMs = this.#options.monotonic();
+    const [slot, parked] = [...this.#parked].find(([, { dueMs }]) => dueMs <= nowMs) ?? [];
+    if (parked === undefined || slot === undefined) return false;
+    const failure = yield* this.#post(yield* readAgain(parked.key));
+    if (failure === undefined) {
+      yield* this.#write(stateSetting(this.#webhook, slot), undefined);
+      this.#parked.delete(slot);
+      // The receiver may have been fixed.
+      for (const other of this.#parked.values()) other.dueMs = 0;
+      return true;
+    }
+    parked.dueMs = this.#options.monotonic() + this.#backOffMs(++parked.attempts);
+    yield* this.#save();
+    if (failure.retryAfterMs !== undefined) yield* this.#wait(1, failure);
+    return true;
+  }
+
+  *#sendNotices(): Steps<boolean> {
+    if (this.#isPaused) return false;
+    const { notice: after } = this.#progress;
+    const { notices, removed, latest } = yield* readAnswer({
+      kind: "notices",
+      after: after ?? 0,
+      limit: PAGE_NOTICES,
+    });
+    if (after !== undefined && after < removed) {
+      // The time must be the same under every leader, because it is part of the ID.
+      if (!(yield* this.#send({ kind: "gap", time: notices[0]?.time ?? this.#progress.closedFrom })))
+        return false;
+    }
+    this.#advance({ notice: Math.max(after ?? 0, removed) });
+    this.#hasUnsavedMessages ||= after === undefined;
+    for (const notice of notices) {
+      if (notice.time >= this.#webhook.from && !(yield* this.#send(noticeMessage(notice)))) return false;
+      this.#advance({ notice: notice.serial });
+    }
+    return (this.#progress.notice ?? 0) < latest;
+  }
+
+  *#sendPeriods(): Steps<boolean> {
+    if (this.#isPaused || this.#options.monotonic() < this.#nextPassMs) return false;
+    this.#policies ??= yield* this.#beginPass();
+    const { closedFrom, pass } = this.#progress;
+    const policy = pass && this.#policies.find((one) => pass.after < lastKey(one));
+    if (pass === undefined || policy === undefined) return this.#endPass();
+    const { closedTo } = pass;
+    // Periods may have closed while the policy was deleted.
+    const isAdopted = readPast(policy).adoptions.some(({ time }) => closedFrom <= time && time < closedTo);
+    const from = isAdopted ? this.#webhook.from : closedFrom;
+    const after = pass.after.startsWith(`${policy.name}:`) ? pass.after : undefined;
+    const beganMs = this.#options.monotonic();
+    const { rows, next, mayHaveExpired } = yield* readClosed(policy, [from, closedTo], { after });
+    this.#passMs += this.#options.monotonic() - beganMs;
+    const gap = `${policy.name} ${from}`;
+    if (mayHaveExpired && gap !== this.#lastGap) {
+      if (!(yield* this.#send({ kind: "gap", time: from, policy: policy.name }))) return false;
+      this.#lastGap = gap;
+    }
+    for (const row of rows) {
+      if (row.until > this.#webhook.from && !(yield* this.#send(periodMessage(row)))) return false;
+      this.#advance({ pass: { closedTo, after: row.key } });
+    }
+    this.#advance({ pass: { closedTo, after: next ?? lastKey(policy) } });
+    return true;
+  }
+
+  /** Continues a stored pass, unless the clock has been reset since. */
+  *#beginPass(): Steps<readonly Policy[]> {
+    const { appliedTime } = yield* readAnswer({ kind: "rules", subjects: [] });
+    const policies = (yield* readAnswer({ kind: "policies" })).policies.filter(closesPeriods);
+    const resets = policies
+      .flatMap((policy) => readPast(policy).resets)
+      .filter(({ serial }) => serial > (this.#progress.reset ?? 0));
+    if (resets.length > 0) {
+      const times = resets.map(({ time }) => Math.max(time, Math.min(this.#webhook.from, appliedTime)));
+      const closedFrom = Math.min(this.#progress.closedFrom, ...times);
+      this.#advance({ closedFrom, pass: undefined, reset: Math.max(...resets.map(({ serial }) => serial)) });
+      // `appliedTime` may be from before the reset.
+      return [];
+    }
+    const { closedFrom, pass } = this.#progress;
+    if (pass === undefined && closedFrom < appliedTime)
+      this.#advance({ pass: { closedTo: appliedTime, after: "" } });
+    return policies.sort((a, b) => (lastKey(a) < lastKey(b) ? -1 : 1));
+  }
+
+  #endPass(): false {
+    const { closedFrom, pass } = this.#progress;
+    this.#advance({ closedFrom: pass?.closedTo ?? closedFrom, pass: undefined });
+    const pauseMs = Math.min(PASS_PAUSE_FACTOR * this.#passMs, WAIT_TICKS_MAX * this.#options.tickMs);
+    this.#nextPassMs = this.#options.monotonic() + pauseMs;
+    [this.#policies, this.#passMs] = [undefined, 0];
+    return false;
+  }
+
+  /** Returns false if the message is neither delivered nor parked. */
+  *#send(message: Message): Steps<boolean> {
+    if (this.#isPaused) return false;
+    this.#advance({ pendingSince: message.time });
+    if (this.#hasUnsavedMessages && this.#ticksSinceSave >= 1) yield* this.#save();
+    for (let attempts = 1; ; attempts++) {
+      const failure = yield* this.#post(message);
+      if (failure === undefined) break;
+      yield* this.#save();
+      if (this.#progress.isStopped) return false;
+      const isParked = attempts >= ATTEMPTS_MAX[UNAVAILABLE.has(failure.status) ? "unavailable" : "refused"];
+      if (isParked) yield* this.#park(toKey(message), attempts);
+      if (!isParked || failure.retryAfterMs !== undefined)
+        yield* this.#wait(isParked ? 1 : attempts, failure);
+      if (isParked) break;
+    }
+    this.#advance({ pendingSince: undefined });
+    this.#hasUnsavedMessages = true;
+    return true;
+  }
+
+  *#post(message: Message): Steps<PostFailure | undefined> {
+    const failures: PostFailure[] = [];
+    yield { kind: "post", message, onFailure: (failure) => failures.push(failure) };
+    const [failure] = failures;
+    if (failure === undefined) return undefined;
+    const lastError = { reason: failure.reason, time: this.#options.wallClock() };
+    this.#advance({ lastError, isStopped: failure.status === GONE || undefined });
+    return failure;
+  }
+
+  /** An earlier leader may have parked the message, and not have stored its position. */
+  *#park(key: MessageKey, attempts: number): Steps {
+    const text = JSON.stringify(key);
+    if ([...this.#parked.values()].some((parked) => JSON.stringify(parked.key) === text)) return;
+    let slot = 0;
+    while (this.#parked.has(slot)) slot++;
+    yield* this.#write(stateSetting(this.#webhook, slot), text);
+    this.#parked.set(slot, { key, attempts, dueMs: this.#options.monotonic() + this.#backOffMs(attempts) });
+  }
+
+  #backOffMs(attempts: number): number {
+    return this.#options.tickMs * Math.min(2 ** (attempts - 1), WAIT_TICKS_MAX);
+  }
+
+  *#wait(attempts: number, { retryAfterMs = 0 }: PostFailure): Steps {
+    const ms = Math.max(
+      this.#backOffMs(attempts),
+      Math.min(retryAfterMs, WAIT_TICKS_MAX * this.#options.tickMs),
+    );
+    yield { kind: "wait", ms };
+  }
+
+  #advance(changes: Partial<Progress>): void {
+    this.#progress = { ...this.#progress, ...changes };
+  }
+
+  *#save(): Steps {
+    const text = JSON.stringify(this.#progress);
+    if (text !== this.#saved.text) yield* this.#write(stateSetting(this.#webhook), text);
+    this.#saved = { text, atMs: this.#options.monotonic() };
+    this.#hasUnsavedMessages = false;
+  }
+
+  *#write(name: string, value: string | undefined): Steps {
+    const result = yield { kind: "write", command: { operation: { kind: "setting", name, value } } };
+    if (result.kind !== "applied" || result.outcome.kind !== "done")
+      throw new Interrupted(`the setting ${name} was not stored`);
+  }
+}
+
+/** Sorts after the keys of all the policy's counters, which begin with its name and a colon. */
+function lastKey({ name }: Policy): string {
+  return `${name};`;
+}

@@ -1,0 +1,98 @@
+/** Reads the messages of webhooks, with the reads that the polling routes use. */
+
+import type { Notice, Policy } from "../../../state-machine/index.ts";
+import type { Query, QueryAnswer } from "../../../store/index.ts";
+import { type UsagePage, type UsageRequest, type UsageRow, usagePage } from "../limiter/usage-report.ts";
+import { type Reads, readStep } from "../read-steps.ts";
+import type { Consistency } from "../types.ts";
+import type { MessageKey } from "./settings.ts";
+
+export type Message =
+  | (Extract<MessageKey, { readonly kind: "notice" }> & { readonly notice: Notice })
+  | (Extract<MessageKey, { readonly kind: "period" }> & { readonly row: UsageRow })
+  | Extract<MessageKey, { readonly kind: "gap" }>;
+
+/** The node has refused a read or a write, as after a change of leader. */
+export class Interrupted extends Error {
+  override readonly name: string = "Interrupted";
+}
+
+/** As in a page of `GET /v1/usage` with labels. */
+const PAGE_ROWS = 50;
+
+/** @throws {Interrupted} */
+export function* readAnswer<Kind extends Query["kind"]>(
+  query: Query & { readonly kind: Kind },
+  consistency: Consistency = "stale",
+): Reads<Extract<QueryAnswer, { kind: Kind }>> {
+  const read = yield* readStep<Kind>(query, consistency);
+  if (!("answer" in read)) throw new Interrupted(read.detail);
+  return read.answer;
+}
+
+/** Whether the policy has closed any period, or will. */
+export function closesPeriods({ closings }: Policy): boolean {
+  return closings.some(({ lateMs }) => lateMs !== undefined);
+}
+
+/**
+ * Reads a page of the periods that close from `from` on, and before `to`.
+ * @throws {Interrupted}
+ */
+export function* readClosed(
+  policy: Policy,
+  [from, to]: readonly [number, number],
+  part: Pick<UsageRequest, "after" | "prefix">,
+): Reads<UsagePage> {
+  const { unit = "month" } = policy.settings;
+  const selection = { kind: "closed", from, to } as const;
+  const page = yield* usagePage({
+    policy,
+    unit,
+    appliedTime: to,
+    selection,
+    groupBy: "label",
+    limit: PAGE_ROWS,
+    ...part,
+  });
+  if ("kind" in page) throw new Interrupted(page.detail);
+  return page;
+}
+
+export function noticeMessage(notice: Notice & { readonly serial: number }): Message {
+  return { kind: "notice", time: notice.time, serial: notice.serial, notice };
+}
+
+export function periodMessage(row: UsageRow): Message {
+  return { kind: "period", time: row.closesAt, key: row.key, row };
+}
+
+export function toKey(message: Message): MessageKey {
+  const { kind, time } = message;
+  if (kind === "notice") return { kind, time, serial: message.serial };
+  return kind === "period" ? { kind, time, key: message.key } : message;
+}
+
+/**
+ * Returns a gap if the content has expired.
+ * @throws {Interrupted}
+ */
+export function* readAgain(key: MessageKey): Reads<Message> {
+  const { time } = key;
+  if (key.kind === "gap") return key;
+  if (key.kind === "notice") {
+    const [notice] = (yield* readAnswer({ kind: "notices", after: key.serial - 1, limit: 1 })).notices;
+    return notice?.serial === key.serial ? noticeMessage(notice) : { kind: "gap", time };
+  }
+  const [name = "", subject] = key.key.split(":");
+  const policy = (yield* readAnswer({ kind: "rules", subjects: [{ policy: name }] })).rules[0]?.policy;
+  let after: string | undefined;
+  do {
+    const page =
+      policy && (yield* readClosed(policy, [time, time + 1], { after, prefix: `${name}:${subject}:` }));
+    const row = page?.rows.find((one) => one.key === key.key);
+    if (row !== undefined) return periodMessage(row);
+    after = page?.next;
+  } while (after !== undefined);
+  return { kind: "gap", time, policy: name };
+}

@@ -1,0 +1,340 @@
+/** The sender beside the real API and state machine, with waits of milliseconds. The time starts on 10 March 2030. */
+
+import { Webhook } from "standardwebhooks";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { WebhookSender } from "../../src/api/index.ts";
+import { InvalidWebhook, verifyWebhook } from "../../src/client/index.ts";
+import { PARKED_MAX, WEBHOOKS_MAX } from "../../src/node/service/index.ts";
+import { raftally } from "../cli/terminal.ts";
+import { memoryCluster } from "../client/memory-cluster.ts";
+import { until as untilFound } from "../support/until.ts";
+import { Receiver } from "../support/webhook-receiver.ts";
+import { OPERATOR } from "./kit.ts";
+
+const until = (look: () => boolean | Promise<boolean>) => untilFound(look, String(look));
+const at = (day: string): string => `2030-${day}T00:00:00.000Z`;
+
+async function start(policy: object = {}, tickMs = 2) {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  service.onEntry = () => queueMicrotask(() => service.cluster.publish());
+  await client.policies.put("tokens", {
+    max: 100,
+    per: "month",
+    lateEvents: "3d",
+    notifyAt: [80],
+    ...policy,
+  });
+  const errors: unknown[] = [];
+  const startSender = () => new WebhookSender(service, (error) => errors.push(error), tickMs);
+  let sender = startSender();
+  onTestFinished(() => {
+    sender.close();
+    expect(errors).toEqual([]);
+  });
+  let events = 0;
+  return {
+    cluster,
+    client,
+    async add(options = {}) {
+      const receiver = await Receiver.start();
+      receiver.secret = (await client.webhooks.add(receiver.url, options)).secret;
+      return receiver;
+    },
+    use: (subject: string, by: number, others = {}) =>
+      client.usage.record({ policy: "tokens", subject, by, event: `e${++events}`, ...others }),
+    async pass(day: string) {
+      service.time = Date.parse(at(day));
+      await client.increment("tick");
+    },
+    async status(name = "default") {
+      return (await client.webhooks.list()).find((webhook) => webhook.name === name);
+    },
+    /** Like a change of leader. */
+    async restart(meanwhile?: () => Promise<unknown>) {
+      sender.close();
+      await meanwhile?.();
+      sender = startSender();
+    },
+  };
+}
+
+it("posts a notice and a closed period as the polling routes have them", async () => {
+  const { client, add, use, pass } = await start();
+  const receiver = await add();
+  await use("a/é", 130, { label: "large" });
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 2);
+  const [notice, period] = await Promise.all(
+    receiver.accepted.map(({ body, headers }) => verifyWebhook(receiver.secret, body, headers)),
+  );
+  expect(notice).toMatchObject({ type: "notice", data: (await client.notices.page()).notices[0] });
+  const { usage } = await client.usage.page({ policy: "tokens", closedFrom: at("01-01"), groupBy: "label" });
+  expect(usage).toMatchObject([{ subject: "a/é", overage: 30n, parts: [{ label: "large", used: 130n }] }]);
+  expect(period).toMatchObject({
+    type: "period.closed",
+    timestamp: at("04-04"),
+    data: { policy: "tokens", ...usage[0] },
+  });
+});
+
+it("sends only what ends after the start, and warns of what it leaves out", async () => {
+  const { client, add, use, pass } = await start();
+  await client.policies.put("images", { max: 5, per: "day" });
+  await use("march", 90);
+  await pass("04-02");
+  await use("april", 1);
+  const { warnings } = await client.webhooks.add("http://127.0.0.1:1/", { name: "unused" });
+  expect(warnings?.map(({ code }) => code)).toEqual(["PERIODS_NEVER_CLOSE", "PERIODS_STILL_OPEN"]);
+  await client.webhooks.remove("unused");
+  const [now, earlier] = [await add(), await add({ name: "earlier", from: at("03-01") })];
+  await pass("05-05");
+  await until(() => now.accepted.length >= 1 && earlier.accepted.length === 3);
+  expect(now.accepted.map(({ data }) => data["subject"])).toEqual(["april"]);
+  expect(earlier.fields("period.closed", "subject").sort()).toEqual(["april", "march"]);
+});
+
+it("sends each period of several policies once, across pages and restarts", async () => {
+  const { client, add, use, pass, restart, status } = await start();
+  await client.policies.put("tokens-2", { max: 100, per: "month", lateEvents: "3d" });
+  const receiver = await add();
+  for (let subject = 0; subject < 120; subject++)
+    await use(`s${subject}`, 1, { policy: subject % 2 ? "tokens" : "tokens-2" });
+  receiver.respond = async () => {
+    if (receiver.attempts.length === 70) await restart();
+    return 204;
+  };
+  await pass("04-05");
+  await until(() => receiver.fields("period.closed", "key").length === 120);
+  expect(new Set(receiver.fields("period.closed", "key")).size).toBe(120);
+  await use("later", 90);
+  await until(async () => receiver.fields("notice", "subject").length === 1 && (await status())?.lagMs === 0);
+});
+
+it("parks a refused message, sends the later ones, and retries it with its ID", async () => {
+  const { add, use, pass, status, restart } = await start();
+  const receiver = await add();
+  receiver.respond = ({ data }) => (data["subject"] === "a" ? 500 : 200);
+  for (const subject of ["a", "b"]) await use(subject, 90);
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 2);
+  await until(async () => (await status())?.parked === 2);
+  expect(await status()).toMatchObject({ state: "behind", lastError: "HTTP 500" });
+  await restart(async () => {
+    receiver.respond = () => 200;
+  });
+  await until(async () => (await status())?.state === "active");
+  expect(receiver.fields("period.closed", "subject")).toEqual(["b", "a"]);
+  expect(receiver.fields("notice", "subject")).toEqual(["b", "a"]);
+  expect(new Set(receiver.attempts.map(({ id }) => id)).size).toBe(4);
+});
+
+it("pauses at the most parked messages, and loses none", async () => {
+  const { add, use, pass, status } = await start();
+  const [failing, other] = [await add(), await add({ name: "other" })];
+  failing.respond = () => 400;
+  for (let subject = 0; subject < PARKED_MAX + 5; subject++) await use(`s${subject}`, 1);
+  await pass("04-05");
+  await until(async () => (await status())?.state === "paused" && other.accepted.length === PARKED_MAX + 5);
+  expect(new Set(failing.attempts.map(({ id }) => id)).size).toBe(PARKED_MAX);
+  failing.respond = () => 200;
+  await until(() => failing.fields("period.closed", "key").length === PARKED_MAX + 5);
+});
+
+it("is not delayed by another webhook's receiver that never responds", async () => {
+  const { add, use } = await start();
+  const [silent, other] = [await add(), await add({ name: "other" })];
+  silent.respond = () => undefined;
+  for (const subject of ["a", "b"]) await use(subject, 90);
+  await until(() => other.accepted.length === 2 && silent.attempts.length > 0);
+  expect(silent.attempts).toHaveLength(1);
+});
+
+it("reports expired notices and periods as gaps", async () => {
+  const { add, use, pass, restart, cluster } = await start({ expires: "5d" });
+  const receiver = await add();
+  await use("first", 90);
+  await until(() => receiver.accepted.length === 1);
+  const { settingsChanged } = cluster.service.cluster.view;
+  await use("second", 90);
+  await until(
+    () => receiver.accepted.length === 2 && cluster.service.cluster.view.settingsChanged > settingsChanged,
+  );
+  await restart(async () => {
+    await use("lost", 90);
+    await pass("05-20");
+  });
+  await until(() => receiver.fields("gap", "lost").length === 2);
+  expect(receiver.fields("gap", "lost")).toEqual(["notices", "periods"]);
+});
+
+it("replaces a parked message whose content has expired by a gap", async () => {
+  const { add, use, pass, status, restart } = await start({ expires: "5d", notifyAt: undefined });
+  const receiver = await add();
+  receiver.respond = ({ type }) => (type === "gap" ? 200 : 500);
+  await use("a", 1);
+  await pass("04-05");
+  await until(async () => (await status())?.parked === 1);
+  await restart(() => pass("04-20"));
+  await until(async () => (await status())?.parked === 0);
+  expect(receiver.fields("gap", "policy")).toContain("tokens");
+});
+
+it("sends the periods that close after a reset of the clock", async () => {
+  const { client, add, use, pass, cluster } = await start();
+  const receiver = await add();
+  await use("before", 1);
+  await pass("09-01");
+  await until(() => receiver.accepted.length === 1);
+  cluster.service.time = Date.parse(at("04-10"));
+  await cluster.service.write({ operation: { kind: "resetClock" } });
+  expect(await use("after", 1)).toMatchObject({ status: "counted" });
+  await pass("05-05");
+  await until(() => receiver.fields("period.closed", "subject").includes("after"));
+  await client.webhooks.remove("default");
+});
+
+it("sends the periods that closed while their policy was deleted", async () => {
+  const { client, add, use, pass, cluster } = await start();
+  await client.policies.put("other", { max: 1, per: "month", lateEvents: "3d" });
+  const receiver = await add();
+  await use("a", 1);
+  await use("b", 1, { policy: "other" });
+  await client.policies.delete("tokens");
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 1);
+  cluster.service.time += 1_000;
+  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" }, { adopt: true });
+  await pass("04-06");
+  await until(() => receiver.fields("period.closed", "subject").includes("a"));
+});
+
+it("follows no redirect, reads little of a response, and stops at 410", async () => {
+  const { add, use, status } = await start();
+  const [receiver, elsewhere] = [await add(), await Receiver.start()];
+  elsewhere.secret = receiver.secret;
+  let isClosed = false;
+  receiver.respond = ({ data }, response) => {
+    if (data["subject"] === "gone") return 410;
+    if (data["subject"] === "moved") return void response.writeHead(307, { location: elsewhere.url }).end();
+    response.on("close", () => (isClosed = true));
+    response.write(Buffer.alloc(100_000));
+    return undefined;
+  };
+  for (const subject of ["moved", "endless", "gone", "later"]) await use(subject, 90);
+  await until(async () => isClosed && (await status())?.state === "stopped");
+  expect(await status()).toMatchObject({ parked: 1, lastError: "HTTP 410" });
+  expect(receiver.attempts.filter(({ data }) => data["subject"] === "endless")).toHaveLength(1);
+  expect(receiver.attempts.map(({ data }) => data["subject"])).not.toContain("later");
+  expect(elsewhere.attempts).toEqual([]);
+});
+
+it("signs with both secrets after a rotation, and shows neither again", async () => {
+  const { client, add, use, cluster } = await start();
+  const receiver = await add();
+  const old = receiver.secret;
+  receiver.secret = (await client.webhooks.rotate("default")).secret;
+  await use("a", 90);
+  await until(() => receiver.accepted.length === 1);
+  const { body = "", headers = {} } = receiver.accepted[0] ?? {};
+  expect(await verifyWebhook(old, body, headers)).toMatchObject({ type: "notice" });
+  for (const path of ["/v1/webhooks", "/metrics"]) {
+    const response = await cluster.fetch(`http://localhost${path}`, {
+      method: "GET",
+      headers: { authorization: `Bearer ${OPERATOR}` },
+    });
+    const text = await response.text();
+    expect(text).toContain("default");
+    expect(text).not.toContain("whsec_");
+  }
+});
+
+it("removes the progress and the parked messages with the webhook", async () => {
+  const { client, add, use, status, cluster } = await start();
+  (await add()).respond = () => 500;
+  await use("a", 90);
+  await until(async () => (await status())?.parked === 1);
+  await client.webhooks.remove("default");
+  await until(async () => {
+    const read = await cluster.service.read({ kind: "settings" }, "stale");
+    return read.kind === "answer" && read.answer.kind === "settings" && read.answer.settings.size === 0;
+  });
+});
+
+it("lets only the operator register a valid URL under a new name, from cluster version 7", async () => {
+  const { client, connect, service } = memoryCluster();
+  const url = "http://127.0.0.1:1/";
+  const code = (call: Promise<unknown>) =>
+    call.then(
+      () => "done",
+      (error) => error.code,
+    );
+  const { token } = await client.createToken("app", { write: [""], policies: [""], read: [""] });
+  for (const other of [connect(), connect({ token })])
+    for (const call of [other.webhooks.add(url), other.webhooks.list()])
+      expect(["TOKEN_REQUIRED", "NOT_ALLOWED"]).toContain(await code(call));
+  for (const bad of ["file:///etc/passwd", "shop.example", url + "a".repeat(2_000)])
+    expect(await code(client.webhooks.add(bad))).toBe("INVALID_BODY");
+  expect([await code(client.webhooks.add(url)), await code(client.webhooks.add(url))]).toEqual([
+    "done",
+    "WEBHOOK_EXISTS",
+  ]);
+  expect(await code(client.webhooks.rotate("none"))).toBe("WEBHOOK_NOT_FOUND");
+  for (let count = 1; count < WEBHOOKS_MAX; count++) await client.webhooks.add(url, { name: `w${count}` });
+  expect(await code(client.webhooks.add(url, { name: "more" }))).toBe("SETTINGS_LIMIT");
+  service.about = { clusterVersion: 6 };
+  expect(await code(client.webhooks.add(url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
+});
+
+it("adds, lists, rotates and removes a webhook on the command line", async () => {
+  const { cluster, use, status } = await start({ lateEvents: undefined });
+  vi.stubGlobal("fetch", cluster.fetch);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const run = (line: string) =>
+    raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TOKEN: OPERATOR });
+  const receiver = await Receiver.start();
+  receiver.respond = () => 500;
+  const added = await run(`webhook add ${receiver.url} --name shop --from ${at("03-01")}`);
+  expect(added.error).toMatch(/2030-03-01[^]*tokens.*lateEvents/);
+  receiver.secret = added.out;
+  await use("a", 90);
+  await until(async () => (await status("shop"))?.parked === 1);
+  expect((await run("webhook list")).out).toMatch(/^shop +behind .* 1 +HTTP 500 at .*\/hook$/m);
+  expect((await run("webhook rotate shop")).out).toMatch(/^whsec_\S{44}$/);
+  expect([(await run("webhook remove shop")).exitCode, (await run("webhook remove shop")).exitCode]).toEqual([
+    0, 1,
+  ]);
+});
+
+it("verifies what the reference library signs, and nothing else", async () => {
+  const secret = `whsec_${Buffer.alloc(24, 7).toString("base64")}`;
+  const body = '{"type":"later.kind","data":"é"}';
+  const sign = (ageMs = 0, signer = secret) => {
+    const time = new Date(Date.now() - ageMs);
+    const signature = new Webhook(signer).sign("msg_1", time, body);
+    const timestamp = `${Math.floor(time.getTime() / 1_000)}`;
+    return {
+      "webhook-id": "msg_1",
+      "webhook-timestamp": timestamp,
+      "webhook-signature": `v2,x ${signature}`,
+    };
+  };
+  expect(await verifyWebhook(secret, Buffer.from(body), new Headers(sign()))).toEqual({
+    id: "msg_1",
+    type: "unknown",
+  });
+  const forged = [
+    sign(400_000),
+    sign(-400_000),
+    sign(0, `whsec_${"A".repeat(32)}`),
+    { ...sign(), "webhook-id": "msg_2" },
+    { ...sign(), "webhook-timestamp": "soon" },
+    { ...sign(), "webhook-signature": "v1,%" },
+    {},
+  ];
+  for (const headers of forged)
+    await expect(verifyWebhook(secret, body, headers)).rejects.toThrow(InvalidWebhook);
+  await expect(verifyWebhook(secret, `${body} `, sign())).rejects.toThrow(InvalidWebhook);
+  await expect(verifyWebhook("", body, sign())).rejects.toThrow(RangeError);
+  await expect(verifyWebhook(secret, JSON.parse(body), sign())).rejects.toThrow(RangeError);
+});
