@@ -68,6 +68,8 @@ export function scriptedDriver(script: Script): NodeDriver {
     drain: () => ({ ...NONE, ...left.shift() }),
     abandon: () => [],
     lag: () => ({ entries: 0, ageMs: 0, isBehind: false }),
+    clusterTimeAheadMs: () => 0,
+    clockAheadMs: () => 0,
     configuration: CONFIGURATION,
     committedConfiguration: CONFIGURATION,
     self: ONE,
