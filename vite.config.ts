@@ -1,6 +1,15 @@
 /** How the page is built: `npm run build:dashboard`. */
 
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { brotliCompressSync, constants, gzipSync } from "node:zlib";
 import type { Plugin, UserConfig } from "vite";
@@ -33,14 +42,27 @@ function dropUnusedRenderers(): Plugin {
   };
 }
 
-/** The page never calls `client.combining()`, but a bundler keeps every method of a class. */
-function dropCombining(): Plugin {
+/** A bundler keeps every method of a class, so this removes the client's methods that no source of the page calls. */
+function dropUnusedMethods(): Plugin {
+  const root = join(import.meta.dirname, "src");
+  const callers = globSync(["dashboard/**/*.{ts,tsx}", "client/doctor/*.ts", "client/admin/node-client.ts"], {
+    cwd: root,
+  })
+    .map((path) => readFileSync(join(root, path), "utf8"))
+    .join("");
   return {
-    name: "drop-combining",
+    name: "drop-unused-methods",
+    enforce: "pre",
     transform: {
       filter: { id: /client\/client\.ts$/ },
       handler: (code) =>
-        code.replace(/return new Combining\(.*/, 'throw new Error("the dashboard lacks combining()");'),
+        code.replace(/^export class [^]*?^\}$/m, (body) =>
+          body.replace(
+            /^ {2}(?:async )?(?!constructor)(\w+)\((?:.*;|[^]*?^ {2}\})$/gm,
+            (method, name: string) =>
+              callers.includes(`.${name}(`) || body.includes(`this.${name}(`) ? method : "",
+          ),
+        ),
     },
   };
 }
@@ -90,7 +112,7 @@ const config: UserConfig = {
   // Relative URLs also work under a sub-path of a proxy.
   base: "./",
   publicDir: false,
-  plugins: [dropUnusedRenderers(), dropCombining(), compress(), putInPlace()],
+  plugins: [dropUnusedRenderers(), dropUnusedMethods(), compress(), putInPlace()],
   // Otherwise NODE_ENV decides, and a development build contains the absolute paths of the sources.
   oxc: { jsx: { development: false } },
   build: {
