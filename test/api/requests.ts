@@ -16,8 +16,12 @@ function exampleOf(operation: RouteOperation, place: "path" | "query", name: str
 }
 
 /** Whether the route needs an operator's token even while access is open. */
-export function needsOperator({ tag, id }: RouteOperation): boolean {
-  return tag === "Access" || ["enableDatabases", "recordBackup", "resetClock"].includes(id);
+export function needsOperator({ tag, id, path }: RouteOperation): boolean {
+  return (
+    tag === "Access" ||
+    path.startsWith("/v1/webhooks") ||
+    ["enableDatabases", "recordBackup", "resetClock"].includes(id)
+  );
 }
 
 /** A request as the document has it. */

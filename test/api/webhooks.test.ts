@@ -47,6 +47,10 @@ async function start(policy: object = {}, tickMs = 2) {
       service.time = Date.parse(at(day));
       await client.increment("tick");
     },
+    async resetClock(day: string) {
+      service.time = Date.parse(at(day));
+      await service.write({ operation: { kind: "resetClock" } });
+    },
     async status(name = "default") {
       return (await client.webhooks.list()).find((webhook) => webhook.name === name);
     },
@@ -172,60 +176,81 @@ it("replaces a parked message whose content has expired by a gap", async () => {
   const { add, use, pass, status, restart } = await start({ expires: "5d", notifyAt: undefined });
   const receiver = await add();
   receiver.respond = ({ type }) => (type === "gap" ? 200 : 500);
-  await use("a", 1);
+  for (const subject of ["a", "b"]) await use(subject, 1);
   await pass("04-05");
-  await until(async () => (await status())?.parked === 1);
+  await until(async () => (await status())?.parked === 2);
   await restart(() => pass("04-20"));
   await until(async () => (await status())?.parked === 0);
-  expect(receiver.fields("gap", "policy")).toContain("tokens");
+  expect(receiver.fields("gap", "key")).toEqual(
+    expect.arrayContaining(["tokens:a:2030-03", "tokens:b:2030-03"]),
+  );
 });
 
-it("sends the periods that close after a reset of the clock", async () => {
-  const { client, add, use, pass, cluster } = await start();
+it("sends a period again, under a new ID, if a clock reset has reopened it", async () => {
+  const { add, use, pass, resetClock, status } = await start({ notifyAt: undefined });
   const receiver = await add();
-  await use("before", 1);
+  receiver.respond = ({ data }) => (data["subject"] === "parked" && data["used"] === 1 ? 500 : 200);
+  for (const subject of ["sent", "parked"]) await use(subject, 1);
   await pass("09-01");
-  await until(() => receiver.accepted.length === 1);
-  cluster.service.time = Date.parse(at("04-10"));
-  await cluster.service.write({ operation: { kind: "resetClock" } });
-  expect(await use("after", 1)).toMatchObject({ status: "counted" });
-  await pass("05-05");
-  await until(() => receiver.fields("period.closed", "subject").includes("after"));
-  await client.webhooks.remove("default");
-});
-
-it("sends the periods that closed while their policy was deleted", async () => {
-  const { client, add, use, pass, cluster } = await start();
-  await client.policies.put("other", { max: 1, per: "month", lateEvents: "3d" });
-  const receiver = await add();
-  await use("a", 1);
-  await use("b", 1, { policy: "other" });
-  await client.policies.delete("tokens");
+  await until(async () => receiver.accepted.length === 1 && (await status())?.parked === 1);
+  await resetClock("03-11");
+  await until(async () => (await status())?.parked === 0);
+  for (const subject of ["sent", "parked"]) await use(subject, 50);
   await pass("04-05");
-  await until(() => receiver.accepted.length === 1);
-  cluster.service.time += 1_000;
-  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" }, { adopt: true });
-  await pass("04-06");
-  await until(() => receiver.fields("period.closed", "subject").includes("a"));
+  await until(() => receiver.fields("period.closed", "used").length === 3);
+  expect(receiver.fields("period.closed", "used")).toEqual([1, 51, 51]);
 });
 
-it("follows no redirect, reads little of a response, and stops at 410", async () => {
+it("starts at the clock reset if it was added under a wrong clock", async () => {
+  const { add, use, pass, resetClock, status } = await start();
+  await pass("09-01");
+  const receiver = await add();
+  await resetClock("03-11");
+  await until(async () => (await status())?.from === at("03-11"));
+  await use("a", 90);
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 2);
+});
+
+it("sends the periods of a deleted policy, and not again after its adoption", async () => {
+  const { client, add, use, pass, restart } = await start();
+  const receiver = await add();
+  await use("march", 1);
+  await restart(async () => {
+    await pass("04-05");
+    await client.policies.delete("tokens");
+  });
+  await until(() => receiver.accepted.length === 1);
+  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" }, { adopt: true });
+  await use("april", 1);
+  await pass("05-05");
+  await until(() => receiver.accepted.length >= 2);
+  expect(receiver.accepted.map(({ data }) => data["subject"])).toEqual(["march", "april"]);
+});
+
+it("reports a gap if the notices at its start have expired", async () => {
+  const { add, use, pass } = await start({ lateEvents: undefined });
+  await use("lost", 90);
+  await pass("05-20");
+  const receiver = await add({ from: at("03-01") });
+  await until(() => receiver.fields("gap", "lost").includes("notices"));
+});
+
+it("follows no redirect, and reads little of a response", async () => {
   const { add, use, status } = await start();
   const [receiver, elsewhere] = [await add(), await Receiver.start()];
   elsewhere.secret = receiver.secret;
   let isClosed = false;
   receiver.respond = ({ data }, response) => {
-    if (data["subject"] === "gone") return 410;
     if (data["subject"] === "moved") return void response.writeHead(307, { location: elsewhere.url }).end();
     response.on("close", () => (isClosed = true));
     response.write(Buffer.alloc(100_000));
     return undefined;
   };
-  for (const subject of ["moved", "endless", "gone", "later"]) await use(subject, 90);
-  await until(async () => isClosed && (await status())?.state === "stopped");
-  expect(await status()).toMatchObject({ parked: 1, lastError: "HTTP 410" });
+  for (const subject of ["moved", "endless"]) await use(subject, 90);
+  await until(async () => isClosed && (await status())?.parked === 1);
+  expect(await status()).toMatchObject({ lastError: "HTTP 307" });
   expect(receiver.attempts.filter(({ data }) => data["subject"] === "endless")).toHaveLength(1);
-  expect(receiver.attempts.map(({ data }) => data["subject"])).not.toContain("later");
   expect(elsewhere.attempts).toEqual([]);
 });
 
@@ -273,7 +298,12 @@ it("lets only the operator register a valid URL under a new name, from cluster v
   for (const other of [connect(), connect({ token })])
     for (const call of [other.webhooks.add(url), other.webhooks.list()])
       expect(["TOKEN_REQUIRED", "NOT_ALLOWED"]).toContain(await code(call));
-  for (const bad of ["file:///etc/passwd", "shop.example", url + "a".repeat(2_000)])
+  for (const bad of [
+    "file:///etc/passwd",
+    "shop.example",
+    "http://shop:50%off@127.0.0.1:1/",
+    url + "a".repeat(2_000),
+  ])
     expect(await code(client.webhooks.add(bad))).toBe("INVALID_BODY");
   expect([await code(client.webhooks.add(url)), await code(client.webhooks.add(url))]).toEqual([
     "done",

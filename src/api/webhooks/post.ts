@@ -34,24 +34,26 @@ function describeMessage(message: Message): ResponseBody<"NoticeMessage" | "Peri
     const policy = message.key.slice(0, message.key.indexOf(":"));
     return { type: "period.closed", timestamp, data: { policy, ...describeRow(message.row, "label") } };
   }
-  const { policy } = message;
+  const { policy, key } = message;
   const detail =
     policy === undefined
       ? "Notices have expired before they were delivered."
-      : `Periods of ${policy} that closed at this timestamp or later may have expired before they were delivered.`;
+      : key !== undefined
+        ? `The period ${key} has expired before it was delivered.`
+        : `Periods of ${policy} that closed at this timestamp or later may have expired before they were delivered.`;
   return {
     type: "gap",
     timestamp,
-    data: { lost: policy === undefined ? "notices" : "periods", policy, detail },
+    data: { lost: policy === undefined ? "notices" : "periods", policy, key, detail },
   };
 }
 
-/** A restored cluster reuses the serials of notices, so their times tell them apart. A period has one ID, whenever it closes. */
+/** A restored cluster reuses the serials of notices, so their times tell them apart. A period keeps its ID unless it reopens. */
 function messageId(message: Message): string {
   const identity =
     message.kind === "period"
-      ? [message.key, message.row.from]
-      : [message.kind === "notice" ? message.serial : message.policy, message.time];
+      ? [message.key, message.row.from, message.reset]
+      : [message.kind === "notice" ? message.serial : (message.key ?? message.policy), message.time];
   const hash = createHash("sha256").update(JSON.stringify([message.kind, ...identity]));
   return `msg_${hash.digest("hex").slice(0, 32)}`;
 }

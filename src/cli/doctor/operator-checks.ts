@@ -30,17 +30,14 @@ export async function operatorFindings(
 function judgeWebhook({ name, state, lagMs, parked, lastError, lastErrorAt }: Webhook): Finding[] {
   if (state === "active" && lagMs < LAG_MS_MAX) return [];
   const error = lastError === undefined ? "" : ` Its last error was ${lastError}, at ${lastErrorAt}.`;
-  const isHalted = state === "paused" || state === "stopped";
+  const isPaused = state === "paused";
   return [
     {
       code: "webhook-behind",
-      severity: isHalted ? "fault" : lagMs < LAG_MS_MAX ? "note" : "warning",
+      severity: isPaused ? "fault" : lagMs < LAG_MS_MAX ? "note" : "warning",
       about: name,
-      what: `The webhook ${name} is ${isHalted ? `${state}, ` : ""}${formatTimeSpan(lagMs)} behind, and has ${countOf(parked, "parked message")}.${error}`,
-      todo:
-        state === "stopped"
-          ? "Remove the webhook. To resume, add it again with a --from before its oldest missing message."
-          : "Fix the receiver. Delivery then continues by itself.",
+      what: `The webhook ${name} is ${isPaused ? `${state}, ` : ""}${formatTimeSpan(lagMs)} behind, and has ${countOf(parked, "parked message")}.${error}`,
+      todo: "Fix the receiver. Delivery then continues by itself.",
       section: "A webhook is behind",
     },
   ];

@@ -1145,8 +1145,8 @@ export interface Webhook {
   readonly url: string;
   /** The webhook gets the notices from this time on, and the periods that end after it */
   readonly from: string;
-  /** `behind`: a message is being retried. `paused`: too many messages are parked. `stopped`: the receiver has responded with 410 */
-  readonly state: "active" | "behind" | "paused" | "stopped";
+  /** `behind`: a message is being retried. `paused`: too many messages are parked */
+  readonly state: "active" | "behind" | "paused";
   /** The age of the oldest message that is being sent or is parked; 0 if there is none */
   readonly lagMs: number;
   /** The number of messages that wait for a later retry */
@@ -1159,7 +1159,7 @@ export const Webhook: Readers<Webhook> = {
   name: string,
   url: string,
   from: string,
-  state: oneOf("active", "behind", "paused", "stopped"),
+  state: oneOf("active", "behind", "paused"),
   lagMs: number,
   parked: number,
   lastError: optional(string),
@@ -1248,11 +1248,14 @@ export interface Gap {
   readonly lost: "notices" | "periods";
   /** Only for `periods` */
   readonly policy?: string;
+  /** The key of the period, if only one is lost */
+  readonly key?: string;
   readonly detail: string;
 }
 export const Gap: Readers<Gap> = {
   lost: oneOf("notices", "periods"),
   policy: optional(string),
+  key: optional(string),
   detail: string,
 };
 

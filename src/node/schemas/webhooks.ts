@@ -16,10 +16,8 @@ const registration = {
 const webhook = z.object({
   ...registration,
   state: z
-    .enum(["active", "behind", "paused", "stopped"])
-    .describe(
-      "`behind`: a message is being retried. `paused`: too many messages are parked. `stopped`: the receiver has responded with 410",
-    ),
+    .enum(["active", "behind", "paused"])
+    .describe("`behind`: a message is being retried. `paused`: too many messages are parked"),
   lagMs: whole.describe("The age of the oldest message that is being sent or is parked; 0 if there is none"),
   parked: whole.describe("The number of messages that wait for a later retry"),
   lastError: z.string().describe("The latest failure, such as `HTTP 500` or `ECONNREFUSED`").optional(),
@@ -31,6 +29,7 @@ const closedPeriod = USAGE_SCHEMAS.UsageRow.extend({ policy: z.string() });
 const gap = z.object({
   lost: z.enum(["notices", "periods"]),
   policy: z.string().describe("Only for `periods`").optional(),
+  key: z.string().describe("The key of the period, if only one is lost").optional(),
   detail: z.string(),
 });
 

@@ -39,7 +39,8 @@ export type LimiterQuery =
       readonly subjects: readonly { readonly policy: string; readonly subject?: string }[];
     }
   | { readonly kind: "ruleChange"; readonly operation: PutPolicy | PutOverride }
-  | { readonly kind: "policies" }
+  /** `withDeleted` appends the deleted policies whose periods are still stored. */
+  | { readonly kind: "policies"; readonly withDeleted?: true }
   /** Reads the claims of counters (see period-target.ts). `skipsStored` leaves out the counters with a stored period. */
   | { readonly kind: "claims"; readonly keys: readonly string[]; readonly skipsStored?: true }
   | {
@@ -80,8 +81,15 @@ const HOLDS_READ_MAX = 100;
 type Query<Kind> = AsEntry & Extract<LimiterQuery, { readonly kind: Kind }>;
 type Answer<Kind> = Extract<LimiterAnswer, { readonly kind: Kind }>;
 
-export function readPolicies(workingSet: WorkingSet): Answer<"policies"> {
-  return { kind: "policies", policies: workingSet.rows(RULES).policies() };
+export function readPolicies(
+  workingSet: WorkingSet,
+  { kind, withDeleted }: Query<"policies">,
+): Answer<"policies"> {
+  const rules = workingSet.rows(RULES);
+  return {
+    kind,
+    policies: withDeleted ? [...rules.policies(), ...rules.deletedPolicies()] : rules.policies(),
+  };
 }
 
 export function readOverrides(workingSet: WorkingSet, query: Query<"overrides">): Answer<"overrides"> {

@@ -105,6 +105,14 @@ export class RuleRows extends PackedRows {
     return values && decodePolicy(name, values);
   }
 
+  *deletedPolicies(): Generator<Policy> {
+    for (let after: string | undefined = ""; after !== undefined; ) {
+      const rows = this.page(DELETED_SET, after, POLICIES_MAX);
+      for (const { id, values } of rows) yield decodePolicy(id.slice(0, id.lastIndexOf(" ")), values);
+      after = rows[POLICIES_MAX - 1]?.id;
+    }
+  }
+
   putDeletedPolicy(totals: Digest, policy: Policy): void {
     this.replace(totals, DELETED_SET, `${policy.name} ${policy.settings.unit}`, encodePolicy(policy));
   }

@@ -52,6 +52,11 @@ const NAME: PathInput<string> = {
 function urlProblem(text: string): string | undefined {
   const url = URL.parse(text);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") return "must be an http: or https: URL";
+  try {
+    decodeURIComponent(`${url.username}:${url.password}`);
+  } catch {
+    return "must have %25 for each % in its user name and password";
+  }
   return url.href.length > URL_LENGTH_MAX ? `must have at most ${URL_LENGTH_MAX} characters` : undefined;
 }
 
@@ -67,13 +72,13 @@ async function requireWebhook(service: NodeService, name: string): Promise<Webho
 
 function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webhook"> {
   const { webhook, progress, parked } = stored;
-  const { lastError, isStopped, pendingSince } = progress;
+  const { lastError, pendingSince, from = webhook.from } = progress;
   const isFailing = lastError !== undefined && (pendingSince !== undefined || parked.size > 0);
   return {
     name: webhook.name,
     url: webhook.url,
-    from: formatTimestamp(webhook.from),
-    state: isStopped ? "stopped" : parked.size >= PARKED_MAX ? "paused" : isFailing ? "behind" : "active",
+    from: formatTimestamp(from),
+    state: parked.size >= PARKED_MAX ? "paused" : isFailing ? "behind" : "active",
     lagMs: findLagMs(stored, now),
     parked: parked.size,
     lastError: lastError?.reason,
@@ -184,8 +189,16 @@ const addWebhook = route({
       .answer;
     // A cluster has no time before its first entry that needs one.
     const from = given ?? (time || Date.now());
+    const addedAt = given === undefined ? appliedTime : undefined;
     const warnings = await findWarnings(service, from, appliedTime);
-    const webhook = { id: crypto.randomUUID(), name, url: new URL(url).href, from, secret: createSecret() };
+    const webhook = {
+      id: crypto.randomUUID(),
+      name,
+      url: new URL(url).href,
+      from,
+      addedAt,
+      secret: createSecret(),
+    };
     return storeWebhook(call, webhook, warnings.length > 0 ? { warnings } : {}, node);
   },
 });

@@ -7,7 +7,6 @@ import { type Command, type Policy, readPast } from "../../../state-machine/inde
 import type { ReadStep } from "../read-steps.ts";
 import type { ReadResult, WriteResult } from "../types.ts";
 import {
-  closesPeriods,
   Interrupted,
   type Message,
   noticeMessage,
@@ -15,6 +14,7 @@ import {
   readAgain,
   readAnswer,
   readClosed,
+  readClosingPolicies,
   toKey,
 } from "./messages.ts";
 import {
@@ -55,12 +55,11 @@ const WAIT_TICKS_MAX = 3_600;
 /** A position that has passed no message is stored this seldom. */
 const IDLE_SAVE_TICKS = 600;
 /** A pass reads the recent counters of all subjects, so the next pass waits this many times as long as its reads took. */
-const PASS_PAUSE_FACTOR = 20;
+const PASS_PAUSE_FACTOR = 50;
 const PAGE_NOTICES = 100;
 /** A message is parked after this many refusals, or after this many failures that suggest an outage. */
 const ATTEMPTS_MAX = { refused: 3, unavailable: 10 } as const;
 const UNAVAILABLE: ReadonlySet<number | undefined> = new Set([undefined, 408, 429, 502, 503, 504]);
-const GONE = 410;
 
 interface Parked {
   readonly key: MessageKey;
@@ -87,7 +86,7 @@ export class Delivery {
   }
 
   /**
-   * Returns if the webhook is removed or stopped.
+   * Returns if the webhook is removed.
    * @throws {Interrupted} Continue with a new `Delivery`.
    */
   *run(): Steps {
@@ -95,12 +94,23 @@ export class Delivery {
     const stored = parseWebhooks(settings).find(({ webhook }) => webhook.id === this.#webhook.id);
     if (stored === undefined) return;
     this.#progress = stored.progress;
+    // Nothing is sent unless the position can be stored.
+    if (stored.progress.notice === undefined) yield* this.#save();
     this.#saved = { text: JSON.stringify(stored.progress), atMs: this.#options.monotonic() };
     this.#hasUnsavedMessages = stored.progress.pendingSince !== undefined;
     for (const [slot, key] of stored.parked)
       this.#parked.set(slot, { key, attempts: ATTEMPTS_MAX.refused, dueMs: 0 });
-    while (!this.#progress.isStopped) {
-      const isBusy = [yield* this.#retryParked(), yield* this.#sendNotices(), yield* this.#sendPeriods()];
+    for (;;) {
+      const { appliedTime: now } = yield* readAnswer({ kind: "rules", subjects: [] });
+      if (now < Math.min(this.#from, this.#webhook.addedAt ?? 0)) {
+        this.#advance({ from: now });
+        yield* this.#save();
+      }
+      const isBusy = [
+        yield* this.#retryParked(now),
+        yield* this.#sendNotices(now),
+        yield* this.#sendPeriods(),
+      ];
       if (isBusy.includes(true)) continue;
       if (this.#hasUnsavedMessages || this.#ticksSinceSave >= IDLE_SAVE_TICKS) yield* this.#save();
       yield { kind: "wait", ms: this.#options.tickMs };
@@ -108,7 +118,11 @@ export class Delivery {
   }
 
   get #isPaused(): boolean {
-    return this.#parked.size >= PARKED_MAX || this.#progress.isStopped === true;
+    return this.#parked.size >= PARKED_MAX;
+  }
+
+  get #from(): number {
+    return this.#progress.from ?? this.#webhook.from;
   }
 
   get #ticksSinceSave(): number {
@@ -116,11 +130,13 @@ export class Delivery {
   }
 
   /** Like the next two methods, returns whether more may be due at once. */
-  *#retryParked(): Steps<boolean> {
+  *#retryParked(now: number): Steps<boolean> {
     const nowMs = this.#options.monotonic();
     const [slot, parked] = [...this.#parked].find(([, { dueMs }]) => dueMs <= nowMs) ?? [];
     if (parked === undefined || slot === undefined) return false;
-    const failure = yield* this.#post(yield* readAgain(parked.key));
+    // A period that a clock reset has reopened is sent when it closes again.
+    const isReopened = parked.key.kind === "period" && parked.key.time > now;
+    const failure = isReopened ? undefined : yield* this.#post(yield* readAgain(parked.key));
     if (failure === undefined) {
       yield* this.#write(stateSetting(this.#webhook, slot), undefined);
       this.#parked.delete(slot);
@@ -134,7 +150,7 @@ export class Delivery {
     return true;
   }
 
-  *#sendNotices(): Steps<boolean> {
+  *#sendNotices(now: number): Steps<boolean> {
     if (this.#isPaused) return false;
     const { notice: after } = this.#progress;
     const { notices, removed, latest } = yield* readAnswer({
@@ -142,7 +158,8 @@ export class Delivery {
       after: after ?? 0,
       limit: PAGE_NOTICES,
     });
-    if (after !== undefined && after < removed) {
+    const startsEarlier = this.#webhook.addedAt === undefined && this.#from < (notices[0]?.time ?? now);
+    if ((after !== undefined || startsEarlier) && (after ?? 0) < removed) {
       // The time must be the same under every leader, because it is part of the ID.
       if (!(yield* this.#send({ kind: "gap", time: notices[0]?.time ?? this.#progress.closedFrom })))
         return false;
@@ -150,7 +167,7 @@ export class Delivery {
     this.#advance({ notice: Math.max(after ?? 0, removed) });
     this.#hasUnsavedMessages ||= after === undefined;
     for (const notice of notices) {
-      if (notice.time >= this.#webhook.from && !(yield* this.#send(noticeMessage(notice)))) return false;
+      if (notice.time >= this.#from && !(yield* this.#send(noticeMessage(notice)))) return false;
       this.#advance({ notice: notice.serial });
     }
     return (this.#progress.notice ?? 0) < latest;
@@ -159,13 +176,10 @@ export class Delivery {
   *#sendPeriods(): Steps<boolean> {
     if (this.#isPaused || this.#options.monotonic() < this.#nextPassMs) return false;
     this.#policies ??= yield* this.#beginPass();
-    const { closedFrom, pass } = this.#progress;
+    const { closedFrom: from, pass } = this.#progress;
     const policy = pass && this.#policies.find((one) => pass.after < lastKey(one));
     if (pass === undefined || policy === undefined) return this.#endPass();
     const { closedTo } = pass;
-    // Periods may have closed while the policy was deleted.
-    const isAdopted = readPast(policy).adoptions.some(({ time }) => closedFrom <= time && time < closedTo);
-    const from = isAdopted ? this.#webhook.from : closedFrom;
     const after = pass.after.startsWith(`${policy.name}:`) ? pass.after : undefined;
     const beganMs = this.#options.monotonic();
     const { rows, next, mayHaveExpired } = yield* readClosed(policy, [from, closedTo], { after });
@@ -176,7 +190,7 @@ export class Delivery {
       this.#lastGap = gap;
     }
     for (const row of rows) {
-      if (row.until > this.#webhook.from && !(yield* this.#send(periodMessage(row)))) return false;
+      if (row.until > this.#from && !(yield* this.#send(periodMessage(policy, row)))) return false;
       this.#advance({ pass: { closedTo, after: row.key } });
     }
     this.#advance({ pass: { closedTo, after: next ?? lastKey(policy) } });
@@ -186,12 +200,12 @@ export class Delivery {
   /** Continues a stored pass, unless the clock has been reset since. */
   *#beginPass(): Steps<readonly Policy[]> {
     const { appliedTime } = yield* readAnswer({ kind: "rules", subjects: [] });
-    const policies = (yield* readAnswer({ kind: "policies" })).policies.filter(closesPeriods);
+    const policies = yield* readClosingPolicies();
     const resets = policies
       .flatMap((policy) => readPast(policy).resets)
       .filter(({ serial }) => serial > (this.#progress.reset ?? 0));
     if (resets.length > 0) {
-      const times = resets.map(({ time }) => Math.max(time, Math.min(this.#webhook.from, appliedTime)));
+      const times = resets.map(({ time }) => Math.max(time, Math.min(this.#from, appliedTime)));
       const closedFrom = Math.min(this.#progress.closedFrom, ...times);
       this.#advance({ closedFrom, pass: undefined, reset: Math.max(...resets.map(({ serial }) => serial)) });
       // `appliedTime` may be from before the reset.
@@ -204,8 +218,10 @@ export class Delivery {
   }
 
   #endPass(): false {
-    const { closedFrom, pass } = this.#progress;
-    this.#advance({ closedFrom: pass?.closedTo ?? closedFrom, pass: undefined });
+    const { closedFrom, pass, pendingSince } = this.#progress;
+    // The message that an earlier leader was sending may have expired.
+    this.#hasUnsavedMessages ||= pendingSince !== undefined;
+    this.#advance({ closedFrom: pass?.closedTo ?? closedFrom, pass: undefined, pendingSince: undefined });
     const pauseMs = Math.min(PASS_PAUSE_FACTOR * this.#passMs, WAIT_TICKS_MAX * this.#options.tickMs);
     this.#nextPassMs = this.#options.monotonic() + pauseMs;
     [this.#policies, this.#passMs] = [undefined, 0];
@@ -221,7 +237,6 @@ export class Delivery {
       const failure = yield* this.#post(message);
       if (failure === undefined) break;
       yield* this.#save();
-      if (this.#progress.isStopped) return false;
       const isParked = attempts >= ATTEMPTS_MAX[UNAVAILABLE.has(failure.status) ? "unavailable" : "refused"];
       if (isParked) yield* this.#park(toKey(message), attempts);
       if (!isParked || failure.retryAfterMs !== undefined)
@@ -239,7 +254,7 @@ export class Delivery {
     const [failure] = failures;
     if (failure === undefined) return undefined;
     const lastError = { reason: failure.reason, time: this.#options.wallClock() };
-    this.#advance({ lastError, isStopped: failure.status === GONE || undefined });
+    this.#advance({ lastError });
     return failure;
   }
 
@@ -278,6 +293,14 @@ export class Delivery {
 
   *#write(name: string, value: string | undefined): Steps {
     const result = yield { kind: "write", command: { operation: { kind: "setting", name, value } } };
+    if (
+      result.kind === "applied" &&
+      result.outcome.kind === "refused" &&
+      result.outcome.code === "SETTINGS_LIMIT"
+    )
+      throw new Error(
+        `the webhook ${this.#webhook.name} has no room in the cluster's settings; revoke unused tokens`,
+      );
     if (result.kind !== "applied" || result.outcome.kind !== "done")
       throw new Interrupted(`the setting ${name} was not stored`);
   }

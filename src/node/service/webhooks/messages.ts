@@ -1,6 +1,6 @@
 /** Reads the messages of webhooks, with the reads that the polling routes use. */
 
-import type { Notice, Policy } from "../../../state-machine/index.ts";
+import { type Notice, type Policy, readPast } from "../../../state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../store/index.ts";
 import { type UsagePage, type UsageRequest, type UsageRow, usagePage } from "../limiter/usage-report.ts";
 import { type Reads, readStep } from "../read-steps.ts";
@@ -9,7 +9,11 @@ import type { MessageKey } from "./settings.ts";
 
 export type Message =
   | (Extract<MessageKey, { readonly kind: "notice" }> & { readonly notice: Notice })
-  | (Extract<MessageKey, { readonly kind: "period" }> & { readonly row: UsageRow })
+  | (Extract<MessageKey, { readonly kind: "period" }> & {
+      readonly row: UsageRow;
+      /** The serial of the latest clock reset that can have reopened the period. */
+      readonly reset: number | undefined;
+    })
   | Extract<MessageKey, { readonly kind: "gap" }>;
 
 /** The node has refused a read or a write, as after a change of leader. */
@@ -30,9 +34,14 @@ export function* readAnswer<Kind extends Query["kind"]>(
   return read.answer;
 }
 
-/** Whether the policy has closed any period, or will. */
-export function closesPeriods({ closings }: Policy): boolean {
-  return closings.some(({ lateMs }) => lateMs !== undefined);
+/**
+ * Reads the policies that close periods or have closed any, with the latest policy of each name, even if it is deleted.
+ * @throws {Interrupted}
+ */
+export function* readClosingPolicies(): Reads<Policy[]> {
+  const { policies } = yield* readAnswer({ kind: "policies", withDeleted: true });
+  const closing = policies.filter(({ closings }) => closings.some(({ lateMs }) => lateMs !== undefined));
+  return [...new Map(closing.sort((a, b) => a.id - b.id).map((policy) => [policy.name, policy])).values()];
 }
 
 /**
@@ -63,8 +72,9 @@ export function noticeMessage(notice: Notice & { readonly serial: number }): Mes
   return { kind: "notice", time: notice.time, serial: notice.serial, notice };
 }
 
-export function periodMessage(row: UsageRow): Message {
-  return { kind: "period", time: row.closesAt, key: row.key, row };
+export function periodMessage(policy: Policy, row: UsageRow): Message {
+  const reset = readPast(policy).resets.findLast(({ time }) => time < row.closesAt)?.serial;
+  return { kind: "period", time: row.closesAt, key: row.key, row, reset };
 }
 
 export function toKey(message: Message): MessageKey {
@@ -85,14 +95,14 @@ export function* readAgain(key: MessageKey): Reads<Message> {
     return notice?.serial === key.serial ? noticeMessage(notice) : { kind: "gap", time };
   }
   const [name = "", subject] = key.key.split(":");
-  const policy = (yield* readAnswer({ kind: "rules", subjects: [{ policy: name }] })).rules[0]?.policy;
+  const policy = (yield* readClosingPolicies()).find((one) => one.name === name);
   let after: string | undefined;
   do {
     const page =
       policy && (yield* readClosed(policy, [time, time + 1], { after, prefix: `${name}:${subject}:` }));
     const row = page?.rows.find((one) => one.key === key.key);
-    if (row !== undefined) return periodMessage(row);
+    if (policy && row) return periodMessage(policy, row);
     after = page?.next;
   } while (after !== undefined);
-  return { kind: "gap", time, policy: name };
+  return { kind: "gap", time, policy: name, key: key.key };
 }

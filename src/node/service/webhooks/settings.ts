@@ -19,6 +19,8 @@ export interface Webhook {
   readonly url: string;
   /** The webhook gets the notices from this cluster time on, and the periods that end after it. */
   readonly from: number;
+  /** Only if `from` is the default: the applied time at the registration. */
+  readonly addedAt?: number | undefined;
   readonly secret: string;
   /** The secret before the latest rotation, which also signs until the wall clock reaches `until`. */
   readonly previous?: { readonly secret: string; readonly until: number } | undefined;
@@ -28,7 +30,7 @@ export interface Webhook {
 export type MessageKey = { readonly time: number } & (
   | { readonly kind: "notice"; readonly serial: number }
   | { readonly kind: "period"; readonly key: string }
-  | { readonly kind: "gap"; readonly policy?: string | undefined }
+  | { readonly kind: "gap"; readonly policy?: string | undefined; readonly key?: string }
 );
 
 /** Every message before the positions in this object has been delivered or parked. */
@@ -44,8 +46,8 @@ export interface Progress {
   /** The time of the message that is being sent. */
   readonly pendingSince?: number | undefined;
   readonly lastError?: { readonly reason: string; readonly time: number } | undefined;
-  /** Set once the receiver has responded with 410. */
-  readonly isStopped?: true | undefined;
+  /** Replaces the webhook's `from`, if a clock that was ahead has set that. */
+  readonly from?: number | undefined;
 }
 
 export interface StoredWebhook {
