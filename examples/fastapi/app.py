@@ -1,7 +1,9 @@
+import logging
+import os
 from typing import Annotated
 
-from fastapi import Body, Depends, FastAPI
-from raftally import Client
+from fastapi import Body, Depends, FastAPI, Request
+from raftally import Client, verify_webhook
 from raftally.fastapi import EXCEPTION_HANDLERS
 
 import services
@@ -28,3 +30,14 @@ def handle_payment(payment: Annotated[services.Payment, Depends(services.verify_
         raftally.update_subject(payment.customer, plan=payment.plan, as_of=payment.at)
     if payment.words:
         raftally.grant("words", payment.customer, payment.id, payment.words)
+
+
+@app.post("/raftally")
+async def handle_webhook(request: Request) -> None:
+    message = verify_webhook(os.environ["WEBHOOK_SECRET"], await request.body(), request.headers)
+    if message["type"] == "notice" and message["data"]["kind"] == "low":
+        await services.send_email(message["id"], message["data"]["subject"], "Your credit is low.")
+    elif message["type"] == "period.closed" and message["data"]["policy"] == "words":
+        await services.send_invoice(message["id"], message["data"]["subject"], message["data"]["overage"])
+    elif message["type"] == "gap":
+        logging.error(message["data"]["detail"])

@@ -28,3 +28,11 @@ def verify_payment(payment: Payment) -> Payment:
 def summarize(text: str, max_words: int) -> list[str]:
     """Stands for work whose cost is known only afterwards."""
     return text.split(".")[0].split()[:max_words]
+
+
+async def send_email(idempotency_key: str, customer: str, text: str) -> None:
+    print(f"email {idempotency_key} to {customer}: {text}")
+
+
+async def send_invoice(idempotency_key: str, customer: str, words: int) -> None:
+    print(f"invoice {idempotency_key} to {customer}: {words} words beyond the plan")

@@ -1,8 +1,13 @@
+import queue
+import socket
+import subprocess
+import threading
 from collections.abc import Iterator
 from typing import Any
 from unittest.mock import patch
 
 import pytest
+import uvicorn
 from fastapi.testclient import TestClient
 from raftally.testing import Node
 
@@ -18,9 +23,24 @@ def january(raftally_node: Node) -> Iterator[None]:
     client.put_policy("api", max=60, window="1m", algorithm="sliding")
     client.put_policy("jobs", max=1, algorithm="concurrent")
     client.put_policy("words", max=10, per="month", late_events="3d", notify_below=3)
-    client.put_plan("pro", {"words": {"max": 100}})
+    client.put_plan("pro", {"words": {"max": 100, "maxOverage": 20}})
     with patch("app.raftally", client):
         yield
+
+
+@pytest.fixture
+def webhook(january: None, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Serves the API on a port, and registers it with the node."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}/raftally"
+        secret = subprocess.check_output(["raftally", "webhook", "add", url], text=True)
+        monkeypatch.setenv("WEBHOOK_SECRET", secret.strip())
+        server = uvicorn.Server(uvicorn.Config(app, log_level="critical"))
+        thread = threading.Thread(target=server.run, args=([listener],))
+        thread.start()
+        yield
+        server.should_exit = True
+        thread.join()
 
 
 def order(max_words: int) -> Any:
@@ -56,3 +76,26 @@ def test_month_end(raftally_node: Node) -> None:
     raftally_node.advance("3d")
     rows = raftally_node.client.usage("words", closed_from="2100-01-01T00:00:00Z")["usage"]
     assert [(row["key"], row["used"]) for row in rows] == [("words:acme:2100-01", 2)]
+
+
+def test_email_and_invoice(raftally_node: Node, webhook: None) -> None:
+    sent: queue.Queue[tuple[object, ...]] = queue.Queue()
+    api.post(
+        "/payments", json={"id": "order-1", "customer": "acme", "plan": "pro", "words": 5}
+    ).raise_for_status()
+    with patch("services.send_email", side_effect=lambda *email: sent.put(email)):
+        with patch("services.summarize", return_value=["word"] * 112):
+            assert order(120).status_code == 200
+        assert sent.get(timeout=60)[1:] == ("acme", "Your credit is low.")
+
+    def fail_once(*invoice: object) -> None:
+        sent.put(invoice)
+        if send_invoice.call_count == 1:
+            raise ConnectionError
+
+    with patch("services.send_invoice", side_effect=fail_once) as send_invoice:
+        raftally_node.advance("4d")
+        failed, repeated = sent.get(timeout=60), sent.get(timeout=60)
+    assert failed == repeated
+    assert repeated[1:] == ("acme", 7)
+    assert api.post("/raftally", json={"type": "period.closed"}).status_code == 400

@@ -249,7 +249,7 @@ function generateTypes(): string {
     if (operation === undefined) throw new Error(`the document has no operation ${id}`);
     module.addOperation(operation, positional);
   }
-  module.addSchema("Problem");
+  for (const name of ["Problem", "NoticeMessage", "PeriodMessage", "GapMessage"]) module.addSchema(name);
   return [HEADER, ...module.declarations.values()].join("\n\n");
 }
 

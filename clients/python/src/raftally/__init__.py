@@ -3,15 +3,19 @@
 from ._client import AsyncClient, Client
 from ._errors import LimitExceeded, OutcomeUnknown, RaftallyError, Refused, Unavailable
 from ._reservation import AsyncReservation, Reservation
+from ._webhooks import InvalidWebhook, WebhookMessage, verify_webhook
 
 __all__ = [
     "AsyncClient",
     "AsyncReservation",
     "Client",
+    "InvalidWebhook",
     "LimitExceeded",
     "OutcomeUnknown",
     "RaftallyError",
     "Refused",
     "Reservation",
     "Unavailable",
+    "WebhookMessage",
+    "verify_webhook",
 ]

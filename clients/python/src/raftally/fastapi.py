@@ -11,6 +11,7 @@ from typing_extensions import Unpack
 from ._client import AsyncClient
 from ._errors import LimitExceeded, OutcomeUnknown, Unavailable
 from ._limiter import FromRequest, Limiter, Options, Subject, evaluate
+from ._webhooks import InvalidWebhook
 
 __all__ = ["EXCEPTION_HANDLERS", "rate_limit"]
 
@@ -54,7 +55,12 @@ async def report_outage(_: Request, error: Exception) -> Response:
     return JSONResponse({"detail": "Service Unavailable"}, 503, {"Retry-After": "1"})
 
 
+async def reject_webhook(_: Request, error: InvalidWebhook) -> Response:
+    return JSONResponse({"detail": str(error)}, 400)
+
+
 EXCEPTION_HANDLERS: dict[Any, Any] = {
+    InvalidWebhook: reject_webhook,
     LimitExceeded: refuse,
     Unavailable: report_outage,
     OutcomeUnknown: report_outage,

@@ -442,7 +442,7 @@ class BatchDoneResults(TypedDict):
 
 class Warning(TypedDict):
     code: str
-    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
+    """`FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` or `PERIODS_STILL_OPEN` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch"""
     detail: str
 
 
@@ -1392,7 +1392,7 @@ class Problem(TypedDict):
     """A description of what went wrong with this request"""
     instance: str
     """The request ID, which also appears in the node's log"""
-    code: Literal["INVALID_JSON", "INVALID_BODY", "INVALID_KEY", "INVALID_QUERY", "INVALID_HEADER", "MALFORMED_REQUEST", "INVALID_BATCH", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE", "ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED", "QUERY_TOO_LARGE", "FOREIGN_ORIGIN", "TOKEN_REQUIRED", "NOT_ALLOWED", "PREFIX_IN_USE", "TOKEN_EXISTS", "TOKEN_NOT_FOUND", "TOO_MANY_REQUESTS", "UPGRADE_PENDING", "COUNTER_NOT_FOUND", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "EXPIRY_PASSED", "EVENT_TOO_LATE", "EVENT_CONFLICT", "CLOCK_SKEW", "POLICY_NOT_FOUND", "POLICY_CONFLICT", "PLAN_NOT_FOUND", "PLAN_CONFLICT", "GRANT_NOT_FOUND", "GRANT_CONFLICT", "POLICY_CHANGED", "GATEWAY_MISCONFIGURED", "SETTINGS_LIMIT", "WRONG_TYPE", "COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH", "IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY", "SESSION_EXPIRED", "DISK_FULL", "NOT_LEADER", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "READ_TIMEOUT", "STATE_DIVERGED", "OUTCOME_UNKNOWN", "MEMBER_NOT_FOUND", "MEMBER_UNREACHABLE", "ID_USED", "ALREADY_CHANGING", "WOULD_LOSE_QUORUM", "NOT_CAUGHT_UP", "INVALID_CHANGE", "TRANSFER_FAILED", "INTERNAL"]
+    code: Literal["INVALID_JSON", "INVALID_BODY", "INVALID_KEY", "INVALID_QUERY", "INVALID_HEADER", "MALFORMED_REQUEST", "INVALID_BATCH", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE", "ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED", "QUERY_TOO_LARGE", "FOREIGN_ORIGIN", "TOKEN_REQUIRED", "NOT_ALLOWED", "PREFIX_IN_USE", "TOKEN_EXISTS", "TOKEN_NOT_FOUND", "TOO_MANY_REQUESTS", "UPGRADE_PENDING", "WEBHOOK_EXISTS", "WEBHOOK_NOT_FOUND", "COUNTER_NOT_FOUND", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "EXPIRY_PASSED", "EVENT_TOO_LATE", "EVENT_CONFLICT", "CLOCK_SKEW", "POLICY_NOT_FOUND", "POLICY_CONFLICT", "PLAN_NOT_FOUND", "PLAN_CONFLICT", "GRANT_NOT_FOUND", "GRANT_CONFLICT", "POLICY_CHANGED", "GATEWAY_MISCONFIGURED", "SETTINGS_LIMIT", "WRONG_TYPE", "COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH", "IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY", "SESSION_EXPIRED", "DISK_FULL", "NOT_LEADER", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "READ_TIMEOUT", "STATE_DIVERGED", "OUTCOME_UNKNOWN", "MEMBER_NOT_FOUND", "MEMBER_UNREACHABLE", "ID_USED", "ALREADY_CHANGING", "WOULD_LOSE_QUORUM", "NOT_CAUGHT_UP", "INVALID_CHANGE", "TRANSFER_FAILED", "INTERNAL"]
     """The error code, for programs to check"""
     outcome: Literal["not-applied", "unknown"]
     """`not-applied` means that the request had no effect and never will. `unknown` means that the write may or may not have been applied"""
@@ -1414,3 +1414,67 @@ class Problem(TypedDict):
     """When the counter expires. Absent if the counter has no expiry"""
     expired: NotRequired[bool]
     """True with `EVENT_TOO_LATE` if the period has expired, so that the event may have been counted"""
+
+
+class NoticeMessage(TypedDict):
+    type: Literal["notice"]
+    timestamp: str
+    """When the notice was stored"""
+    data: Notice
+
+
+class ClosedPeriod(TypedDict):
+    subject: str
+    shortened: NotRequired[bool]
+    """True if `subject` is only the beginning of a long subject; otherwise absent"""
+    key: str
+    """The key of the period's counter. It identifies the period of this subject"""
+    start: str
+    end: str
+    """The start of the next period"""
+    used: int
+    """The amount that was counted, without holds"""
+    held: int
+    """The amount that is reserved; 0 for a closed period"""
+    limit: int
+    """The subject's `max` just before the period's end, or now if the period is running"""
+    closed: bool
+    """If true, `used` no longer changes through the policy"""
+    closesAt: str | None
+    """When the period closes or closed; null for never"""
+    included: int
+    """The part of `used` that is neither `granted` nor `overage`"""
+    granted: int
+    """The part of `used` that grants have paid for"""
+    overage: int
+    """The part of `used` that was recorded beyond the limit and the grants"""
+    carried: NotRequired[int]
+    """Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0"""
+    plans: NotRequired[list[PlanPhase]]
+    """The subject's plans in the period, oldest first. Absent if it had none that names the policy"""
+    parts: NotRequired[list[UsagePart]]
+    """Only with `groupBy`: subtotals that add up to `used`"""
+    policy: str
+
+
+class PeriodMessage(TypedDict):
+    type: Literal["period.closed"]
+    timestamp: str
+    """When the period closed"""
+    data: ClosedPeriod
+
+
+class Gap(TypedDict):
+    lost: Literal["notices", "periods"]
+    policy: NotRequired[str]
+    """Only for `periods`"""
+    key: NotRequired[str]
+    """The key of the period, if only one is lost"""
+    detail: str
+
+
+class GapMessage(TypedDict):
+    type: Literal["gap"]
+    timestamp: str
+    """A time near the lost data"""
+    data: Gap
