@@ -1,4 +1,4 @@
-"""Counts on three real nodes while the leader is killed."""
+"""Counts on real nodes while one fails."""
 
 import asyncio
 import itertools
@@ -11,9 +11,11 @@ from pathlib import Path
 
 import httpx
 import pytest
-from faults import Forward, Script, until
+from faults import Forward, Network, Script, until
 
 from raftally import AsyncClient, Client
+from raftally._client import IN_FLIGHT_MAX
+from raftally.testing import Node
 
 Cluster = dict[str, "subprocess.Popen[bytes]"]
 ENVIRONMENT = {**os.environ, "RAFTALLY_SECRET": "the secret of this test", "RAFTALLY_LISTEN_REDIS": "off"}
@@ -95,3 +97,25 @@ async def test_counts_exactly_through_a_leader_kill(cluster: Cluster) -> None:
         tokens = operator.sum(prefix="tokens:")
         assert (tokens["sum"], tokens.get("held")) == (2 * CALLERS * sum(range(CALLS)), None)
         assert operator.limit("jobs", "acme")["used"] == 1
+
+
+@pytest.mark.anyio
+async def test_a_frozen_node_does_not_block_the_others(node: Node, network: Network, name: str) -> None:
+    thawed = asyncio.Event()
+    frozen: list[httpx.Request] = []
+
+    async def freeze(request: httpx.Request) -> None:
+        if request.url.path.startswith("/frozen"):
+            frozen.append(request)
+            await (thawed.wait() if len(frozen) > 1 else asyncio.sleep(0))
+            raise httpx.ReadTimeout("frozen")
+
+    network.before = freeze
+    urls = [f"{node.url}/frozen", node.url]
+    async with AsyncClient(urls, transport=network, timeout=400, attempt_timeout=200) as client:
+        # The first call times out at once, and the others fill the frozen node's connections.
+        first, *others = [asyncio.create_task(client.increment(name)) for _ in range(IN_FLIGHT_MAX + 1)]
+        await first
+        thawed.set()
+        await asyncio.gather(*others)
+    assert node.client.sum(prefix=name)["sum"] == IN_FLIGHT_MAX + 1

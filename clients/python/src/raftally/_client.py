@@ -5,6 +5,7 @@ import os
 import re
 import ssl
 import time
+from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, closing
 from datetime import timedelta
@@ -22,7 +23,7 @@ P = ParamSpec("P")
 T = TypeVar("T")
 Page = TypeVar("Page", bound=Mapping[str, Any])
 
-# Further requests of an `AsyncClient` wait for a connection.
+# For each node, so that a frozen node does not block the others. Further requests of an `AsyncClient` wait.
 IN_FLIGHT_MAX = 32
 
 
@@ -120,7 +121,11 @@ class Client(BaseClient):
         call = step.call
         try:
             return self._http.request(
-                call.method, step.url, content=call.body, headers=call.headers, timeout=step.timeout
+                call.method,
+                step.node_url + call.path,
+                content=call.body,
+                headers=call.headers,
+                timeout=step.timeout,
             )
         except httpx.RequestError as error:
             return error
@@ -132,7 +137,7 @@ class Pool:
     def __init__(self) -> None:
         # httpx needs quadratic time to manage many connections, so each request in flight has its own client.
         self.idle: list[httpx.AsyncClient] = []
-        self.room = asyncio.Semaphore(IN_FLIGHT_MAX)
+        self.room: dict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(IN_FLIGHT_MAX))
         self.tasks: set[asyncio.Task[Any]] = set()
 
 
@@ -215,17 +220,21 @@ class AsyncClient(BaseClient):
         try:
             # The rest of the time is for the response, so that a queue does not cause unknown outcomes.
             with anyio.fail_after(step.timeout / 2):
-                await pool.room.acquire()
+                await pool.room[step.node_url].acquire()
         except TimeoutError:
             return httpx.PoolTimeout(f"{IN_FLIGHT_MAX} other requests are in flight")
         http = pool.idle.pop() if pool.idle else httpx.AsyncClient(**self._settings)
         try:
             timeout = max(step.timeout / 2, step.timeout - (time.monotonic() - start))
             return await http.request(
-                call.method, step.url, content=call.body, headers=call.headers, timeout=timeout
+                call.method,
+                step.node_url + call.path,
+                content=call.body,
+                headers=call.headers,
+                timeout=timeout,
             )
         except httpx.RequestError as error:
             return error
         finally:
             pool.idle.append(http)
-            pool.room.release()
+            pool.room[step.node_url].release()

@@ -36,7 +36,7 @@ class Call:
 @dataclass
 class Send:
     call: Call
-    url: str
+    node_url: str
     timeout: float
 
 
@@ -115,7 +115,8 @@ class Caller:
                 if deadline - now <= (needed if failures and not is_unknown else 0):
                     break
                 timeout = min(deadline - now, call.attempt_timeout * backoff)
-                result = classify(call, (yield Send(call, url + call.path, timeout)))
+                reply = yield Send(call, url, timeout)
+                result = classify(call, reply)
                 if not isinstance(result, Failure):
                     self._preferred = node
                     return result
@@ -130,11 +131,14 @@ class Caller:
                         # This makes a refusal final, so that a delayed attempt cannot count after it.
                         call.headers["Raftally-Retry"] = "true"
                         deadline = min(deadline, now + KEY_SECONDS_MAX)
-                if self._preferred == node:
-                    self._preferred = (node + 1) % count
                 failures.pop(url, None)
                 failures[url] = result
                 round_failures.append(result)
+                # Only the requests that are in flight can show that the node has failed.
+                if isinstance(reply, httpx.PoolTimeout):
+                    break
+                if self._preferred == node:
+                    self._preferred = (node + 1) % count
             jittered = min(0.05 * backoff, 1) * random.uniform(0.5, 1)
             pause = max([jittered, *(failure.retry_after for failure in round_failures)])
             if time.monotonic() + pause >= deadline or not any(f.is_retryable for f in round_failures):
