@@ -396,6 +396,7 @@ export class NaiveCredits {
       bill.overage -= paid;
       return paid < overage.amount ? { ...overage, amount: overage.amount - paid } : [];
     });
+    bill.spilled = most(0n, least(bill.spilled, bill.included));
     return bill;
   }
 

@@ -350,6 +350,10 @@ export class Balance {
     this.#hasChanged = true;
   }
 
+  #limitSpill(): void {
+    this.#ledger.spilled &&= lesser(this.#ledger.spilled, greater(0n, this.#included));
+  }
+
   /** One write can raise the allowance of a million subjects, so each ledger learns of that from the history. */
   #coverOverages(): void {
     const overages = this.#overages();
@@ -363,6 +367,8 @@ export class Balance {
       if (overage.last >= this.#period.until) this.#spill(covered);
       return covered < overage.amount ? [{ ...overage, amount: overage.amount - covered }] : [];
     });
+    // Otherwise the room would change when this balance is stored and read again.
+    this.#limitSpill();
   }
 
   /** Like {@link #coverOverages}, by the rules of cluster version 6. */
@@ -433,7 +439,7 @@ export class Balance {
   /** Refunds, payments and direct writes can leave less than there was before a reset. */
   #limitResets(): void {
     const ledger = this.#ledger;
-    ledger.spilled &&= lesser(ledger.spilled, greater(0n, this.#included));
+    this.#limitSpill();
     if (!this.#period.hasLedger || (ledger.resetIncluded === 0n && ledger.resetOverage === 0n)) return;
     // A fragment can have more overage than usage, if it has the refund for another fragment.
     const most = this.#period.paidFrom === undefined ? greater(0n, this.#recorded) : ledger.overage;
