@@ -133,6 +133,20 @@ it("parks a refused message, sends the later ones, and retries it with its ID", 
   expect(new Set(receiver.attempts.map(({ id }) => id)).size).toBe(4);
 });
 
+it("sends an invoice that was failing when the leader changed", async () => {
+  const { add, use, pass, status, restart } = await start({}, 50);
+  const receiver = await add();
+  receiver.respond = ({ type }) => (type === "notice" ? 200 : 503);
+  await use("a", 1);
+  await pass("04-05");
+  await until(async () => (await status())?.state === "behind");
+  await restart(async () => {
+    receiver.respond = () => 200;
+  });
+  await until(async () => (await status())?.state === "active");
+  expect(receiver.fields("period.closed", "subject")).toEqual(["a"]);
+});
+
 it("pauses at the most parked messages, and loses none", async () => {
   const { add, use, pass, status } = await start();
   const [failing, other] = [await add(), await add({ name: "other" })];
@@ -140,6 +154,8 @@ it("pauses at the most parked messages, and loses none", async () => {
   for (let subject = 0; subject < PARKED_MAX + 5; subject++) await use(`s${subject}`, 1);
   await pass("04-05");
   await until(async () => (await status())?.state === "paused" && other.accepted.length === PARKED_MAX + 5);
+  const attempts = failing.attempts.length;
+  await until(() => failing.attempts.length > attempts + 10);
   expect(new Set(failing.attempts.map(({ id }) => id)).size).toBe(PARKED_MAX);
   failing.respond = () => 200;
   await until(() => failing.fields("period.closed", "key").length === PARKED_MAX + 5);
