@@ -53,6 +53,7 @@ export { MEMORY_BYTES_MIN, MIB } from "./memory.ts";
 export { plainFault } from "./msgpack.ts";
 export { isWideNetwork, networkOf } from "./networks.ts";
 export { NODE_FLAGS } from "./node-flags.ts";
+export { formatNotice } from "./notice-text.ts";
 export {
   type FieldName,
   type FieldScope,

@@ -1,4 +1,4 @@
-/** The list of all commands, in the order in which the help shows them. They are declared in commands/. */
+/** The list of all commands, in the order in which the help shows them. */
 
 import { defined } from "../base/index.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./access/tokens.ts";
@@ -11,6 +11,8 @@ import { NODE_COMMANDS } from "./cluster/nodes.ts";
 import { COUNTER_COMMANDS } from "./counters/commands.ts";
 import { DATABASES_COMMANDS, DATABASES_GROUP } from "./counters/databases.ts";
 import { REPORT_COMMANDS } from "./counters/reports.ts";
+import { GRANT_COMMANDS, GRANT_GROUP } from "./credits/grants.ts";
+import { noticesCommand } from "./credits/notices.ts";
 import { limitCommand } from "./limiter/limit.ts";
 import { POLICY_COMMANDS, POLICY_GROUP } from "./limiter/policies.ts";
 import { PLAN_COMMANDS, PLAN_GROUP } from "./plans/commands.ts";
@@ -18,27 +20,35 @@ import { type Command, type CommandGroup, type Option, SHARED } from "./shared/i
 import { DATA_COMMANDS } from "./storage/commands.ts";
 import { WEBHOOK_COMMANDS, WEBHOOK_GROUP } from "./webhooks/commands.ts";
 
-export const COMMANDS: readonly Command[] = [
-  ...NODE_COMMANDS,
-  ...COUNTER_COMMANDS,
-  ...REPORT_COMMANDS,
-  limitCommand,
-  ...POLICY_COMMANDS,
-  ...PLAN_COMMANDS,
-  ...METERING_COMMANDS,
-  ...WEBHOOK_COMMANDS,
-  ...DIAGNOSTIC_COMMANDS,
-  ...TOKEN_COMMANDS,
-  ...MEMBER_COMMANDS,
-  ...DATA_COMMANDS,
-  ...CLOCK_COMMANDS,
-  ...DATABASES_COMMANDS,
-  ...LOCAL_COMMANDS,
-];
+/** By their headings in the help. */
+export const SECTIONS: Readonly<Record<string, readonly Command[]>> = {
+  "Run nodes": [...NODE_COMMANDS, ...LOCAL_COMMANDS],
+  "Count and reserve": [...COUNTER_COMMANDS, ...REPORT_COMMANDS],
+  "Limit and bill": [
+    limitCommand,
+    ...POLICY_COMMANDS,
+    ...PLAN_COMMANDS,
+    ...GRANT_COMMANDS,
+    ...METERING_COMMANDS,
+    noticesCommand,
+    ...WEBHOOK_COMMANDS,
+  ],
+  "Operate a cluster": [
+    ...DIAGNOSTIC_COMMANDS,
+    ...TOKEN_COMMANDS,
+    ...MEMBER_COMMANDS,
+    ...CLOCK_COMMANDS,
+    ...DATABASES_COMMANDS,
+  ],
+  "Move and repair data": DATA_COMMANDS,
+};
+
+export const COMMANDS: readonly Command[] = Object.values(SECTIONS).flat();
 
 export const GROUPS: readonly CommandGroup[] = [
   POLICY_GROUP,
   PLAN_GROUP,
+  GRANT_GROUP,
   WEBHOOK_GROUP,
   TOKEN_GROUP,
   ACCESS_GROUP,

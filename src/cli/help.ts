@@ -1,6 +1,6 @@
 /** Builds the help texts from the command declarations. */
 
-import { COMMANDS, GROUPS } from "./commands.ts";
+import { COMMANDS, GROUPS, SECTIONS } from "./commands.ts";
 import {
   type Command,
   type CommandGroup,
@@ -13,14 +13,17 @@ import {
 } from "./shared/index.ts";
 
 export function generalHelp(): string {
-  const rows = [...COMMANDS.filter(({ name }) => !name.includes(" ")), ...GROUPS];
+  const toRow = (command: Command) =>
+    GROUPS.find(({ name }) => command.name.startsWith(`${name} `)) ?? command;
   return `${[
     "raftally: a replicated counter service that does not lose counts.",
     "",
     "Usage: raftally COMMAND [options]",
-    "",
-    "Commands:",
-    ...list(rows),
+    ...Object.entries(SECTIONS).flatMap(([heading, commands]) => [
+      "",
+      `${heading}:`,
+      ...list([...new Set(commands.map(toRow))]),
+    ]),
     "",
     ...wrap("To get started, run a local cluster in one terminal and use it from another:", 0),
     "",

@@ -108,7 +108,9 @@ function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof 
 
 function formatResult(result: Omit<LimitResult, "position">): string {
   const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
-  const left = `${remaining} of ${limit} left${result.held ? ` (${result.held} held)` : ""}`;
+  const exceedsLimit = remaining > 0n && remaining > limit - result.used - (result.held ?? 0n);
+  const amount = exceedsLimit || limit === 0n ? `${remaining} left` : `${remaining} of ${limit} left`;
+  const left = `${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
   if (exceeded) return `allowed, because the limit is not enforced: ${result.used} of ${limit} used`;
   if (result.released) return `released: ${left}`;
   if (allowed) return `allowed: ${left}${resetAt === undefined ? "" : `, resets at ${resetAt}`}`;

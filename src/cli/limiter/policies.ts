@@ -24,6 +24,7 @@ import {
   WRITE_EXITS,
 } from "../shared/index.ts";
 import {
+  confirmClosing,
   confirmLostOverrides,
   type Diff,
   formatSettings,
@@ -106,16 +107,15 @@ const show = command({
 });
 
 function printUsage(terminal: Terminal, usage: SubjectUsage, json: boolean): number {
-  const { used, held, limit, resetAt, enforce, override, fromPlan } = usage;
+  const { used, held, limit, remaining, resetAt, enforce, override, fromPlan } = usage;
   const reset = resetAt === undefined || used === 0n ? "" : `, resets at ${resetAt}`;
+  const hasCredit = remaining > 0n && remaining > limit - used - (held ?? 0n);
+  const amount = `${used}${limit > 0n ? ` of ${limit}` : ""} used${hasCredit ? `, ${remaining} left with credit or overage` : ""}`;
   if (json)
     terminal.out(
       printExact({ ...usage, override: override && { ...override }, fromPlan: fromPlan && { ...fromPlan } }),
     );
-  else
-    terminal.out(
-      `${used} of ${limit} used${held ? `, ${held} held` : ""}${reset}${enforce ? "" : ", not enforced"}`,
-    );
+  else terminal.out(`${amount}${held ? `, ${held} held` : ""}${reset}${enforce ? "" : ", not enforced"}`);
   if (!json && usage.blockedUntil !== undefined) terminal.out(`blocked until ${usage.blockedUntil}`);
   if (!json && override !== undefined) terminal.out(`override: ${formatSettings(override)}`);
   if (!json && fromPlan !== undefined) terminal.out(`plan: ${formatSettings(fromPlan)}`);
@@ -152,6 +152,7 @@ const set = command({
   options: {
     ...fieldOptions("policy"),
     adopt: APPLY_OPTIONS.adopt,
+    yes: SHARED.yes,
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
   },
@@ -168,7 +169,7 @@ const set = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = ""] = parsed.positionals;
-    const { adopt, dryRun } = parsed.values;
+    const { adopt, dryRun, yes } = parsed.values;
     const { max, ...others } = givenFields("policy", parsed.values);
     if (
       max === undefined ||
@@ -180,6 +181,8 @@ const set = command({
       );
     return runChange(parsed, terminal, `set the policy ${policy}`, async (policies) => {
       const before = await policies.get(policy);
+      if (!dryRun && !yes && !(await confirmClosing(terminal, [{ policy, before, after: others }])))
+        return undefined;
       return { policy, before, after: await policies.put(policy, { max, ...others }, { adopt, dryRun }) };
     });
   },
@@ -196,6 +199,7 @@ const update = command({
   options: {
     ...fieldOptions("policy"),
     unset: UNSET_OPTION,
+    yes: SHARED.yes,
     newPeriod: NEW_PERIOD,
     dryRun: SHARED.dryRun,
     ...CLIENT_OPTIONS,
@@ -207,7 +211,7 @@ const update = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = "", subject] = parsed.positionals;
-    const { unset = [], newPeriod, dryRun } = parsed.values;
+    const { unset = [], newPeriod, dryRun, yes } = parsed.values;
     const given = givenFields("policy", parsed.values);
     const problem = updateProblem([...(Object.keys(given) as FieldName[]), ...unset], subject, newPeriod);
     if (problem !== undefined) throw new UsageError(problem, "policy update");
@@ -215,6 +219,8 @@ const update = command({
     return runChange(parsed, terminal, `update the policy ${policy}`, async (policies) => {
       if (subject === undefined) {
         const before = await policies.get(policy);
+        if (!dryRun && !yes && !(await confirmClosing(terminal, [{ policy, before, after: given }])))
+          return undefined;
         return { policy, before, after: await policies.update(policy, patch, { dryRun }) };
       }
       const { override: before } = await policies.subject(policy, subject);

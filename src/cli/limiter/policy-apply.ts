@@ -34,7 +34,7 @@ import {
   type Terminal,
 } from "../shared/index.ts";
 import { naming, runStages, type Step, stepRunner, toChunks, unlessRefused } from "./apply-steps.ts";
-import { confirmLostOverrides, printChange, type Settings } from "./policy-changes.ts";
+import { confirmClosing, confirmLostOverrides, printChange, type Settings } from "./policy-changes.ts";
 
 /** The client and the cluster validate the settings. */
 interface WantedPolicy {
@@ -70,7 +70,9 @@ export async function applyPolicies(
     const client = createClient(parsed.values);
     const stages = await findStages(wanted, { client, adopt, prune });
     const steps = stages.flat();
-    if (!dryRun && !yes && !(await confirmLostOverrides(terminal, steps))) return EXIT.refused;
+    const confirm = async () =>
+      (await confirmLostOverrides(terminal, steps)) && (await confirmClosing(terminal, steps));
+    if (!dryRun && !yes && !(await confirm())) return EXIT.refused;
     const print = (step: Step): void => {
       for (const part of step.parts ?? [step]) printChange(terminal, part, json);
     };

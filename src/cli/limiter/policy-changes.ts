@@ -1,6 +1,6 @@
 /** Prints the settings of policies, overrides and plans, and the differences that a change makes. */
 
-import { countOf, type FieldName, fieldNames } from "../../base/index.ts";
+import { countOf, durationMs, type FieldName, fieldNames } from "../../base/index.ts";
 import {
   type Assignment,
   type Json,
@@ -75,6 +75,28 @@ export async function confirmLostOverrides(terminal: Terminal, changes: readonly
       `Deleting the policy ${policy} also deletes ${countOf(before?.overrides ?? 0, "override")}.`,
     );
   return losses.length === 0 || confirmDeletion(terminal, "the overrides", "Nothing was changed.");
+}
+
+type Lateness = { readonly lateEvents?: string | undefined } | undefined;
+
+/** Asks a user at a terminal before `lateEvents` is set or shortened. A script is not asked. */
+export async function confirmClosing(
+  terminal: Terminal,
+  changes: readonly { readonly policy?: string; readonly before: Lateness; readonly after: Lateness }[],
+): Promise<boolean> {
+  const lateMs = (settings: Lateness): number =>
+    settings?.lateEvents === undefined ? Infinity : durationMs(settings.lateEvents);
+  const lines = changes
+    .filter(({ before, after }) => lateMs(after) < lateMs(before))
+    .map(
+      ({ policy, after }) =>
+        `This permanently closes the periods of ${policy} that ended more than ${after?.lateEvents} ago.\n`,
+    );
+  if (lines.length === 0) return true;
+  const question = `${lines.join("")}Import any past usage first. Type "yes" to close them: `;
+  if (((await terminal.ask?.(question)) ?? "yes").trim() === "yes") return true;
+  terminal.error("Nothing was changed.");
+  return false;
 }
 
 function settingsJson(settings: Settings): Readonly<Record<string, Json>> {

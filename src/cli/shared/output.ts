@@ -24,8 +24,8 @@ export const CONSOLE: Terminal = {
   ask: async (question) => {
     if (process.stdin.isTTY !== true) return undefined;
     const lines = createInterface({ input: process.stdin, output: process.stderr });
-    // Treat Ctrl-D as no answer. Otherwise `question` would wait forever.
-    const closed = new Promise<undefined>((resolve) => lines.once("close", () => resolve(undefined)));
+    // Treat Ctrl-D as an empty answer. Otherwise `question` would wait forever.
+    const closed = new Promise<string>((resolve) => lines.once("close", () => resolve("")));
     try {
       return await Promise.race([lines.question(question), closed]);
     } finally {

@@ -1,0 +1,14 @@
+interface NoticeFacts {
+  readonly kind: string;
+  readonly percent?: number;
+  readonly limit: bigint;
+  readonly remaining?: bigint;
+}
+
+/** Says in a few words what a notice reports, such as "reached 80% of 1000". */
+export function formatNotice(notice: NoticeFacts, format: (amount: bigint) => string = String): string {
+  const { kind, percent, limit, remaining = 0n } = notice;
+  if (kind === "threshold") return `reached ${percent}% of ${format(limit)}`;
+  if (kind === "low") return `${format(remaining)} left`;
+  return kind === "exhausted" ? "credit is used up" : kind;
+}

@@ -1,0 +1,135 @@
+/** `raftally grant`: the prepaid credit of a policy's subjects. */
+
+import { type GrantChange, printExact, type RaftallyClient } from "../../client/index.ts";
+import { confirmDeletion } from "../confirm.ts";
+import {
+  CLIENT_OPTIONS,
+  type Command,
+  type CommandGroup,
+  command,
+  createClient,
+  displayKey,
+  EXIT,
+  explainingErrors,
+  int64,
+  optional,
+  printable,
+  SHARED,
+  table,
+  text,
+  USUAL_EXITS,
+  UsageError,
+  WRITE_EXITS,
+} from "../shared/index.ts";
+
+export const GRANT_GROUP: CommandGroup = {
+  name: "grant",
+  summary: "give, list and void prepaid credit",
+  about: [
+    "Credit pays for usage beyond the limit of a quota, starting with the running period's overage.",
+    "Changes need a token with the customers permission, or the cluster secret.",
+  ],
+};
+
+/** Runs a change, and returns its line of output. */
+async function describeChange(
+  { policies }: RaftallyClient,
+  [policy = "", subject = ""]: readonly string[],
+  change: () => Promise<GrantChange>,
+  json: boolean,
+): Promise<string> {
+  if (json) return printExact({ ...(await change()) });
+  const before = await policies.subject(policy, subject);
+  const { changed, id, state, amount, used } = await change();
+  // The change is made, so a failed read must not fail the command.
+  const after = await policies.subject(policy, subject).catch(() => undefined);
+  const balance = after && `; ${subject} had ${before.remaining} left, and now has ${after.remaining}`;
+  return printable(
+    `${changed ? "~" : "="} grant "${id}": ${state}, ${used} of ${amount} spent${balance ?? ""}`,
+  );
+}
+
+const add = command({
+  name: "grant add",
+  aliases: ["grant create", "grant put"],
+  summary: "give a subject credit, once for each ID",
+  about: [
+    "ID is any text, such as the number of an order or a ticket. Repeating the command changes nothing.",
+  ],
+  positionals: ["POLICY", "SUBJECT", "ID"],
+  unflagged: ["amount"],
+  options: {
+    amount: optional("amount", { placeholder: "AMOUNT", help: "The amount of credit.", read: int64 }),
+    expires: optional("expires", {
+      placeholder: "WHEN",
+      help: "Forfeit the unspent part after a duration such as 90d, or at a timestamp.",
+      read: text,
+    }),
+    ...CLIENT_OPTIONS,
+  },
+  examples: [{ description: "give acme 5,000 tokens", line: "raftally grant add tokens acme order-7 5000" }],
+  exits: WRITE_EXITS,
+  run(parsed, terminal) {
+    const [policy = "", subject = "", id = ""] = parsed.positionals;
+    const { amount, expires, json } = parsed.values;
+    if (amount === undefined) throw new UsageError("specify the AMOUNT after the ID", "grant add");
+    return explainingErrors(parsed, terminal, "grant the credit", async () => {
+      const client = createClient(parsed.values);
+      const put = () => client.grants.put(policy, subject, id, { amount, expires });
+      terminal.out(await describeChange(client, parsed.positionals, put, json));
+      return EXIT.done;
+    });
+  },
+});
+
+const list = command({
+  name: "grant list",
+  aliases: ["grant ls"],
+  summary: "list the grants of a subject",
+  about: ["Includes the grants that are spent, expired or voided."],
+  positionals: ["POLICY", "SUBJECT"],
+  options: CLIENT_OPTIONS,
+  examples: [{ description: "list the grants of acme", line: "raftally grant list tokens acme" }],
+  exits: USUAL_EXITS,
+  run: (parsed, terminal) =>
+    explainingErrors(parsed, terminal, "list the grants", async () => {
+      const [policy = "", subject = ""] = parsed.positionals;
+      const grants = await createClient(parsed.values).grants.list(policy, subject);
+      const columns = ["id", "state", "amount", "spent", "left", "expires"].map((title) => ({ title }));
+      const rows = grants.map(({ id, state, amount, used, remaining, expiresAt = "never" }) =>
+        [displayKey(terminal, id), state, amount, used, remaining, expiresAt].map(String),
+      );
+      if (parsed.values.json) for (const grant of grants) terminal.out(printExact({ ...grant }));
+      else if (rows.length === 0) terminal.error("The subject has no grants.");
+      else for (const line of table(columns, rows)) terminal.out(line);
+      return EXIT.done;
+    }),
+});
+
+const voidGrant = command({
+  name: "grant void",
+  aliases: ["grant rm", "grant delete"],
+  summary: "forfeit the unspent part of a grant",
+  about: ["Shows how much is spent, which stays spent, and asks for confirmation."],
+  positionals: ["POLICY", "SUBJECT", "ID"],
+  options: { yes: SHARED.yes, ...CLIENT_OPTIONS },
+  examples: [{ description: "undo a wrong grant", line: "raftally grant void tokens acme order-7" }],
+  exits: WRITE_EXITS,
+  run: (parsed, terminal) =>
+    explainingErrors(parsed, terminal, "void the grant", async () => {
+      const [policy = "", subject = "", id = ""] = parsed.positionals;
+      const client = createClient(parsed.values);
+      const grants = parsed.values.yes ? [] : await client.grants.list(policy, subject);
+      const grant = grants.find((one) => one.id === id && one.state !== "voided");
+      if (grant !== undefined) {
+        terminal.error(`${grant.used} of ${grant.amount} are spent, and stay spent.`);
+        if (!(await confirmDeletion(terminal, `the ${grant.remaining} that are left`, "Nothing was voided.")))
+          return EXIT.refused;
+      }
+      const forfeit = () => client.grants.void(policy, subject, id);
+      terminal.out(await describeChange(client, parsed.positionals, forfeit, parsed.values.json));
+      return EXIT.done;
+    }),
+});
+
+export const GRANT_COMMANDS: readonly Command[] = [add, list, voidGrant];
