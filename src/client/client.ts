@@ -16,6 +16,7 @@ import { clusterEvents, watch } from "./connection/stream.ts";
 import { withToken } from "./connection/token.ts";
 import { fetchTransport, type HttpRequest, type Transport } from "./connection/transport.ts";
 import { trustingTransport } from "./connection/trust.ts";
+import { type Cart, cartOperations } from "./counters/cart.ts";
 import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./counters/combine.ts";
 import { decodeHolds, type Holds, type HoldsOptions } from "./counters/held.ts";
 import {
@@ -343,6 +344,15 @@ export class RaftallyClient {
   async batch(operations: readonly BatchOperation[], options: WriteOptions = {}): Promise<BatchDone> {
     OPTIONS.write.check(options);
     return this.#write(batchRequest(operations), options, decodeBatchDone);
+  }
+
+  /**
+   * Holds the quantities of a new or edited cart in one batch, and restarts its TTL. A refusal leaves the earlier holds in place.
+   * @throws {Refused} LIMIT_REACHED if stock is short, HOLD_NOT_FOUND if the order is paid, and others | {Unavailable} |
+   * {OutcomeUnknown}, or the signal's reason.
+   */
+  async holdCart(cart: Cart, options: WriteOptions = {}): Promise<BatchDone> {
+    return this.batch(cartOperations(cart), options);
   }
 
   /**

@@ -48,6 +48,7 @@ export type {
 export type { Usage } from "./billing/usage.ts";
 export { escapeGlob, RaftallyClient } from "./client.ts";
 export { distrust } from "./connection/attempt.ts";
+export type { Cart } from "./counters/cart.ts";
 export type {
   Combined,
   CombinedSum,

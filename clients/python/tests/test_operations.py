@@ -42,6 +42,17 @@ def test_holds_and_batches(client: Client, name: str) -> None:
     assert client.sum(prefix=name)["sum"] == 6
 
 
+def test_a_cart(client: Client, name: str) -> None:
+    pears, plums = f"{name}:pears", f"{name}:plums"
+    for key in (pears, plums):
+        client.set(key, 5)
+    client.hold_cart("order-1", {pears: 2}, "15m")
+    client.hold_cart("order-1", {pears: 0, plums: 4}, timedelta(minutes=15))
+    with pytest.raises(Refused):
+        client.hold_cart("order-1", {pears: 6, plums: 1}, "15m")
+    assert [client.holds(key)["value"] for key in (pears, plums)] == [5, 1]
+
+
 def test_text_stays_text(client: Client, name: str) -> None:
     keys = [f"{name}+ &{end}" for end in ("/../x", "?a=1#b", "%2F{}", "é😀")]
     for key in keys:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import uuid
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, cast, overload
 
 from typing_extensions import TypedDict, Unpack
@@ -156,6 +157,25 @@ class Operations:
     ) -> Steps[t.BatchDone]:
         """Applies up to 1,000 operations atomically."""
         return self._call(t.BatchDone, "POST", "/v1/batch", {"operations": operations, **options})
+
+    @operation
+    def hold_cart(
+        self,
+        event: str,
+        items: Mapping[str, int],
+        hold: str | timedelta | datetime,
+        **options: Unpack[t.WriteOptions],
+    ) -> Steps[t.BatchDone]:
+        """Holds the quantities of a new or edited cart in one batch. A removed product needs the quantity 0."""
+        if any(quantity < 0 for quantity in items.values()):
+            raise ValueError("a quantity must not be negative")
+        releases = [{"op": "release", "key": key, "event": event} for key in items]
+        holds = [
+            {"key": key, "by": -quantity, "min": 0, "event": event, "hold": hold}
+            for key, quantity in items.items()
+            if quantity > 0
+        ]
+        return self._call(t.BatchDone, "POST", "/v1/batch", {"operations": [*releases, *holds], **options})
 
     @operation
     def counters(self, **options: Unpack[t.ListCountersOptions]) -> Steps[t.Page]:

@@ -1068,6 +1068,10 @@ class SubjectLimit(TypedDict):
     """Absent if the subject has no override"""
     fromPlan: NotRequired[SubjectLimitFromPlan]
     """The fields of the subject's plan, and the anchor and zone that were set with a plan. The override beats them. Absent if there are none"""
+    granted: NotRequired[int]
+    """The part of `used` that grants have paid for. Absent if it is 0"""
+    overage: NotRequired[int]
+    """The part of `used` beyond the limit and the grants. Absent if it is 0"""
     grants: list[Grant]
     """The live grants, in the order in which they are spent"""
 

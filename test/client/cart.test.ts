@@ -1,0 +1,34 @@
+import { expect, it } from "vitest";
+import { memoryCluster } from "./memory-cluster.ts";
+
+async function openShop() {
+  const { client, service } = memoryCluster();
+  for (const key of ["pears", "plums"]) await client.set(key, 5);
+  const hold = (items: Record<string, number>) =>
+    client.holdCart({ event: "order-1", items, hold: "15m" }).then(
+      () => "held",
+      (error) => error.code,
+    );
+  const stock = () =>
+    Promise.all(["pears", "plums"].map(async (key) => Number((await client.get(key))?.value)));
+  return { client, service, hold, stock };
+}
+
+it("adds, changes and removes lines, and keeps the old cart if the new one does not fit", async () => {
+  const { hold, stock } = await openShop();
+  expect([await hold({ pears: 2 }), await stock()]).toEqual(["held", [3, 5]]);
+  expect([await hold({ pears: 5, plums: 1 }), await stock()]).toEqual(["held", [0, 4]]);
+  expect([await hold({ pears: 1, plums: 6 }), await stock()]).toEqual(["LIMIT_REACHED", [0, 4]]);
+  expect([await hold({ pears: -1 }), await stock()]).toEqual(["INVALID_BODY", [0, 4]]);
+  expect([await hold({ pears: 0, plums: 1 }), await stock()]).toEqual(["held", [5, 4]]);
+  expect([await hold({ plums: 0 }), await stock()]).toEqual(["held", [5, 5]]);
+});
+
+it("holds an expired cart again, and refuses a paid one", async () => {
+  const { client, service, hold, stock } = await openShop();
+  await hold({ pears: 2 });
+  service.time += 3_600_000;
+  expect([await hold({ pears: 3 }), await stock()]).toEqual(["held", [2, 5]]);
+  await client.increment("pears", { by: -3, event: "order-1" });
+  expect([await hold({ pears: 1, plums: 1 }), await stock()]).toEqual(["HOLD_NOT_FOUND", [2, 5]]);
+});
