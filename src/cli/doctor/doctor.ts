@@ -42,6 +42,8 @@ function examineCluster(nodes: readonly NodePoll[], urls: readonly string[]): Ex
   }
   const isHidden = nodes.some(({ status }) => status?.state === "running" && status.digest === undefined);
   const seen = [summary(nodes), ...describeUrlProblems(nodes), ...(isHidden ? [DIGESTS_HIDDEN] : [])];
+  if (nodes.some(({ status, hasBackupSchedule }) => status?.role === "leader" && hasBackupSchedule === false))
+    seen.push("No backups are scheduled. To schedule them, run raftally backup --every as a service.");
   return { findings: judgeCluster(nodes, urls), seen, unchecked: [] };
 }
 

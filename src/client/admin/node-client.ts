@@ -56,12 +56,15 @@ export class NodeClient {
   readonly #token: string | undefined;
   readonly #node: string | undefined;
   readonly #fetch: typeof fetch;
+  /** `url`, or its https: form once the node has redirected to that. */
+  #base: string;
 
   /** @param url - the node's base URL, without a trailing slash. */
   constructor(url: string, { token, node, fetch: send }: NodeClientOptions = {}) {
     this.#fetch = (input, init) => (send ?? fetch)(input, init);
     this.#node = node;
     this.url = url;
+    this.#base = url;
     this.#token = token;
   }
 
@@ -138,7 +141,7 @@ export class NodeClient {
   ): AsyncGenerator<NodePicture, void, void> {
     const token = this.#token === undefined ? {} : { token: this.#token };
     const client = new RaftallyClient({
-      urls: [this.url],
+      urls: [this.#base],
       timeoutMs,
       discoverMs: 0,
       fetch: this.#fetch,
@@ -175,13 +178,23 @@ export class NodeClient {
       options.signal && timeout
         ? AbortSignal.any([options.signal, timeout])
         : (options.signal ?? timeout ?? null);
+    const send = (base: string): Promise<Response> =>
+      this.#fetch(base + path, { headers: this.#authorization(), redirect: "manual", signal, ...init });
     try {
-      return await this.#fetch(this.url + path, {
-        headers: this.#authorization(),
-        redirect: "error",
-        signal,
-        ...init,
-      });
+      let response = await send(this.#base);
+      // A node with --tls-only redirects to the same port. Any other redirect would reach another node.
+      const secure = this.url.replace(/^http:/, "https:");
+      if (
+        this.#base !== secure &&
+        response.headers.get("location")?.startsWith(`${new URL(secure).origin}/`)
+      ) {
+        await response.body?.cancel();
+        response = await send(secure);
+        this.#base = secure;
+      }
+      if (response.type !== "opaqueredirect" && !response.headers.has("location")) return response;
+      await response.body?.cancel();
+      throw new Error("unexpected redirect");
     } catch (error) {
       throw new NoResponse(this.url, error);
     }

@@ -48,6 +48,8 @@ export interface NodePoll {
   readonly statePages?: StatePages;
   /** The remaining validity of the node's TLS certificate, in ms. Undefined if it has no certificate. */
   readonly certificateMs: number | undefined;
+  /** Missing if the metrics could not be read. */
+  readonly hasBackupSchedule?: boolean;
   /** Missing if the node has no memory limit. */
   readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
   /** The tokens that have recently sent the most new idempotency keys to the node. */
@@ -273,7 +275,10 @@ export async function failingChecks(
     : [`/readyz answers ${response.status}`];
 }
 
-type Measured = Pick<NodePoll, "diskSpace" | "statePages" | "certificateMs" | "memory" | "recentKeys">;
+type Measured = Pick<
+  NodePoll,
+  "diskSpace" | "statePages" | "certificateMs" | "memory" | "recentKeys" | "hasBackupSchedule"
+>;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
 /** Reads the disk space, the memory, the certificate's expiry and the counts of idempotency keys from the node's metrics. */
@@ -293,6 +298,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   return {
     ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
+    hasBackupSchedule: !Number.isNaN(value("backup_due_timestamp_seconds")),
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace:
       Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes, ...reserve },

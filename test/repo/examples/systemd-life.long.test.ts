@@ -11,6 +11,7 @@ import { parseEnv } from "node:util";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { freePortRange, PEER_PORT_OFFSET, type Running } from "../../../chaos/index.ts";
 import { run, start } from "../../cli/processes.ts";
+import { Authority } from "../../support/certificates.ts";
 import { blocksOf, ROOT } from "../docs/blocks.ts";
 import { expectRotation } from "./rotation.ts";
 
@@ -19,6 +20,7 @@ const SETTINGS = readFileSync(join(ROOT, "examples/systemd/raftally.env"), "utf8
 /** Machine N has the address 10.0.0.N in the manual. */
 const INITIAL: readonly number[] = [1, 2, 3];
 const REPLACEMENT = 6;
+const AUTHORITY = new Authority();
 
 let directory = "";
 let port = 0;
@@ -56,6 +58,9 @@ async function install(machine: number, page: string, settings: string): Promise
   writeFileSync(join(home(machine), "secret"), "the first secret of the cluster\n");
   const lines = blocksOf(page).flatMap(({ text }) => text.split("\n"));
   shell(lines.filter((line) => /^install .*-g raftally .*\/etc\/raftally/.test(line)).join("\n"), machine);
+  const { cert, key } = AUTHORITY.issue();
+  for (const [name, text] of Object.entries({ "n1.pem": cert, "n1.key": key, "ca.pem": AUTHORITY.cert }))
+    writeFileSync(join(home(machine), "etc", name), text);
   const variables = parseEnv(localize(settings, machine)) as Record<string, string>;
   const env = { ...variables, RAFTALLY_DATA: join(home(machine), "data"), RAFTALLY_LISTEN_REDIS: "off" };
   const node = start(["serve"], { env });
@@ -63,14 +68,14 @@ async function install(machine: number, page: string, settings: string): Promise
   return node;
 }
 
-function installCluster(): Promise<readonly Running[]> {
+function installCluster(changes = ""): Promise<readonly Running[]> {
   return Promise.all(
     INITIAL.map((machine) => {
       const settings = SETTINGS.replace("RAFTALLY_ID=n1", `RAFTALLY_ID=n${machine}`).replace(
         /^(RAFTALLY_LISTEN\w*)=10\.0\.0\.1/gm,
         `$1=10.0.0.${machine}`,
       );
-      return install(machine, "docs/operations/install.md", settings);
+      return install(machine, "docs/operations/install.md", settings + changes);
     }),
   );
 }
@@ -106,4 +111,24 @@ it("replaces a failed machine with the settings that members.md shows", { timeou
   expect(out.match(/^n\d(?= +voter.* yes )/gm)).toEqual(["n1", "n3", "n6"]);
   expect(out).not.toContain("n2");
   expect((await run(["get", "visits", "--url", url(REPLACEMENT)])).out).toBe("1\n");
+});
+
+it("starts with TLS, tokens and scheduled backups, without a restart", { timeout: PATIENT_MS }, async () => {
+  const changes = blocksOf("docs/operations/install.md").find(({ language }) => language === "ini")?.text;
+  await installCluster(changes);
+  const settings = parseEnv(localize(SETTINGS + changes, 1)) as Record<string, string>;
+  const env = { ...settings, RAFTALLY_URL: url(1).replace("http:", "https:") };
+  for (const line of ["access require", "token create shop --may read,count,limit"])
+    expect(await run(line.split(" "), { env })).toMatchObject({ exitCode: 0 });
+  const before = await run(["doctor", "--url", url(1)], { env });
+  expect(before.out).toMatch(/^Asked 3 nodes[^]*No backups are scheduled/);
+  expect(before.out).not.toMatch(/does not (?:answer|respond)|silent/);
+
+  const unit = readFileSync(join(ROOT, "examples/systemd/raftally-backup.service"), "utf8");
+  const line = /^ExecStart=\S+ (.*)/m.exec(unit)?.[1] ?? "";
+  const local = line.replace("/var/lib", directory).replace(/\$\{(\w+)\}/, (_, name) => settings[name] ?? "");
+  start(local.split(" "), { env: settings });
+  const isScheduled = async () =>
+    /^Asked 3 nodes(?![^]*No backups)/.test((await run(["doctor"], { env })).out);
+  await expect.poll(isScheduled, { timeout: PATIENT_MS }).toBe(true);
 });
