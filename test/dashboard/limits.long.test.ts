@@ -38,7 +38,7 @@ function readRows(page: Page, card: string): Promise<string[][]> {
 }
 
 async function expectUsage(page: Page, text: string): Promise<void> {
-  await expect.poll(() => page.locator(".limits-used").allTextContents(), WAIT).toEqual([text]);
+  await expect.poll(() => page.locator(".limits-used").allTextContents(), WAIT).toEqual([`${text} used`]);
 }
 
 async function confirm(page: Page, action: string): Promise<void> {

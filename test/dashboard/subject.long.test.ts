@@ -53,7 +53,13 @@ it("shows why acme was blocked six minutes ago, and what is on its invoice", SLO
     ".limits-subject h3",
     [/^api.*policy$/, /^jobs.*override$/, /^tokens.*plan$/].map((one) => expect.stringMatching(one)),
   );
-  await expectTexts(page, ".limits-used", ["0 of 60", "2 of 5", "52,600 of 50,000"]);
+  await expectTexts(page, ".limits-left", ["60 left", "3 left", "2,400 left"]);
+  await expectTexts(page, ".limits-used", [
+    "0 of 60 used",
+    "2 of 5 used",
+    "50,000 of 50,000 allowance used",
+    "2,600 of 5,000 credit used",
+  ]);
   await expectRows(page, "Periods", [
     ["2030-03", "running", "52,600", "50,000", "50,000", "2,600", "0", ANY],
     ["2030-02", "closed", "10,500", "10,000", "10,000", "0", "500", ANY],
@@ -104,11 +110,11 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
   await page.getByRole("button", { name: "Change plan…" }).click();
   await page.getByLabel("Plan", { exact: true }).selectOption({ label: "team · tokens 200,000" });
   await page.getByRole("dialog").getByRole("button", { name: "Change" }).click();
-  await page.getByText("52,600 of 200,000").waitFor();
+  await page.getByText("of 200,000 allowance used").waitFor();
   await expectRows(
     page,
     "Grants",
-    ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY]),
+    ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY, "Void…"]),
   );
 
   await client.limit({ policy: "jobs", subject: "acme", cost: 4 });
@@ -121,7 +127,7 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
   expect(await page.locator("#subject-overview button").count()).toBe(0);
 });
 
-it("grants once if the dialog is opened again after a lost response", SLOW, async (context) => {
+it("grants once if the page is reloaded after a lost response", SLOW, async (context) => {
   await stage.begin(context);
   const { node, client } = await startCustomer();
   const { page } = await stage.open(`${node.url}/subjects?name=globex`);
@@ -135,13 +141,66 @@ it("grants once if the dialog is opened again after a lost response", SLOW, asyn
   await page.route("**/grants/*", (route) => (isLost ? route.fetch() : route.continue()));
   await grant();
   await expect.poll(countGrants, WAIT).toBe(1);
-  await page.getByRole("button", { name: "Cancel" }).click();
+  await page.reload();
   isLost = false;
   for (const expected of [1, 2]) {
     await grant();
     await page.getByRole("dialog").waitFor({ state: "detached" });
     expect(await countGrants()).toBe(expected);
   }
+});
+
+it("leads support staff from the list of subjects to voiding a mistyped grant", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  await client.subjects.update("globex", { plan: "team" });
+  await client.usage.record({ policy: "tokens", subject: "acme", event: "over", by: 2_500 });
+  const { token } = await client.createToken("support", { customers: [""] });
+  await client.setAccess({});
+  const { page, complaints } = await stage.open(node.url);
+  await page.getByLabel("Token", { exact: true }).fill(token);
+  await page.keyboard.press("Enter");
+  await page.getByRole("table", { name: "Notices" }).getByText("credit is used up").waitFor();
+  await page.getByLabel("Plan", { exact: true }).selectOption("pro");
+  await expectRows(page, "Subjects", [
+    ["acme", "pro", expect.stringContaining("tokens: 0 left"), "by tokens"],
+  ]);
+  expect(await violations(page)).toEqual([]);
+
+  await page.getByRole("table", { name: "Subjects" }).getByRole("link", { name: "acme" }).click();
+  await page.getByRole("button", { name: "Grant credit…" }).click();
+  await page.getByLabel("Amount").fill("5,000,000");
+  await expectTexts(page, "dialog dd", ["0", "100", "4,999,900"]);
+  await page.keyboard.press("Enter");
+  await page.locator(".limits-left", { hasText: "4,999,900 left" }).waitFor();
+  await page.getByRole("button", { name: "Void…" }).click();
+  await expectTexts(page, "dialog dd", ["5,000,000", "100", "4,999,900"]);
+  await page.getByRole("dialog").getByRole("button", { name: "Void" }).click();
+  await expectTexts(page, ".limits-left", [ANY, ANY, "0 left"]);
+  expect(await client.grants.list("tokens", "acme")).toContainEqual(
+    expect.objectContaining({ state: "voided", used: 100n }),
+  );
+  expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+});
+
+it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  await client.set("pears", 5);
+  await client.holdCart({ event: "order-1", items: { pears: 2 }, hold: "1h" });
+  await client.webhooks.add(`${node.url}/no-receiver`);
+  const { page } = await stage.open(`${node.url}/counters?key=pears`);
+  await page.getByRole("button", { name: "Release…" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Release" }).click();
+  await page.getByText("This counter has no holds").waitFor();
+  expect(await client.get("pears")).toMatchObject({ value: 5n });
+  await page.getByRole("link", { name: "Limits" }).click();
+  await page.getByRole("row", { name: "team 0 tokens: max 200,000" }).waitFor();
+  await page.getByRole("link", { name: "Operations" }).click();
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await page.getByLabel("Token", { exact: true }).fill(node.token);
+  await page.keyboard.press("Enter");
+  await expectRows(page, "Webhooks", [["default", "active", "none", "0", "–", `${node.url}/no-receiver`]]);
 });
 
 it("marks the periods around a change of anchor as ended or closed", SLOW, async (context) => {

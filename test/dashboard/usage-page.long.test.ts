@@ -57,7 +57,7 @@ async function showCredit(page: Page, client: RaftallyClient, url: string): Prom
   await client.usage.record({ policy: "tokens", subject: "globex", event: "credit", by: -500 });
   await page.goto(url + limitsAddress("tokens", "globex"));
   await page.locator(".limits-subject").getByText("10,500 left").waitFor();
-  expect(await page.locator(".limits-meter > span").getAttribute("style")).toBe("width: 0%;");
+  expect(await page.locator(".limits-parts span").getAttribute("style")).toBe("width: 0%;");
 }
 
 async function switchWithoutPolicy(page: Page, client: RaftallyClient, url: string): Promise<void> {
@@ -106,7 +106,7 @@ it("shows and changes the current period of a subject", { timeout: 300_000 }, as
   await page.unrouteAll({ behavior: "wait" });
 
   await page.locator(".one-limit").click();
-  await expectText(page.locator(".limits-used"), ["1,240 of 10,000"]);
+  await expectText(page.locator(".limits-used"), ["1,240 of 10,000 used"]);
   await page.locator(".limits-subject").getByText("4,000 held").waitFor();
   await page.locator("#policies-card td", { hasText: "3d" }).waitFor();
   await overrideBesideAnotherChange(page, client);

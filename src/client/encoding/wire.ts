@@ -1403,6 +1403,10 @@ export interface SubjectLimit {
   readonly override?: OverrideFields;
   /** The fields of the subject's plan, and the anchor and zone that were set with a plan. The override beats them. Absent if there are none */
   readonly fromPlan?: OverrideFields;
+  /** The part of `used` that grants have paid for. Absent if it is 0 */
+  readonly granted?: bigint;
+  /** The part of `used` beyond the limit and the grants. Absent if it is 0 */
+  readonly overage?: bigint;
   /** The live grants, in the order in which they are spent */
   readonly grants: readonly Grant[];
 }
@@ -1424,6 +1428,8 @@ export const SubjectLimit: Readers<SubjectLimit> = {
   enforce: boolean,
   override: optional(object(OverrideFields)),
   fromPlan: optional(object(OverrideFields)),
+  granted: optional(int64),
+  overage: optional(int64),
   grants: list(object(Grant)),
 };
 

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
-import { saveToken } from "../live/saved-token.ts";
+import { saveInTab } from "../live/tab-storage.ts";
 import { ClusterPage } from "../views/cluster.tsx";
 import { CounterPage } from "../views/counter.tsx";
 import { CountersPage } from "../views/counters.tsx";
@@ -21,7 +21,9 @@ export function App(): VNode {
   const { state, refused, statusDenied, beyondLoopback } = useAccess();
   const [isFormRequested, setFormRequested] = useState(false);
   const isSignedIn = state === "signedIn";
-  const readsCounters = (usePermissions()?.prefixes("read").length ?? 0) > 0;
+  const permissions = usePermissions();
+  const readsCounters = (permissions?.prefixes("read").length ?? 0) > 0;
+  const isSupport = isSignedIn && permissions?.helpsOnlyCustomers === true;
   const seesNodes = useCluster(({ nodes }) => !statusDenied || nodes.some(({ fresh }) => fresh));
   const showsNothing = !seesNodes && !readsCounters;
   const showsForm = !isSignedIn && (refused || isFormRequested);
@@ -31,6 +33,10 @@ export function App(): VNode {
   useLayoutEffect(() => {
     if (hasNoClusterView && readsCounters) navigate("/counters", { replace: true });
   }, [hasNoClusterView, readsCounters]);
+  // This runs only at the sign-in, so that the Cluster view stays available.
+  useLayoutEffect(() => {
+    if (isSupport && route.view === "cluster") navigate("/subjects", { replace: true });
+  }, [isSupport]);
   useLayoutEffect(() => {
     document.title = pageTitle(route);
   }, [route]);
@@ -66,7 +72,7 @@ export function App(): VNode {
 
 /** Reloads the page, so that no data that was read with the token stays. */
 function signOut(): void {
-  saveToken(undefined);
+  saveInTab("token", undefined);
   location.reload();
 }
 

@@ -16,6 +16,8 @@ export interface Permissions {
   readonly managesTokens: boolean;
   /** Whether the page may see any policy or subject. */
   readonly seesLimits: boolean;
+  /** Whether the page has the `customers` permission, and at most `read` beside it. */
+  readonly helpsOnlyCustomers: boolean;
 }
 
 /** The permissions that include each permission. */
@@ -44,6 +46,9 @@ export function usePermissions(): Permissions | undefined {
       isOperator: prefixes("operate").length > 0,
       managesTokens: caller.operator,
       seesLimits: prefixes("read").length + prefixes("customers").length > 0,
+      helpsOnlyCustomers:
+        prefixes("customers").length > 0 &&
+        (["increment", "limit", "policies", "operate"] as const).every((name) => prefixes(name).length === 0),
     };
   }, [caller]);
 }

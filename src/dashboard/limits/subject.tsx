@@ -1,17 +1,16 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { formatTimeSpan } from "../../base/index.ts";
-import type { Policy, SubjectUsage } from "../../client/index.ts";
+import type { Policy } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
 import { ReadStatus } from "../app/read-status.tsx";
-import { counterAddress, limitsAddress, subjectAddress } from "../app/route.ts";
+import { limitsAddress, subjectAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { useShortcuts } from "../app/shortcuts.tsx";
-import { formatTimestamp } from "../counters/change.ts";
-import { formatInteger, formatSubject } from "../format.ts";
+import { formatSubject } from "../format.ts";
 import { Field, readField } from "../operations/field.tsx";
 import { type SubjectChange, SubjectDialog, type Target } from "./subject-dialog.tsx";
+import { Usage } from "./usage.tsx";
 import { useLimits } from "./use-limits.ts";
 
 interface SubjectProps {
@@ -113,53 +112,4 @@ export function keyPrefix({ policy, subject }: Omit<Target, "rule">): string {
   const hex = (character: string): string =>
     character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");
   return `${policy}:${subject.replace(/[:%\p{Cc}]/gu, (character) => `%${hex(character)}`)}:`;
-}
-
-export function Usage(usage: SubjectUsage): VNode {
-  const { used, held = 0n, limit, remaining, resetAfterMs, enforce, override, fromPlan, key } = usage;
-  // After a credit, `used` is negative, and more than the limit can remain.
-  const taken = Math.max(0, Number(used + held));
-  const share = remaining === 0n ? 1 : taken / (taken + Number(remaining));
-  const heldShare = used > 0n ? Number(held) / Number(used + held) : 1;
-  const characters = Math.max(formatInteger(used).length, formatInteger(limit).length);
-  const readsCounter = usePermissions()?.may("read", key ?? "") === true;
-  return (
-    <>
-      <p class="limits-used" style={{ "--characters": String(characters) }}>
-        {formatInteger(used)} of {formatInteger(limit)}
-      </p>
-      <div class="limits-meter" data-full={remaining === 0n}>
-        <span style={{ width: `${100 * share}%` }}>
-          {held > 0n && <span class="limits-held" style={{ width: `${100 * heldShare}%` }} />}
-        </span>
-      </div>
-      <p class="one-facts">
-        {held !== 0n && <span>{formatInteger(held)} held</span>}
-        <span>
-          {formatInteger(remaining)} left
-          {remaining > 0n && remaining > limit - used - held && ", with credit or overage"}
-        </span>
-        {used + held > 0n && usage.windowMs !== undefined && typeof resetAfterMs === "number" && (
-          <span>resets in {formatTimeSpan(resetAfterMs)}</span>
-        )}
-        {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}
-        {fromPlan !== undefined && <span class="tag">plan</span>}
-        {override !== undefined && (
-          <span class="tag" data-tone="busy">
-            override
-          </span>
-        )}
-        {usage.blockedUntil !== undefined && (
-          <span class="tag" data-tone="warn">
-            blocked until {formatTimestamp(usage.blockedUntil)}
-          </span>
-        )}
-        {!enforce && (
-          <span class="tag" data-tone="warn">
-            not enforced
-          </span>
-        )}
-      </p>
-    </>
-  );
 }

@@ -4,7 +4,7 @@ import { BEARER_TOKEN } from "../../base/index.ts";
 import { sleep } from "../../client/doctor/index.ts";
 import { Refused, type Rights } from "../../client/index.ts";
 import type { ControlAddress } from "../chaos/control.ts";
-import { loadToken, saveToken } from "./saved-token.ts";
+import { loadFromTab, saveInTab } from "./tab-storage.ts";
 
 export interface AccessView {
   /** Undefined until a node has responded. `open` means that anyone may change the cluster without a token. */
@@ -53,7 +53,7 @@ export class Access {
   readonly #urls: () => readonly string[];
   readonly #send: typeof fetch;
   readonly #listeners = new Set<(view: AccessView) => void>();
-  #token: string | undefined = loadToken();
+  #token: string | undefined = loadFromTab("token");
   #checking = false;
   #waiting: (() => void)[] = [];
   #view: AccessView = {
@@ -170,7 +170,7 @@ export class Access {
 
   #setToken(token: string | undefined): void {
     this.#token = token;
-    saveToken(token);
+    saveInTab("token", token);
   }
 
   #becomeAnonymous(change: Partial<AccessView>): Promise<void> {

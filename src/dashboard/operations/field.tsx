@@ -1,5 +1,5 @@
 import type { ComponentProps, VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 
 type FieldProps = Pick<
   ComponentProps<"input">,
@@ -43,18 +43,24 @@ export function Field({ label, name, hint, type, list, ...rest }: FieldProps): V
 interface SelectProps extends Pick<FieldProps, "label" | "name"> {
   readonly initial: string;
   readonly options: readonly (readonly [value: string, text: string])[];
+  /** With this function, the field follows later changes of `initial`. */
+  readonly onInput?: (event: { readonly currentTarget: { readonly value: string } }) => void;
 }
 
-export function Select({ label, name, initial, options }: SelectProps): VNode {
+export function Select({ label, name, initial, options, onInput }: SelectProps): VNode {
   const [value, setValue] = useState(initial);
   const id = `field-${name}`;
+  useLayoutEffect(() => setValue(initial), [onInput && initial]);
   return (
     <div class="ops-field">
       <label for={id}>{label}</label>
       <select
         class="field"
         {...{ id, name, value }}
-        onChange={(event) => setValue(event.currentTarget.value)}
+        onChange={(event) => {
+          setValue(event.currentTarget.value);
+          onInput?.(event);
+        }}
       >
         {options.map(([option, text]) => (
           <option key={option} value={option}>

@@ -9,7 +9,9 @@ export interface RequestCallbacks {
   readonly onClose: () => void;
 }
 
-interface RequestFormProps extends RequestCallbacks {
+interface RequestFormProps
+  extends Pick<RequestCallbacks, "onClose">,
+    Partial<Pick<RequestCallbacks, "onSettled">> {
   readonly send: (fields: FormData) => Promise<void>;
   readonly action: string;
   readonly tone: "primary" | "danger";
@@ -42,7 +44,7 @@ export function RequestForm({
       setProblem(error instanceof OutcomeUnknown ? ifUnknown : visible(message));
       setBusy(false);
     }
-    onSettled();
+    onSettled?.();
   };
   return (
     <form onSubmit={submit}>

@@ -8,9 +8,10 @@ import { Link } from "../app/router.tsx";
 import { formatTimestamp } from "../counters/change.ts";
 import type { Read } from "../counters/use-read.ts";
 import { formatSubject } from "../format.ts";
-import { keyPrefix, Usage } from "../limits/subject.tsx";
-import { randomKey } from "../live/writer.ts";
-import { GrantDialog, PlanDialog } from "./dialogs.tsx";
+import { keyPrefix } from "../limits/subject.tsx";
+import { Usage } from "../limits/usage.tsx";
+import { GrantDialog } from "./grant-dialogs.tsx";
+import { PlanDialog } from "./plan-dialog.tsx";
 
 interface OverviewProps extends Read<Subject> {
   readonly name: string;
@@ -21,16 +22,9 @@ export function Overview({ name, data, error, onSettled }: OverviewProps): VNode
   const permissions = usePermissions();
   const [dialog, setDialog] = useState<"plan" | "grant">();
   const [outcome, onDone] = useState<string>();
-  // The ID stays until a grant is confirmed, so that a retry grants once even in a reopened dialog.
-  const [grantId, setGrantId] = useState(randomKey);
-  const onGranted = (text: string): void => {
-    onDone(text);
-    setGrantId(randomKey);
-  };
-  const grant = { id: `dashboard-${grantId.slice(0, 12)}`, onDone: onGranted };
   const { plan, next, anchor, zone, limits } = data ?? {};
   const changeable = limits?.filter((limit) => permissions?.may("customers", keyPrefix(limit))) ?? [];
-  const quotas = changeable.filter(({ per }) => per).map(({ policy }) => policy);
+  const quotas = changeable.filter(({ per }) => per);
   const seesAll = permissions?.may("read", "") || permissions?.may("customers", "");
   const noPlan = seesAll ? "No plan" : "No plan that you may see";
   const callbacks = { onDone, onSettled, onClose: () => setDialog(undefined) };
@@ -70,7 +64,7 @@ export function Overview({ name, data, error, onSettled }: OverviewProps): VNode
         ))}
       </div>
       {data && dialog === "plan" && <PlanDialog of={data} {...callbacks} />}
-      {data && dialog === "grant" && <GrantDialog of={data} policies={quotas} {...callbacks} {...grant} />}
+      {data && dialog === "grant" && <GrantDialog subject={name} quotas={quotas} {...callbacks} />}
     </section>
   );
 }

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { PAGE_MAX, visible } from "../../base/index.ts";
-import type { PeriodUnit, SubjectLimit, UsageRow } from "../../client/index.ts";
+import type { Grant, PeriodUnit, SubjectLimit, UsageRow } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { CsvButton } from "../app/csv-button.tsx";
 import { usePermissions } from "../app/permissions.ts";
@@ -16,6 +16,7 @@ import { formatInteger } from "../format.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Breakdown } from "./breakdown.tsx";
+import { VoidDialog } from "./grant-dialogs.tsx";
 import { readStatementLines } from "./statement-csv.ts";
 
 /** The numbers of past periods that the card offers. The largest fits one page. */
@@ -23,15 +24,25 @@ const RANGES = [12, 60, 600];
 
 type QuotaProps = { readonly limit: SubjectLimit };
 
-export function QuotaCard({ limit }: QuotaProps): VNode {
+export function QuotaCard({ limit, onSettled }: QuotaProps & { readonly onSettled: () => void }): VNode {
   const { policy, subject } = limit;
-  const mayRead = usePermissions()?.may("read", keyPrefix(limit));
+  const permissions = usePermissions();
+  const mayRead = permissions?.may("read", keyPrefix(limit));
+  const [voiding, setVoiding] = useState<string>();
   const [grants, refresh] = useLimits(
     policy,
     (client, options) => client.grants.list(policy, subject, options),
     SLOW_POLL_MS,
   );
-  useLayoutEffect(refresh, [limit.grants.length]);
+  useLayoutEffect(refresh, [limit.grants.length, voiding]);
+  // The subject is polled more often than its list of grants.
+  const shown = [...limit.grants, ...(grants.data ?? [])].find(({ id }) => id === voiding);
+  const voidButton = ({ id, state }: Grant) =>
+    state === "live" && (
+      <button class="button small" type="button" aria-haspopup="dialog" onClick={() => setVoiding(id)}>
+        Void…
+      </button>
+    );
   const rows = grants.data?.toSorted((a, b) => b.grantedAt.localeCompare(a.grantedAt)) ?? [];
   return (
     <Card name={`quota-${policy}`} title={`Usage of ${policy}`}>
@@ -52,8 +63,12 @@ export function QuotaCard({ limit }: QuotaProps): VNode {
           Left: ({ remaining }) => formatInteger(remaining),
           Granted: ({ grantedAt }) => formatTimestamp(grantedAt),
           Expires: ({ expiresAt }) => (expiresAt ? formatTimestamp(expiresAt) : "never"),
+          ...(permissions?.may("customers", keyPrefix(limit)) && { Action: voidButton }),
         }}
       />
+      {shown && (
+        <VoidDialog limit={limit} grant={shown} onSettled={onSettled} onClose={() => setVoiding(undefined)} />
+      )}
     </Card>
   );
 }

@@ -4,45 +4,56 @@ import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { subjectAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
-import { SubjectName } from "../limits/refused.tsx";
 import { useLimits } from "../limits/use-limits.ts";
-import { Field } from "../operations/field.tsx";
+import { Field, Select } from "../operations/field.tsx";
+import { findSubjects, SubjectList } from "./list.tsx";
 
 /** A search is a scan, so it waits for a pause in the typing. */
 const PAUSE_MS = 250;
 
-export function SearchCard({ search }: { readonly search: string }): VNode {
+export function SearchCard({ search, plan }: { readonly search: string; readonly plan: string }): VNode {
   const root = useRef<HTMLElement>(null);
   const [typed, setTyped] = useState(search);
   useLayoutEffect(() => root.current?.querySelector("input")?.focus(), []);
   useLayoutEffect(() => setTyped(search), [search]);
+  const show = (chosen: string): void =>
+    navigate(`/subjects?${new URLSearchParams({ search: typed, ...(chosen && { plan: chosen }) })}`, {
+      replace: true,
+    });
   useLayoutEffect(() => {
-    const show = (): void =>
-      navigate(`/subjects?${new URLSearchParams({ search: typed })}`, { replace: true });
-    const timer = typed === search ? undefined : setTimeout(show, PAUSE_MS);
+    const timer = typed === search ? undefined : setTimeout(() => show(plan), PAUSE_MS);
     return () => clearTimeout(timer);
-  }, [typed]);
+  }, [typed, plan]);
   const name = search.trim();
-  const [found] = useLimits(name, (client, options) => client.subjects.search(name, options), null);
+  const [found] = useLimits(
+    `${plan}:${name}`,
+    (client, options) => findSubjects(client, { text: name, plan }, options),
+    null,
+  );
+  const [plans] = useLimits("plans", (client, options) => client.plans.list(options), null);
+  const planNames = new Set(["", ...(plans.data ?? []).map((one) => one.name), plan]);
   const { subjects, more } = found.data ?? {};
   return (
     <Card name="search" title="Find a subject">
-      <search ref={root}>
+      <search ref={root} class="subject-search">
         <Field
           label="Any part of its name"
           name="search"
           value={typed}
           onInput={(event) => setTyped(event.currentTarget.value)}
         />
+        {planNames.size > 1 && (
+          <Select
+            label="Plan"
+            name="plan"
+            initial={plan}
+            options={[...planNames].map((one) => [one, one || "any"])}
+            onInput={(event) => show(event.currentTarget.value)}
+          />
+        )}
       </search>
       <ReadStatus {...found} />
-      <ul class="subject-list mono">
-        {subjects?.map((one, at) => (
-          <li key={at}>
-            <SubjectName {...one} />
-          </li>
-        ))}
-      </ul>
+      <SubjectList subjects={subjects ?? []} />
       <p class="faint small" role="status">
         {more
           ? "More subjects may match. Type more of the name, from its beginning. "

@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
+import { PlansCard } from "../limits/plans.tsx";
 import { PoliciesCard } from "../limits/policies.tsx";
 import { RefusedCard } from "../limits/refused.tsx";
 import { SubjectCard } from "../limits/subject.tsx";
@@ -40,6 +41,7 @@ function Limits({ query, seesAll }: { readonly query: URLSearchParams; readonly 
       {hasSubjects && <SubjectCard policies={policies.data ?? []} policy={policy} subject={subject} />}
       {hasSubjects && <RefusedCard activity={activity} policy={policy} />}
       <PoliciesCard policies={policies} activity={activity.data} seesAll={seesAll} />
+      {hasSubjects && <PlansCard />}
     </>
   );
 }

@@ -7,6 +7,7 @@ import { useExamination } from "../operations/examine.ts";
 import { FindingsCard } from "../operations/findings.tsx";
 import { RefusalsCard } from "../operations/refusals.tsx";
 import { TokensCard } from "../operations/tokens.tsx";
+import { WebhooksCard } from "../operations/webhooks.tsx";
 
 export function OperationsPage(): VNode {
   const permissions = usePermissions();
@@ -45,6 +46,7 @@ function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): 
           </p>
         </Card>
       )}
+      {managesTokens && <WebhooksCard />}
       <RefusalsCard examination={examination} />
     </>
   );

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useLimits } from "../limits/use-limits.ts";
+import { NoticesCard } from "../subjects/notices.tsx";
 import { Overview } from "../subjects/overview.tsx";
 import { QuotaCard } from "../subjects/quota.tsx";
 import { RefusalsCard } from "../subjects/refusals.tsx";
@@ -9,7 +10,13 @@ import { SearchCard } from "../subjects/search.tsx";
 
 export function SubjectsPage({ query }: { readonly query: URLSearchParams }): VNode {
   const name = query.get("name");
-  return name ? <SubjectPage key={name} name={name} /> : <SearchCard search={query.get("search") ?? ""} />;
+  if (name) return <SubjectPage key={name} name={name} />;
+  return (
+    <>
+      <SearchCard search={query.get("search") ?? ""} plan={query.get("plan") ?? ""} />
+      <NoticesCard />
+    </>
+  );
 }
 
 function SubjectPage({ name }: { readonly name: string }): VNode {
@@ -18,7 +25,9 @@ function SubjectPage({ name }: { readonly name: string }): VNode {
     <>
       <Overview name={name} {...read} onSettled={refresh} />
       <RefusalsCard subject={name} />
-      {read.data?.limits.map((limit) => limit.per && <QuotaCard key={limit.policy} limit={limit} />)}
+      {read.data?.limits.map(
+        (limit) => limit.per && <QuotaCard key={limit.policy} limit={limit} onSettled={refresh} />,
+      )}
     </>
   );
 }

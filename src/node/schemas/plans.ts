@@ -34,6 +34,8 @@ const subjectLimit = z.object({
   per: z.string().describe("As in the policy").optional(),
   window: z.string().describe("`windowMs` as a duration, unless `per` is set").optional(),
   ...LIMIT_SCHEMAS.SubjectUsage.shape,
+  granted: int64.describe("The part of `used` that grants have paid for. Absent if it is 0").optional(),
+  overage: int64.describe("The part of `used` beyond the limit and the grants. Absent if it is 0").optional(),
   grants: z.array(grant).describe("The live grants, in the order in which they are spent"),
 });
 

@@ -11,6 +11,7 @@ import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { describeSettings, SUBJECT_ALONE } from "../../request/rules.ts";
 import { type RouteServices, route } from "../../route.ts";
+import type { Checked } from "../../steps/check-limits.ts";
 import { LINEARIZABLE, readState } from "../../steps/read.ts";
 import { exactJson } from "../../steps/response-bodies.ts";
 import { mayInspect, RULE_ERRORS, readRules } from "../../steps/rules.ts";
@@ -46,13 +47,29 @@ function findSource({ override, planned }: SubjectRules, isBlocked: boolean): Su
   return sets(override?.settings) ? "override" : sets(planned) ? "plan" : "policy";
 }
 
+/** Splits the usage of the running period as its usage row does. */
+async function readParts(
+  { service }: RouteServices,
+  policy: Policy,
+  subject: string,
+  { verdicts: [verdict] }: Checked,
+): Promise<Pick<SubjectLimit, "granted" | "overage">> {
+  const { counter: key, resetAt: until, windowMs = 0, used } = verdict ?? {};
+  if (policy.settings.unit === undefined || key === undefined || until === undefined || !used) return {};
+  const periods = [{ subject, key, from: until - windowMs, until, used: 0n, held: 0n }];
+  const query = { kind: "periodLimits", policy, periods, ends: [until, until] } as const;
+  const [amounts] = (await readState<"periodLimits">(service, query, LINEARIZABLE)).answer.amounts;
+  return { granted: amounts?.granted || undefined, overage: amounts?.overage || undefined };
+}
+
 /** Returns nothing if the policy is hidden or was just deleted. */
 async function readLimit(
   call: Call,
   node: RouteServices,
-  { name: policy, settings, hasGrants }: Policy,
+  stored: Policy,
   subject: string,
 ): Promise<SubjectLimit[]> {
+  const { name: policy, settings, hasGrants } = stored;
   const given = { policy, subject: escapeSubject(subject) };
   const named = withNetwork(settings, given);
   if (![given, named].every((each) => mayInspect(call, `${policy}:${each.subject}:`))) return [];
@@ -67,7 +84,8 @@ async function readLimit(
     const [verdict] = checked.verdicts;
     const span = settings.unit ? { unit: settings.unit } : { windowMs: verdict?.windowMs };
     const source = findSource(rules, verdict?.capacity === 0n);
-    return [{ policy, source, ...describeSettings(span), ...usage, grants }];
+    const parts = await readParts(node, stored, named.subject, checked);
+    return [{ policy, source, ...describeSettings(span), ...usage, ...parts, grants }];
   } catch (error) {
     if (error instanceof ProblemError && error.code === "POLICY_NOT_FOUND") return [];
     throw error;

@@ -1,14 +1,11 @@
-/** The dialogs that change a subject's plan, and grant it credit. */
-
 import type { VNode } from "preact";
 import type { Subject } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { formatInteger, formatSubject } from "../format.ts";
-import { parseAmount } from "../limits/override-form.ts";
 import { useLimits } from "../limits/use-limits.ts";
 import { Dialog } from "../operations/dialog.tsx";
-import { Field, readField, Select } from "../operations/field.tsx";
+import { readField, Select } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
 
 interface DialogProps extends RequestCallbacks {
@@ -50,46 +47,6 @@ export function PlanDialog({ of: { subject, plan = "", next }, onDone, ...callba
           options={[...names].map((name) => [name, describe(name)])}
         />
         <ReadStatus {...plans} />
-      </RequestForm>
-    </Dialog>
-  );
-}
-
-export function GrantDialog(
-  props: DialogProps & { readonly policies: string[]; readonly id: string },
-): VNode {
-  const { of, policies, id, onDone, ...callbacks } = props;
-  const { writer } = useServices();
-  const send = async (fields: FormData): Promise<void> => {
-    const text = (name: string): string => readField(fields, name);
-    const settings = { amount: parseAmount("amount", text("amount")), expires: text("expires") || undefined };
-    const { changed } = await writer.client().grants.put(text("policy"), of.subject, text("grant"), settings);
-    onDone(`${changed ? "Granted" : "This ID has already granted"} ${formatInteger(settings.amount)}.`);
-  };
-  return (
-    <Dialog title={`Grant credit to ${formatSubject(of.subject)}`} onClose={callbacks.onClose}>
-      <RequestForm send={send} action="Grant" {...FORM} {...callbacks}>
-        <p>Credit pays for usage beyond the limit, starting with the running period's overage.</p>
-        <Select
-          label="Policy"
-          name="policy"
-          initial={policies[0] ?? ""}
-          options={policies.map((name) => [name, name])}
-        />
-        <Field label="Amount" name="amount" required />
-        <Field
-          label="Expires"
-          name="expires"
-          placeholder="never"
-          hint="A duration such as 90d, or a timestamp."
-        />
-        <Field
-          label="ID"
-          name="grant"
-          required
-          defaultValue={id}
-          hint="Each ID, such as a ticket's number, grants once."
-        />
       </RequestForm>
     </Dialog>
   );

@@ -1,0 +1,104 @@
+/** What a subject has left of one limit, and what it has used. */
+
+import type { VNode } from "preact";
+import { formatTimeSpan } from "../../base/index.ts";
+import type { SubjectLimit, SubjectUsage } from "../../client/index.ts";
+import { usePermissions } from "../app/permissions.ts";
+import { counterAddress } from "../app/route.ts";
+import { Link } from "../app/router.tsx";
+import { formatTimestamp } from "../counters/change.ts";
+import { formatInteger } from "../format.ts";
+
+type UsageProps = SubjectUsage & Partial<Pick<SubjectLimit, "grants" | "granted" | "overage">>;
+
+interface Part {
+  readonly name: "allowance" | "credit" | "overage";
+  readonly used: bigint;
+  readonly size: bigint;
+}
+
+const positive = (amount: bigint): bigint => (amount > 0n ? amount : 0n);
+
+/** After a refund, `used` can be negative. Without `granted` and `overage`, the allowance has all usage. */
+function splitUsage({ used, limit, grants = [], granted = 0n, overage = 0n }: UsageProps): Part[] {
+  const credit = grants.reduce((sum, { remaining }) => sum + remaining, granted);
+  const parts: Part[] = [
+    { name: "allowance", used: used - granted - overage, size: limit },
+    { name: "credit", used: granted, size: credit },
+    { name: "overage", used: overage, size: overage },
+  ];
+  const present = parts.filter((part) => part.size > 0n || part.used !== 0n);
+  return present.length > 0 ? present : parts.slice(0, 1);
+}
+
+export function UsageBar(usage: UsageProps): VNode {
+  const parts = splitUsage(usage);
+  let held = positive(usage.held ?? 0n);
+  return (
+    <div class="limits-parts" data-full={usage.remaining === 0n}>
+      {parts.map(({ name, used, size }) => {
+        const room = positive(size - positive(used));
+        const reserved = held < room ? held : room;
+        held -= reserved;
+        const width = (amount: bigint) => ({
+          width: `${size > 0n ? Math.min(100, (100 * Number(amount)) / Number(size)) : 100}%`,
+        });
+        return (
+          <div key={name} data-part={name} style={{ flexGrow: Math.max(1, Number(size)) }}>
+            <span style={width(positive(used))} />
+            {reserved > 0n && <span class="limits-held" style={width(reserved)} />}
+          </div>
+        );
+      })}
+    </div>
+  );
+}
+
+export function Usage(usage: UsageProps): VNode {
+  const { used, held = 0n, remaining, resetAfterMs, enforce, override, fromPlan, key } = usage;
+  const left = `${formatInteger(remaining)} left`;
+  const readsCounter = usePermissions()?.may("read", key ?? "") === true;
+  const parts = splitUsage(usage);
+  const describe = ({ name, size, ...part }: Part): string => {
+    if (name === "overage") return `${formatInteger(size)} overage`;
+    if (size === 0n) return `${formatInteger(part.used)} used`;
+    const label = name === "credit" || parts.length > 1 ? ` ${name}` : "";
+    return `${formatInteger(part.used)} of ${formatInteger(size)}${label} used`;
+  };
+  return (
+    <>
+      <p class="limits-left" style={{ "--characters": String(left.length) }}>
+        {left}
+      </p>
+      <UsageBar {...usage} />
+      <p class="one-facts">
+        {parts.map((part) => (
+          <span key={part.name} class="limits-used" data-part={parts.length > 1 ? part.name : undefined}>
+            {describe(part)}
+          </span>
+        ))}
+        {held !== 0n && <span>{formatInteger(held)} held</span>}
+        {used + held > 0n && usage.windowMs !== undefined && typeof resetAfterMs === "number" && (
+          <span>resets in {formatTimeSpan(resetAfterMs)}</span>
+        )}
+        {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}
+        {fromPlan !== undefined && <span class="tag">plan</span>}
+        {override !== undefined && (
+          <span class="tag" data-tone="busy">
+            override
+          </span>
+        )}
+        {usage.blockedUntil !== undefined && (
+          <span class="tag" data-tone="warn">
+            blocked until {formatTimestamp(usage.blockedUntil)}
+          </span>
+        )}
+        {!enforce && (
+          <span class="tag" data-tone="warn">
+            not enforced
+          </span>
+        )}
+      </p>
+    </>
+  );
+}

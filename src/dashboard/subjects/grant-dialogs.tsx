@@ -1,0 +1,135 @@
+/** The dialogs that grant a subject credit, and void a grant. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { visible } from "../../base/index.ts";
+import { type Grant, Refused, type SubjectLimit } from "../../client/index.ts";
+import { useServices } from "../app/services.ts";
+import { Figures } from "../counters/figures.tsx";
+import { formatInteger, formatSubject } from "../format.ts";
+import { parseAmount } from "../limits/override-form.ts";
+import { loadFromTab, saveInTab } from "../live/tab-storage.ts";
+import { randomKey } from "../live/writer.ts";
+import { Dialog } from "../operations/dialog.tsx";
+import { Field, readField, Select } from "../operations/field.tsx";
+import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+
+const IF_UNKNOWN = "The cluster did not confirm the change. It is safe to send this form again.";
+
+interface GrantProps extends RequestCallbacks {
+  readonly subject: string;
+  readonly quotas: readonly SubjectLimit[];
+  readonly onDone: (outcome: string) => void;
+}
+
+/** The fields of the form. */
+type Draft = Readonly<Record<"policy" | "amount" | "expires" | "grant", string>>;
+
+export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProps): VNode {
+  const { writer } = useServices();
+  // An unconfirmed grant survives a reload, so that the next attempt has the same ID.
+  const name = `grant ${subject}`;
+  const [unconfirmed] = useState(
+    (): Draft | undefined => JSON.parse(loadFromTab(name) ?? "null") ?? undefined,
+  );
+  const [draft, setDraft] = useState(
+    () =>
+      unconfirmed ?? {
+        policy: quotas[0]?.policy ?? "",
+        amount: "",
+        expires: "",
+        grant: `dashboard-${randomKey().slice(0, 12)}`,
+      },
+  );
+  const field = (key: keyof Draft) => ({
+    name: key,
+    value: draft[key],
+    onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) =>
+      setDraft((old) => ({ ...old, [key]: value })),
+  });
+  const send = async (fields: FormData): Promise<void> => {
+    const text = (key: keyof Draft): string => readField(fields, key);
+    const settings = { amount: parseAmount("amount", text("amount")), expires: text("expires") || undefined };
+    const earlier = loadFromTab(name);
+    saveInTab(name, JSON.stringify(draft));
+    try {
+      const { changed } = await writer.client().grants.put(text("policy"), subject, text("grant"), settings);
+      saveInTab(name, undefined);
+      onDone(`${changed ? "Granted" : "This ID has already granted"} ${formatInteger(settings.amount)}.`);
+    } catch (error) {
+      if (error instanceof Refused) saveInTab(name, earlier);
+      throw error;
+    }
+  };
+  return (
+    <Dialog title={`Grant credit to ${formatSubject(subject)}`} onClose={callbacks.onClose}>
+      <RequestForm send={send} action="Grant" tone="primary" ifUnknown={IF_UNKNOWN} {...callbacks}>
+        <p>Credit pays for usage beyond the limit, starting with the running period's overage.</p>
+        {unconfirmed && (
+          <p class="change-caution">This grant was not confirmed. Sending it again grants only once.</p>
+        )}
+        <Select
+          label="Policy"
+          {...field("policy")}
+          initial={draft.policy}
+          options={quotas.map(({ policy }) => [policy, policy])}
+        />
+        <Field label="Amount" required {...field("amount")} />
+        <Preview quota={quotas.find(({ policy }) => policy === draft.policy)} draft={draft} />
+        <Field
+          label="Expires"
+          placeholder="never"
+          hint="A duration such as 90d, or a timestamp."
+          {...field("expires")}
+        />
+        <Field
+          label="ID"
+          required
+          hint="Each ID, such as a ticket's number, grants once."
+          {...field("grant")}
+        />
+      </RequestForm>
+    </Dialog>
+  );
+}
+
+function Preview({
+  quota,
+  draft,
+}: {
+  readonly quota: SubjectLimit | undefined;
+  readonly draft: Draft;
+}): VNode {
+  const { grants = [], overage = 0n } = quota ?? {};
+  const credit = grants.reduce((sum, { remaining }) => sum + remaining, 0n);
+  const digits = draft.amount.trim().replaceAll(",", "");
+  const amount = /^\d+$/.test(digits) && !grants.some(({ id }) => id === draft.grant) ? BigInt(digits) : 0n;
+  const paid = amount < overage ? amount : overage;
+  return (
+    <Figures
+      figures={{
+        "Credit now": credit,
+        ...(paid > 0n && { "Pays overage": paid }),
+        "Credit after": credit + amount - paid,
+      }}
+    />
+  );
+}
+
+interface VoidProps extends RequestCallbacks {
+  readonly limit: SubjectLimit;
+  readonly grant: Grant;
+}
+
+export function VoidDialog({ limit: { policy, subject }, grant, ...callbacks }: VoidProps): VNode {
+  const { writer } = useServices();
+  const send = async (): Promise<void> => void (await writer.client().grants.void(policy, subject, grant.id));
+  return (
+    <Dialog title={`Void the grant ${visible(grant.id)}?`} onClose={callbacks.onClose}>
+      <RequestForm send={send} action="Void" tone="danger" ifUnknown={IF_UNKNOWN} {...callbacks}>
+        <Figures figures={{ Granted: grant.amount, "Stays spent": grant.used, Forfeited: grant.remaining }} />
+        <p>Usage that this grant has paid for stays paid. This cannot be undone.</p>
+      </RequestForm>
+    </Dialog>
+  );
+}

@@ -1,0 +1,98 @@
+/** The subjects that match a search, each with its plan and usage. */
+
+import type { VNode } from "preact";
+import type {
+  CallOptions,
+  FoundSubjects,
+  RaftallyClient,
+  Subject,
+  SubjectLimit,
+} from "../../client/index.ts";
+import { Table } from "../app/table.tsx";
+import { formatInteger } from "../format.ts";
+import { SubjectName } from "../limits/refused.tsx";
+import { UsageBar } from "../limits/usage.tsx";
+
+/** As many as a search returns. */
+const ROWS_MAX = 20;
+/** A search within a plan reads at most this many names. */
+const NAMES_MAX = 20_000;
+
+type Row = FoundSubjects["subjects"][number] & Partial<Pick<Subject, "plan" | "limits">>;
+
+async function searchPlan(
+  client: RaftallyClient,
+  text: string,
+  plan: string,
+  options: CallOptions,
+): Promise<FoundSubjects> {
+  const subjects: Row[] = [];
+  let names = 0;
+  for await (const one of client.plans.subjects(plan, options)) {
+    const matches = one.subject.toLowerCase().includes(text.toLowerCase());
+    if (++names > NAMES_MAX || (matches && subjects.length === ROWS_MAX)) return { subjects, more: true };
+    if (matches) subjects.push(one);
+  }
+  return { subjects, more: false };
+}
+
+/** @param plan - "" for all subjects. */
+export async function findSubjects(
+  client: RaftallyClient,
+  { text, plan }: { readonly text: string; readonly plan: string },
+  options: CallOptions,
+): Promise<{ readonly subjects: readonly Row[]; readonly more: boolean }> {
+  const { subjects, more } = await (plan
+    ? searchPlan(client, text, plan, options)
+    : client.subjects.search(text, options));
+  // Some names cannot be part of a URL, and an older leader knows no plans.
+  const addDetails = (one: Row) =>
+    one.shortened ? one : client.subjects.get(one.subject, options).catch(() => one);
+  return { subjects: await Promise.all(subjects.map(addDetails)), more };
+}
+
+/** A limit of 0 without any usage or credit belongs to a feature that the subject does not have. */
+function isBlocked({ remaining, enforce, used, held, blockedUntil, source }: SubjectLimit): boolean {
+  return (
+    blockedUntil !== undefined ||
+    (enforce && remaining === 0n && (used + (held ?? 0n) > 0n || source === "override"))
+  );
+}
+
+export function SubjectList({ subjects }: { readonly subjects: readonly Row[] }): VNode {
+  const isShown = (limit: SubjectLimit): boolean =>
+    limit.used !== 0n || limit.held !== undefined || limit.grants.length > 0 || isBlocked(limit);
+  return (
+    <Table
+      label="Subjects"
+      rows={subjects}
+      columns={{
+        Subject: (row) => (
+          <span class="mono">
+            <SubjectName {...row} />
+          </span>
+        ),
+        Plan: ({ plan = "–" }) => plan,
+        Usage: ({ limits }) => (
+          <div class="subject-usage">
+            {limits?.filter(isShown).map((limit) => (
+              <div key={limit.policy}>
+                {limit.policy}: {formatInteger(limit.remaining)} left
+                <UsageBar {...limit} />
+              </div>
+            ))}
+            {limits?.some(isShown) === false && <span class="faint">none</span>}
+          </div>
+        ),
+        Blocked: ({ limits = [] }) =>
+          limits.some(isBlocked) ? (
+            <span class="tag" data-tone="warn">
+              by {limits.flatMap((limit) => (isBlocked(limit) ? limit.policy : [])).join(", ")}
+            </span>
+          ) : (
+            "–"
+          ),
+      }}
+    />
+  );
+}
