@@ -56,9 +56,9 @@ function dropUnusedMethods(): Plugin {
     transform: {
       filter: { id: /client\/client\.ts$/ },
       handler: (code) =>
-        code.replace(/^export class [^]*?^\}$/m, (body) =>
+        code.replace(/^export class [\s\S]*?^\}$/m, (body) =>
           body.replace(
-            /^ {2}(?:async )?(?!constructor)(\w+)\((?:.*;|[^]*?^ {2}\})$/gm,
+            /^ {2}(?:async )?(?!constructor)(\w+)\((?:.*;|[\s\S]*?^ {2}\})$/gm,
             (method, name: string) =>
               callers.includes(`.${name}(`) || body.includes(`this.${name}(`) ? method : "",
           ),

@@ -341,7 +341,7 @@ it("adds, lists, rotates and removes a webhook on the command line", async () =>
   const receiver = await Receiver.start();
   receiver.respond = () => 500;
   const added = await run(`webhook add ${receiver.url} --name shop --from ${at("03-01")}`);
-  expect(added.error).toMatch(/2030-03-01[^]*tokens.*lateEvents/);
+  expect(added.error).toMatch(/2030-03-01[\s\S]*tokens.*lateEvents/);
   receiver.secret = added.out;
   await use("a", 90);
   await until(async () => (await status("shop"))?.parked === 1);

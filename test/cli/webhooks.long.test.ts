@@ -17,7 +17,8 @@ it("delivers every invoice through leader kills and a receiver's outage", { time
   onTestFinished(() => cluster.stop());
   const token = operatorToken(SECRET);
   const client = cluster.client(0, { token, timeoutMs: 120_000 });
-  const run = (...argv: string[]) => raftally(argv, { RAFTALLY_URL: cluster.urls.join(), RAFTALLY_TOKEN: token });
+  const run = (...argv: string[]) =>
+    raftally(argv, { RAFTALLY_URL: cluster.urls.join(), RAFTALLY_TOKEN: token });
   await client.policies.put("tokens", { max: 1_000, per: "minute", lateEvents: "1s" });
   const receiver = await Receiver.start();
   receiver.respond = () => 503;
@@ -28,7 +29,7 @@ it("delivers every invoice through leader kills and a receiver's outage", { time
     [...used].map(([subject, by]) => client.usage.record({ policy: "tokens", subject, by, event: subject })),
   );
   await vi.waitFor(async () => expect((await client.webhooks.list())[0]?.state).toBe("behind"), POLLING);
-  expect((await run("doctor")).out).toMatch(/webhook default is[^]*HTTP\s+503/);
+  expect((await run("doctor")).out).toMatch(/webhook default is[\s\S]*HTTP\s+503/);
   const backup = join(cluster.directory, "backup");
   expect((await run("backup", backup)).exitCode).toBe(0);
 
@@ -45,12 +46,24 @@ it("delivers every invoice through leader kills and a receiver's outage", { time
   };
   await vi.waitFor(() => expect(receiver.fields("period.closed", "used")).toHaveLength(CUSTOMERS), POLLING);
   await restarted;
-  const [subjects = [], totals = []] = ["subject", "used"].map((name) => receiver.fields("period.closed", name));
+  const [subjects = [], totals = []] = ["subject", "used"].map((name) =>
+    receiver.fields("period.closed", name),
+  );
   expect(new Map(subjects.map((subject, at) => [subject, totals[at]]))).toEqual(used);
   expect(kills).toEqual([]);
 
   const restore = (id: string, ...flags: string[]) =>
-    raftally(["restore", backup, "--id", id, "--cluster-id", "new", "--data", join(cluster.directory, id), ...flags]);
+    raftally([
+      "restore",
+      backup,
+      "--id",
+      id,
+      "--cluster-id",
+      "new",
+      "--data",
+      join(cluster.directory, id),
+      ...flags,
+    ]);
   expect((await restore("r1")).out).toMatch(/Webhooks restored: default\. They send again/);
   expect((await restore("r2", "--without-webhooks")).out).toContain("not restored: default");
 });

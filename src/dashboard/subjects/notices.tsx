@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { formatNotice, PAGE_MAX } from "../../base/index.ts";
-import { type Notice } from "../../client/index.ts";
+import type { Notice } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";

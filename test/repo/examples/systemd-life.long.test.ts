@@ -121,7 +121,7 @@ it("starts with TLS, tokens and scheduled backups, without a restart", { timeout
   for (const line of ["access require", "token create shop --may read,count,limit"])
     expect(await run(line.split(" "), { env })).toMatchObject({ exitCode: 0 });
   const before = await run(["doctor", "--url", url(1)], { env });
-  expect(before.out).toMatch(/^Asked 3 nodes[^]*No backups are scheduled/);
+  expect(before.out).toMatch(/^Asked 3 nodes[\s\S]*No backups are scheduled/);
   expect(before.out).not.toMatch(/does not (?:answer|respond)|silent/);
 
   const unit = readFileSync(join(ROOT, "examples/systemd/raftally-backup.service"), "utf8");
@@ -129,6 +129,6 @@ it("starts with TLS, tokens and scheduled backups, without a restart", { timeout
   const local = line.replace("/var/lib", directory).replace(/\$\{(\w+)\}/, (_, name) => settings[name] ?? "");
   start(local.split(" "), { env: settings });
   const isScheduled = async () =>
-    /^Asked 3 nodes(?![^]*No backups)/.test((await run(["doctor"], { env })).out);
+    /^Asked 3 nodes(?![\s\S]*No backups)/.test((await run(["doctor"], { env })).out);
   await expect.poll(isScheduled, { timeout: PATIENT_MS }).toBe(true);
 });

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { formatExactDuration, PAGE_MAX, PLANS_VERSION } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
-import { type NodeService } from "../../../node/service/index.ts";
+import type { NodeService } from "../../../node/service/index.ts";
 import { NOTICE_KEPT_MS, NOTICES_KEPT } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { pageCursor } from "../../request/cursor.ts";
