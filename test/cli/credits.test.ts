@@ -17,39 +17,39 @@ const run = (line: string, answer?: string) =>
   raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TIMEOUT: "60s" }, answer);
 
 it("grants once, and says what a prepaid subject has left", async () => {
-  expect((await run("grant add tokens acme order-7 10000")).out).toMatch(
+  expect((await run("grant add tokens ada payment 10000")).out).toMatch(
     /^~ .*had 0 left, and now has 10000$/,
   );
-  expect((await run("grant add tokens acme order-7 10000")).out).toMatch(/^= .*now has 10000$/);
-  await run("limit tokens acme --cost 9000");
-  expect((await run("limit tokens acme --cost 2000")).out).toMatch(/^refused: 1000 left with credit/);
-  expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 1000 left with credit/);
-  expect((await run("grant list tokens acme")).out).toMatch(/^order-7 +live +10000 +9000 +1000 +never/m);
-  expect((await run("grant add tokens acme order-8")).exitCode).toBe(2);
+  expect((await run("grant add tokens ada payment 10000")).out).toMatch(/^= .*now has 10000$/);
+  await run("limit tokens ada --cost 9000");
+  expect((await run("limit tokens ada --cost 2000")).out).toMatch(/^refused: 1000 left with credit/);
+  expect((await run("policy show tokens ada")).out).toMatch(/^9000 used, 1000 left with credit/);
+  expect((await run("grant list tokens ada")).out).toMatch(/^payment +live +10000 +9000 +1000 +never/m);
+  expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
 });
 
 it("shows what stays spent before it voids a grant", async () => {
-  await run("grant add tokens acme typo 5000000");
-  await run("limit tokens acme --cost 70");
+  await run("grant add tokens ada typo 5000000");
+  await run("limit tokens ada --cost 70");
   for (const answer of [undefined, "no"])
-    expect(await run("grant void tokens acme typo", answer)).toMatchObject({
+    expect(await run("grant void tokens ada typo", answer)).toMatchObject({
       exitCode: 2,
       error: expect.stringContaining("70 of 5000000 are spent"),
     });
-  expect((await run("grant void tokens acme typo", "yes")).out).toMatch(
+  expect((await run("grant void tokens ada typo", "yes")).out).toMatch(
     /voided.*had 4999930 left, and now has 0$/,
   );
-  expect((await run("grant void tokens acme none --yes")).exitCode).toBe(1);
+  expect((await run("grant void tokens ada none --yes")).exitCode).toBe(1);
 });
 
 it("lists each notice once across runs", async () => {
-  await run("grant add tokens acme order-7 1000");
-  await run("limit tokens acme --cost 600");
-  await run("limit tokens acme --cost 400");
+  await run("grant add tokens ada payment 1000");
+  await run("limit tokens ada --cost 600");
+  await run("limit tokens ada --cost 400");
   const first = await run("notices --limit 1");
-  expect(first.out).toMatch(/^\S+ tokens "acme": 400 left$/);
+  expect(first.out).toMatch(/^\S+ tokens "ada": 400 left$/);
   const second = await run(`notices ${/--cursor [^)]+/.exec(first.error)?.[0]}`);
-  expect(second.out).toMatch(/^\S+ tokens "acme": credit is used up$/);
+  expect(second.out).toMatch(/^\S+ tokens "ada": credit is used up$/);
 });
 
 it("asks a user, but not a script, before lateEvents closes periods", async () => {

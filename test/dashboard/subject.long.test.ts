@@ -192,7 +192,7 @@ it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {
   const { page } = await stage.open(`${node.url}/counters?key=pears`);
   await page.getByRole("button", { name: "Release…" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Release" }).click();
-  await page.getByText("This counter has no holds").waitFor();
+  await page.getByRole("button", { name: "Release…" }).waitFor({ state: "detached" });
   expect(await client.get("pears")).toMatchObject({ value: 5n });
   await page.getByRole("link", { name: "Limits" }).click();
   await page.getByRole("row", { name: "team 0 tokens: max 200,000" }).waitFor();

@@ -101,14 +101,16 @@ export const links: Rule = {
 };
 
 const INDEX = "docs/README.md";
-/** Only points to the page's new location. */
-const POINTER = "docs/architecture.md";
+/** These pages only point to their new locations. */
+const POINTERS = ["docs/architecture.md", "docs/how-to/per-tenant.md", "docs/how-to/unique-visitors.md"];
 
 export const index: Rule = {
   holds: "the index of the manual lists every page",
   check: (tree) =>
     tree.files
-      .filter(({ path }) => path.startsWith("docs/") && isDocument(path) && ![INDEX, POINTER].includes(path))
+      .filter(
+        ({ path }) => path.startsWith("docs/") && isDocument(path) && ![INDEX, ...POINTERS].includes(path),
+      )
       .filter(({ path }) => !textAt(tree, INDEX)?.includes(`](${path.slice("docs/".length)})`))
       .map((file) => violation(file, 0, `is not listed in ${INDEX}`)),
   offenders: { "a page that is left out": { "docs/how-to/a.md": "# A", [INDEX]: "[A](reference/a.md)" } },
