@@ -16,7 +16,6 @@ import type { PageOptions } from "./pages/page.ts";
 import type { AuditLog } from "./steps/audit.ts";
 import type { BulkQueue } from "./steps/bulk-queue.ts";
 import type { ToLeader } from "./steps/forward.ts";
-import { performRouteWrite, type RouteWrite } from "./steps/route-write.ts";
 import { runInTurn } from "./steps/turns.ts";
 import type { BackupWriter } from "./streams/backup.ts";
 import { refuseHead } from "./streams/sse.ts";
@@ -192,25 +191,6 @@ export function route<Param = undefined, Query = undefined, Headers = undefined,
   declaration: RouteDeclaration<Param, Query, Headers, Body>,
 ): RouteDeclaration {
   return declaration;
-}
-
-export interface WriteRoute<Param = unknown, Headers = unknown, Body = unknown>
-  extends RouteDeclaration<Param, undefined, Headers, Body> {
-  /** @throws {ProblemError} if the parts of the request do not go together. */
-  toWrite(
-    request: Pick<ParsedRequest<Param, undefined, Headers, Body>, "param" | "headers" | "body">,
-  ): RouteWrite;
-}
-
-/** Declares a route that `/v1/calls` takes too. */
-export function writeRoute<Param = undefined, Headers = undefined, Body = undefined>(
-  declaration: Omit<WriteRoute<Param, Headers, Body>, "handle">,
-): WriteRoute {
-  const declared: WriteRoute<Param, Headers, Body> = {
-    ...declaration,
-    handle: (request, node) => performRouteWrite(request.call, declaration.toWrite(request), node),
-  };
-  return declared;
 }
 
 export function mount(declaration: RouteDeclaration, node: RouteServices): Route {

@@ -23,7 +23,8 @@ export function createSecret(): string {
 
 /** Unlike `Date.now`, the constructor ignores the movable clock of a test node. Receivers refuse a signature from another time. */
 export function wallClock(): number {
-  return new Date().valueOf();
+  const now = new Date();
+  return now.getTime();
 }
 
 function describeMessage(message: Message): ResponseBody<"NoticeMessage" | "PeriodMessage" | "GapMessage"> {

@@ -9,10 +9,10 @@ import { ownProperty, parseJson } from "../../request/json.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
 import { periodOptions } from "../../request/period.ts";
 import { policyName } from "../../request/rules.ts";
-import { writeRoute } from "../../route.ts";
 import { isConcurrent, remainingAmount } from "../../steps/limit.ts";
 import { READ_ERRORS } from "../../steps/read.ts";
 import { formatTimestamp } from "../../steps/response-bodies.ts";
+import { writeRoute } from "../../write-route.ts";
 import { jsonContent } from "../content.ts";
 
 const usageEvent = z.strictObject({

@@ -6,8 +6,8 @@ import { jsonBody } from "../../request/body.ts";
 import { eventId, expiry, int64, onceId } from "../../request/fields.ts";
 import { IDEMPOTENT, KEY } from "../../request/parameters.ts";
 import { checkEventPeriod, periodOptions, toPeriodChoice } from "../../request/period.ts";
-import { writeRoute } from "../../route.ts";
 import { toCommand } from "../../steps/write.ts";
+import { writeRoute } from "../../write-route.ts";
 import { counterDone, POSITION, ROW } from "../content.ts";
 
 export const releaseOptions = z.strictObject({

@@ -5,8 +5,8 @@ import { eventId, expiry, int64, onceId, oneOf } from "../../request/fields.ts";
 import { parseJson } from "../../request/json.ts";
 import { IDEMPOTENT, KEY } from "../../request/parameters.ts";
 import { checkEventPeriod, periodOptions, toEventPeriods, toPeriodChoice } from "../../request/period.ts";
-import { writeRoute } from "../../route.ts";
 import { toCommand } from "../../steps/write.ts";
+import { writeRoute } from "../../write-route.ts";
 import { counterDone, POSITION, ROW } from "../content.ts";
 
 /** The options of an increment, alone or in a batch. */

@@ -15,9 +15,9 @@ import { parseJson } from "../../request/json.ts";
 import { IDEMPOTENT } from "../../request/parameters.ts";
 import { encodePeriod, type PeriodOptions, periodOptions, periodProblem } from "../../request/period.ts";
 import { fieldSchemas, policyName, toSettings } from "../../request/rules.ts";
-import { writeRoute } from "../../route.ts";
 import { limitText } from "../../steps/limit.ts";
 import { READ_ERRORS } from "../../steps/read.ts";
+import { writeRoute } from "../../write-route.ts";
 import { jsonContent } from "../content.ts";
 
 const limitFields = z.strictObject({
