@@ -38,6 +38,12 @@ const EMPTY = [
   "GET /metrics/query",
 ];
 
+async function createWebhook({ service }: Bench, { path }: { readonly path: string }): Promise<void> {
+  if (!path.startsWith("/v1/webhooks/")) return;
+  const value = JSON.stringify({ id: "1", name: "default", url: "http://127.0.0.1:1/", from: 0, secret: "" });
+  await service.write({ operation: { kind: "setting", name: "webhook:default", value } });
+}
+
 describe.each(
   OPERATIONS.filter(({ method, path }) => !APART.includes(`${method} ${path}`)).map(
     (one) => [`${one.method} ${one.path}`, one] as const,
@@ -55,6 +61,7 @@ describe.each(
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
       for (const sent of waysOf(operation, requestOf(operation, example))) {
+        await createWebhook(bench, operation);
         const { status } = await send(bench, sent);
         expect(limited ? [...promised, 409, 412] : promised).toContain(status);
       }
@@ -366,6 +373,7 @@ describe("a refusal that the document names", () => {
     const bench = makeBench({ badges: true, ...options });
     if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
     if (operation.tag === "Limiting" || operation.tag === "Metering") await createPolicies(bench);
+    await createWebhook(bench, operation);
     // A forwarding node that has never read the tokens reports NO_LEADER instead.
     if (operation.forwardAuth && code === "READ_TIMEOUT") await send(bench, requestOf(operation));
     const cause = CAUSES[code] ?? (isLimit ? (_bench: Bench, sent: Sent) => sent : undefined);

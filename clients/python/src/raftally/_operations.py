@@ -166,7 +166,7 @@ class Operations:
         hold: str | timedelta | datetime,
         **options: Unpack[t.WriteOptions],
     ) -> Steps[t.BatchDone]:
-        """Holds the quantities of a new or edited cart in one batch. A removed product needs the quantity 0."""
+        """Holds a new or edited cart in one batch. A removed product needs the quantity 0."""
         if any(quantity < 0 for quantity in items.values()):
             raise ValueError("a quantity must not be negative")
         releases = [{"op": "release", "key": key, "event": event} for key in items]
