@@ -228,6 +228,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     id === "findSubjects" ? { ...sent, path: "/v1/subjects?plan=none" } : sent,
   PLAN_CONFLICT: decides("PLAN_CONFLICT"),
   TOKEN_NOT_FOUND: (_bench, sent) => ({ ...sent, path: "/v1/tokens/none" }),
+  WEBHOOK_NOT_FOUND: (_bench, sent) => ({ ...sent, path: sent.path.replace("default", "none") }),
   PREFIX_IN_USE: (bench, sent) => {
     void bench.service.write({ operation: { kind: "add", key: "__db:1:visits", by: 1n } });
     return sent;

@@ -48,6 +48,7 @@ describe("through one address", { timeout: 240_000 }, () => {
     expect(healthy.seen).toEqual([
       expect.stringMatching(/^Asked 3 nodes; raftally-0, raftally-1 and raftally-2 .* raftally-\d leads/),
       expect.stringContaining("every node forwards writes"),
+      expect.stringContaining("backup --every"),
     ]);
     expect(await status(url)).toEqual([]);
 
