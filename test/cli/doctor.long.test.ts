@@ -63,7 +63,8 @@ async function cluster(plan: readonly Planned[], configuration: Extra = {}): Pro
           json(200, statusOf(own, at, isLater() ? own.later : {}), own.headers)(one, response),
         "GET /v1/tokens": json(200, JSON.stringify({ tokens: [], anyone: own.anyone ?? {} })),
         "GET /readyz": (_asked, response) => void response.end(own.readyz ?? "[+]all ok\n"),
-        "GET /metrics": (_asked, response) => void response.end(own.metrics ?? ""),
+        "GET /metrics": (_asked, response) =>
+          void response.end(own.metrics ?? "raftally_backup_due_timestamp_seconds 1\n"),
       }),
     );
     nodes.push(node);
