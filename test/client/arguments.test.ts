@@ -82,6 +82,7 @@ const METHODS: Readonly<Record<string, readonly unknown[]>> = {
   delete: ["k"],
   allocate: ["k", 1],
   batch: [[{ key: "k" }]],
+  holdCart: [{ event: "e", items: { a: 1 }, hold: "1m" }],
   combining: [],
   get: ["k"],
   list: [],

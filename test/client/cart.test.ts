@@ -32,3 +32,10 @@ it("holds an expired cart again, and refuses a paid one", async () => {
   await client.increment("pears", { by: -3, event: "order-1" });
   expect([await hold({ pears: 1, plums: 1 }), await stock()]).toEqual(["HOLD_NOT_FOUND", [2, 5]]);
 });
+
+it("sells nothing if the TTL is missing", async () => {
+  const { client, stock } = await openShop();
+  const cart = { event: "order-1", items: { pears: 2 }, ttl: "15m" };
+  await expect(client.holdCart(cart as never)).rejects.toMatchObject({ code: "INVALID_BODY" });
+  expect(await stock()).toEqual([5, 5]);
+});

@@ -167,8 +167,8 @@ class Operations:
         **options: Unpack[t.WriteOptions],
     ) -> Steps[t.BatchDone]:
         """Holds a new or edited cart in one batch. A removed product needs the quantity 0."""
-        if any(quantity < 0 for quantity in items.values()):
-            raise ValueError("a quantity must not be negative")
+        if not hold or any(quantity < 0 for quantity in items.values()):
+            raise ValueError("a cart needs a hold, and quantities that are not negative")
         releases = [{"op": "release", "key": key, "event": event} for key in items]
         holds = [
             {"key": key, "by": -quantity, "min": 0, "event": event, "hold": hold}
