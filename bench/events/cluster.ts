@@ -97,8 +97,9 @@ export class EventCluster {
     return { fileBytes, usedBytes };
   }
 
-  peakMb(): number {
-    return Math.max(...this.cluster.nodes.map(({ id }) => peakMb(this.cluster.pid(id))));
+  /** The peak resident memory of each node since its latest start. */
+  peaksMb(): ReadonlyMap<string, number> {
+    return new Map(this.cluster.nodes.map(({ id }) => [id, peakMb(this.cluster.pid(id))]));
   }
 
   async read(): Promise<Reading> {
@@ -107,7 +108,7 @@ export class EventCluster {
     return {
       nodes: cluster.nodes.map(({ id }) => readCosts([cluster.pid(id)])),
       databaseBytes: this.size().usedBytes,
-      peakMb: this.peakMb(),
+      peakMb: Math.max(...this.peaksMb().values()),
       snapshots: sum(metrics.map((own) => sampleOf(own, "raftally_snapshots_taken_total"))),
     };
   }

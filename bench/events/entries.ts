@@ -8,7 +8,7 @@ import type { Cluster } from "../../chaos/index.ts";
 import { peakMb } from "../contenders/memory-limit.ts";
 import { numberText } from "../report/format.ts";
 import { sampleOf, scrape } from "../rows/metrics.ts";
-import { PATIENT } from "./cluster.ts";
+import { PATIENT, poll } from "./cluster.ts";
 import { AT, POLICY } from "./load.ts";
 import type { Print } from "./steps.ts";
 
@@ -36,10 +36,19 @@ async function sendSingly(url: string, count: number): Promise<void> {
   const [client, headers] = [new Client(url), { "content-type": "application/json" }];
   for (let sent = 0; sent < count; sent++) {
     const body = `{"policy":"${POLICY}","subject":"customer-${sent % SUBJECTS}","event":"${crypto.randomUUID()}"}`;
-    const text = await (
-      await client.request({ method: "POST", path: "/v1/usage", headers, body })
-    ).body.text();
-    if (!text.includes('"status":"counted"')) throw new Error(`an event was not counted: ${text}`);
+    let accepted = /"status":"counted"/;
+    const attempt = async (): Promise<string | undefined> => {
+      const response = await client
+        .request({ method: "POST", path: "/v1/usage", headers, body })
+        .catch(() => undefined);
+      const text = await response?.body.text();
+      if (response && response.statusCode < 500 && response.statusCode !== 429) return text;
+      // The failed attempt may have been applied.
+      accepted = /"status":"(?:counted|duplicate)"/;
+      return undefined;
+    };
+    const text = await poll("the node to accept an event", attempt, PATIENT.timeoutMs);
+    if (!accepted.test(text)) throw new Error(`an event was not counted: ${text}`);
   }
   await client.close();
 }
@@ -51,9 +60,18 @@ function logMb(data: string): number {
   return files.reduce((total, name) => total + statSync(join(data, name)).size, 0) / 1e6;
 }
 
-/** @throws {Error} if an event is lost */
-export async function runEntries(node: LoneNode, count: number, print: Print): Promise<void> {
+/**
+ * @returns the highest peak of the node's resident memory, in MiB
+ * @throws {Error} if an event is lost
+ */
+export async function runEntries(node: LoneNode, count: number, print: Print): Promise<number> {
   const { cluster, id, data } = node;
+  let highestMb = 0;
+  const peak = (): string => {
+    const usedMb = peakMb(cluster.pid(id));
+    highestMb = Math.max(highestMb, usedMb);
+    return numberText(usedMb);
+  };
   const restart = async (name: string, prepare?: () => void): Promise<void> => {
     if (cluster.isRunning(id)) await cluster.kill(id);
     prepare?.();
@@ -61,7 +79,6 @@ export async function runEntries(node: LoneNode, count: number, print: Print): P
     await node.start();
     const seconds = (performance.now() - beganMs) / 1_000;
     const costs = `${numberText(seconds)} s; ${numberText(logMb(data))} MB of log`;
-    const peak = (): string => numberText(peakMb(cluster.pid(id)));
     const whenReady = peak();
     await sleep(LOG_CHECK_MS);
     print(`- ${name}: ${costs}; peak RSS ${whenReady} MiB, and ${peak()} MiB half a minute later`);
@@ -74,7 +91,9 @@ export async function runEntries(node: LoneNode, count: number, print: Print): P
   const [entries, snapshots] = ["raftally_raft_commit_index", "raftally_snapshots_taken_total"].map(
     (name) => sampleOf(last, name) - sampleOf(first, name),
   );
-  print(`- ${numberText(count)} single events: ${numberText(entries ?? 0)} entries, ${snapshots} snapshots`);
+  print(
+    `- ${numberText(count)} single events: ${numberText(entries ?? 0)} entries, ${snapshots} snapshots; peak RSS ${peak()} MiB`,
+  );
   if (snapshots !== 0) process.exitCode = 1;
   await restart("restart after them");
   await restart("restart without state.db", () => {
@@ -82,5 +101,6 @@ export async function runEntries(node: LoneNode, count: number, print: Print): P
   });
   const added = (await sumUsage(node)) - before;
   if (added !== BigInt(count)) throw new Error(`the rebuilt node has ${added} of ${count} events`);
-  print("- the rebuilt node has every event");
+  print(`- the rebuilt node has every event; peak RSS ${peak()} MiB`);
+  return highestMb;
 }

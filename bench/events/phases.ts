@@ -33,7 +33,8 @@ export class Phases {
     });
     const seconds = (performance.now() - beganMs) / 1_000;
     const rate = load.sent === sent ? "" : `; ${numberText((load.sent - sent) / seconds)} events/s`;
-    const costs = `checks ${await this.#checks.lap()} ms; peak RSS ${numberText(this.#system.peakMb())} MiB`;
+    const peaks = [...this.#system.peaksMb()].map(([id, usedMb]) => `${id} ${numberText(usedMb)}`);
+    const costs = `checks ${await this.#checks.lap()} ms; peak RSS ${peaks.join(", ")} MiB`;
     this.#print(`- ${name}: ${numberText(seconds)} s; ${result}${rate}; ${costs}`);
   }
 

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkOut, findCommit, installMissingPackages } from "../contenders/installed.ts";
-import { checkMemory, leaderUrl, startRaftally } from "../contenders/raftally-cluster.ts";
+import { leaderUrl, startRaftally } from "../contenders/raftally-cluster.ts";
 import { CHECK_POLICY, Checks } from "../events/checks.ts";
 import { EventCluster } from "../events/cluster.ts";
 import { runEntries } from "../events/entries.ts";
@@ -93,6 +93,12 @@ function withSource(context: StartContext): StartContext {
   return { ...context, source };
 }
 
+function checkPeak(id: string, usedMb: number): void {
+  if (memory.memoryMb === undefined || usedMb <= memory.memoryMb) return;
+  print(`- FAILED: ${id} has used ${Math.ceil(usedMb)} of ${memory.memoryMb} MiB`);
+  process.exitCode = 1;
+}
+
 async function measureRaftally(context: StartContext, postgresRates: readonly number[]): Promise<void> {
   const raftally = await startRaftally(context, plan.nodes, {
     launch: (id) => ({ flags: plan.nodes === 1 && id === "n1" ? ["--new-cluster"] : [] }),
@@ -115,12 +121,12 @@ async function measureRaftally(context: StartContext, postgresRates: readonly nu
     if (values.expire) await runExpiry(system, phases, plan.step);
     print(`- ${numberText(system.load.sent)} events in total, ${system.retries} retries`);
     if (phases.hasFailed || cluster.crashes.length > 0) process.exitCode = 1;
-    checkMemory(context.world);
+    for (const [id, usedMb] of system.peaksMb()) checkPeak(id, usedMb);
     if (restored === undefined || values.entries === undefined) return;
     await checks.stop();
     for (const { id } of cluster.nodes) if (cluster.isRunning(id)) await cluster.kill(id);
-    await runEntries(restored, parseCount("entries"), print);
-    checkMemory(context.world);
+    checkPeak(restored.id, await runEntries(restored, parseCount("entries"), print));
+    if (cluster.crashes.length > 0) process.exitCode = 1;
   } finally {
     for (const crash of cluster.crashes) print(`- FAILED: ${crash}`);
     await checks.stop();
