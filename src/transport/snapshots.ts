@@ -5,10 +5,10 @@
 
 import { randomBytes } from "node:crypto";
 import { open } from "node:fs/promises";
-import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import { get, type IncomingMessage, type ServerResponse } from "node:http";
+import { createConnection, type Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
-import type { Agent } from "undici";
+import { parseAddress } from "./address.ts";
 import type { SnapshotOffer, SnapshotSink, TransportSettings } from "./types.ts";
 
 export const SNAPSHOT_PATH = "/raft/snapshots/";
@@ -125,8 +125,25 @@ interface Fetch {
   readonly signal: AbortSignal;
 }
 
+/** Uses node:http, because undici and its WebAssembly parser would add 25 MiB to a node that is about to catch up. */
+function requestRest({ address, offer, sink, signal }: Fetch, socket: Socket): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const headers = { host: address, connection: "keep-alive", range: `bytes=${sink.offset}-` };
+    get({ createConnection: () => socket, path: SNAPSHOT_PATH + offer.token, headers, signal }, resolve)
+      .on("error", reject)
+      .on("close", () => reject(new Error("the connection closed without a response")));
+  });
+}
+
+async function connectUnencrypted(address: string): Promise<Socket> {
+  const target = parseAddress(address);
+  if (target === undefined) throw new Error("its address is not host:port");
+  return createConnection(target);
+}
+
 /**
- * Runs {@link fetchInto} on a new connection.
+ * Downloads an offered snapshot into `sink`. Resolves to undefined on success, and to an error message on failure.
+ * After a failure, the bytes received so far stay in `sink`. The caller must verify the checksum.
  * @param connect - opens an encrypted connection. Undefined if the peer does not support encryption.
  */
 export async function fetchSnapshot(
@@ -134,59 +151,25 @@ export async function fetchSnapshot(
   settings: TransportSettings,
   connect: (() => Promise<Socket>) | undefined,
 ): Promise<string | undefined> {
-  try {
-    // Import undici on the first fetch, because loading it would slow down every start.
-    const { Agent } = await import("undici");
-    const agent = new Agent({
-      pipelining: 1,
-      connect:
-        connect === undefined
-          ? { timeout: settings.snapshotIdleMsMax }
-          : (_, callback) => {
-              connect().then(
-                (socket) => callback(null, socket),
-                (error: Error) => callback(error, null),
-              );
-            },
-    });
-    try {
-      return await fetchInto(fetch, agent, settings);
-    } finally {
-      await agent.destroy();
-    }
-  } catch (error) {
-    // This is reached if undici cannot be imported, for example because the installation is being upgraded.
-    return error instanceof Error ? error.message : String(error);
-  }
-}
-
-/**
- * Downloads an offered snapshot into `sink`. Resolves to undefined on success, and to an error message on failure.
- * After a failure, the bytes received so far stay in `sink`. The caller must verify the checksum.
- */
-export async function fetchInto(
-  { address, offer, sink, signal }: Fetch,
-  agent: Agent,
-  settings: TransportSettings,
-): Promise<string | undefined> {
+  const { address, offer, sink, signal } = fetch;
   const start = sink.offset;
   if (start === offer.bytes) return undefined;
   if (start > offer.bytes)
     return `${start} bytes were already downloaded, but the snapshot has only ${offer.bytes}`;
+  let socket: Socket | undefined;
+  let idle: string | undefined;
   try {
-    const { request } = await import("undici");
-    const { statusCode, headers, body } = await request(`http://${address}${SNAPSHOT_PATH}${offer.token}`, {
-      dispatcher: agent,
-      headers: { range: `bytes=${start}-` },
-      signal,
-      headersTimeout: settings.snapshotIdleMsMax,
-      bodyTimeout: settings.snapshotIdleMsMax,
+    socket = await (connect?.() ?? connectUnencrypted(address));
+    socket.on("error", () => undefined);
+    socket.setTimeout(settings.snapshotIdleMsMax, () => {
+      idle = `nothing arrived for ${settings.snapshotIdleMsMax} ms`;
+      socket?.destroy();
     });
+    const body = await requestRest(fetch, socket);
+    const { statusCode, headers } = body;
     const expected = `bytes ${start}-${offer.bytes - 1}/${offer.bytes}`;
-    if (statusCode !== 206 || headers["content-range"] !== expected) {
-      body.on("error", () => undefined).destroy();
+    if (statusCode !== 206 || headers["content-range"] !== expected)
       return `the peer answered with status ${statusCode} and range ${headers["content-range"] ?? "none"}`;
-    }
     let at = start;
     for await (const chunk of body) {
       const bytes = chunk as Buffer;
@@ -199,6 +182,8 @@ export async function fetchInto(
     }
     return at === offer.bytes ? undefined : `the transfer ended at byte ${at} of ${offer.bytes}`;
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return idle ?? (error instanceof Error ? error.message : String(error));
+  } finally {
+    socket?.destroy();
   }
 }

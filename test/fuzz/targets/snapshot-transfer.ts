@@ -6,11 +6,10 @@ import { createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Writable } from "node:stream";
-import { Agent } from "undici";
 import { Prng } from "../../../src/base/index.ts";
 import type { SnapshotOffer } from "../../../src/transport/index.ts";
 import { DEFAULT_SETTINGS } from "../../../src/transport/options.ts";
-import { fetchInto, SNAPSHOT_PATH, SnapshotOffers } from "../../../src/transport/snapshots.ts";
+import { fetchSnapshot, SNAPSHOT_PATH, SnapshotOffers } from "../../../src/transport/snapshots.ts";
 import { mutateBytes } from "../bytes.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 
@@ -153,18 +152,14 @@ export const snapshotFetch: Target = {
   msMax: 5_000,
   open: async (): Promise<Subject> => {
     const sender = await openSender();
-    const agent = new Agent({ pipelining: 1, connect: { timeout: 2_000 } });
     const file = snapshotBytes();
     return {
       draw: (prng) => drawAnswer(prng, file),
       feed: async (input) => {
         sender.answer = input.subarray(2);
-        return await fetchOne(`127.0.0.1:${sender.port}`, agent, { file, input });
+        return await fetchOne(`127.0.0.1:${sender.port}`, { file, input });
       },
-      close: async () => {
-        await agent.destroy();
-        await sender.close();
-      },
+      close: () => sender.close(),
     };
   },
 };
@@ -227,7 +222,6 @@ async function openSender(): Promise<Sender> {
 
 async function fetchOne(
   address: string,
-  agent: Agent,
   { file, input }: { readonly file: Buffer; readonly input: Buffer },
 ): Promise<Verdict> {
   const start = input.length < 2 ? 0 : input.readUInt16BE(0);
@@ -239,7 +233,11 @@ async function fetchOne(
   const offer: Pick<SnapshotOffer, "bytes" | "token"> = { bytes: file.length, token: "t".repeat(22) };
   const settings = { ...DEFAULT_SETTINGS, snapshotIdleMsMax: 1_000, chunkBytes: 777 };
   const { signal } = new AbortController();
-  const failure = await fetchInto({ address, offer: offer as SnapshotOffer, sink, signal }, agent, settings);
+  const failure = await fetchSnapshot(
+    { address, offer: offer as SnapshotOffer, sink, signal },
+    settings,
+    undefined,
+  );
   const got = Buffer.concat(chunks);
   demand(start + got.length <= file.length || got.length === 0, "fetch: more is written than was offered");
   if (failure !== undefined) return refused(failure);
