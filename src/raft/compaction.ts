@@ -8,6 +8,8 @@ import type { SnapshotMeta } from "./types.ts";
 
 /** Unloading leaves this share of the limits in memory, so that it does not run again for every entry. */
 const KEPT_SHARE = 3 / 4;
+/** Unapplied entries displace applied ones, down to this share of `cachedBytesMax`. */
+const APPLIED_SHARE_MIN = 1 / 8;
 
 /**
  * Drops the entries that a durable snapshot covers, except for the last few, which slow followers may need (§7; rule
@@ -45,7 +47,8 @@ function beforeTrailingEntries({ log, settings }: State, snapshot: SnapshotMeta)
  */
 export function unloadExcess(state: State): void {
   const { log, role, settings } = state;
-  const { cachedEntriesMax: entries, cachedBytesMax: bytes } = settings;
+  const { cachedEntriesMax: entries, cachedBytesMax } = settings;
+  const bytes = Math.max(cachedBytesMax - log.unappliedBytes, cachedBytesMax * APPLIED_SHARE_MIN);
   const isExcessive = log.applied - log.base.index > entries || log.bytes - log.unappliedBytes > bytes;
   if (!isExcessive) return;
   const at = log.compactionPoint(log.applied, { entries: entries * KEPT_SHARE, bytes: bytes * KEPT_SHARE });

@@ -215,7 +215,7 @@ export interface RaftSettings {
   readonly trailingBytesMax: number;
   /** At most this many applied entries stay in memory. Older ones exist only on disk (rule P15 in DESIGN.md). */
   readonly cachedEntriesMax: number;
-  /** The maximum total size in bytes of the applied entries in memory. */
+  /** The maximum total size in bytes of the applied entries in memory. Unapplied entries reduce this limit. */
   readonly cachedBytesMax: number;
   /**
    * A leader keeps up to this many bytes of compacted entries on disk for lagging peers (rule P14 in DESIGN.md); 0

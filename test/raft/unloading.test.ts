@@ -64,6 +64,23 @@ describe("applied entries in memory", () => {
     );
   });
 
+  it("make room for entries that wait for the state machine", () => {
+    const cluster = led({ cachedEntriesMax: 1_000, cachedBytesMax: 2_000 });
+    write(cluster, 100);
+    const held = (): number => inMemory(cluster, "a").reduce((sum, entry) => sum + entryBytes(entry), 0);
+    const leader = cluster.raft("a");
+    while (leader.unappliedBytes < 1_500) {
+      cluster.propose("a", "x");
+      for (const id of ["a", "b", "c"]) {
+        cluster.persist(id);
+        cluster.deliverAll();
+      }
+    }
+    expect(held()).toBeGreaterThan(2_500);
+    cluster.apply("a", 1);
+    expect(held()).toBeLessThanOrEqual(2_000);
+  });
+
   it("are limited from the start of a process", () => {
     const cluster = led();
     write(cluster, 30);

@@ -25,8 +25,8 @@ const WORKER_SEMI_SPACE_MB = 4;
 export interface MemoryPlan {
   readonly limitBytes: number | undefined;
   readonly cacheBytes: number;
-  readonly settings: Pick<NodeSettings, "pendingBytesMax" | "unappliedBytesMax">;
-  readonly raft: Pick<typeof RAFT_SETTINGS, "cachedEntriesMax" | "cachedBytesMax">;
+  readonly settings: Pick<NodeSettings, "pendingBytesMax" | "unappliedBytesMax" | "applyBytesMax">;
+  readonly raft: Pick<typeof RAFT_SETTINGS, "cachedEntriesMax" | "cachedBytesMax" | "inflightBytesMax">;
   /** V8 flags to set before the front-end threads start. */
   readonly frontEndFlags: readonly string[];
   /** V8 flags to set before the other threads start. */
@@ -47,6 +47,9 @@ export function planMemory(
   const spare = ((limitBytes ?? AMPLE_BYTES) - FIXED_BYTES) / (AMPLE_BYTES - FIXED_BYTES);
   const share = Math.max(SHARE_MIN, Math.min(1, spare));
   const scaled = (full: number): number => Math.round(full * share);
+  // Entries in transit are copied several times, and each copy stays in memory until V8 collects it. A catch-up thus takes a
+  // multiple of these sizes, so they shrink faster.
+  const scaledTwice = (full: number): number => scaled(scaled(full));
   const cacheBytes = cacheMb === undefined ? scaled(CACHE_BYTES) : cacheMb * MIB;
   const semiSpaceMb = Math.min(
     FRONT_END_SEMI_SPACE_MB,
@@ -58,10 +61,12 @@ export function planMemory(
     settings: {
       pendingBytesMax: scaled(NODE_SETTINGS.pendingBytesMax),
       unappliedBytesMax: scaled(NODE_SETTINGS.unappliedBytesMax),
+      applyBytesMax: scaledTwice(NODE_SETTINGS.applyBytesMax),
     },
     raft: {
       cachedEntriesMax: scaled(RAFT_SETTINGS.cachedEntriesMax),
       cachedBytesMax: scaled(RAFT_SETTINGS.cachedBytesMax),
+      inflightBytesMax: scaledTwice(RAFT_SETTINGS.inflightBytesMax),
     },
     frontEndFlags: [semiSpaceFlag(Math.max(WORKER_SEMI_SPACE_MB, semiSpaceMb))],
     workerFlags: [semiSpaceFlag(WORKER_SEMI_SPACE_MB)],

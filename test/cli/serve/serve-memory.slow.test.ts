@@ -78,6 +78,17 @@ describe("a memory limit", () => {
     expect(warning).toBeUndefined();
   });
 
+  it.each([
+    [512, 3.3],
+    [1_024, 20],
+  ])(
+    "of %i MiB allows %d MiB of entries in transit to a follower and to the state machine",
+    (limit, transit) => {
+      const { raft, settings } = planMemory(DEFAULTS, limit * MIB);
+      expect((raft.inflightBytesMax + settings.applyBytesMax) / MIB).toBeCloseTo(transit, 1);
+    },
+  );
+
   it("gives way to --memory-mb and --cache-mb", () => {
     expect(planMemory({ ...DEFAULTS, memoryMb: 512 }, 256 * MIB)).toEqual(planMemory(DEFAULTS, 512 * MIB));
     expect(planMemory({ ...DEFAULTS, cacheMb: 24 }, 384 * MIB)).toMatchObject({
