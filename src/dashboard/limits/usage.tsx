@@ -1,4 +1,4 @@
-/** What a subject has left of one limit, and what it has used. */
+/** Shows a subject's remaining amount and usage in one limit. */
 
 import type { VNode } from "preact";
 import { formatTimeSpan } from "../../base/index.ts";

@@ -27,5 +27,5 @@ export function saveInTab(name: string, value: string | undefined): void {
   }
 }
 
-/** These values last until the next reload. */
+/** Replaces session storage until the next reload, if the browser refuses access. */
 const withoutStorage = new Map<string, string | undefined>();
