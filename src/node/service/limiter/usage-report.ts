@@ -61,6 +61,8 @@ export interface UsageRow extends Pick<UsagePeriod, "from" | "until">, PeriodAmo
   readonly subject: string;
   readonly override: Override | undefined;
   readonly key: string;
+  /** The end from which the period closes. It is later than `until` if a late request has ended the period in the past. */
+  readonly nominalUntil: number;
   /** Infinite if the period never closes. */
   readonly closesAt: number;
   readonly isClosed: boolean;
@@ -145,6 +147,7 @@ function* scanPage(
         key,
         from: period.from,
         until: period.until,
+        nominalUntil: period.nominalUntil ?? period.until,
         ...amounts,
         closesAt,
         isClosed,
@@ -233,13 +236,15 @@ function nameRange({ policy, unit, selection }: UsageRequest): {
   readonly high: string;
 } {
   const longest = LONGEST_PERIOD_MS[unit];
-  const [first, last] =
+  const [earliest, last] =
     selection.kind === "closed"
       ? [firstEndClosingAt(policy, selection.from) - longest, firstEndClosingAt(policy, selection.to)]
       : [
           (selection.since ?? selection.time) - (selection.kind === "previous" ? 2 : 1) * longest,
           selection.time,
         ];
+  // `newPeriod` can extend a period that began late in its calendar, up to a period after that beginning.
+  const first = earliest - (policy.hasSubjectCalendars ? longest : 0);
   const [only, other] = policy.hasSubjectCalendars
     ? []
     : (subjectSchedule(policy, undefined)?.calendars ?? []);

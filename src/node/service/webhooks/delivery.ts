@@ -190,7 +190,7 @@ export class Delivery {
       this.#lastGap = gap;
     }
     for (const row of rows) {
-      if (row.until > this.#from && !(yield* this.#send(periodMessage(policy, row)))) return false;
+      if (row.nominalUntil > this.#from && !(yield* this.#send(periodMessage(policy, row)))) return false;
       this.#advance({ pass: { closedTo, after: row.key } });
     }
     this.#advance({ pass: { closedTo, after: next ?? lastKey(policy) } });
