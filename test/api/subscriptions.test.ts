@@ -141,6 +141,22 @@ describe("webhooks in any order", () => {
     expect(await api.get(ACME)).not.toHaveProperty("plan");
   });
 
+  it.for(["0 1 2", "0 2 1", "1 0 2", "1 2 0", "2 0 1", "2 1 0"])(
+    "keep a subscriber on the 31st if each names the start of its period: %s",
+    async (order) => {
+      await api.passTo(at("01-31T10:00"));
+      await webhook("small", "01-31T10:00", "01-31T10:00");
+      await api.passTo(at("03-02T00:00"));
+      const requests = [
+        () => webhook("pro", "01-31T10:00", "02-27T00:00"),
+        () => webhook("pro", "02-28T10:00", "02-28T10:00"),
+        () => webhook("trial", "02-28T10:00", "03-01T00:00"),
+      ];
+      for (const position of order.split(" ")) await requests[Number(position)]?.();
+      expect(await check(1)).toMatchObject({ limit: 500, resetAt: at("03-31T10:00") });
+    },
+  );
+
   it("are not outdated by a change of the time zone", async () => {
     await api.passTo(at("01-11T00:01"));
     await steps.subscribe();

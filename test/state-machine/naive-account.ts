@@ -40,7 +40,9 @@ export interface Account {
   readonly slot?: Verdict["slot"] | undefined;
   /** Takes or renews a slot. One that lasts until now is freed. */
   occupy?(id: string | undefined, cost: bigint, until: number): Account;
-  charge(cost: bigint): Account;
+  /** The usage in other counters that a refund can take too. */
+  readonly usedElsewhere?: bigint;
+  charge(cost: bigint, usedElsewhere?: bigint): Account;
   clear(): Account;
   /** The counter with other amounts: as it was earlier, or as it will be after `edit`. */
   showing?(amounts: Readonly<Record<"value" | "held", bigint>>, edit?: Edit, isUsage?: boolean): Account;

@@ -13,7 +13,7 @@ import {
   sumOverages,
 } from "../../src/state-machine/credits/overages.ts";
 import type { Boundary } from "../../src/state-machine/credits/stored-balances.ts";
-import type { Overage } from "../../src/state-machine/credits/types.ts";
+import type { BeforeReset, Overage } from "../../src/state-machine/credits/types.ts";
 import type { Grant, Notice, Outcome, PutGrant, RefusalCode } from "../../src/state-machine/index.ts";
 import { encodedOutcome } from "../../src/state-machine/operations/definition.ts";
 import { type Account, holdExpiry, least, most } from "./naive-account.ts";
@@ -46,6 +46,10 @@ interface Bill {
   otherDebt?: bigint;
   /** The amounts from before the latest reset. */
   beforeReset: Readonly<Record<"included" | "overage", bigint>>;
+  /** The overage that the latest reset has left due. */
+  dueAtReset?: BeforeReset | undefined;
+  /** Set if the change belongs to the next paid period, whose amounts its notices report. */
+  next?: Readonly<Record<"max" | "used", bigint>> | undefined;
   /** The allowance that the period's latest call has left. Its holds reserve credit beyond that. */
   roomForHolds?: bigint;
   /** The percentages that the change has reached, and undefined if it has used up the last grant. */
@@ -55,9 +59,12 @@ interface Bill {
   /** When more than the included usage last changed. */
   changedAt?: number;
   isReset?: boolean;
-  isRefund?: boolean;
+  /** After a refund: the part that has undone neither overage nor a draw. */
+  refunded?: bigint | undefined;
   /** The credit that other periods held before this change, which is what its verdict reports. */
   claimed?: bigint | undefined;
+  /** Likewise the credit, before a refund has undone the draws of other periods. */
+  credit?: bigint | undefined;
 }
 
 interface Call extends Pick<Bill, "subject" | "period" | "now"> {
@@ -181,10 +188,11 @@ export class NaiveCredits {
   }
 
   /** Pays for a hold that an operation on counters has settled or resized. */
-  changeHold(call: Call, { recorded, by }: HoldChange): void {
+  changeHold(call: Call, { recorded, by, reserved }: HoldChange): void {
     const before = this.#open(call, recorded);
     const max = this.#allowance(before);
-    const bill = by < 0n ? this.#refund(before, -by) : this.#spend(before, by, max, call, call.at);
+    const bill =
+      by < 0n ? this.#refund(before, -by, call.at) : this.#spend(before, by, max, call, call.at, reserved);
     if (by !== 0n) this.bypasses.push(call.period.key);
     this.#world.note("holds settled without the policy", by > 0n);
     this.#save(this.#grants.length > 0 ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
@@ -204,13 +212,18 @@ export class NaiveCredits {
       sum(events.flatMap((event) => (event.time >= time && event.at >= time ? event.by : [])));
     for (const { time, isRaise } of boundaries) {
       const later = usedSince(time);
-      if (bill.overages.some((overage) => spansTime(overage, time)))
-        bill.overages = splitOverages(bill.overages, time, isRaise ? later + undated : later);
+      const split = (overages: readonly Overage[]) =>
+        splitOverages(overages, time, isRaise ? later + undated : later);
+      if (
+        ![...bill.overages, ...(bill.dueAtReset?.overages ?? [])].some((overage) => spansTime(overage, time))
+      )
+        continue;
+      bill.overages = split(bill.overages);
+      bill.dueAtReset &&= { ...bill.dueAtReset, overages: split(bill.dueAtReset.overages) };
     }
     if (isEnding) {
       const unpaid = sumOverages(bill.overages.filter(({ first }) => first >= periodEnd));
-      const hasEarlierOverage = bill.overage - bill.beforeReset.overage > unpaid;
-      const paid = usedSince(periodEnd) - unpaid - (hasEarlierOverage ? granted(bill) : 0n);
+      const paid = usedSince(periodEnd) - unpaid - granted(bill);
       bill.spilled = most(bill.spilled, least(paid, bill.included - bill.beforeReset.included));
     }
     this.#put(bill);
@@ -227,50 +240,67 @@ export class NaiveCredits {
         return wrap(
           after,
           by < 0n
-            ? this.#refund({ ...bill }, -by)
-            : this.#spend({ ...bill }, by, max, { ...call, at: time }, usedAt),
+            ? this.#refund({ ...bill }, -by, usedAt)
+            : this.#spend(
+                { ...bill },
+                by,
+                max,
+                { ...call, at: time },
+                usedAt,
+                reservedAt === undefined ? 0n : held - (after.held ?? 0n),
+              ),
         );
       };
       return {
         ...account,
+        usedElsewhere: bill.carried + (bill.otherDebt ?? 0n),
         payer: hasGrants ? period.base : undefined,
         usedAt: (time) =>
           account.usedAt(time) + (time === now || time < (account.resetAt ?? NEVER) ? bill.carried : 0n),
         extraAt: (time) => {
-          if (call.isBlocked) return 0n;
-          if (time > now && time >= period.until) return this.#credit(bill, period.until) + call.maxOverage;
-          if (this.#credit(bill, checkedAt) + granted(bill) + call.maxOverage === 0n) return 0n;
-          return (
-            account.usedAt(now) + bill.carried + this.#spendable(bill, room(bill, max), call) - held - max
-          );
+          if (time > now && time >= period.until)
+            return call.isBlocked ? 0n : this.#credit(bill, period.until) + call.maxOverage;
+          const shared = this.#heldInFragments(bill, usedAt);
+          const isAfterEnd = this.#isAfterEnd(bill, usedAt);
+          const mayExceed =
+            (bill.credit ?? this.#credit(bill, checkedAt)) + granted(bill) + call.maxOverage !== 0n;
+          if (call.isBlocked || !(mayExceed || isAfterEnd)) return -shared;
+          const allowance = isAfterEnd ? this.#roomAt(bill, max, usedAt) : room(bill, max);
+          const spendable = this.#spendable(bill, allowance, call) - held - shared;
+          return account.usedAt(now) + bill.carried + spendable - max;
         },
         fitsLate: (amount) => {
           const late = this.#roomAt(bill, max, usedAt);
-          return (
-            !call.isBlocked && late > room(bill, max) && amount <= this.#spendable(bill, late, call) - held
-          );
+          const spendable = this.#spendable(bill, late, call) - held - this.#heldInFragments(bill, usedAt);
+          return !call.isBlocked && late > room(bill, max) && amount <= spendable;
         },
-        charge: (cost) => record(account.charge(cost), checkedAt),
+        charge: (cost) => record(account.charge(cost, bill.carried + (bill.otherDebt ?? 0n)), checkedAt),
         clear: () => {
           const isReset = used(bill) > 0n || bill.carried > 0n || (bill.otherDebt ?? 0n) > 0n;
           const resetCarried = (bill.resetCarried ?? 0n) + most(0n, bill.carried);
           const shared = isReset &&
             period.paidFrom !== undefined && { carried: 0n, otherDebt: 0n, resetCarried };
           const beforeReset = { ...bill, included: bill.included - bill.spilled };
-          return wrap(account.clear(), withinUsage({ ...bill, ...shared, beforeReset, isReset }));
+          const { overages, spilled, carried, carriedAfter } = bill;
+          const dueAtReset =
+            overages.length > 0
+              ? { at: now, included: charged(bill) + carried, spilled: spilled + carriedAfter, overages }
+              : bill.dueAtReset;
+          return wrap(account.clear(), withinUsage({ ...bill, ...shared, beforeReset, dueAtReset, isReset }));
         },
         showing: (amounts, edit, isUsage) => {
           const after = account.showing?.(amounts, edit) ?? account;
           return edit ? record(after, reservedAt ?? (isUsage ? at : checkedAt)) : wrap(after, bill, held);
         },
         save: () => {
-          if (hasGrants && this.#isSharing(period)) bill.claimed = this.#heldElsewhere(bill);
+          if (hasGrants && this.#isSharing(period))
+            [bill.claimed, bill.credit] = [this.#heldElsewhere(bill), this.#credit(bill, checkedAt)];
           this.#save(hasGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
           const changes = account.save();
-          if (bill.isReset || (bill.isRefund && period.paidFrom !== undefined))
+          if (bill.isReset || (bill.refunded !== undefined && period.paidFrom !== undefined))
             this.#world.periods.add(period);
-          if (bill.isRefund && (period.paidFrom ?? period.spillUntil) !== undefined)
-            this.storeFragments(call.subject, this.#siblings(period), now);
+          if (bill.refunded !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
+            this.#shareRefund(bill, bill.refunded, usedAt);
           return changes;
         },
       };
@@ -278,13 +308,42 @@ export class NaiveCredits {
     return wrap(counter, this.#open(call));
   }
 
+  /** Undoes the draws of the paid period's other parts with the rest of a refund. */
+  #shareRefund({ subject, period: own, now }: Bill, refund: bigint, usedAt: number): void {
+    let rest = refund;
+    for (const period of this.#siblings(own).toSorted((a, b) => b.from - a.from)) {
+      if (!this.#isSharing(period)) continue;
+      const bill = this.#open({ subject, period, now });
+      const isFragment = period.paidFrom === own.paidFrom;
+      const mayHaveUsage = period.until === own.paidFrom && usedAt < period.stamps.until;
+      if (own.paidFrom !== undefined && period.key !== own.key && (isFragment || mayHaveUsage)) {
+        const at = isFragment ? period.from : period.until;
+        const amount = least(least(rest, granted(bill)), this.#roomAt(bill, this.#allowance(bill), at));
+        bill.draws = undoDraws(bill.draws, amount);
+        this.#include(bill, amount, this.#isAfterEnd(bill, at) ? amount : 0n);
+        bill.spilled = most(0n, least(bill.spilled, bill.included));
+        rest -= amount;
+      }
+      this.#put(bill);
+    }
+  }
+
+  #isAfterEnd({ period, now }: Bill, at: number): boolean {
+    return this.#world.datesOverage() && period.until <= at && at < now;
+  }
+
   /** What a check may use, including its period's holds. */
-  #spendable(bill: Bill, allowance: bigint, { at, now, maxOverage }: Call): bigint {
-    const credit = this.#credit(bill, Math.max(at, now));
+  #spendable(bill: Bill, allowance: bigint, { at, reservedAt = at, now, maxOverage }: Call): bigint {
+    const credit = bill.credit ?? this.#credit(bill, Math.max(at, now));
     const claimed = credit + granted(bill) > 0n ? (bill.claimed ?? this.#heldElsewhere(bill)) : 0n;
     const payable = allowance + most(0n, credit - claimed);
     const cap = most(0n, maxOverage - most(0n, claimed - credit));
-    const overage = cap - (bill.overage - bill.beforeReset.overage) - (bill.otherDebt ?? 0n);
+    const { period } = bill;
+    const nextDebt = () =>
+      period.spillUntil && this.#isSharing(period) ? this.#sumOthers(bill, period.until).debt : 0n;
+    const overage = this.#isAfterEnd(bill, reservedAt)
+      ? cap - spilledOverage(bill) - nextDebt()
+      : cap - (bill.overage - bill.beforeReset.overage) - (bill.otherDebt ?? 0n);
     this.#world.note("room for overage", overage > 0n);
     return payable > 0n ? payable + most(0n, overage) : overage;
   }
@@ -326,14 +385,17 @@ export class NaiveCredits {
       low: undefined,
       otherDebt: 0n,
       isReset: false,
-      isRefund: false,
+      refunded: undefined,
+      next: undefined,
       claimed: undefined,
+      credit: undefined,
     };
     bill.included +=
       (recorded ?? (counter(period.key)?.value ?? 0n) - sumHolds(counter(period.key))) - used(bill);
     if (!isAlone && this.#isSharing(period)) this.#share(bill);
     if (bill.overage === 0n) return bill;
-    if (this.#world.datesOverage()) return this.#cover(bill, bill.changedAt ?? before.now);
+    if (this.#world.datesOverage())
+      return this.#cover(this.#coverBeforeReset(bill), bill.changedAt ?? before.now);
     const highest = history.highest(subject, before.now, Math.min(now, period.until - 1));
     const paid = least(bill.overage - bill.beforeReset.overage, room(bill, highest));
     note("overage paid by a raised allowance", paid > 0n);
@@ -346,6 +408,18 @@ export class NaiveCredits {
 
   #siblings({ base }: NaivePeriod): NaivePeriod[] {
     return [...this.#world.periods].filter((other) => other.base === base);
+  }
+
+  /** The holds of the other fragments of the paid period that contains `at`. */
+  #heldInFragments(bill: Bill, at: number): bigint {
+    const { period } = bill;
+    const { paidFrom, spillUntil, until, key } = period;
+    const start = this.#isAfterEnd(bill, at) ? spillUntil && until : paidFrom;
+    if (start === undefined || !this.#isSharing(period)) return 0n;
+    const fragments = this.#siblings(period).filter((other) => other.paidFrom === start && other.key !== key);
+    const held = sum(fragments.map((other) => sumHolds(this.#world.counter(other.key))));
+    this.#world.note("holds in another fragment", held > 0n);
+    return held;
   }
 
   #share(bill: Bill): void {
@@ -382,6 +456,27 @@ export class NaiveCredits {
     return sums;
   }
 
+  #coverBeforeReset(bill: Bill): Bill {
+    if (bill.dueAtReset === undefined) return bill;
+    const due = { ...bill.dueAtReset };
+    let total = 0n;
+    due.overages = limitOverages(due.overages, bill.beforeReset.overage).flatMap((overage) => {
+      const side = overage.last < bill.period.until ? "included" : "spilled";
+      const paid = least(overage.amount, most(0n, this.#highest(bill, overage, due.at) - due[side]));
+      due[side] += paid;
+      total += paid;
+      return paid < overage.amount ? { ...overage, amount: overage.amount - paid } : [];
+    });
+    const { included, overage } = bill.beforeReset;
+    return withinUsage({
+      ...bill,
+      included: bill.included + total,
+      overage: bill.overage - total,
+      beforeReset: { included: included + total, overage: overage - total },
+      dueAtReset: due,
+    });
+  }
+
   /** @param changedAt - dates the overage of payload format 5. */
   #cover(bill: Bill, changedAt: number): Bill {
     const undated = bill.overage - bill.beforeReset.overage - sumOverages(bill.overages);
@@ -406,26 +501,34 @@ export class NaiveCredits {
     bill.spilled += spilled;
   }
 
-  /** What is left of the highest allowance from a timestamp on, on the same side of the period's end. */
-  #roomFor(bill: Bill, { first, last }: Omit<Overage, "amount">): bigint {
-    const { subject, period, now } = bill;
-    const highest = (from: number, until: number): bigint => {
-      const end = Math.min(now, until - 1);
-      return this.#world.history.highest(subject, Math.min(from, end), end, period.nominalUntil);
-    };
-    const [closesAt, { until, stamps, paidUntil = 0, spillUntil = 0 }] = [
-      this.#world.closesAt(period),
-      period,
-    ];
-    if (last < until) return room(bill, highest(first, Math.max(until, Math.min(paidUntil, closesAt))));
-    const end = Math.max(until, stamps.until, Math.min(spillUntil, closesAt));
-    return most(0n, highest(Math.max(first, until), end) - bill.spilled - bill.carriedAfter);
+  /** The end of the allowances for usage from after the period's end. */
+  #spillEnd(period: NaivePeriod): number {
+    const { until, stamps, spillUntil = 0 } = period;
+    return Math.max(until, stamps.until, Math.min(spillUntil, this.#world.closesAt(period)));
+  }
+
+  /** The highest allowance from a timestamp on, on the same side of the period's end. */
+  #highest({ subject, period, now }: Bill, { first, last }: Omit<Overage, "amount">, before = NEVER): bigint {
+    const { until, paidUntil = 0 } = period;
+    const [from, horizon] =
+      last < until
+        ? [first, Math.max(until, Math.min(paidUntil, this.#world.closesAt(period)))]
+        : [Math.max(first, until), this.#spillEnd(period)];
+    const end = Math.min(now, horizon - 1, Math.max(first, before - 1));
+    return this.#world.history.highest(subject, Math.min(from, end), end, period.nominalUntil);
+  }
+
+  #roomFor(bill: Bill, span: Omit<Overage, "amount">): bigint {
+    const highest = this.#highest(bill, span);
+    return span.last < bill.period.until
+      ? room(bill, highest)
+      : most(0n, highest - bill.spilled - bill.carriedAfter);
   }
 
   #roomAt(bill: Bill, max: bigint, at: number): bigint {
     const first = Math.max(at, bill.period.from);
     return most(
-      room(bill, max),
+      this.#isAfterEnd(bill, at) ? 0n : room(bill, max),
       this.#world.datesOverage() && at < bill.now ? this.#roomFor(bill, { first, last: first }) : 0n,
     );
   }
@@ -436,34 +539,59 @@ export class NaiveCredits {
     max: bigint,
     { at, notifyAt, notifyBelow = 0n, reservedAt }: Call,
     usedAt: number,
+    reserved: bigint,
   ): Bill {
-    const reaches = (usage: bigint, percent: number): boolean =>
-      100n * (usage + bill.carried) >= BigInt(percent) * max;
+    if (by === 0n) return bill;
+    const { subject, period, now } = bill;
+    const [isAfterEnd, available] = [this.#isAfterEnd(bill, usedAt), this.#roomAt(bill, max, usedAt)];
+    const [own, others] = isAfterEnd
+      ? [bill.spilled + spilledOverage(bill), bill.carriedAfter]
+      : [used(bill), bill.carried];
+    const end = isAfterEnd ? this.#spillEnd(period) : period.until;
+    if (isAfterEnd)
+      bill.next = {
+        max: this.#world.history.maxAt(subject, Math.min(now, end - 1), period.nominalUntil),
+        used: own + others + by,
+      };
+    const limit = bill.next?.max ?? max;
+    const reaches = (usage: bigint, percent: number): boolean => 100n * usage >= BigInt(percent) * limit;
     bill.reached = notifyAt.filter(
-      (percent) => max > 0n && !reaches(used(bill), percent) && reaches(used(bill) + by, percent),
+      (percent) =>
+        limit > 0n &&
+        !reaches(own + least(0n, others), percent) &&
+        reaches(own + others + by, percent) &&
+        !this.#isNotifiedElsewhere(bill, `${percent} ${limit}`),
     );
-    const included = least(by, this.#roomAt(bill, max, usedAt));
-    const isSpill =
-      this.#world.datesOverage() && bill.period.until <= usedAt && usedAt < bill.now && bill.included >= 0n;
+    const admitted = isAfterEnd ? least(room(bill, max), most(0n, reserved)) : 0n;
+    const included = least(by, most(admitted, available));
+    const unheld = most(0n, available - this.#heldInFragments(bill, usedAt));
+    const fromLeftover =
+      isAfterEnd && bill.included >= 0n ? least(admitted, most(0n, included - unheld)) : included;
     this.#world.note("late usage under an earlier allowance", included > room(bill, max));
-    this.#include(
-      bill,
-      included,
-      isSpill ? least(included, this.#roomFor(bill, { first: usedAt, last: usedAt })) : 0n,
-    );
+    this.#include(bill, included, included - fromLeftover);
     const unpaid = this.#draw(bill, by - included, this.#qualifying(bill, at, reservedAt !== undefined));
     bill.overage += unpaid;
     if (unpaid > 0n && this.#world.datesOverage())
-      bill.overages = addOverage(bill.overages, Math.max(usedAt, bill.period.from), unpaid, bill.now);
-    const { subject, period, now } = bill;
-    const isLate = period.until <= now;
+      bill.overages = addOverage(bill.overages, Math.max(usedAt, period.from), unpaid, now);
+    const isLate = end <= now;
     const live = this.#own(subject).filter((grant) => isValid(grant, now));
+    const allowance = isAfterEnd ? this.#roomAt(bill, max, usedAt) : room(bill, max);
     const left = sum([
-      isLate ? this.#world.history.maxAt(subject, now) : room(bill, max),
+      isLate ? this.#world.history.maxAt(subject, now) : allowance,
       ...live.map((grant) => this.#left(grant, bill)),
     ]);
     if (left < notifyBelow && by - unpaid > (isLate ? included : 0n)) bill.low = left;
     return bill;
+  }
+
+  #isNotifiedElsewhere({ period: own, next }: Bill, threshold: string): boolean {
+    const start = next === undefined ? own.paidFrom : own.spillUntil && own.until;
+    if (start === undefined || !this.#isSharing(own)) return false;
+    return this.#siblings(own).some(({ key, paidFrom, until }) => {
+      const occasion = `${key} ${threshold}${paidFrom === start ? "" : " next"}`;
+      const isPart = key !== own.key && (paidFrom === start || until === start);
+      return isPart && this.#world.counter(key) !== undefined && this.#notified.has(occasion);
+    });
   }
 
   /** Returns the unpaid rest. */
@@ -483,21 +611,20 @@ export class NaiveCredits {
     return rest;
   }
 
-  #refund(bill: Bill, refund: bigint): Bill {
-    let rest = refund;
-    bill.isRefund = true;
-    const reduce = (part: bigint): bigint => {
-      const taken = least(rest, part);
-      rest -= taken;
-      return part - taken;
-    };
-    bill.overage = reduce(bill.overage);
-    this.#world.note("refunds to a grant", rest > 0n && granted(bill) > 0n);
-    bill.draws = bill.draws
-      .toReversed()
-      .map(({ grant, amount }) => ({ grant, amount: reduce(amount) }))
-      .reverse();
-    bill.included -= rest;
+  #refund(bill: Bill, refund: bigint, usedAt: number): Bill {
+    const { until } = bill.period;
+    const kept = bill.overages.filter(({ last }) => usedAt < until && until <= last);
+    const overage = least(refund, bill.overage - sumOverages(kept));
+    const drawn = least(refund - overage, granted(bill));
+    this.#world.note("refunds to a grant", drawn > 0n);
+    bill.refunded = refund - overage - drawn;
+    bill.overage -= overage;
+    bill.draws = undoDraws(bill.draws, drawn);
+    bill.included -= bill.refunded;
+    const own = bill.overage - sumOverages(kept);
+    bill.beforeReset = { ...bill.beforeReset, overage: least(bill.beforeReset.overage, own) };
+    const earlier = bill.overages.filter((span) => !kept.includes(span));
+    bill.overages = [...limitOverages(earlier, own - bill.beforeReset.overage), ...kept];
     return withinUsage(bill);
   }
 
@@ -512,45 +639,33 @@ export class NaiveCredits {
       before?.overage === bill.overage &&
       granted(before) === granted(bill) &&
       notified === this.#notified.size;
-    this.#put(isSame && !bill.isReset && !bill.isRefund ? bill : { ...bill, changedAt: bill.now });
+    this.#put(
+      isSame && !bill.isReset && bill.refunded === undefined ? bill : { ...bill, changedAt: bill.now },
+    );
   }
 
-  #notify(bill: Bill, max: bigint): void {
-    const { subject, period, now: time } = bill;
+  #notify(bill: Bill, allowance: bigint): void {
+    const { subject, period, now: time, next } = bill;
     const { note, notices } = this.#world;
     const [policy = "", , name = ""] = period.key.split(":");
+    const about = { time, policy, subject, name, used: used(bill) + bill.carried, max: allowance, ...next };
+    const isFirst = (occasion: string, suffix = next ? " next" : ""): boolean => {
+      if (this.#notified.has(occasion) || this.#notified.has(`${occasion} next`)) return false;
+      this.#notified.add(occasion + suffix);
+      return true;
+    };
     for (const percent of bill.reached) {
-      const occasion = percent
-        ? `${period.key} ${percent} ${max}`
-        : `${subject} ${this.#own(subject).length}`;
-      note("thresholds crossed again", percent !== undefined && this.#notified.has(occasion));
-      if (this.#notified.has(occasion)) continue;
-      this.#notified.add(occasion);
+      const isNew = percent
+        ? isFirst(`${period.key} ${percent} ${about.max}`)
+        : isFirst(`${subject} ${this.#own(subject).length}`, "");
+      note("thresholds crossed again", percent !== undefined && !isNew);
+      if (!isNew) continue;
       note(percent ? "notices of a threshold" : "notices of the last grant");
-      notices.push({
-        time,
-        policy,
-        subject,
-        name,
-        used: used(bill) + bill.carried,
-        max,
-        percent,
-        left: undefined,
-      });
+      notices.push({ ...about, percent, left: undefined });
     }
-    if (bill.low === undefined || this.#notified.has(`${period.key} low ${max}`)) return;
-    this.#notified.add(`${period.key} low ${max}`);
+    if (bill.low === undefined || !isFirst(`${period.key} low ${about.max}`)) return;
     note("notices of low credit");
-    notices.push({
-      time,
-      policy,
-      subject,
-      name,
-      used: used(bill) + bill.carried,
-      max,
-      percent: undefined,
-      left: bill.low,
-    });
+    notices.push({ ...about, percent: undefined, left: bill.low });
   }
 
   #own(subject: string): NaiveGrant[] {
@@ -561,7 +676,9 @@ export class NaiveCredits {
     return this.#own(subject)
       .filter(
         (grant) =>
-          (settles || grant.since < period.until) && isValid(grant, at) && isValid(grant, period.from),
+          (settles || grant.since < Math.max(period.until, period.paidUntil ?? 0)) &&
+          isValid(grant, at) &&
+          isValid(grant, period.from),
       )
       .sort((a, b) => (a.expiresAt ?? NEVER) - (b.expiresAt ?? NEVER));
   }
@@ -572,9 +689,11 @@ export class NaiveCredits {
 
   #heldElsewhere({ subject, period, now }: Bill): bigint {
     let held = 0n;
-    for (const [key, other] of this.#bills)
-      if (other.subject === subject && key !== period.key && other.roomForHolds !== undefined)
+    for (const [key, other] of this.#bills) {
+      const isFragment = period.paidFrom !== undefined && other.period.paidFrom === period.paidFrom;
+      if (other.subject === subject && key !== period.key && other.roomForHolds !== undefined && !isFragment)
         held += this.#claimed({ ...other, now }, other.roomForHolds);
+    }
     this.#world.note("credit held in another period", held > 0n);
     return held;
   }
@@ -601,6 +720,18 @@ export class NaiveCredits {
     const { subject: _, ...fields } = grant;
     return { ...fields, left: this.#left(grant) };
   }
+}
+
+function undoDraws(draws: Bill["draws"], total: bigint): Bill["draws"] {
+  let rest = total;
+  return draws
+    .toReversed()
+    .map(({ grant, amount }) => {
+      const undone = least(rest, amount);
+      rest -= undone;
+      return { grant, amount: amount - undone };
+    })
+    .reverse();
 }
 
 /** Usage that was refunded or paid by a grant no longer counts as usage from before a reset. */

@@ -453,6 +453,8 @@ export class NaiveLimiter {
       since = this.#assignments.startPeriod(operation.policy, subject, since, resolved, isAligned);
     }
     this.#recordMax(policy, subject, max, since);
+    const near = policy.periods.near(`${operation.policy}:${subject}`, [this.#now]);
+    if (max !== before?.max) policy.credits.storeFragments(subject, near, this.#now);
     return { before, after, overrides, startsPeriod };
   }
 
@@ -668,7 +670,10 @@ export class NaiveLimiter {
     const reserved = old?.hold?.by;
     const value = (account.value ?? 0n) - (reserved ?? 0n);
     const held = (account.held ?? 0n) - (reserved ?? 0n);
-    const by = isUsage && account.kind === "a period" ? cost : most(cost, -this.#refundable(value, held));
+    const by =
+      isUsage && account.kind === "a period"
+        ? cost
+        : most(cost, -this.#refundable(value + (account.usedElsewhere ?? 0n), held));
     const wanted = hold && holdExpiry(hold, time);
     const edit: Edit = (counter) => {
       if (wanted === undefined) {
@@ -974,7 +979,11 @@ export class NaiveLimiter {
         isEndless,
         denominator: 1n,
         usedAt: (time) => (time === now || time < end ? value - offset : 0n),
-        charge: (cost) => account(cost > 0n ? value + cost : value - least(-cost, refundable), offset),
+        charge: (cost, elsewhere = 0n) =>
+          account(
+            cost > 0n ? value + cost : value - least(-cost, this.#refundable(value + elsewhere, held)),
+            offset,
+          ),
         // Holds stay in force.
         clear: () => account(value, most(0n, least(value, value - held))),
         showing: (amounts, change) => account(amounts.value, offset, { held: amounts.held, edit: change }),

@@ -866,8 +866,14 @@ export class NaiveModel {
     return this.#write(key, { ...counter, value, holds, revision: this.#next(key) });
   }
 
-  #noteHoldChange(before: Counter | undefined, { key, eventAt: at }: Hold, by: bigint): void {
-    this.#holdChanges.push({ key, recorded: (before?.value ?? 0n) - sumHolds(before), by, at });
+  #noteHoldChange(before: Counter | undefined, { key, eventAt: at, hold }: Hold, by: bigint): void {
+    this.#holdChanges.push({
+      key,
+      recorded: (before?.value ?? 0n) - sumHolds(before),
+      by,
+      reserved: hold?.by ?? 0n,
+      at,
+    });
   }
 
   #hold(key: string, id: string): Hold | undefined {

@@ -51,6 +51,7 @@ export const SUBSCRIPTION_CASES = [
   "late usage under an earlier allowance",
   "usage under the next period's allowance",
   "usage carried from another fragment",
+  "holds in another fragment",
   "holds settled without the policy",
   "room for overage",
   "notices of low credit",

@@ -70,6 +70,8 @@ export interface HoldChange {
   readonly recorded: bigint;
   /** The amount that the change has recorded. */
   readonly by: bigint;
+  /** The amount of the hold. A confirmation, which never exceeds that, has `by` here. */
+  readonly reserved: bigint;
   /** The timestamp of the reservation, if the hold is that of an event. */
   readonly at: number | undefined;
 }
@@ -195,8 +197,9 @@ export abstract class OpenCounters {
   }
 
   /** Follows the change of the counter and its ID. */
-  noteHoldChange(counter: OpenCounter, by: bigint, at?: number): void {
-    this.holdChanges.push({ key: counter.key, recorded: counter.value - this.held(counter) - by, by, at });
+  noteHoldChange(counter: OpenCounter, by: bigint, at?: number, reserved: bigint = by): void {
+    const recorded = counter.value - this.held(counter) - by;
+    this.holdChanges.push({ key: counter.key, recorded, by, reserved, at });
   }
 
   #addToSum(counter: OpenCounter, kind: SumKind, count: number, amount: bigint): void {

@@ -20,6 +20,8 @@ import type { Grant, Ledger, Notice, Overage } from "./types.ts";
 const NOTIFIED_MAX = 64;
 /** Replaces the percentage in `Ledger.notified`. */
 const LOW = "low";
+/** Ends the name of a notice about the next paid period. */
+const NEXT = " next";
 /** One refund undoes this many draws, and returns the rest as one grant. It must be the same on all nodes. */
 const REFUNDED_DRAWS_MAX = 50;
 
@@ -31,6 +33,9 @@ export interface Fragments {
   /** The usage that counts against the shared allowance. Refunds can make it negative. */
   readonly included: bigint;
   readonly debt: bigint;
+  readonly held: bigint;
+  /** See `Ledger.notified`. */
+  readonly notified: readonly string[];
   /** False if a counter has expired. */
   readonly isComplete: boolean;
 }
@@ -38,7 +43,7 @@ export interface Fragments {
 /** Absent for a closed period, whose ledger keeps what it has carried. */
 export interface Sharing {
   readonly own?: Fragments | undefined;
-  /** Of the paid period into which this period has spilled. */
+  /** The fragments of the paid period into which this period has spilled. */
   readonly next?: Fragments | undefined;
 }
 
@@ -47,6 +52,16 @@ function updateCarried(stored: bigint, others: Fragments | undefined, reset?: bi
   if (others === undefined) return stored;
   const carried = reset === undefined ? others.included : greater(0n, others.included - reset);
   return others.isComplete ? carried : greater(carried, stored);
+}
+
+/** The amounts that a notice reports. */
+interface Level {
+  readonly max: bigint;
+  /** The usage before the change, without what other fragments have added. */
+  readonly before: bigint;
+  readonly used: bigint;
+  /** Whether they are those of the next paid period. */
+  readonly isNext: boolean;
 }
 
 interface Amounts {
@@ -63,14 +78,14 @@ export class Balance {
   readonly #period: PaidPeriod;
   readonly #max: bigint;
   readonly #carriedAfter: bigint;
-  readonly #carriedDebt: bigint;
+  readonly #sharing: Sharing | undefined;
   readonly #ledger: Draft<Ledger>;
   readonly #notices: Notice[] = [];
   #account: OpenAccount | undefined;
   #recorded: bigint;
   #carried: bigint;
   #hasChanged = false;
-  #hasRefund = false;
+  #refunded: bigint | undefined;
 
   constructor(history: LimitHistory, period: PaidPeriod, { max, recorded, offset, sharing }: Amounts) {
     this.#history = history;
@@ -95,10 +110,13 @@ export class Balance {
     const { carried = 0n, carriedAfter = 0n, resetCarried } = this.#ledger;
     this.#carried = updateCarried(carried, sharing?.own, resetCarried);
     this.#carriedAfter = updateCarried(carriedAfter, sharing?.next);
-    this.#carriedDebt = sharing?.own?.debt ?? 0n;
+    this.#sharing = sharing;
     if (this.#ledger.overage === 0n) return;
-    if (this.#datesOverage) this.#coverOverages();
-    else this.#applyRaises();
+    if (!this.#datesOverage) this.#applyRaises();
+    else {
+      this.#coverBeforeReset();
+      this.#coverOverages();
+    }
   }
 
   get #datesOverage(): boolean {
@@ -118,8 +136,9 @@ export class Balance {
     return this.#ledger.overage;
   }
 
-  get hasRefund(): boolean {
-    return this.#hasRefund;
+  /** After a refund: the part that has undone neither overage nor a draw. */
+  get refunded(): bigint | undefined {
+    return this.#refunded;
   }
 
   get carried(): bigint {
@@ -140,13 +159,33 @@ export class Balance {
     return this.#included - this.spilled;
   }
 
-  /** The overage since the latest reset, with that of the other fragments. */
+  /** The overage since the latest reset. */
   get debt(): bigint {
-    return this.#debt + (this.#ledger.resetCarried === undefined ? this.#carriedDebt : 0n);
+    return this.#ledger.overage - this.#ledger.resetOverage;
   }
 
-  get #debt(): bigint {
-    return this.#ledger.overage - this.#ledger.resetOverage;
+  /** The overage of the other fragments, unless this fragment has been reset. */
+  get carriedDebt(): bigint {
+    return (this.#ledger.resetCarried === undefined && this.#sharing?.own?.debt) || 0n;
+  }
+
+  /** The overage of the paid period that contains this timestamp. */
+  debtAt(at: number): bigint {
+    return this.isAfterEnd(at)
+      ? this.spilledOverage + (this.#sharing?.next?.debt ?? 0n)
+      : this.debt + this.carriedDebt;
+  }
+
+  /** Whether usage with this timestamp belongs to the next paid period, because a late request has ended this period before it. */
+  isAfterEnd(at: number): boolean {
+    return at >= this.#period.until && at < this.#history.view.time && this.#datesOverage;
+  }
+
+  listNotified(isNext: boolean): readonly string[] {
+    const { notified } = this.#ledger;
+    return isNext
+      ? notified.flatMap((name) => (name.endsWith(NEXT) ? name.slice(0, -NEXT.length) : []))
+      : notified;
   }
 
   /** The overage of the usage from after the period's end. */
@@ -163,7 +202,13 @@ export class Balance {
   roomAt(at: number): bigint {
     if (!this.#datesOverage || at >= this.#history.view.time) return this.room;
     const first = Math.max(at, this.#period.from);
-    return greater(this.room, this.#roomFor({ first, last: first }, this.#allowances(first)));
+    const room = this.#roomFor({ first, last: first }, this.#allowances(first));
+    return this.isAfterEnd(at) ? room : greater(this.room, room);
+  }
+
+  /** The holds of the other fragments that share the allowance of usage with this timestamp. */
+  heldElsewhere(at: number): bigint {
+    return (this.isAfterEnd(at) ? this.#sharing?.next : this.#sharing?.own)?.held ?? 0n;
   }
 
   #roomUnder(max: bigint): bigint {
@@ -184,37 +229,56 @@ export class Balance {
   /**
    * @param usedAt - the timestamp of the usage, or of its reservation.
    * @param at - the time at which a grant must not have expired.
-   * @param settlesHold - admits grants from after the period, because a later period may have spent the reserved one instead.
+   * @param reserved - the amount of the hold that the usage settles. A settlement can spend grants from after the period, because a
+   * later period may have spent the reserved grant instead.
    */
-  record(by: bigint, usedAt: number, at: number, settlesHold = false): void {
-    const { granted, overage } = this.#ledger;
-    this.#divide(by, usedAt, at, settlesHold);
+  record(by: bigint, usedAt: number, at: number, reserved?: bigint): void {
+    if (by < 0n) return this.#refund(-by, usedAt);
+    if (by === 0n) return;
+    const [{ granted, overage }, level] = [this.#ledger, this.#levelAfter(by, usedAt)];
+    this.#notifyThresholds(level);
+    this.#divide(by, usedAt, at, reserved, level);
     const { notifyBelow } = this.#history.owner.policy.settings;
-    if (notifyBelow === undefined || by <= 0n) return;
+    if (notifyBelow === undefined) return;
     const { time } = this.#history.view;
-    if (time < this.#period.until) {
-      if (this.overage - overage < by) this.#notifyIfLow(notifyBelow, this.room);
+    if (time < (level.isNext ? this.#horizons[1] : this.#period.until)) {
+      const room = level.isNext ? this.roomAt(usedAt) : this.room;
+      if (this.overage - overage < by) this.#notifyIfLow(notifyBelow, room, level);
     } else if (this.granted > granted) {
       // Late usage concerns the subject only through its grants. The running period has at most its whole allowance left.
-      this.#notifyIfLow(notifyBelow, this.#history.maxBefore(time + 1));
+      this.#notifyIfLow(notifyBelow, this.#history.maxBefore(time + 1), level);
     }
   }
 
-  #divide(by: bigint, usedAt: number, at: number, settlesHold: boolean): void {
-    const [ledger, { room }] = [this.#ledger, this];
-    const covered = by > room ? lesser(by, this.roomAt(usedAt)) : by;
-    const isAfterEnd = this.#datesOverage && usedAt >= this.#period.until && usedAt < this.#history.view.time;
+  #levelAfter(by: bigint, usedAt: number): Level {
+    const [history, isNext] = [this.#history, this.isAfterEnd(usedAt)];
+    const max = isNext ? history.maxBefore(Math.min(this.#horizons[1], history.view.time + 1)) : this.#max;
+    const own = isNext ? this.spilled + this.spilledOverage : this.#recorded;
+    const used = own + (isNext ? this.#carriedAfter : this.#carried);
+    return { max, before: lesser(own, used), used: used + by, isNext };
+  }
+
+  /** Returns the part that an allowance covers. */
+  #include(by: bigint, usedAt: number, reserved: bigint): bigint {
+    if (!this.isAfterEnd(usedAt)) return by > this.room ? lesser(by, this.roomAt(usedAt)) : by;
+    // A reservation had to fit this period's allowance, which therefore pays for it if the next allowance is used or held.
+    const [own, next] = [lesser(this.room, reserved), this.roomAt(usedAt)];
+    const covered = lesser(by, greater(own, next));
+    const unheld = greater(0n, next - this.heldElsewhere(usedAt));
     // Refunds can make the included usage negative, and `spilled` is a part of it.
-    if (isAfterEnd && by > 0n && this.#included >= 0n)
-      this.#spill(lesser(covered, this.#roomFor({ first: usedAt, last: usedAt }, this.#allowances(usedAt))));
+    if (this.#included >= 0n) this.#spill(greater(covered - own, lesser(covered, unheld)));
+    return covered;
+  }
+
+  #divide(by: bigint, usedAt: number, at: number, reserved: bigint | undefined, level: Level): void {
+    const [ledger, covered] = [this.#ledger, this.#include(by, usedAt, greater(0n, reserved ?? 0n))];
     this.#recorded += by;
-    if (by < 0n) return this.#refund(-by);
-    this.#notifyThresholds(by);
     if (covered === by) return;
     this.#hasChanged = true;
     const unpaid = this.#draw(
       by - covered,
-      this.#grants.filter((grant) => this.#qualifies(grant, at, settlesHold)),
+      this.#grants.filter((grant) => this.#qualifies(grant, at, reserved !== undefined)),
+      level,
     );
     if (unpaid > 0n && this.#datesOverage)
       ledger.overages = addOverage(
@@ -228,18 +292,22 @@ export class Balance {
 
   /** Prepares for a change that applies from `time` on. @param usedSince - the usage with this timestamp or a later one. */
   splitOverage(time: number, usedSince: () => bigint): void {
-    const overages = this.#overages();
-    if (!overages.some((overage) => spansTime(overage, time))) return;
-    this.#ledger.overages = splitOverages(overages, time, usedSince());
+    const [overages, { beforeReset }] = [this.#overages(), this.#ledger];
+    if (![...overages, ...(beforeReset?.overages ?? [])].some((overage) => spansTime(overage, time))) return;
+    const used = usedSince();
+    this.#ledger.overages = splitOverages(overages, time, used);
+    this.#ledger.beforeReset &&= {
+      ...this.#ledger.beforeReset,
+      overages: splitOverages(beforeReset?.overages ?? [], time, used),
+    };
     this.#hasChanged = true;
   }
 
   /** Prepares for the period's end at `time`: the usage since then gives its share of the allowance back. Follows {@link splitOverage}. */
   spillSince(time: number, usedSince: bigint): void {
     const unpaid = sumOverages(this.#overages().filter(({ first }) => first >= time));
-    // Grants may have paid for that usage, and the share that it never had must not pay for earlier overage.
-    const granted = this.#debt > unpaid ? this.granted : 0n;
-    const amount = lesser(usedSince - unpaid - granted - this.spilled, this.charged);
+    // Grants pay for the latest usage, which must not count against the next allowance too.
+    const amount = lesser(usedSince - unpaid - this.granted - this.spilled, this.charged);
     if (amount > 0n) this.#spill(amount);
   }
 
@@ -247,9 +315,20 @@ export class Balance {
   payOverage(grant: Grant, amount: bigint = this.#ledger.overage): void {
     if (amount === 0n) return;
     this.#hasChanged = true;
-    const unpaid = this.#draw(amount, [grant]);
+    const unpaid = this.#draw(amount, [grant], this.#levelAfter(0n, this.#period.from));
     this.#ledger.overage -= amount - unpaid;
     this.#limitResets();
+  }
+
+  /** Moves usage from the latest draws to the allowance at `at`, after a refund in another fragment. Returns the amount. */
+  returnCredit(most: bigint, at: number): bigint {
+    const amount = lesser(lesser(most, this.granted), this.roomAt(at));
+    if (amount === 0n) return 0n;
+    this.#hasChanged = true;
+    this.#undoDraws(amount);
+    if (this.isAfterEnd(at)) this.#spill(amount);
+    this.#limitSpill();
+    return amount;
   }
 
   forgetLowNotices(): void {
@@ -260,8 +339,15 @@ export class Balance {
 
   /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */
   reset(): void {
-    const isUsed = this.#recorded > 0n || this.#carried > 0n || this.#carriedDebt > 0n;
+    const isUsed = this.#recorded > 0n || this.#carried > 0n || (this.#sharing?.own?.debt ?? 0n) > 0n;
     this.#hasChanged ||= isUsed;
+    if (this.debt > 0n && this.#datesOverage)
+      this.#ledger.beforeReset = {
+        at: this.#history.view.time,
+        included: this.charged + this.#carried,
+        spilled: this.spilled + this.#carriedAfter,
+        overages: this.#overages(),
+      };
     if (isUsed && this.#period.paidFrom !== undefined) {
       this.#ledger.resetCarried = (this.#ledger.resetCarried ?? 0n) + greater(0n, this.#carried);
       this.#carried = 0n;
@@ -279,7 +365,7 @@ export class Balance {
     if (this.#hasChanged || carried !== ledger.carried || carriedAfter !== ledger.carriedAfter) {
       // Another period of the same check may have stored the account. With grants, `decide` refuses such a check.
       if (!owner.policy.hasGrants) this.#account = undefined;
-      if (this.#datesOverage) ledger.overages = this.#debt > 0n ? this.#overages() : undefined;
+      if (this.#datesOverage) ledger.overages = this.debt > 0n ? this.#overages() : undefined;
       ledger.updatedAt = view.time;
       ledger.carried = carried;
       ledger.carriedAfter = carriedAfter;
@@ -297,18 +383,19 @@ export class Balance {
 
   /** An event that `ifClosed` has moved here cannot use a grant that expired before this period. */
   #qualifies(grant: Grant, at: number, mayBeLater = false): boolean {
-    const { from, until } = this.#period;
+    const { from, until, paidUntil = until } = this.#period;
+    const end = Math.max(until, paidUntil);
     return (
       isLive(grant, Math.max(at, from)) &&
-      (mayBeLater || grant.since < until || changeTime(this.#history.owner.policy, grant) < until)
+      (mayBeLater || grant.since < end || changeTime(this.#history.owner.policy, grant) < end)
     );
   }
 
   /** Refunds, grants and resets change only the total. The overage of cluster version 6 dates from the ledger's last change. */
   #overages(): readonly Overage[] {
     const { overages = [], updatedAt } = this.#ledger;
-    const undated = this.#debt - sumOverages(overages);
-    if (undated <= 0n) return undated === 0n ? overages : limitOverages(overages, this.#debt);
+    const undated = this.debt - sumOverages(overages);
+    if (undated <= 0n) return undated === 0n ? overages : limitOverages(overages, this.debt);
     return addOverage(
       overages,
       Math.min(updatedAt, this.#period.until - 1),
@@ -333,8 +420,15 @@ export class Balance {
     return this.#history.allowances(Math.min(since, end - 1), end);
   }
 
+  #roomFor(span: Omit<Overage, "amount">, allowances: readonly Allowance[]): bigint {
+    const highest = this.#highest(span, allowances);
+    return span.last < this.#period.until
+      ? this.#roomUnder(highest)
+      : greater(0n, highest - this.spilled - this.#carriedAfter);
+  }
+
   /** Usage from after the period's end has the next period's limit, which does not cover earlier usage. */
-  #roomFor({ first, last }: Omit<Overage, "amount">, allowances: readonly Allowance[]): bigint {
+  #highest({ first, last }: Omit<Overage, "amount">, allowances: readonly Allowance[]): bigint {
     const [{ until }, [ownEnd, spilledEnd]] = [this.#period, this.#horizons];
     const [since, end] =
       last < until ? [first, ownEnd] : [Math.min(Math.max(first, until), spilledEnd - 1), spilledEnd];
@@ -342,7 +436,7 @@ export class Balance {
     for (const [position, allowance] of allowances.entries())
       if (allowance.since < end && (allowances[position + 1]?.since ?? end + 1) > since)
         highest = greater(highest, allowance.max);
-    return last < until ? this.#roomUnder(highest) : greater(0n, highest - this.spilled - this.#carriedAfter);
+    return highest;
   }
 
   #spill(amount: bigint): void {
@@ -371,6 +465,28 @@ export class Balance {
     this.#limitSpill();
   }
 
+  /** A reset leaves overage due, unless a late request raises the allowance that it had before the reset. */
+  #coverBeforeReset(): void {
+    const ledger = this.#ledger;
+    if (ledger.beforeReset === undefined) return;
+    const { overages: spans, ...reset } = ledger.beforeReset;
+    const overages = limitOverages(spans, ledger.resetOverage).flatMap((overage) => {
+      const allowances = this.#allowances(overage.first).filter(
+        ({ since }, at) => at === 0 || since < reset.at,
+      );
+      const side = overage.last < this.#period.until ? "included" : "spilled";
+      const covered = lesser(overage.amount, greater(0n, this.#highest(overage, allowances) - reset[side]));
+      this.#hasChanged ||= covered > 0n;
+      reset[side] += covered;
+      ledger.overage -= covered;
+      ledger.resetOverage -= covered;
+      ledger.resetIncluded += covered;
+      return covered < overage.amount ? [{ ...overage, amount: overage.amount - covered }] : [];
+    });
+    ledger.beforeReset = overages.length > 0 ? { ...reset, overages } : undefined;
+    this.#limitResets();
+  }
+
   /** Like {@link #coverOverages}, by the rules of cluster version 6. */
   #applyRaises(): void {
     const [ledger, history] = [this.#ledger, this.#history];
@@ -385,7 +501,7 @@ export class Balance {
   }
 
   /** Returns the part of the amount that the grants cannot pay. */
-  #draw(amount: bigint, grants: readonly Grant[]): bigint {
+  #draw(amount: bigint, grants: readonly Grant[], level: Level): bigint {
     const [ledger, { time }] = [this.#ledger, this.#history.view];
     let [unpaid, hasSpentLiveGrant] = [amount, false];
     for (const grant of grants) {
@@ -406,18 +522,34 @@ export class Balance {
       !this.account.grants.some((grant) => isLive(grant, time))
     ) {
       this.account.isExhausted = true;
-      this.#notify(undefined);
+      this.#notify(level, undefined);
     }
     return unpaid;
   }
 
-  #refund(amount: bigint): void {
+  #refund(amount: bigint, usedAt: number): void {
     const ledger = this.#ledger;
-    const isBounded = hasSubscriptionRules(this.#history.view.format);
-    let rest = lesser(ledger.granted, greater(0n, amount - ledger.overage));
-    this.#hasRefund = true;
+    // A refund of this period's own usage leaves the overage of the next paid period due.
+    const [overages, { until }] = [this.#datesOverage ? this.#overages() : [], this.#period];
+    const kept = overages.filter(({ last }) => usedAt < until && last >= until);
+    const overage = lesser(amount, ledger.overage - sumOverages(kept));
+    const drawn = lesser(ledger.granted, amount - overage);
+    this.#recorded -= amount;
+    this.#refunded = amount - overage - drawn;
     this.#hasChanged ||= this.#period.hasLedger || this.#period.paidFrom !== undefined;
-    ledger.overage = greater(0n, ledger.overage - amount);
+    ledger.overage -= overage;
+    if (kept.length > 0) {
+      const own = overages.filter((span) => !kept.includes(span));
+      ledger.resetOverage = lesser(ledger.resetOverage, ledger.overage - sumOverages(kept));
+      ledger.overages = [...limitOverages(own, this.debt - sumOverages(kept)), ...kept];
+    }
+    this.#undoDraws(drawn);
+    this.#limitResets();
+  }
+
+  #undoDraws(amount: bigint): void {
+    const [ledger, isBounded] = [this.#ledger, this.#datesOverage];
+    let rest = amount;
     ledger.granted -= rest;
     for (let undone = 0; ledger.lastDraw !== undefined && rest > 0n; undone++) {
       if (isBounded && (undone === REFUNDED_DRAWS_MAX || this.account.isFull)) {
@@ -433,7 +565,6 @@ export class Balance {
         ledger.lastDraw =
           ledger.earlierDraws > 0 ? this.account.readDraw(ledger.name, ledger.earlierDraws--) : undefined;
     }
-    this.#limitResets();
   }
 
   /** Refunds, payments and direct writes can leave less than there was before a reset. */
@@ -449,33 +580,36 @@ export class Balance {
     [ledger.resetOverage, ledger.resetIncluded] = [overage, included];
   }
 
-  #notifyThresholds(by: bigint): void {
+  /** The carried usage may have crossed a threshold under another allowance, and so without a notice. */
+  #notifyThresholds(level: Level): void {
+    const { max, before, used } = level;
     for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
-      const [threshold, used] = [BigInt(percent) * this.#max, this.#recorded + this.carried];
-      if (threshold === 0n || 100n * used < threshold || 100n * (used - by) >= threshold) continue;
-      this.#notifyOnce(percent);
+      const threshold = BigInt(percent) * max;
+      if (threshold === 0n || 100n * used < threshold || 100n * before >= threshold) continue;
+      const others = level.isNext ? this.#sharing?.next : this.#sharing?.own;
+      if (!others?.notified.includes(`${percent} ${max}`)) this.#notifyOnce(level, percent);
     }
   }
 
   /** The usage need not cross the amount itself, because an expiry or a downgrade may have done so without a notice. */
-  #notifyIfLow(notifyBelow: bigint, room: bigint): void {
+  #notifyIfLow(notifyBelow: bigint, room: bigint, level: Level): void {
     let left = room;
     for (const grant of this.#grants) if (isLive(grant, this.#history.view.time)) left += grant.left;
-    if (left < notifyBelow) this.#notifyOnce(undefined, left);
+    if (left < notifyBelow) this.#notifyOnce(level, undefined, left);
   }
 
-  #notifyOnce(percent: number | undefined, left?: bigint): void {
-    const name = `${percent ?? LOW} ${this.#max}`;
-    if (this.#ledger.notified.includes(name)) return;
-    this.#ledger.notified = [...this.#ledger.notified, name].slice(-NOTIFIED_MAX);
+  #notifyOnce(level: Level, percent: number | undefined, left?: bigint): void {
+    const name = `${percent ?? LOW} ${level.max}`;
+    const { notified } = this.#ledger;
+    if (notified.includes(name) || notified.includes(name + NEXT)) return;
+    this.#ledger.notified = [...notified, level.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
     this.#hasChanged = true;
-    this.#notify(percent, left);
+    this.#notify(level, percent, left);
   }
 
-  #notify(percent: number | undefined, left?: bigint): void {
+  #notify({ used, max }: Level, percent: number | undefined, left?: bigint): void {
     const { view, owner } = this.#history;
     const about = { policy: owner.policy.name, subject: owner.subject, name: this.#period.name };
-    const used = this.#recorded + this.carried;
-    this.#notices.push({ time: view.time, used, max: this.#max, percent, left, ...about });
+    this.#notices.push({ time: view.time, used, max, percent, left, ...about });
   }
 }

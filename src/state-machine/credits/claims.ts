@@ -18,13 +18,20 @@ function heldBeyond(view: LimitView, owner: PolicySubject, { name, room }: Claim
   return greater(0n, (view.counter(periodKey(owner, name))?.held ?? 0n) - room);
 }
 
-export function claimedCredit(view: LimitView, history: LimitHistory, claim: Claim): bigint {
+/** @param paidFrom - skips the fragments of this paid period, whose holds the caller counts in full. */
+export function claimedCredit(
+  view: LimitView,
+  history: LimitHistory,
+  claim: Claim,
+  paidFrom: number | undefined,
+): bigint {
   const { owner } = history;
   const claimed = heldBeyond(view, owner, claim);
   if (claimed === 0n || !hasSubscriptionRules(view.format)) return claimed;
   // The period may have closed, or have got a higher allowance, since the claim was made.
   const period = view.periods.period(owner, claim.name);
   if (period === undefined || closingTime(owner.policy.closings, period.nominalUntil) <= view.time) return 0n;
+  if (paidFrom !== undefined && period.paidFrom === paidFrom) return 0n;
   const { room } = readBalance(view, history, period);
   return lesser(claimed, heldBeyond(view, owner, { name: claim.name, room }));
 }

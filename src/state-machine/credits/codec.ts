@@ -2,7 +2,7 @@
 
 import { COUNT, type Field, list, optional, TEXT, tuple } from "../encoding/tuple.ts";
 import { decodeArray, decodeCount, decodeOptional, decodeString, wireTuple } from "../encoding/wire.ts";
-import type { Account, Claim, Draw, Grant, Ledger, Notice, Overage } from "./types.ts";
+import type { Account, BeforeReset, Claim, Draw, Grant, Ledger, Notice, Overage } from "./types.ts";
 
 /** Direct writes to a counter can take the sums of its period beyond 64 bits. */
 const SUM: Field<bigint> = {
@@ -48,6 +48,8 @@ export const DRAW: Field<Draw> = {
 
 const OVERAGES = list(tuple<Overage>({ first: COUNT, last: COUNT, amount: SUM }));
 
+const BEFORE_RESET = tuple<BeforeReset>({ at: COUNT, included: SUM, spilled: SUM, overages: OVERAGES });
+
 export const LEDGER: Field<Ledger> = {
   encode: (ledger) =>
     wireTuple([
@@ -65,6 +67,7 @@ export const LEDGER: Field<Ledger> = {
       OPTIONAL_SUM.encode(ledger.carried),
       OPTIONAL_SUM.encode(ledger.carriedAfter),
       OPTIONAL_SUM.encode(ledger.resetCarried),
+      ledger.beforeReset && BEFORE_RESET.encode(ledger.beforeReset),
     ]),
   decode(value) {
     const [
@@ -82,6 +85,7 @@ export const LEDGER: Field<Ledger> = {
       carried,
       carriedAfter,
       resetCarried,
+      beforeReset,
     ] = decodeArray(value);
     return {
       name: decodeString(name),
@@ -98,6 +102,7 @@ export const LEDGER: Field<Ledger> = {
       carried: OPTIONAL_SUM.decode(carried),
       carriedAfter: OPTIONAL_SUM.decode(carriedAfter),
       resetCarried: OPTIONAL_SUM.decode(resetCarried),
+      beforeReset: decodeOptional(beforeReset, BEFORE_RESET.decode),
     };
   },
 };

@@ -13,7 +13,7 @@ export function payHoldChanges(transaction: Transaction): void {
   if (hasSubscriptionRules(transaction.format)) for (const change of changes) pay(transaction, change);
 }
 
-function pay(transaction: Transaction, { key, recorded, by, at }: HoldChange): void {
+function pay(transaction: Transaction, { key, recorded, by, at, reserved }: HoldChange): void {
   const { workingSet } = transaction;
   const [policyName = "", subject = "", name, rest] = key.split(":", 4);
   const policy = workingSet.rows(RULES).policy(policyName);
@@ -23,7 +23,7 @@ function pay(transaction: Transaction, { key, recorded, by, at }: HoldChange): v
   if (period === undefined) return;
   const balance = openBalance(workingSet, state, owner, period, recorded);
   const reservedAt = at ?? Math.min(state.time, period.until - 1);
-  balance.record(by, reservedAt, reservedAt, true);
+  balance.record(by, reservedAt, reservedAt, reserved);
   if (policy.hasGrants) updateClaims(state, owner, name, balance);
   balance.store(state, period);
 }

@@ -9,7 +9,7 @@ import type { PolicySettings, Rule } from "../limiter/types.ts";
 import type { EventRecord } from "../types.ts";
 import { Balance } from "./balance.ts";
 import { claimedCredit, updateClaims } from "./claims.ts";
-import { readSharing, storeFragments } from "./read-balance.ts";
+import { readSharing, shareRefund } from "./read-balance.ts";
 
 interface Quota {
   readonly key: string;
@@ -56,13 +56,23 @@ export class QuotaMeter extends CounterMeter {
   }
 
   override get extra(): bigint {
-    return this.#mayExceed ? this.#extra(this.#balance.room, false) : 0n;
+    const [balance, at] = [this.#balance, this.#usedAt];
+    if (balance.isAfterEnd(at) && !this.#isBlocked) return this.#lateExtra(balance.roomAt(at));
+    return (this.#mayExceed ? this.#extra(balance.room, false) : 0n) - balance.heldElsewhere(at);
   }
 
   fitsLate(amount: bigint): boolean {
-    if (this.#quota.history.override?.settings?.max === 0n) return false;
+    if (this.#isBlocked) return false;
     const room = this.#balance.roomAt(this.#usedAt);
-    return room > this.#balance.room && amount <= this.capacity + this.#extra(room, true) - this.used;
+    return room > this.#balance.room && amount <= this.capacity + this.#lateExtra(room) - this.used;
+  }
+
+  #lateExtra(room: bigint): bigint {
+    return this.#extra(room, true) - this.#balance.heldElsewhere(this.#usedAt);
+  }
+
+  protected override get usedElsewhere(): bigint {
+    return this.#balance.carried + this.#balance.carriedDebt;
   }
 
   get #usedAt(): number {
@@ -75,10 +85,10 @@ export class QuotaMeter extends CounterMeter {
     const usesGrants = credit > 0n || balance.granted > 0n;
     if (!usesGrants && this.#maxOverage === 0n && !isLate) return 0n;
     for (const claim of usesGrants ? balance.account.claims : [])
-      if (claim.name !== period.name) credit -= claimedCredit(this.#view, history, claim);
+      if (claim.name !== period.name) credit -= claimedCredit(this.#view, history, claim, period.paidFrom);
     const payable = room + greater(0n, credit);
     // Usage spends even claimed credit, and thereby leaves its overage to the holds of the other period.
-    const overageLeft = greater(0n, this.#maxOverage + lesser(0n, credit)) - balance.debt;
+    const overageLeft = greater(0n, this.#maxOverage + lesser(0n, credit)) - balance.debtAt(this.#usedAt);
     return (
       (payable > 0n ? payable + greater(0n, overageLeft) : overageLeft) -
       (this.#heldBeforeRewind ?? this.held) -
@@ -87,8 +97,12 @@ export class QuotaMeter extends CounterMeter {
   }
 
   /** An override of 0 blocks a subject, whatever it has paid. */
+  get #isBlocked(): boolean {
+    return this.#quota.history.override?.settings?.max === 0n;
+  }
+
   get #mayExceed(): boolean {
-    return (this.#hasGrants || this.#maxOverage > 0n) && this.#quota.history.override?.settings?.max !== 0n;
+    return (this.#hasGrants || this.#maxOverage > 0n) && !this.#isBlocked;
   }
 
   override fitsAt(cost: bigint): number | undefined {
@@ -106,8 +120,8 @@ export class QuotaMeter extends CounterMeter {
   protected override addEvent(event: NewEvent, isUsage: boolean): bigint {
     const by = super.addEvent(event, isUsage);
     const { at, reservedAt = isUsage ? at : this.#checkedAt } = this.#quota;
-    if (event.heldUntil === undefined)
-      this.#balance.record(by, this.#usedAt, reservedAt, this.#quota.reservedAt !== undefined);
+    const reserved = this.#quota.reservedAt === undefined ? undefined : event.hold?.hold?.by;
+    if (event.heldUntil === undefined) this.#balance.record(by, this.#usedAt, reservedAt, reserved);
     return by;
   }
 
@@ -126,7 +140,8 @@ export class QuotaMeter extends CounterMeter {
     const { history, period } = this.#quota;
     if (this.#hasGrants) updateClaims(this.#view, history.owner, period.name, this.#balance);
     this.#balance.store(writer, period);
-    if (this.#balance.hasRefund && (period.paidFrom ?? period.spillUntil) !== undefined)
-      storeFragments(this.#view, writer, history, [period.from]);
+    const rest = this.#balance.refunded;
+    if (rest !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
+      shareRefund(this.#view, writer, history, { period, at: this.#usedAt, rest });
   }
 }

@@ -57,21 +57,48 @@ export function storeFragments(
     readBalance(view, limits, period).store(writer, period);
 }
 
+/** Like {@link storeFragments}, after a refund. Its rest, which has undone nothing in its own period, undoes the draws of the others. */
+export function shareRefund(
+  view: BalanceView,
+  writer: LimitWriter,
+  limits: LimitHistory,
+  {
+    period: { name, from, paidFrom },
+    at,
+    rest,
+  }: { readonly period: StoredPeriod; readonly at: number; readonly rest: bigint },
+): void {
+  for (const other of listSharing(view, limits, [from])) {
+    const balance = readBalance(view, limits, other);
+    if (paidFrom !== undefined && other.name !== name) {
+      if (other.paidFrom === paidFrom) rest -= balance.returnCredit(rest, other.from);
+      else if (other.until === paidFrom && at < other.searchUntil)
+        rest -= balance.returnCredit(rest, paidFrom);
+    }
+    balance.store(writer, other);
+  }
+}
+
 function isSharing({ time }: BalanceView, { owner }: LimitHistory, period: PaidPeriod): boolean {
   const { paidFrom, spillUntil, until, nominalUntil = until } = period;
   return (paidFrom ?? spillUntil) !== undefined && closingTime(owner.policy.closings, nominalUntil) > time;
 }
 
 function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, paidFrom: number): Fragments {
-  const [{ owner }, sums] = [limits, { included: 0n, debt: 0n, isComplete: true }];
+  const [{ owner }, sums] = [
+    limits,
+    { included: 0n, debt: 0n, held: 0n, notified: [] as string[], isComplete: true },
+  ];
   for (const other of view.periods.near(owner, paidFrom)) {
     const isFragment = other.paidFrom === paidFrom;
     if (other.name === own.name || !(isFragment || (other.until === paidFrom && other.hasLedger))) continue;
-    if (view.counter(periodKey(owner, other.name)) === undefined) {
+    const counter = view.counter(periodKey(owner, other.name));
+    if (counter === undefined) {
       if (isFragment) sums.isComplete &&= !other.hadCounter;
       else sums.included += new OpenAccount(view.periods, owner).readLedger(other.name).spilled ?? 0n;
       continue;
     }
+    if (isFragment) sums.held += counter.held ?? 0n;
     const balance = readFragment(view, limits, other, {});
     // A reset gives the allowance back only to the usage that follows it.
     sums.included += !isFragment
@@ -80,6 +107,7 @@ function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, 
         ? balance.chargedEver
         : balance.charged;
     sums.debt += isFragment ? balance.debt - balance.spilledOverage : balance.spilledOverage;
+    sums.notified.push(...balance.listNotified(!isFragment));
   }
   return sums;
 }

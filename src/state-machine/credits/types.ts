@@ -55,6 +55,16 @@ export interface Ledger {
   readonly carriedAfter?: bigint | undefined;
   /** The carried usage from before a reset. Set if a fragment has been reset. */
   readonly resetCarried?: bigint | undefined;
+  readonly beforeReset?: BeforeReset | undefined;
+}
+
+/** The overage that the latest reset has left due, which a request with an earlier `asOf` can still cover. */
+export interface BeforeReset {
+  readonly at: number;
+  /** The usage that counted against this paid period's allowance then, and against the next one's. */
+  readonly included: bigint;
+  readonly spilled: bigint;
+  readonly overages: readonly Overage[];
 }
 
 /** A period whose holds exceed what is left of its allowance, and so reserve credit. */

@@ -332,6 +332,15 @@ export class CounterMeter implements Meter {
     return this.#isLegacy ? this.#value : this.#value - this.#held;
   }
 
+  /** The usage in other counters that a refund can take too. */
+  protected get usedElsewhere(): bigint {
+    return 0n;
+  }
+
+  #limitRefund(cost: bigint): bigint {
+    return cost >= 0n ? cost : greater(cost, lesser(0n, -this.#refundable - this.usedElsewhere));
+  }
+
   get held(): bigint {
     return this.#held;
   }
@@ -390,7 +399,7 @@ export class CounterMeter implements Meter {
   }
 
   protected add(cost: bigint): void {
-    this.#value += greater(cost, lesser(0n, -this.#refundable));
+    this.#value += this.#limitRefund(cost);
     this.#offset = lesser(this.#offset, greater(0n, this.#refundable));
     if (this.#value !== this.#before.value) this.#expiry ??= this.#newExpiry;
   }
@@ -403,7 +412,7 @@ export class CounterMeter implements Meter {
     const reserved = event.hold?.hold?.by ?? 0n;
     this.#value -= reserved;
     this.#held -= reserved;
-    const by = isExact ? event.requested : greater(event.requested, lesser(0n, -this.#refundable));
+    const by = isExact ? event.requested : this.#limitRefund(event.requested);
     this.#value += by;
     if (event.heldUntil !== undefined) this.#held += by;
     this.#offset = lesser(this.#offset, greater(0n, this.#refundable));

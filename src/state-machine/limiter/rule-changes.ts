@@ -9,6 +9,8 @@ import { DELETION_SERIES, POLICY_SERIES, subjectSeries } from "../billing/row-id
 import { Series } from "../billing/series.ts";
 import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
 import { hasLiveGrants } from "../credits/account.ts";
+import { storeSubjectFragments } from "../credits/stored-balances.ts";
+import { takesAnchor } from "../periods/periods.ts";
 import { findOverride } from "../plans/plan-calendars.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { AssignmentPatch } from "../plans/types.ts";
@@ -295,6 +297,9 @@ function decideOverride(
       hasSubjectCalendars: policy.hasSubjectCalendars || calendars.length > 0,
     });
     totals.ruleChanges = stamp.serial;
+    const changed =
+      before?.max !== settings?.max && takesAnchor(policy.settings.unit) && rules.policy(policy.name);
+    if (changed) storeSubjectFragments(transaction, { policy: changed, subject }, [totals.time]);
   };
   return { before, after: settings, overrides, startsPeriod, store };
 }

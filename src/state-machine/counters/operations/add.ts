@@ -492,7 +492,7 @@ function addEvent(
   const by = reserved + result.value - before;
   if (counter.exists && isHold) writeSet.putId(counter, id, { ...writeSet.id(counter, id), event: { at } });
   else if (counter.exists) recordEvent(transaction, counter, id, { at, by, requested: add.by });
-  if (known.hold !== undefined) writeSet.noteHoldChange(counter, by, known.event?.at);
+  if (known.hold !== undefined) writeSet.noteHoldChange(counter, by, known.event?.at, reserved);
   return {
     ...withHeld(transaction, withHold(transaction, counter, id, result)),
     ...(add.saturate === true && { applied: by }),
