@@ -51,6 +51,8 @@ class BaseClient(Operations):
             raise ValueError("a token consists of printable ASCII characters, without spaces")
         if not (timeout > 0 and attempt_timeout > 0):
             raise ValueError("timeouts must be positive")
+        if ca is not None and transport is not None:
+            raise ValueError("specify either ca or transport, not both")
         self._caller, self._timeout, self._attempt_timeout = Caller(bases), timeout, attempt_timeout
         # httpx drops Authorization on a redirect to another host or port, so followers forward instead.
         headers = {"Accept": "application/json", "Prefer": "forward"}
@@ -59,6 +61,8 @@ class BaseClient(Operations):
             verify=httpx.create_ssl_context() if ca is None else ssl.create_default_context(cafile=ca),
             limits=httpx.Limits(max_connections=None, max_keepalive_connections=None),
             transport=transport,
+            # HTTP_PROXY would get the token, even on its way to this machine.
+            trust_env=False,
         )
 
     def _open(self, **settings: Any) -> None:
@@ -70,10 +74,16 @@ def find_cursor(page: Mapping[str, Any]) -> Any:
 
 
 class Client(BaseClient):
-    """Create one client for the process. Threads can share it."""
+    """Create one client for the process. Threads and forked processes can share it."""
 
     def _open(self, **settings: Any) -> None:
-        self._http = httpx.Client(**settings)
+        self._settings, self._http, self._pid = settings, httpx.Client(**settings), os.getpid()
+
+    def _find_http(self) -> httpx.Client:
+        # On an inherited connection, a forked process could read the response to another process.
+        if self._pid != os.getpid():
+            self._open(**self._settings)
+        return self._http
 
     def reserve(
         self,
@@ -96,7 +106,7 @@ class Client(BaseClient):
             kwargs["cursor"] = cursor
 
     def close(self) -> None:
-        self._http.close()
+        self._find_http().close()
 
     def __enter__(self) -> Self:
         return self
@@ -120,7 +130,7 @@ class Client(BaseClient):
     def _send(self, step: Send) -> Reply:
         call = step.call
         try:
-            return self._http.request(
+            return self._find_http().request(
                 call.method,
                 step.node_url + call.path,
                 content=call.body,
