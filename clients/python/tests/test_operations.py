@@ -1,4 +1,5 @@
 from datetime import date, datetime, timedelta, timezone
+from enum import Enum
 from typing import Any
 
 import pytest
@@ -53,6 +54,31 @@ def test_a_cart(client: Client, name: str) -> None:
     assert [client.holds(key)["value"] for key in (pears, plums)] == [5, 1]
 
 
+def test_a_quantity_that_is_no_number_keeps_its_line(client: Client, name: str) -> None:
+    client.set(name, 5)
+    client.hold_cart("order-1", {name: 2}, "15m")
+    items: Any = {name: float("nan")}
+    with pytest.raises(ValueError):
+        client.hold_cart("order-1", items, "15m")
+    assert client.holds(name)["held"] == -2
+
+
+def test_an_unknown_revision_does_not_drop_the_condition(client: Client, name: str) -> None:
+    client.set(name, 5)
+    revision: Any = None
+    with pytest.raises(Refused, match="INVALID_HEADER"):
+        client.set(name, 1, if_revision=revision)
+    assert client.holds(name)["value"] == 5
+
+
+def test_a_query_has_the_value_of_an_enum(client: Client) -> None:
+    class Prefix(str, Enum):
+        SEATS = "seats-of-an-enum:"
+
+    client.set(Prefix.SEATS, 5)
+    assert client.sum(prefix=Prefix.SEATS)["sum"] == 5
+
+
 def test_text_stays_text(client: Client, name: str) -> None:
     keys = [f"{name}+ &{end}" for end in ("/../x", "?a=1#b", "%2F{}", "é😀")]
     for key in keys:
@@ -69,7 +95,14 @@ def test_refuses_keys_that_would_change_the_path(client: Client, key: Any) -> No
 
 
 @pytest.mark.parametrize(
-    "options", [{"maximum": 1}, {"by": 1.5}, {"idempotency_key": "a\nb"}, {"expires": datetime(2200, 1, 1)}]
+    "options",
+    [
+        {"maximum": 1},
+        {"by": 1.5},
+        {"by": None},
+        {"idempotency_key": "a\nb"},
+        {"expires": datetime(2200, 1, 1)},
+    ],
 )
 def test_refuses_wrong_options(client: Client, name: str, options: Any) -> None:
     with pytest.raises(Refused, match="INVALID_"):

@@ -46,6 +46,12 @@ def test_a_refusal_skips_the_block(client: Client, name: str) -> None:
     assert remaining(client, name) == {**FREED, "api": 20}
 
 
+def test_a_missing_cost_skips_the_block(client: Client, name: str) -> None:
+    costs: Any = {"tokens": None}
+    with pytest.raises(TypeError), client.reserve(name, costs):
+        pytest.fail("the block has run")
+
+
 def test_an_exception_frees_the_hold_and_the_id(
     client: Client, name: str, caplog: pytest.LogCaptureFixture
 ) -> None:

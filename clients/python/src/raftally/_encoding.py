@@ -47,7 +47,8 @@ def format_query(fields: Mapping[str, object]) -> str:
         for name, value in rename_fields(fields).items()
         if value is not None
     ]
-    return f"?{urlencode(pairs)}" if pairs else ""
+    # Without `doseq`, a string enum would be sent by its name.
+    return f"?{urlencode(pairs, doseq=True)}" if pairs else ""
 
 
 def quote_idempotency_key(key: str) -> str:

@@ -74,7 +74,10 @@ class Operations:
         if is_write and kind != "unkeyed":
             key = uuid.uuid4().hex if key is None else key
             headers["Idempotency-Key"] = quote_idempotency_key(key)
-        if (revision := fields.pop("if_revision", None)) is not None:
+        if "if_revision" in fields:
+            # None may be meant as "must not exist". Ignoring it would overwrite the counter.
+            if not isinstance(revision := fields.pop("if_revision"), int):
+                raise Refused("INVALID_HEADER", f"if_revision must be a revision or 0, not {revision!r}")
             headers.update({"If-None-Match": "*"} if revision == 0 else {"If-Match": f'"{revision:d}"'})
         if method in ("GET", "DELETE"):
             path += format_query(fields)
@@ -95,6 +98,9 @@ class Operations:
         self, key: str, by: int = 1, **options: Unpack[t.IncrementCounterOptions]
     ) -> Steps[t.Incremented]:
         """Adds to a counter. With `hold`, the amount returns unless it is confirmed."""
+        # The cluster would read None as 1.
+        if by is None:
+            raise Refused("INVALID_BODY", "by must be an integer, not None")
         return self._call(
             t.Incremented, "POST", format_path(f"{COUNTER}/increment", key), {"by": by, **options}
         )
@@ -167,8 +173,8 @@ class Operations:
         **options: Unpack[t.WriteOptions],
     ) -> Steps[t.BatchDone]:
         """Holds a new or edited cart in one batch. A removed product needs the quantity 0."""
-        if not hold or any(quantity < 0 for quantity in items.values()):
-            raise ValueError("a cart needs a hold, and quantities that are not negative")
+        if not hold or not all(isinstance(quantity, int) and quantity >= 0 for quantity in items.values()):
+            raise ValueError("a cart needs a hold, and quantities that are integers, 0 or more")
         releases = [{"op": "release", "key": key, "event": event} for key in items]
         holds = [
             {"key": key, "by": -quantity, "min": 0, "event": event, "hold": hold}

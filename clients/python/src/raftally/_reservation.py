@@ -31,6 +31,13 @@ def is_window(verdict: LimitVerdict) -> bool:
     return verdict.get("key", "").endswith(":window")
 
 
+def check_amounts(amounts: Mapping[str, int]) -> None:
+    for policy, amount in amounts.items():
+        # The cluster would read None as 1.
+        if not isinstance(amount, int):
+            raise TypeError(f"the amount of {policy} must be an integer, not {amount!r}")
+
+
 class BaseReservation:
     result: LimitResult
 
@@ -43,6 +50,7 @@ class BaseReservation:
         event: str | None,
         label: str | None,
     ) -> None:
+        check_amounts(costs)
         self.event = uuid.uuid4().hex if event is None else event
         self._client, self._subject, self._costs = client, subject, dict(costs)
         self._hold, self._label = hold, label
@@ -91,12 +99,10 @@ class BaseReservation:
     def _settle(
         self, amounts: Mapping[str, int], label: str | None, if_closed: str | None
     ) -> Steps[dict[str, UsageResult]]:
-        for policy, amount in amounts.items():
+        for policy in amounts:
             if policy not in self._costs:
                 raise ValueError(f"the reservation has no policy {policy!r}")
-            # The cluster would read None as 1.
-            if not isinstance(amount, int):
-                raise TypeError(f"the amount of {policy} must be an integer, not {amount!r}")
+        check_amounts(amounts)
         has_only_windows = all(is_window(held) for held in self._held.values())
         changed = {
             p: held
