@@ -45,6 +45,7 @@ import { decodeStatement, type EventsOptions, type Statement } from "./counters/
 import { Grants } from "./credits/grants.ts";
 import { Notices } from "./credits/notices.ts";
 import {
+  CART,
   checkVariant,
   EVENT_HOLD,
   INCREMENT_CHANGE,
@@ -348,10 +349,11 @@ export class RaftallyClient {
 
   /**
    * Holds the quantities of a new or edited cart in one batch, and restarts its TTL. A refusal leaves the earlier holds in place.
-   * @throws {Refused} LIMIT_REACHED if stock is short, HOLD_NOT_FOUND if the order is paid, and others | {Unavailable} |
+   * @throws {Refused} LIMIT_REACHED if stock is short, HOLD_NOT_FOUND if a line is paid, and others | {Unavailable} |
    * {OutcomeUnknown}, or the signal's reason.
    */
   async holdCart(cart: Cart, options: WriteOptions = {}): Promise<BatchDone> {
+    CART.check(cart);
     return this.batch(cartOperations(cart), options);
   }
 

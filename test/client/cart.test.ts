@@ -39,3 +39,19 @@ it("sells nothing if the TTL is missing", async () => {
   await expect(client.holdCart(cart as never)).rejects.toMatchObject({ code: "INVALID_BODY" });
   expect(await stock()).toEqual([5, 5]);
 });
+
+it.each([
+  ["a period", { per: "day" }, 'unknown field "per"'],
+  ["an option of the call", { idempotencyKey: "edit-1" }, "in the options, the second argument"],
+  ["no items", { items: undefined }, "a cart needs"],
+  ["no TTL", { hold: undefined }, "a cart needs"],
+  ["a Map of items", { items: new Map([["pears", 2]]) }, "items in the cart must be an object"],
+])("refuses a cart with %s", async (_, fields, message) => {
+  const { client, stock } = await openShop();
+  const cart = { event: "order-1", items: { pears: 2 }, hold: "15m", ...fields };
+  await expect(client.holdCart(cart as never)).rejects.toMatchObject({
+    code: "INVALID_BODY",
+    message: expect.stringContaining(message),
+  });
+  expect(await stock()).toEqual([5, 5]);
+});

@@ -17,7 +17,7 @@ export interface Cart {
 /** An event's increments must be all new or all repeats, so the batch first releases every line. @throws {Refused} INVALID_BODY. */
 export function cartOperations({ event, items, hold }: Cart): (Operation | EventHoldOperation)[] {
   // Without a TTL, the increments would record the sale.
-  if (!hold) throw new Refused("INVALID_BODY", "a cart needs hold, such as 15m", []);
+  if (!hold || !items) throw new Refused("INVALID_BODY", "a cart needs items, and hold, such as 15m", []);
   const lines = Object.entries(items).map(([key, quantity]) => ({
     key,
     by: -BigInt(int64("a quantity", quantity)),

@@ -1,6 +1,7 @@
 /** The fields that each method accepts in its options and its other object arguments. */
 
 import type { UsageEvent, UsageListQuery, UsageQuery } from "../billing/types.ts";
+import type { Cart } from "../counters/cart.ts";
 import type { CombiningOptions } from "../counters/combine.ts";
 import type { HoldsOptions } from "../counters/held.ts";
 import { type HistoryOptions, RANGE, type TopOptions } from "../counters/history.ts";
@@ -364,6 +365,11 @@ const RECORD: FieldType = {
   expected: "an object",
   accepts: (value) => Object.prototype.toString.call(value) === "[object Object]",
 };
+export const CART: Shape = body<Cart>(
+  "the cart",
+  { event: STRING, items: RECORD, hold: EXPIRY },
+  { sibling: { fields: WRITE, argument: "the options, the second argument" } },
+);
 export const PLAN_SETTINGS: Shape = body<PlanSettings>(
   "the plan",
   { limits: RECORD },
