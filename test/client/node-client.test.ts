@@ -54,6 +54,36 @@ describe("NodeClient", () => {
     expect(leader.asked).toMatchObject([{ method: "PUT", path: "/v1/backup", body: '{"next":"90s"}' }]);
   });
 
+  describe("at the http: URL of a node with --tls-only", () => {
+    /** Like the real `fetch`, this one drops the token when it follows the redirect. */
+    const tlsOnly: typeof fetch = async (input, init) => {
+      const url = String(input).replace("http:", "https:");
+      const hasToken = new Headers(init?.headers).has("authorization");
+      if (url === input) return new Response("{}", { status: hasToken ? 200 : 401 });
+      if (init?.redirect === "manual") return Response.redirect(url, 307);
+      const followed = await tlsOnly(url);
+      return Object.defineProperties(followed, { redirected: { value: true }, url: { value: url } });
+    };
+
+    it("announces a backup with its token", async () => {
+      const client = new NodeClient("http://n1:4000", { token: "t", fetch: tlsOnly });
+      await expect(client.announceBackup("90s")).resolves.toBeUndefined();
+    });
+
+    it("follows a redirect that arrives after another request has followed one", async () => {
+      let earlier: Promise<string> | undefined;
+      const client = new NodeClient("http://n1:4000", {
+        token: "t",
+        fetch: (input, init) => (earlier ?? Promise.resolve()).then(() => tlsOnly(input, init)),
+      });
+      const first = client.metrics();
+      earlier = first;
+      const second = client.metrics();
+      earlier = undefined;
+      expect(await Promise.all([first, second])).toEqual(["{}", "{}"]);
+    });
+  });
+
   it("distinguishes a timeout from a refused connection", async () => {
     const silent = new NodeClient((await fakeNode(silence)).url);
     await expect(silent.probe("livez", { timeoutMs: 20 })).rejects.toMatchObject({ timedOut: true });

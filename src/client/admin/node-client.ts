@@ -181,13 +181,13 @@ export class NodeClient {
     const send = (base: string): Promise<Response> =>
       this.#fetch(base + path, { headers: this.#authorization(), redirect: "manual", signal, ...init });
     try {
-      let response = await send(this.#base);
+      const base = this.#base;
+      let response = await send(base);
       // A node with --tls-only redirects to the same port. Any other redirect would reach another node.
       const secure = this.url.replace(/^http:/, "https:");
-      if (
-        this.#base !== secure &&
-        response.headers.get("location")?.startsWith(`${new URL(secure).origin}/`)
-      ) {
+      // If `fetch` has followed that redirect, it has dropped the token.
+      const target = response.redirected ? response.url : response.headers.get("location");
+      if (base !== secure && target?.startsWith(`${new URL(secure).origin}/`)) {
         await response.body?.cancel();
         response = await send(secure);
         this.#base = secure;
