@@ -1,7 +1,10 @@
 /** `raftally grant` and `raftally notices`, against the real API and state machine in this process. */
 
-import { beforeEach, expect, it, vi } from "vitest";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
+import { temporaryDirectory } from "../store/real-log.ts";
 import { raftally } from "./terminal.ts";
 
 let cluster: MemoryCluster;
@@ -26,6 +29,14 @@ it("grants once, and says what a prepaid subject has left", async () => {
   expect((await run("policy show tokens ada")).out).toMatch(/^9000 used, 1000 left with credit/);
   expect((await run("grant list tokens ada")).out).toMatch(/^payment +live +10000 +9000 +1000 +never/m);
   expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
+});
+
+it("says that a prepaid subject has nothing left", async () => {
+  await run("grant add tokens acme order-7 9000");
+  await run("limit tokens acme --cost 9000");
+  expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 0 left, resets/);
+  await run("policy update tokens --enforce false");
+  expect((await run("limit tokens acme")).out).toMatch(/not enforced: 9001 used$/);
 });
 
 it("shows what stays spent before it voids a grant", async () => {
@@ -64,4 +75,15 @@ it("asks a user, but not a script, before lateEvents closes periods", async () =
   expect(await change("policy update tokens --late-events 4d", "no")).toBe("6d");
   expect(await change("policy update tokens --late-events 4d --yes", "no")).toBe("4d");
   expect(await change("policy update tokens --late-events 3d")).toBe("3d");
+});
+
+it("asks before a file of policies closes periods", async () => {
+  const directory = temporaryDirectory();
+  onTestFinished(() => directory.remove());
+  const file = join(directory.path, "policies.json");
+  writeFileSync(file, '{"policies":{"tokens":{"max":0,"per":"month","lateEvents":"3d"}}}');
+  expect((await run(`policy apply ${file}`, "no")).exitCode).toBe(2);
+  expect((await cluster.client.policies.get("tokens"))?.lateEvents).toBeUndefined();
+  await run(`policy apply ${file}`, "yes");
+  expect((await cluster.client.policies.get("tokens"))?.lateEvents).toBe("3d");
 });

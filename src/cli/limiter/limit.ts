@@ -111,7 +111,8 @@ function formatResult(result: Omit<LimitResult, "position">): string {
   const exceedsLimit = remaining > 0n && remaining > limit - result.used - (result.held ?? 0n);
   const amount = exceedsLimit || limit === 0n ? `${remaining} left` : `${remaining} of ${limit} left`;
   const left = `${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
-  if (exceeded) return `allowed, because the limit is not enforced: ${result.used} of ${limit} used`;
+  if (exceeded)
+    return `allowed, because the limit is not enforced: ${result.used}${limit > 0n ? ` of ${limit}` : ""} used`;
   if (result.released) return `released: ${left}`;
   if (allowed) return `allowed: ${left}${resetAt === undefined ? "" : `, resets at ${resetAt}`}`;
   const reason = result.blockedUntil === undefined ? left : `blocked until ${result.blockedUntil}`;

@@ -110,7 +110,9 @@ function printUsage(terminal: Terminal, usage: SubjectUsage, json: boolean): num
   const { used, held, limit, remaining, resetAt, enforce, override, fromPlan } = usage;
   const reset = resetAt === undefined || used === 0n ? "" : `, resets at ${resetAt}`;
   const hasCredit = remaining > 0n && remaining > limit - used - (held ?? 0n);
-  const amount = `${used}${limit > 0n ? ` of ${limit}` : ""} used${hasCredit ? `, ${remaining} left with credit or overage` : ""}`;
+  const left = hasCredit ? `, ${remaining} left with credit or overage` : "";
+  const amount =
+    limit > 0n ? `${used} of ${limit} used${left}` : `${used} used${left || `, ${remaining} left`}`;
   if (json)
     terminal.out(
       printExact({ ...usage, override: override && { ...override }, fromPlan: fromPlan && { ...fromPlan } }),
