@@ -26,6 +26,7 @@ import {
   systemReason,
   type Terminal,
   UsageError,
+  withCredentials,
 } from "../shared/index.ts";
 
 /** The file name of a backup. It contains the timestamp, so sorting by name sorts by age. */
@@ -61,11 +62,13 @@ export async function runScheduledBackups(
       const next = new Date(Date.now() + waitMs).toISOString().slice(0, 19);
       terminal.error(`${folder} has a recent backup. The next one is made at ${next}Z.`);
     }
+    let current = parsed;
     while (await sleepUnlessAborted(waitMs, stop.signal)) {
+      current = reloadSecret(current);
       const startedMs = performance.now();
       let isSaved = false;
-      await explainingErrors(parsed, terminal, `back up the cluster to ${folder}`, () =>
-        backupNow(parsed, terminal, {
+      await explainingErrors(current, terminal, `back up the cluster to ${folder}`, () =>
+        backupNow(current, terminal, {
           folder,
           stop: stop.signal,
           // A saved backup counts for the schedule even if the --then command fails afterwards.
@@ -80,6 +83,15 @@ export async function runScheduledBackups(
     return EXIT.done;
   } finally {
     removeListeners();
+  }
+}
+
+/** The schedule outlasts a rotation of the secret. If the secret cannot be read again, as from a pipe, it stays. */
+function reloadSecret(parsed: ParsedBy<typeof BACKUP_OPTIONS>): ParsedBy<typeof BACKUP_OPTIONS> {
+  try {
+    return withCredentials(parsed) as typeof parsed;
+  } catch {
+    return parsed;
   }
 }
 

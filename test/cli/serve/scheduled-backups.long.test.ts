@@ -1,12 +1,13 @@
 /** `raftally backup --every`, as a process of its own, against a server that has the backup of a real node. */
 
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterEach, expect, it } from "vitest";
 import { EXECUTABLE } from "../../../chaos/index.ts";
+import { operatorToken } from "../../../src/node/access/index.ts";
 import { readBackup } from "../../../src/store/index.ts";
 import { oldBackup } from "../../store/backup-source.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
@@ -22,14 +23,18 @@ interface Served {
   readonly url: string;
   readonly announced: unknown[];
   readonly recorded: unknown[];
+  /** The `Authorization` header of each download. */
+  readonly credentials: unknown[];
   bytes: Buffer;
   isReady: boolean;
 }
 
 async function serve(bytes: Buffer): Promise<Served> {
-  const served: Served = { url: "", announced: [], recorded: [], bytes, isReady: true };
+  const served: Served = { url: "", announced: [], recorded: [], credentials: [], bytes, isReady: true };
   const server = createServer((request, response) => {
     if (request.url === "/readyz" && !served.isReady) response.statusCode = 503;
+    if (request.url === "/v1/backup" && request.method === "GET")
+      served.credentials.push(request.headers.authorization);
     if (request.method !== "PUT")
       return void response.end(request.url === "/v1/backup" ? served.bytes : "ok");
     let text = "";
@@ -110,6 +115,30 @@ it("keeps no more of them where none can be handed on", async () => {
   await ended;
   const kept = readdirSync(folder).filter((name) => name.endsWith(".backup"));
   expect(kept).toHaveLength(2);
+});
+
+it("uses a rotated secret, and keeps it while its file is unreadable", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 1);
+  const { url, credentials } = await serve(readFileSync(file));
+  const secretFile = join(directory.path, "secret");
+  const [first, second] = ["the first secret of the cluster", "the second secret of the cluster"];
+  writeFileSync(secretFile, first);
+  const flags = ["--every", "1s", "--secret-file", secretFile, "--url", url];
+  const child = spawn(process.execPath, [EXECUTABLE, "backup", join(directory.path, "backups"), ...flags]);
+  ends.push(() => child.kill("SIGKILL"));
+  const laterCredentials = async (): Promise<unknown> => {
+    // The next download may have read the file already.
+    const index = credentials.length + 1;
+    await until(() => credentials.length > index || child.exitCode !== null, "two more backups");
+    return credentials[index];
+  };
+  expect(await laterCredentials()).toBe(`Bearer ${operatorToken(first)}`);
+  writeFileSync(secretFile, second);
+  expect(await laterCredentials()).toBe(`Bearer ${operatorToken(second)}`);
+  rmSync(secretFile);
+  expect(await laterCredentials()).toBe(`Bearer ${operatorToken(second)}`);
 });
 
 it("passes over what a wrong clock has dated, clears away what a killed one left, and ends while a command hangs", async () => {
