@@ -1,15 +1,17 @@
 /**
- * Measures usage reports on an idle cluster and beside writes, and the latency of checks meanwhile.
+ * Measures usage reports and exports on an idle cluster and beside writes, and the latency of checks meanwhile.
  *
  *     node bench/scale/invoices.ts --baseline 11a7aa34
  */
 
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { RaftallyClient, type UsageListQuery } from "../../src/client/index.ts";
+import type { Cluster } from "../../chaos/index.ts";
+import { PAGE_MAX } from "../../src/base/index.ts";
+import { RaftallyClient } from "../../src/client/index.ts";
 import { checkOut, installMissingPackages } from "../contenders/installed.ts";
 import { leaderUrl, startRaftally } from "../contenders/raftally-cluster.ts";
 import { CHECK_POLICY, Checks } from "../events/checks.ts";
@@ -30,10 +32,7 @@ const AMPLE = 1_000_000_000;
 const LIST_EVENTS = 500;
 const DAY_MS = 86_400_000;
 const policy = "tokens";
-const REPORTS: Readonly<Record<string, UsageListQuery>> = {
-  "invoice job": { policy, closedFrom: new Date(0), groupBy: "label" },
-  "running period": { policy },
-};
+const prefix = `${policy}:`;
 
 function print(...cells: readonly string[]): void {
   process.stdout.write(`| ${cells.join(" | ")} |\n`);
@@ -58,19 +57,30 @@ async function fill(client: RaftallyClient): Promise<void> {
   await sleep(2_000);
 }
 
-/** Returns rows per second, and starts the report again at its end. */
-async function readRows(client: RaftallyClient, query: UsageListQuery): Promise<number> {
+/** Returns rows per second, and starts the list again at its end. */
+async function readRows(list: () => AsyncIterable<unknown>, expected: number): Promise<number> {
   const beganMs = performance.now();
   for (let rows = 0; ; ) {
     let found = 0;
-    for await (const _ of client.usage.list(query)) {
+    for await (const _ of list()) {
       const tookMs = performance.now() - beganMs;
       if (tookMs >= durationMs) return (1_000 * (rows + found)) / tookMs;
       found++;
     }
-    if (found !== subjects) throw new Error(`the report has ${found} rows`);
+    if (found !== expected) throw new Error(`the list has ${found} rows`);
     rows += found;
   }
+}
+
+/** Returns rows per second. */
+async function exportRows(cluster: Cluster, url: string, file: string): Promise<number> {
+  const beganMs = performance.now();
+  await cluster.run("export", file, "--prefix", prefix, "--url", url);
+  const tookMs = performance.now() - beganMs;
+  const rows = readFileSync(file, "utf8").trimEnd().split("\n").length - 1;
+  rmSync(file);
+  if (rows !== 2 * subjects) throw new Error(`the export has ${rows} rows`);
+  return (1_000 * rows) / tookMs;
 }
 
 async function besideWriter<Result>(client: RaftallyClient, work: Promise<Result>): Promise<Result> {
@@ -100,17 +110,25 @@ async function measureBuild(directory: string, commit: string | undefined): Prom
     3,
   );
   try {
-    const urls = [await leaderUrl(raftally)];
+    const url = await leaderUrl(raftally);
+    const urls = [url];
     const client = new RaftallyClient({ urls, ...PATIENT });
     await fill(client);
-    for (const [name, query] of Object.entries(REPORTS)) {
-      await besideWriter(client, readRows(client, query));
+    const reports = {
+      "invoice job": () =>
+        readRows(() => client.usage.list({ policy, closedFrom: new Date(0), groupBy: "label" }), subjects),
+      "running period": () => readRows(() => client.usage.list({ policy }), subjects),
+      "list of counters": () => readRows(() => client.counters({ prefix, limit: PAGE_MAX }), 2 * subjects),
+      "raftally export": () => exportRows(raftally.cluster, url, join(directory, "export.csv")),
+    };
+    for (const [name, read] of Object.entries(reports)) {
+      await besideWriter(client, read());
       for (let round = 0; round < Number(values.rounds); round++) {
-        const idle = await readRows(client, query);
+        const idle = await read();
         const checks = new Checks(urls);
         await checks.lap();
         const without = await besideWriter(client, sleep(durationMs)).then(() => checks.lap());
-        const busy = await besideWriter(client, readRows(client, query));
+        const busy = await besideWriter(client, read());
         print(
           commit ?? "working tree",
           name,
