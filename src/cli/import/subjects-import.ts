@@ -108,7 +108,7 @@ export async function importSubjects(run: Run): Promise<number> {
       const parsed = isSuperseded(row) ? undefined : parseSubscription(row, columns, plans, fileZone, order);
       return parsed === undefined || "why" in parsed
         ? parsed
-        : withStart(parsed, row, starts, values.zone, order);
+        : withStart(parsed, row, starts, values, order);
     },
     format: ({ identity, plan, anchor = "", zone = "", asOf = "" }) => [
       identity,
@@ -179,7 +179,7 @@ function withStart(
   subscription: Subscription,
   row: RecordRow,
   starts: readonly (readonly Column[])[],
-  fileZone: string | undefined,
+  { zone: fileZone, startColumn }: Values,
   order: DateOrder | undefined,
 ): Subscription | Invalid {
   for (const column of starts) {
@@ -191,6 +191,8 @@ function withStart(
       mayBeDate ? "UTC" : (fileZone ?? findNamedZone(column) ?? subscription.zone),
       order,
     );
+    // Release 0.5.0 ignored a start date, whatever it contained.
+    if ("why" in time && startColumn === undefined) continue;
     if ("why" in time) return time;
     const asOf = time.at + (mayBeDate && time.local !== undefined ? NOON_MS : 0);
     return { ...subscription, asOf: new Date(asOf).toISOString() };
@@ -201,7 +203,7 @@ function withStart(
 async function assign(
   client: RaftallyClient,
   { identity, plan, anchor, zone, asOf }: Subscription,
-  { terminal }: Run,
+  { terminal, values }: Run,
 ): Promise<Written> {
   try {
     const before = await client.subjects.get(identity);
@@ -214,7 +216,12 @@ async function assign(
     const next = before.next && { ...before.next, plan: before.next.plan ?? null };
     const planned = !hasPlan ? { plan } : asOf === undefined ? {} : { plan, next };
     const patch: SubjectPatch = omitUndefined({ ...planned, anchor, zone, asOf });
-    const { changed, warnings = [] } = await client.subjects.update(identity, patch);
+    const dated = await client.subjects.update(identity, patch);
+    // As in release 0.5.0, a row replaces another plan, unless the user has chosen the column that outdates it.
+    const replaces = dated.plan !== undefined && dated.plan !== plan && asOf !== undefined && !values.startColumn;
+    const { changed, warnings = [] } = replaces
+      ? await client.subjects.update(identity, omitUndefined({ plan, anchor, zone }))
+      : dated;
     for (const { detail } of isSame ? [] : warnings)
       terminal.error(printable(`${quote(identity)}: ${detail}`));
     return changed ? "imported" : "existing";

@@ -389,6 +389,7 @@ describe("--subjects", () => {
       ["subject,plan,anchor,start\nada,team,2029-10-09,", "", [50, 0]],
       ["subject,plan,since\nada,team,1886230800", "--start-column since", [50, 0]],
       [`subject,plan,start,zone\nada,team,2029-10-09,America/Los_Angeles`, "", [50, 0]],
+      ["subject,plan,anchor,start\nada,team,2029-10-09,2029-10-09 09:00:00", "", [50, 0]],
       [OCTOBER, "--anchor-column none", [50, 0]],
       [OCTOBER, "--start-column none", [50, 50]],
     ])("dates the plan of %j with %j", async (content, flags, expected) => {
@@ -411,6 +412,16 @@ describe("--subjects", () => {
       await client.subjects.update("ada", { plan: "team", next: { ...next, plan: null }, asOf });
       await subjects(OCTOBER);
       expect(await client.subjects.get("ada")).toMatchObject({ anchor: "2029-10-09", next });
+    });
+
+    it.each([
+      ["", "team"],
+      ["--start-column start", "solo"],
+    ])("leaves a subject that has got another plan since, with %j, on %s", async (flags, plan) => {
+      await client.subjects.update("ada", { plan: "solo" });
+      await backfill();
+      await subjects(OCTOBER, flags);
+      expect([await overage(), (await client.subjects.get("ada")).plan]).toEqual([[50, 0], plan]);
     });
 
     it("does not undo a cancellation in a rerun, and says so", async () => {
