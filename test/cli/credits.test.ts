@@ -75,6 +75,7 @@ it("asks a user, but not a script, before lateEvents closes periods", async () =
   expect(await change("policy update tokens --late-events 4d", "no")).toBe("6d");
   expect(await change("policy update tokens --late-events 4d --yes", "no")).toBe("4d");
   expect(await change("policy update tokens --late-events 3d")).toBe("3d");
+  expect(await change("policy update tokens --late-events 2d --json", "no")).toBe("2d");
 });
 
 it("asks before a file of policies closes periods", async () => {

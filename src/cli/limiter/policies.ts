@@ -171,7 +171,7 @@ const set = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = ""] = parsed.positionals;
-    const { adopt, dryRun, yes } = parsed.values;
+    const { adopt, dryRun, yes, json } = parsed.values;
     const { max, ...others } = givenFields("policy", parsed.values);
     if (
       max === undefined ||
@@ -183,7 +183,7 @@ const set = command({
       );
     return runChange(parsed, terminal, `set the policy ${policy}`, async (policies) => {
       const before = await policies.get(policy);
-      if (!dryRun && !yes && !(await confirmClosing(terminal, [{ policy, before, after: others }])))
+      if (!dryRun && !yes && !json && !(await confirmClosing(terminal, [{ policy, before, after: others }])))
         return undefined;
       return { policy, before, after: await policies.put(policy, { max, ...others }, { adopt, dryRun }) };
     });
@@ -213,7 +213,7 @@ const update = command({
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = "", subject] = parsed.positionals;
-    const { unset = [], newPeriod, dryRun, yes } = parsed.values;
+    const { unset = [], newPeriod, dryRun, yes, json } = parsed.values;
     const given = givenFields("policy", parsed.values);
     const problem = updateProblem([...(Object.keys(given) as FieldName[]), ...unset], subject, newPeriod);
     if (problem !== undefined) throw new UsageError(problem, "policy update");
@@ -221,7 +221,7 @@ const update = command({
     return runChange(parsed, terminal, `update the policy ${policy}`, async (policies) => {
       if (subject === undefined) {
         const before = await policies.get(policy);
-        if (!dryRun && !yes && !(await confirmClosing(terminal, [{ policy, before, after: given }])))
+        if (!dryRun && !yes && !json && !(await confirmClosing(terminal, [{ policy, before, after: given }])))
           return undefined;
         return { policy, before, after: await policies.update(policy, patch, { dryRun }) };
       }

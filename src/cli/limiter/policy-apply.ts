@@ -71,7 +71,7 @@ export async function applyPolicies(
     const stages = await findStages(wanted, { client, adopt, prune });
     const steps = stages.flat();
     const confirm = async () =>
-      (await confirmLostOverrides(terminal, steps)) && (await confirmClosing(terminal, steps));
+      (await confirmLostOverrides(terminal, steps)) && (json || (await confirmClosing(terminal, steps)));
     if (!dryRun && !yes && !(await confirm())) return EXIT.refused;
     const print = (step: Step): void => {
       for (const part of step.parts ?? [step]) printChange(terminal, part, json);

@@ -79,7 +79,7 @@ export async function confirmLostOverrides(terminal: Terminal, changes: readonly
 
 type Lateness = { readonly lateEvents?: string | undefined } | undefined;
 
-/** Asks a user at a terminal before `lateEvents` is set or shortened. A script is not asked. */
+/** Asks a user at a terminal before `lateEvents` is set or shortened. Without a terminal, the answer is yes. */
 export async function confirmClosing(
   terminal: Terminal,
   changes: readonly { readonly policy?: string; readonly before: Lateness; readonly after: Lateness }[],
