@@ -132,6 +132,14 @@ it("warns of each dropped field that affects invoices, and of a short expires", 
   expect(codes(await api.put(ACME, { zone: "Europe/Berlin" }))).toEqual(["FIELD_DROPPED"]);
 });
 
+it("warns of each dropped field that the client of 0.5.0 does not know", async () => {
+  const [quota, window] = [{ max: 1, per: "month" }, { max: 1, window: "1m" }];
+  await api.put("credit", { ...quota, maxOverage: 5, notifyBelow: 2 });
+  expect(codes(await api.put("credit", quota))).toEqual(["FIELD_DROPPED", "FIELD_DROPPED"]);
+  await api.put("login", { ...window, blockFor: "15m" });
+  expect(codes(await api.put("login", window))).toEqual(["FIELD_DROPPED"]);
+});
+
 describe("newPeriod", () => {
   it.for(["PUT", "PATCH"])(
     "in a %s ends the period with its old limit, and ignores a replay",

@@ -65,8 +65,8 @@ export const NEW_PERIOD_IGNORED = {
   detail: "Nothing was changed, because the anchor is not later than that of the previous newPeriod.",
 };
 
-/** Losing one of these fields changes invoices. */
-const BILLING_FIELDS = ["zone", "anchor", "lateEvents", "expires"];
+/** Losing one of these fields changes invoices, or goes unnoticed in a client that does not know the field. */
+const WARNED_FIELDS = ["zone", "anchor", "lateEvents", "expires", "maxOverage", "notifyBelow", "blockFor"];
 
 /** The route must have authorized the caller, as `readRules` does. */
 export async function changeRule(
@@ -131,7 +131,7 @@ function warnOfDrops({ before, after }: RuleResult): ResponseBody<"Warning">[] {
   return Object.entries(describeSettings(before))
     .filter(
       ([name, value]) =>
-        BILLING_FIELDS.includes(name) && value !== undefined && Reflect.get(current, name) === undefined,
+        WARNED_FIELDS.includes(name) && value !== undefined && Reflect.get(current, name) === undefined,
     )
     .map(([name, value]) => ({
       code: "FIELD_DROPPED",
