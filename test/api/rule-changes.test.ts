@@ -133,7 +133,10 @@ it("warns of each dropped field that affects invoices, and of a short expires", 
 });
 
 it("warns of each dropped field that the client of 0.5.0 does not know", async () => {
-  const [quota, window] = [{ max: 1, per: "month" }, { max: 1, window: "1m" }];
+  const [quota, window] = [
+    { max: 1, per: "month" },
+    { max: 1, window: "1m" },
+  ];
   await api.put("credit", { ...quota, maxOverage: 5, notifyBelow: 2 });
   expect(codes(await api.put("credit", quota))).toEqual(["FIELD_DROPPED", "FIELD_DROPPED"]);
   await api.put("login", { ...window, blockFor: "15m" });

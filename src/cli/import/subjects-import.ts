@@ -106,9 +106,7 @@ export async function importSubjects(run: Run): Promise<number> {
     category: findNamed(records.columns, [/^(?:subscription )?status$/]),
     parse(row) {
       const parsed = isSuperseded(row) ? undefined : parseSubscription(row, columns, plans, fileZone, order);
-      return parsed === undefined || "why" in parsed
-        ? parsed
-        : withStart(parsed, row, starts, values, order);
+      return parsed === undefined || "why" in parsed ? parsed : withStart(parsed, row, starts, values, order);
     },
     format: ({ identity, plan, anchor = "", zone = "", asOf = "" }) => [
       identity,
@@ -218,7 +216,8 @@ async function assign(
     const patch: SubjectPatch = omitUndefined({ ...planned, anchor, zone, asOf });
     const dated = await client.subjects.update(identity, patch);
     // As in release 0.5.0, a row replaces another plan, unless the user has chosen the column that outdates it.
-    const replaces = dated.plan !== undefined && dated.plan !== plan && asOf !== undefined && !values.startColumn;
+    const replaces =
+      dated.plan !== undefined && dated.plan !== plan && asOf !== undefined && !values.startColumn;
     const { changed, warnings = [] } = replaces
       ? await client.subjects.update(identity, omitUndefined({ plan, anchor, zone }))
       : dated;
