@@ -32,7 +32,7 @@ it("grants once, and says what a prepaid subject has left", async () => {
 });
 
 it("says that a prepaid subject has nothing left", async () => {
-  await run("grant add tokens acme order-7 9000");
+  await run("grant add tokens acme payment 9000");
   await run("limit tokens acme --cost 9000");
   expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 0 left, resets/);
   await run("policy update tokens --enforce false");

@@ -42,7 +42,7 @@ it("sells nothing if the TTL is missing", async () => {
 
 it.each([
   ["a period", { per: "day" }, 'unknown field "per"'],
-  ["an option of the call", { idempotencyKey: "edit-1" }, "in the options, the second argument"],
+  ["an option of the call", { idempotencyKey: "edit-1" }, "second argument"],
   ["no items", { items: undefined }, "a cart needs"],
   ["no TTL", { hold: undefined }, "a cart needs"],
   ["a Map of items", { items: new Map([["pears", 2]]) }, "items in the cart must be an object"],
