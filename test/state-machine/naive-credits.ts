@@ -108,6 +108,8 @@ const isValid = ({ isVoided, expiresAt = NEVER }: NaiveGrant, at: number): boole
 export class NaiveCredits {
   /** The key of each settlement that bypassed the policy, and so ignored closing. */
   readonly bypasses: string[] = [];
+  /** The keys of the periods that have had a refund beyond their own usage. */
+  readonly overRefunded: Set<string> = new Set();
   readonly #world: Surroundings;
   /** Oldest first. */
   readonly #grants: NaiveGrant[] = [];
@@ -635,6 +637,7 @@ export class NaiveCredits {
   #save(bill: Bill, max: bigint): void {
     const [before, notified] = [this.#bills.get(bill.period.key), this.#notified.size];
     this.#notify(bill, max);
+    if (bill.refunded !== undefined && bill.included < 0n) this.overRefunded.add(bill.period.key);
     const isSame =
       before?.overage === bill.overage &&
       granted(before) === granted(bill) &&

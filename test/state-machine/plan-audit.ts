@@ -80,7 +80,7 @@ export class PlanAudit {
       const { used, granted, overage, carried, max } = row;
       const events = model.counters.get(key)?.events ?? [];
       // A fragment can have the refund for the usage of another.
-      const isShared = period.paidFrom !== undefined && events.some(({ by }) => by < 0n);
+      const isShared = period.paidFrom !== undefined && credits.overRefunded.has(key);
       const isDivided =
         granted >= 0n && overage >= 0n && (granted + overage === 0n || granted + overage <= used || isShared);
       this.#require(`the parts of ${key} lie within its usage`, isDivided);
