@@ -65,17 +65,21 @@ export class EventCluster {
     );
     const body = `{"events":[${items}]}`;
     let accepted = /"status":"counted"/g;
+    let failure = "";
     const attempt = async (): Promise<string | undefined> => {
       this.#leaderUrl ??= this.cluster.node(await this.leader()).url;
-      const response = await post(this.#leaderUrl, body).catch(() => undefined);
-      if (response && response.status < 500 && ![307, 429].includes(response.status)) return response.text;
+      const response = await post(this.#leaderUrl, body).catch((error) => ({ status: 0, text: `${error}` }));
+      if (response.status > 0 && response.status < 500 && ![307, 429].includes(response.status)) return response.text;
+      failure = response.text;
       this.#leaderUrl = undefined;
       this.retries++;
       // The failed attempt may have been applied.
       accepted = /"status":"(?:counted|duplicate)"/g;
       return undefined;
     };
-    const text = await poll("the cluster to accept events", attempt, PATIENT.timeoutMs);
+    const text = await poll("the cluster to accept events", attempt, PATIENT.timeoutMs).catch((cause) => {
+      throw new Error(`the last attempt to send events got ${failure}`, { cause });
+    });
     const counted = text.match(accepted)?.length ?? 0;
     if (counted !== events.length)
       throw new Error(`${counted} of ${events.length} new events were counted: ${text.slice(0, 300)}`);

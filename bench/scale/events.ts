@@ -108,6 +108,7 @@ async function measureRaftally(context: StartContext, postgresRates: readonly nu
   await system.client.policies.put(POLICY, { max: AMPLE, per: "month" });
   await system.client.policies.put(CHECK_POLICY, { max: AMPLE, window: "1h" });
   const checks = new Checks([...new Set([await leaderUrl(raftally), ...cluster.urls])]);
+  let hasThrown = false;
   try {
     print(`## Raftally ${commit}\n`);
     const rates = await measureSteps({ load: system.load, checks, read: () => system.read() }, plan, print);
@@ -127,11 +128,14 @@ async function measureRaftally(context: StartContext, postgresRates: readonly nu
     for (const { id } of cluster.nodes) if (cluster.isRunning(id)) await cluster.kill(id);
     checkPeak(restored.id, await runEntries(restored, parseCount("entries"), print));
     if (cluster.crashes.length > 0) process.exitCode = 1;
+  } catch (error) {
+    hasThrown = true;
+    throw error;
   } finally {
     for (const crash of cluster.crashes) print(`- FAILED: ${crash}`);
     await checks.stop();
     await cluster.halt();
-    for (const { id } of cluster.crashes.length > 0 ? cluster.nodes : [])
+    for (const { id } of hasThrown || cluster.crashes.length > 0 ? cluster.nodes : [])
       process.stderr.write(
         `The log of ${id} ends:\n${readFileSync(cluster.log(id), "utf8").slice(-2_000)}\n`,
       );
