@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
+import { RaftallyClient } from "../../src/client/index.ts";
 import { startTestNode } from "../../src/testing/index.ts";
 import { raftally } from "../cli/terminal.ts";
 import { makeLeader, operator, programOf, startMixed, untilVersion } from "../e2e/mixed-cluster.ts";
@@ -181,6 +182,31 @@ it("leads support staff from the list of subjects to voiding a mistyped grant", 
     expect.objectContaining({ state: "voided", used: 100n }),
   );
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
+});
+
+it("knows of credit that was spent in an earlier period", SLOW, async (context) => {
+  await stage.begin(context);
+  const node = await startTestNode({ now: CUSTOMER_NOW });
+  onTestFinished(() => node.stop());
+  const client = new RaftallyClient({ urls: [node.url], token: node.token, discoverMs: 0 });
+  for (const policy of ["tokens", "unused"]) await client.policies.put(policy, { max: 0, per: "month" });
+  await client.grants.put("tokens", "acme", "order-1", { amount: 10 });
+  await client.usage.record({ policy: "tokens", subject: "acme", event: "all", by: 10 });
+  await node.advance("31d");
+  const { page } = await stage.open(`${node.url}/limits`);
+  await page.route("**/v1/subjects/acme", (route) => route.fulfill({ status: 400 }));
+  await page.getByRole("link", { name: "Subjects" }).click();
+  await page.getByRole("search").getByRole("textbox").fill("acm");
+  await expectRows(page, "Subjects", [["acme", "?", "", "?"]]);
+  await page.unrouteAll();
+  await page.reload();
+  await expectRows(page, "Subjects", [["acme", "–", expect.stringContaining("tokens: 0 left"), "by tokens"]]);
+  await page.getByRole("link", { name: "acme" }).click();
+  await page.getByRole("button", { name: "Grant credit…" }).click();
+  await page.getByLabel("Amount").fill("10");
+  await expectTexts(page, "dialog dd", ["0", "10"]);
+  await page.getByLabel("ID", { exact: true }).fill("order-1");
+  await expectTexts(page, "dialog dd", ["0", "0"]);
 });
 
 it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {

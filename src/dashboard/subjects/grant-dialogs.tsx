@@ -8,6 +8,7 @@ import { useServices } from "../app/services.ts";
 import { Figures } from "../counters/figures.tsx";
 import { formatInteger, formatSubject } from "../format.ts";
 import { parseAmount } from "../limits/override-form.ts";
+import { useLimits } from "../limits/use-limits.ts";
 import { loadFromTab, saveInTab } from "../live/tab-storage.ts";
 import { randomKey } from "../live/writer.ts";
 import { Dialog } from "../operations/dialog.tsx";
@@ -100,10 +101,16 @@ function Preview({
   readonly quota: SubjectLimit | undefined;
   readonly draft: Draft;
 }): VNode {
-  const { grants = [], overage = 0n } = quota ?? {};
+  const { policy = "", subject = "", grants = [], overage = 0n } = quota ?? {};
+  // A spent or voided grant is not among the limit's, and its ID grants nothing either.
+  const [{ data: all = grants }] = useLimits(
+    `grants ${policy} ${subject}`,
+    (client, options) => client.grants.list(policy, subject, options),
+    null,
+  );
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, 0n);
   const digits = draft.amount.trim().replaceAll(",", "");
-  const amount = /^\d+$/.test(digits) && !grants.some(({ id }) => id === draft.grant) ? BigInt(digits) : 0n;
+  const amount = /^\d+$/.test(digits) && !all.some(({ id }) => id === draft.grant) ? BigInt(digits) : 0n;
   const paid = amount < overage ? amount : overage;
   return (
     <Figures

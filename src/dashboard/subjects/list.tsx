@@ -18,7 +18,9 @@ const ROWS_MAX = 20;
 /** A search within a plan reads at most this many names. */
 const NAMES_MAX = 20_000;
 
-type Row = FoundSubjects["subjects"][number] & Partial<Pick<Subject, "plan" | "limits">>;
+type Limit = SubjectLimit & { readonly isBlocked: boolean };
+/** Without `limits`, the plan is unknown too. */
+type Row = FoundSubjects["subjects"][number] & Pick<Subject, "plan"> & { readonly limits?: readonly Limit[] };
 
 async function searchPlan(
   client: RaftallyClient,
@@ -45,23 +47,34 @@ export async function findSubjects(
   const { subjects, more } = await (plan
     ? searchPlan(client, text, plan, options)
     : client.subjects.search(text, options));
+  const readRow = async (subject: string): Promise<Row> => {
+    const { limits, ...row } = await client.subjects.get(subject, options);
+    const mark = async (limit: SubjectLimit) => ({
+      ...limit,
+      isBlocked: await isBlocked(client, limit, options),
+    });
+    return { ...row, limits: await Promise.all(limits.map(mark)) };
+  };
   // Some names cannot be part of a URL, and an older leader knows no plans.
-  const addDetails = (one: Row) =>
-    one.shortened ? one : client.subjects.get(one.subject, options).catch(() => one);
+  const addDetails = (one: Row) => (one.shortened ? one : readRow(one.subject).catch(() => one));
   return { subjects: await Promise.all(subjects.map(addDetails)), more };
 }
 
-/** A limit of 0 without any usage or credit belongs to a feature that the subject does not have. */
-function isBlocked({ remaining, enforce, used, held, blockedUntil, source }: SubjectLimit): boolean {
-  return (
-    blockedUntil !== undefined ||
-    (enforce && remaining === 0n && (used + (held ?? 0n) > 0n || source === "override"))
-  );
+/** A limit of 0 without usage belongs to a feature that the subject does not have, unless the subject has had credit. */
+async function isBlocked(
+  client: RaftallyClient,
+  limit: SubjectLimit,
+  options: CallOptions,
+): Promise<boolean> {
+  const { policy, subject, per, remaining, enforce, used, held = 0n, blockedUntil, source } = limit;
+  if (!enforce || remaining > 0n) return blockedUntil !== undefined;
+  if (blockedUntil !== undefined || used + held > 0n || source === "override") return true;
+  return per !== undefined && (await client.grants.list(policy, subject, options)).length > 0;
 }
 
 export function SubjectList({ subjects }: { readonly subjects: readonly Row[] }): VNode {
-  const isShown = (limit: SubjectLimit): boolean =>
-    limit.used !== 0n || limit.held !== undefined || limit.grants.length > 0 || isBlocked(limit);
+  const isShown = (limit: Limit): boolean =>
+    limit.used !== 0n || limit.held !== undefined || limit.grants.length > 0 || limit.isBlocked;
   return (
     <Table
       label="Subjects"
@@ -72,7 +85,7 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
             <SubjectName {...row} />
           </span>
         ),
-        Plan: ({ plan = "–" }) => plan,
+        Plan: ({ limits, plan = limits ? "–" : "?" }) => plan,
         Usage: ({ limits }) => (
           <div class="subject-usage">
             {limits?.filter(isShown).map((limit) => (
@@ -84,14 +97,15 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
             {limits?.some(isShown) === false && <span class="faint">none</span>}
           </div>
         ),
-        Blocked: ({ limits = [] }) =>
-          limits.some(isBlocked) ? (
+        Blocked: ({ limits }) => {
+          const names = limits?.flatMap((limit) => (limit.isBlocked ? limit.policy : [])).join(", ") ?? "";
+          if (names === "") return limits ? "–" : "?";
+          return (
             <span class="tag" data-tone="warn">
-              by {limits.flatMap((limit) => (isBlocked(limit) ? limit.policy : [])).join(", ")}
+              by {names}
             </span>
-          ) : (
-            "–"
-          ),
+          );
+        },
       }}
     />
   );
