@@ -99,6 +99,7 @@ export async function importSubjects(run: Run): Promise<number> {
     const time = parseTime(readCell(row, columns.anchor), fileZone ?? "UTC", order);
     return "why" in time ? Number.NaN : time.at;
   };
+  const ignoredStarts: string[] = [];
   const highest = new Map<string, number>();
   const isSuperseded = (row: RecordRow): boolean => rank(row) < (highest.get(subjectOf(row)) ?? Number.NaN);
   const subscriptions = new RecordImport<Subscription>(run, records, {
@@ -106,7 +107,12 @@ export async function importSubjects(run: Run): Promise<number> {
     category: findNamed(records.columns, [/^(?:subscription )?status$/]),
     parse(row) {
       const parsed = isSuperseded(row) ? undefined : parseSubscription(row, columns, plans, fileZone, order);
-      return parsed === undefined || "why" in parsed ? parsed : withStart(parsed, row, starts, values, order);
+      if (parsed === undefined || "why" in parsed) return parsed;
+      const dated = withStart(parsed, row, starts, values.zone, order);
+      // Release 0.5.0 ignored a start date, whatever it contained.
+      if (!("why" in dated) || values.startColumn !== undefined) return dated;
+      ignoredStarts[0] ??= `Warning: start dates such as that of line ${row.line} are ignored: ${dated.why}.`;
+      return withStart(parsed, row, starts.slice(1), values.zone, order);
     },
     format: ({ identity, plan, anchor = "", zone = "", asOf = "" }) => [
       identity,
@@ -123,6 +129,7 @@ export async function importSubjects(run: Run): Promise<number> {
     describe: () => [
       "The import assigns these plans. It selects only rows with a plan, and an empty cell changes nothing.",
       ...warnings,
+      ...ignoredStarts,
     ],
     write: (batch) => Promise.all(batch.map((subscription) => assign(client, subscription, run))),
   });
@@ -177,7 +184,7 @@ function withStart(
   subscription: Subscription,
   row: RecordRow,
   starts: readonly (readonly Column[])[],
-  { zone: fileZone, startColumn }: Values,
+  fileZone: string | undefined,
   order: DateOrder | undefined,
 ): Subscription | Invalid {
   for (const column of starts) {
@@ -189,8 +196,6 @@ function withStart(
       mayBeDate ? "UTC" : (fileZone ?? findNamedZone(column) ?? subscription.zone),
       order,
     );
-    // Release 0.5.0 ignored a start date, whatever it contained.
-    if ("why" in time && startColumn === undefined) continue;
     if ("why" in time) return time;
     const asOf = time.at + (mayBeDate && time.local !== undefined ? NOON_MS : 0);
     return { ...subscription, asOf: new Date(asOf).toISOString() };
@@ -215,12 +220,18 @@ async function assign(
     const planned = !hasPlan ? { plan } : asOf === undefined ? {} : { plan, next };
     const patch: SubjectPatch = omitUndefined({ ...planned, anchor, zone, asOf });
     const dated = await client.subjects.update(identity, patch);
-    // As in release 0.5.0, a row replaces another plan, unless the user has chosen the column that outdates it.
+    // As in release 0.5.0, a row replaces another plan, unless `--start-column` is given.
     const replaces =
       dated.plan !== undefined && dated.plan !== plan && asOf !== undefined && !values.startColumn;
     const { changed, warnings = [] } = replaces
       ? await client.subjects.update(identity, omitUndefined({ plan, anchor, zone }))
       : dated;
+    if (replaces)
+      terminal.error(
+        printable(
+          `${quote(identity)}: The row has replaced the later plan ${dated.plan}. --start-column keeps later changes.`,
+        ),
+      );
     for (const { detail } of isSame ? [] : warnings)
       terminal.error(printable(`${quote(identity)}: ${detail}`));
     return changed ? "imported" : "existing";

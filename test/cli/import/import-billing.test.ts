@@ -398,6 +398,13 @@ describe("--subjects", () => {
       expect(await overage()).toEqual(expected);
     });
 
+    it("warns of a start that it ignores, and stops if the user has chosen that column", async () => {
+      const content = "subject,plan,anchor,start\nada,team,2029-10-09,soon";
+      expect((await subjects(content, "--start-column start")).exitCode).toBe(1);
+      const { exitCode, out, error } = await subjects(content);
+      expect([exitCode, out + error]).toEqual([0, expect.stringMatching(/line 2 are ignored/)]);
+    });
+
     it("dates the plan that the subject already has, and keeps its scheduled change", async () => {
       const next = { plan: "solo", from: "2031-01-01T00:00:00.000Z" };
       await client.subjects.update("ada", { plan: "team", anchor: "2029-10-09", next });
@@ -420,7 +427,7 @@ describe("--subjects", () => {
     ])("leaves a subject that has got another plan since, with %j, on %s", async (flags, plan) => {
       await client.subjects.update("ada", { plan: "solo" });
       await backfill();
-      await subjects(OCTOBER, flags);
+      expect((await subjects(OCTOBER, flags)).error).toContain('"ada"');
       expect([await overage(), (await client.subjects.get("ada")).plan]).toEqual([[50, 0], plan]);
     });
 
