@@ -86,9 +86,12 @@ export async function runScheduledBackups(
   }
 }
 
-/** The schedule outlasts a rotation of the secret. If the secret cannot be read again, as from a pipe, it stays. */
+/** The schedule outlasts a rotation of the secret. If the secret cannot be read again, the previous token is kept. */
 function reloadSecret(parsed: ParsedBy<typeof BACKUP_OPTIONS>): ParsedBy<typeof BACKUP_OPTIONS> {
+  const { secretFile } = parsed.values;
   try {
+    // Opening a named pipe again would block.
+    if (secretFile !== undefined && !statSync(secretFile).isFile()) return parsed;
     return withCredentials(parsed) as typeof parsed;
   } catch {
     return parsed;
