@@ -69,7 +69,8 @@ export class EventCluster {
     const attempt = async (): Promise<string | undefined> => {
       this.#leaderUrl ??= this.cluster.node(await this.leader()).url;
       const response = await post(this.#leaderUrl, body).catch((error) => ({ status: 0, text: `${error}` }));
-      if (response.status > 0 && response.status < 500 && ![307, 429].includes(response.status)) return response.text;
+      if (response.status > 0 && response.status < 500 && ![307, 429].includes(response.status))
+        return response.text;
       failure = response.text;
       this.#leaderUrl = undefined;
       this.retries++;

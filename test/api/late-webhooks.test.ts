@@ -202,6 +202,57 @@ describe.for(["prompt", "late"])("a %s webhook", (delivery) => {
     expect(await check(0)).toMatchObject({ remaining: 600 });
   });
 
+  it("returns credit after a check's refund", async ({ onTestFinished }) => {
+    const customer = await start(onTestFinished, { max: 0 });
+    const { grant, check } = customer;
+    await grant(500);
+    await payAndCall(customer, "small", () => check(400, { event: "call" }));
+    await check(-400);
+    expect(await check(0)).toMatchObject({ used: 0, remaining: 600 });
+  });
+
+  it("leaves credit spent that has paid for usage before the payment", async ({ onTestFinished }) => {
+    const customer = await start(onTestFinished, { max: 0 });
+    const { api, use, grant, billed } = customer;
+    await grant(500);
+    await use(400, "01-10T12:00");
+    await payAndCall(customer, "pro", () => api.reserve("call", 1, { hold: "2h" }));
+    await api.record("call", 400);
+    await use(-400, "01-28T10:01");
+    expect(await billed()).toEqual({ granted: 400, overage: 0 });
+  });
+
+  it("leaves the paid period's credit spent when trial usage is refunded", async ({ onTestFinished }) => {
+    const customer = await start(onTestFinished);
+    const { use, webhook, grant, check } = customer;
+    await webhook("trial", "01-10T12:00", "01-10T12:00");
+    await use(500, "01-10T12:00");
+    await grant(300);
+    await payAndCall(customer, "small", () => use(300, "01-28T10:01"));
+    await use(-500, "01-10T12:00");
+    expect(await check(0)).toMatchObject({ remaining: 100 });
+  });
+
+  it("gives one allowance after a refund and a reset", async ({ onTestFinished }) => {
+    const { api, check } = await pay(onTestFinished, "pro", 400);
+    await check(-400);
+    await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+    expect(await check(0)).toMatchObject({ used: 0, remaining: 1_000 });
+  });
+
+  it("lets a settlement use what the other holds leave", async ({ onTestFinished }) => {
+    const customer = await start(onTestFinished);
+    const { api, pass, webhook, grant, check } = customer;
+    await webhook("trial", "01-10T12:00", "01-10T12:00");
+    await pass("01-28T09:59");
+    await api.reserve("trial", 400, { hold: "2h" });
+    await grant(300);
+    await payAndCall(customer, "small", () => api.reserve("call", 10, { hold: "2h" }));
+    await api.reserve("paid", 300);
+    expect(await check(101, { event: "call" })).toMatchObject({ allowed: false });
+    expect(await check(100, { event: "call" })).toMatchObject({ allowed: true });
+  });
+
   it("takes a check's refund from the usage since the payment", async ({ onTestFinished }) => {
     const { check } = await pay(onTestFinished, "pro", 400);
     expect(await check(-500)).toMatchObject({ used: 0, remaining: 1_000 });
@@ -249,7 +300,7 @@ describe.for(["prompt", "late"])("a %s webhook", (delivery) => {
     expect(await notices()).toEqual(["80 of 1000"]);
   });
 
-  it("reports a settlement once, by the paid plan", async ({ onTestFinished }) => {
+  it("reports a settlement by the paid plan, and its threshold once", async ({ onTestFinished }) => {
     const customer = await start(onTestFinished, { notifyAt: [80, 100], notifyBelow: 100 });
     const { api, use, notices } = customer;
     await payAndCall(customer, "pro", () => api.reserve("call", 1, { hold: "2h" }));

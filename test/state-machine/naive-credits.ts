@@ -36,6 +36,8 @@ interface Bill {
   overages: readonly Overage[];
   /** The included usage from after the period's end, for which the next period's allowance has paid. */
   spilled: bigint;
+  /** The draws for usage from after the period's end. */
+  spilledGranted: bigint;
   /** The usage that the other fragments of the paid period have included. */
   carried: bigint;
   /** The same for the next paid period. */
@@ -44,6 +46,7 @@ interface Bill {
   resetCarried?: bigint;
   /** The overage of the other fragments. */
   otherDebt?: bigint;
+  otherGranted?: bigint;
   /** The amounts from before the latest reset. */
   beforeReset: Readonly<Record<"included" | "overage", bigint>>;
   /** The overage that the latest reset has left due. */
@@ -70,6 +73,7 @@ interface Bill {
 interface Call extends Pick<Bill, "subject" | "period" | "now"> {
   readonly at: number;
   readonly reservedAt: number | undefined;
+  readonly reserved?: bigint | undefined;
   readonly isBlocked: boolean;
   readonly notifyAt: readonly number[];
   readonly notifyBelow: bigint | undefined;
@@ -175,7 +179,7 @@ export class NaiveCredits {
       if (!this.#isSharing(period) || until > now || Math.max(paidUntil, spillUntil) <= now) continue;
       const bill = this.#open({ subject, period, now });
       const due = paidUntil > now ? bill.overage : spilledOverage(bill);
-      bill.overage -= due - this.#draw(bill, due, [grant]);
+      this.#payOverage(bill, due, grant);
       this.#save(withinUsage(bill), this.#allowance(bill));
     }
     const running = near.find(({ from, until }) => from <= now && now < until);
@@ -184,9 +188,15 @@ export class NaiveCredits {
       if (occasion.startsWith(`${running.key} low`)) this.#notified.delete(occasion);
     const bill = this.#open({ subject, period: running, now });
     note("overage paid by a new grant", bill.overage > 0n);
-    bill.overage = this.#draw(bill, bill.overage, [grant]);
+    this.#payOverage(bill, bill.overage, grant);
     this.#save(withinUsage(bill), history.maxAt(subject, now));
     return done(grant, true);
+  }
+
+  #payOverage(bill: Bill, due: bigint, grant: NaiveGrant): void {
+    const paid = due - this.#draw(bill, due, [grant]);
+    bill.spilledGranted += least(paid, spilledOverage(bill));
+    bill.overage -= paid;
   }
 
   /** Pays for a hold that an operation on counters has settled or resized. */
@@ -221,12 +231,14 @@ export class NaiveCredits {
       )
         continue;
       bill.overages = split(bill.overages);
-      bill.dueAtReset &&= { ...bill.dueAtReset, overages: split(bill.dueAtReset.overages) };
+      if (bill.dueAtReset && bill.dueAtReset.overages.length < 16)
+        bill.dueAtReset = { ...bill.dueAtReset, overages: split(bill.dueAtReset.overages) };
     }
     if (isEnding) {
       const unpaid = sumOverages(bill.overages.filter(({ first }) => first >= periodEnd));
       const paid = usedSince(periodEnd) - unpaid - granted(bill);
       bill.spilled = most(bill.spilled, least(paid, bill.included - bill.beforeReset.included));
+      bill.spilledGranted = most(bill.spilledGranted, least(granted(bill), usedSince(periodEnd) - unpaid));
     }
     this.#put(bill);
   }
@@ -236,26 +248,26 @@ export class NaiveCredits {
     const { now, at, reservedAt, period } = call;
     const [max, checkedAt, hasGrants] = [counter.capacity, Math.max(at, now), this.#grants.length > 0];
     const usedAt = reservedAt ?? at;
-    const wrap = (account: Account, bill: Bill, held: bigint = account.held ?? 0n): Account => {
+    const wrap = (
+      account: Account,
+      bill: Bill,
+      held: bigint = account.held ?? 0n,
+      reserved = 0n,
+    ): Account => {
+      const usedElsewhere = bill.carried + (bill.otherDebt ?? 0n) + (bill.otherGranted ?? 0n);
+      const taken = this.#isAfterEnd(bill, usedAt) ? most(reserved, held - room(bill, max)) : held;
       const record = (after: Account, time: number): Account => {
         const by = (after.value ?? 0n) - (after.held ?? 0n) - used(bill);
         return wrap(
           after,
           by < 0n
             ? this.#refund({ ...bill }, -by, usedAt)
-            : this.#spend(
-                { ...bill },
-                by,
-                max,
-                { ...call, at: time },
-                usedAt,
-                reservedAt === undefined ? 0n : held - (after.held ?? 0n),
-              ),
+            : this.#spend({ ...bill }, by, max, { ...call, at: time }, usedAt, reserved),
         );
       };
       return {
         ...account,
-        usedElsewhere: bill.carried + (bill.otherDebt ?? 0n),
+        usedElsewhere,
         payer: hasGrants ? period.base : undefined,
         usedAt: (time) =>
           account.usedAt(time) + (time === now || time < (account.resetAt ?? NEVER) ? bill.carried : 0n),
@@ -268,20 +280,25 @@ export class NaiveCredits {
             (bill.credit ?? this.#credit(bill, checkedAt)) + granted(bill) + call.maxOverage !== 0n;
           if (call.isBlocked || !(mayExceed || isAfterEnd)) return -shared;
           const allowance = isAfterEnd ? this.#roomAt(bill, max, usedAt) : room(bill, max);
-          const spendable = this.#spendable(bill, allowance, call) - held - shared;
+          const spendable = this.#spendable(bill, allowance, call) - taken - shared;
           return account.usedAt(now) + bill.carried + spendable - max;
         },
         fitsLate: (amount) => {
           const late = this.#roomAt(bill, max, usedAt);
-          const spendable = this.#spendable(bill, late, call) - held - this.#heldInFragments(bill, usedAt);
+          const spendable = this.#spendable(bill, late, call) - taken - this.#heldInFragments(bill, usedAt);
           return !call.isBlocked && late > room(bill, max) && amount <= spendable;
         },
-        charge: (cost) => record(account.charge(cost, bill.carried + (bill.otherDebt ?? 0n)), checkedAt),
+        charge: (cost) => record(account.charge(cost, usedElsewhere), checkedAt),
         clear: () => {
           const isReset = used(bill) > 0n || bill.carried > 0n || (bill.otherDebt ?? 0n) > 0n;
-          const resetCarried = (bill.resetCarried ?? 0n) + most(0n, bill.carried);
+          const cleared = most(0n, bill.carried + least(0n, bill.included - bill.spilled));
+          const resetCarried = (bill.resetCarried ?? 0n) + cleared;
           const shared = isReset &&
-            period.paidFrom !== undefined && { carried: 0n, otherDebt: 0n, resetCarried };
+            period.paidFrom !== undefined && {
+              carried: most(0n, bill.carried - cleared),
+              otherDebt: 0n,
+              resetCarried,
+            };
           const beforeReset = { ...bill, included: bill.included - bill.spilled };
           const { overages, spilled, carried, carriedAfter } = bill;
           const dueAtReset =
@@ -296,33 +313,35 @@ export class NaiveCredits {
         },
         save: () => {
           if (hasGrants && this.#isSharing(period))
-            [bill.claimed, bill.credit] = [this.#heldElsewhere(bill), this.#credit(bill, checkedAt)];
+            [bill.claimed, bill.credit] = [this.#heldElsewhere(bill, usedAt), this.#credit(bill, checkedAt)];
           this.#save(hasGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
           const changes = account.save();
           if (bill.isReset || (bill.refunded !== undefined && period.paidFrom !== undefined))
             this.#world.periods.add(period);
           if (bill.refunded !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
-            this.#shareRefund(bill, bill.refunded, usedAt);
+            this.#shareRefund(bill, bill.refunded);
           return changes;
         },
       };
     };
-    return wrap(counter, this.#open(call));
+    return wrap(counter, this.#open(call), undefined, reservedAt === undefined ? 0n : call.reserved);
   }
 
   /** Undoes the draws of the paid period's other parts with the rest of a refund. */
-  #shareRefund({ subject, period: own, now }: Bill, refund: bigint, usedAt: number): void {
+  #shareRefund({ subject, period: own, now }: Bill, refund: bigint): void {
     let rest = refund;
     for (const period of this.#siblings(own).toSorted((a, b) => b.from - a.from)) {
       if (!this.#isSharing(period)) continue;
       const bill = this.#open({ subject, period, now });
-      const isFragment = period.paidFrom === own.paidFrom;
-      const mayHaveUsage = period.until === own.paidFrom && usedAt < period.stamps.until;
-      if (own.paidFrom !== undefined && period.key !== own.key && (isFragment || mayHaveUsage)) {
-        const at = isFragment ? period.from : period.until;
-        const amount = least(least(rest, granted(bill)), this.#roomAt(bill, this.#allowance(bill), at));
+      const isPart = period.paidFrom === own.paidFrom || period.until === own.paidFrom;
+      if (own.paidFrom !== undefined && period.key !== own.key && isPart) {
+        const at = Math.max(period.from, own.paidFrom);
+        const isAfterEnd = this.#isAfterEnd(bill, at);
+        const drawn = isAfterEnd ? bill.spilledGranted : granted(bill) - bill.spilledGranted;
+        const amount = least(least(rest, drawn), this.#roomAt(bill, this.#allowance(bill), at));
         bill.draws = undoDraws(bill.draws, amount);
-        this.#include(bill, amount, this.#isAfterEnd(bill, at) ? amount : 0n);
+        this.#include(bill, amount, isAfterEnd ? amount : 0n);
+        if (isAfterEnd) bill.spilledGranted -= amount;
         bill.spilled = most(0n, least(bill.spilled, bill.included));
         rest -= amount;
       }
@@ -337,7 +356,8 @@ export class NaiveCredits {
   /** What a check may use, including its period's holds. */
   #spendable(bill: Bill, allowance: bigint, { at, reservedAt = at, now, maxOverage }: Call): bigint {
     const credit = bill.credit ?? this.#credit(bill, Math.max(at, now));
-    const claimed = credit + granted(bill) > 0n ? (bill.claimed ?? this.#heldElsewhere(bill)) : 0n;
+    const claimed =
+      credit + granted(bill) > 0n ? (bill.claimed ?? this.#heldElsewhere(bill, reservedAt)) : 0n;
     const payable = allowance + most(0n, credit - claimed);
     const cap = most(0n, maxOverage - most(0n, claimed - credit));
     const { period } = bill;
@@ -374,6 +394,7 @@ export class NaiveCredits {
       draws: [],
       overages: [],
       spilled: 0n,
+      spilledGranted: 0n,
       carried: 0n,
       carriedAfter: 0n,
       beforeReset: nothing,
@@ -386,6 +407,7 @@ export class NaiveCredits {
       reached: [],
       low: undefined,
       otherDebt: 0n,
+      otherGranted: 0n,
       isReset: false,
       refunded: undefined,
       next: undefined,
@@ -431,7 +453,8 @@ export class NaiveCredits {
       bill.carriedAfter = isLost ? most(total, bill.carriedAfter) : total;
     }
     if (paidFrom === undefined) return;
-    const { total, debt, isLost } = this.#sumOthers(bill, paidFrom);
+    const { total, debt, drawn, isLost } = this.#sumOthers(bill, paidFrom);
+    bill.otherGranted = drawn;
     const carried = bill.resetCarried === undefined ? total : most(0n, total - bill.resetCarried);
     bill.carried = isLost ? most(carried, bill.carried) : carried;
     bill.otherDebt = bill.resetCarried === undefined ? debt : 0n;
@@ -439,7 +462,7 @@ export class NaiveCredits {
   }
 
   #sumOthers({ subject, period: own, now }: Bill, paidFrom: number) {
-    const sums = { total: 0n, debt: 0n, isLost: false };
+    const sums = { total: 0n, debt: 0n, drawn: 0n, isLost: false };
     for (const period of this.#siblings(own).filter(({ key }) => key !== own.key)) {
       const hasCounter = this.#world.counter(period.key) !== undefined;
       const bill = hasCounter
@@ -450,9 +473,11 @@ export class NaiveCredits {
         if (bill === undefined || !hasCounter) continue;
         sums.total += charged(bill) + (period.from > own.from ? bill.beforeReset.included : 0n);
         sums.debt += bill.overage - bill.beforeReset.overage - spilledOverage(bill);
+        sums.drawn += granted(bill) - bill.spilledGranted;
       } else if (bill !== undefined && period.until === paidFrom) {
         sums.total += bill.spilled;
         sums.debt += hasCounter ? spilledOverage(bill) : 0n;
+        sums.drawn += hasCounter ? bill.spilledGranted : 0n;
       }
     }
     return sums;
@@ -573,6 +598,7 @@ export class NaiveCredits {
     this.#include(bill, included, included - fromLeftover);
     const unpaid = this.#draw(bill, by - included, this.#qualifying(bill, at, reservedAt !== undefined));
     bill.overage += unpaid;
+    if (isAfterEnd) bill.spilledGranted += by - included - unpaid;
     if (unpaid > 0n && this.#world.datesOverage())
       bill.overages = addOverage(bill.overages, Math.max(usedAt, period.from), unpaid, now);
     const isLate = end <= now;
@@ -615,9 +641,11 @@ export class NaiveCredits {
 
   #refund(bill: Bill, refund: bigint, usedAt: number): Bill {
     const { until } = bill.period;
-    const kept = bill.overages.filter(({ last }) => usedAt < until && until <= last);
+    const isOwn = usedAt < until && refund <= used(bill) - spilledOverage(bill) - bill.spilledGranted;
+    const kept = bill.overages.filter(({ last }) => isOwn && until <= last);
     const overage = least(refund, bill.overage - sumOverages(kept));
-    const drawn = least(refund - overage, granted(bill));
+    const drawn = least(refund - overage, granted(bill) - (isOwn ? bill.spilledGranted : 0n));
+    if (!isOwn) bill.spilledGranted = most(0n, bill.spilledGranted - drawn);
     this.#world.note("refunds to a grant", drawn > 0n);
     bill.refunded = refund - overage - drawn;
     bill.overage -= overage;
@@ -690,10 +718,12 @@ export class NaiveCredits {
     return sum(this.#qualifying(bill, at).map((grant) => this.#left(grant, bill)));
   }
 
-  #heldElsewhere({ subject, period, now }: Bill): bigint {
+  #heldElsewhere(bill: Bill, usedAt: number): bigint {
+    const { subject, period, now } = bill;
+    const paidFrom = this.#isAfterEnd(bill, usedAt) ? period.spillUntil && period.until : period.paidFrom;
     let held = 0n;
     for (const [key, other] of this.#bills) {
-      const isFragment = period.paidFrom !== undefined && other.period.paidFrom === period.paidFrom;
+      const isFragment = paidFrom !== undefined && other.period.paidFrom === paidFrom;
       if (other.subject === subject && key !== period.key && other.roomForHolds !== undefined && !isFragment)
         held += this.#claimed({ ...other, now }, other.roomForHolds);
     }

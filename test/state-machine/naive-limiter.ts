@@ -815,6 +815,7 @@ export class NaiveLimiter {
         now,
         at: opened.id?.at ?? at ?? now,
         reservedAt: opened.id?.state === "held" ? opened.id.hold?.eventAt : undefined,
+        reserved: opened.id?.hold?.hold?.by,
         isBlocked: overrides.get(subject)?.max === 0n,
         notifyAt: settings.notifyAt ?? [],
         notifyBelow: settings.notifyBelow,

@@ -70,7 +70,7 @@ export interface HoldChange {
   readonly recorded: bigint;
   /** The amount that the change has recorded. */
   readonly by: bigint;
-  /** The amount of the hold. A confirmation, which never exceeds that, has `by` here. */
+  /** The amount of the hold. For a confirmation, this equals `by`. */
   readonly reserved: bigint;
   /** The timestamp of the reservation, if the hold is that of an event. */
   readonly at: number | undefined;

@@ -22,6 +22,8 @@ const NOTIFIED_MAX = 64;
 const LOW = "low";
 /** Ends the name of a notice about the next paid period. */
 const NEXT = " next";
+/** Dated changes split the overage from before a reset no further. It must be the same on all nodes. */
+const RESET_SPANS_MAX = 16;
 /** One refund undoes this many draws, and returns the rest as one grant. It must be the same on all nodes. */
 const REFUNDED_DRAWS_MAX = 50;
 
@@ -33,6 +35,7 @@ export interface Fragments {
   /** The usage that counts against the shared allowance. Refunds can make it negative. */
   readonly included: bigint;
   readonly debt: bigint;
+  readonly granted: bigint;
   readonly held: bigint;
   /** See `Ledger.notified`. */
   readonly notified: readonly string[];
@@ -54,13 +57,12 @@ function updateCarried(stored: bigint, others: Fragments | undefined, reset?: bi
   return others.isComplete ? carried : greater(carried, stored);
 }
 
-/** The amounts that a notice reports. */
-interface Level {
+interface NoticeAmounts {
   readonly max: bigint;
   /** The usage before the change, without what other fragments have added. */
   readonly before: bigint;
   readonly used: bigint;
-  /** Whether they are those of the next paid period. */
+  /** Whether the amounts belong to the next paid period. */
   readonly isNext: boolean;
 }
 
@@ -85,7 +87,7 @@ export class Balance {
   #recorded: bigint;
   #carried: bigint;
   #hasChanged = false;
-  #refunded: bigint | undefined;
+  #refundRest: bigint | undefined;
 
   constructor(history: LimitHistory, period: PaidPeriod, { max, recorded, offset, sharing }: Amounts) {
     this.#history = history;
@@ -137,8 +139,8 @@ export class Balance {
   }
 
   /** After a refund: the part that has undone neither overage nor a draw. */
-  get refunded(): bigint | undefined {
-    return this.#refunded;
+  get refundRest(): bigint | undefined {
+    return this.#refundRest;
   }
 
   get carried(): bigint {
@@ -147,6 +149,15 @@ export class Balance {
 
   get spilled(): bigint {
     return this.#ledger.spilled ?? 0n;
+  }
+
+  get spilledGranted(): bigint {
+    return this.#ledger.spilledGranted ?? 0n;
+  }
+
+  /** The usage in the other fragments that a refund can take. */
+  get usedElsewhere(): bigint {
+    return this.#carried + this.#carriedDebt + (this.#sharing?.own?.granted ?? 0n);
   }
 
   /** The usage that counts against this period's own allowance. Refunds can make it negative. */
@@ -165,7 +176,7 @@ export class Balance {
   }
 
   /** The overage of the other fragments, unless this fragment has been reset. */
-  get carriedDebt(): bigint {
+  get #carriedDebt(): bigint {
     return (this.#ledger.resetCarried === undefined && this.#sharing?.own?.debt) || 0n;
   }
 
@@ -173,7 +184,7 @@ export class Balance {
   debtAt(at: number): bigint {
     return this.isAfterEnd(at)
       ? this.spilledOverage + (this.#sharing?.next?.debt ?? 0n)
-      : this.debt + this.carriedDebt;
+      : this.debt + this.#carriedDebt;
   }
 
   /** Whether usage with this timestamp belongs to the next paid period, because a late request has ended this period before it. */
@@ -235,22 +246,22 @@ export class Balance {
   record(by: bigint, usedAt: number, at: number, reserved?: bigint): void {
     if (by < 0n) return this.#refund(-by, usedAt);
     if (by === 0n) return;
-    const [{ granted, overage }, level] = [this.#ledger, this.#levelAfter(by, usedAt)];
-    this.#notifyThresholds(level);
-    this.#divide(by, usedAt, at, reserved, level);
+    const [{ granted, overage }, amounts] = [this.#ledger, this.#noticeAmounts(by, usedAt)];
+    this.#notifyThresholds(amounts);
+    this.#divide(by, usedAt, at, reserved, amounts);
     const { notifyBelow } = this.#history.owner.policy.settings;
     if (notifyBelow === undefined) return;
     const { time } = this.#history.view;
-    if (time < (level.isNext ? this.#horizons[1] : this.#period.until)) {
-      const room = level.isNext ? this.roomAt(usedAt) : this.room;
-      if (this.overage - overage < by) this.#notifyIfLow(notifyBelow, room, level);
+    if (time < (amounts.isNext ? this.#horizons[1] : this.#period.until)) {
+      const room = amounts.isNext ? this.roomAt(usedAt) : this.room;
+      if (this.overage - overage < by) this.#notifyIfLow(notifyBelow, room, amounts);
     } else if (this.granted > granted) {
       // Late usage concerns the subject only through its grants. The running period has at most its whole allowance left.
-      this.#notifyIfLow(notifyBelow, this.#history.maxBefore(time + 1), level);
+      this.#notifyIfLow(notifyBelow, this.#history.maxBefore(time + 1), amounts);
     }
   }
 
-  #levelAfter(by: bigint, usedAt: number): Level {
+  #noticeAmounts(by: bigint, usedAt: number): NoticeAmounts {
     const [history, isNext] = [this.#history, this.isAfterEnd(usedAt)];
     const max = isNext ? history.maxBefore(Math.min(this.#horizons[1], history.view.time + 1)) : this.#max;
     const own = isNext ? this.spilled + this.spilledOverage : this.#recorded;
@@ -270,7 +281,13 @@ export class Balance {
     return covered;
   }
 
-  #divide(by: bigint, usedAt: number, at: number, reserved: bigint | undefined, level: Level): void {
+  #divide(
+    by: bigint,
+    usedAt: number,
+    at: number,
+    reserved: bigint | undefined,
+    amounts: NoticeAmounts,
+  ): void {
     const [ledger, covered] = [this.#ledger, this.#include(by, usedAt, greater(0n, reserved ?? 0n))];
     this.#recorded += by;
     if (covered === by) return;
@@ -278,8 +295,9 @@ export class Balance {
     const unpaid = this.#draw(
       by - covered,
       this.#grants.filter((grant) => this.#qualifies(grant, at, reserved !== undefined)),
-      level,
+      amounts,
     );
+    if (amounts.isNext) this.#spillGranted(by - covered - unpaid);
     if (unpaid > 0n && this.#datesOverage)
       ledger.overages = addOverage(
         this.#overages(),
@@ -296,10 +314,11 @@ export class Balance {
     if (![...overages, ...(beforeReset?.overages ?? [])].some((overage) => spansTime(overage, time))) return;
     const used = usedSince();
     this.#ledger.overages = splitOverages(overages, time, used);
-    this.#ledger.beforeReset &&= {
-      ...this.#ledger.beforeReset,
-      overages: splitOverages(beforeReset?.overages ?? [], time, used),
-    };
+    if (beforeReset !== undefined && beforeReset.overages.length < RESET_SPANS_MAX)
+      this.#ledger.beforeReset = {
+        ...beforeReset,
+        overages: splitOverages(beforeReset.overages, time, used),
+      };
     this.#hasChanged = true;
   }
 
@@ -309,24 +328,31 @@ export class Balance {
     // Grants pay for the latest usage, which must not count against the next allowance too.
     const amount = lesser(usedSince - unpaid - this.granted - this.spilled, this.charged);
     if (amount > 0n) this.#spill(amount);
+    this.#spillGranted(greater(0n, lesser(this.granted, usedSince - unpaid) - this.spilledGranted));
   }
 
   /** @param amount - pays the latest overage, up to this much. */
   payOverage(grant: Grant, amount: bigint = this.#ledger.overage): void {
     if (amount === 0n) return;
     this.#hasChanged = true;
-    const unpaid = this.#draw(amount, [grant], this.#levelAfter(0n, this.#period.from));
+    const unpaid = this.#draw(amount, [grant], this.#noticeAmounts(0n, this.#period.from));
+    this.#spillGranted(lesser(amount - unpaid, this.spilledOverage));
     this.#ledger.overage -= amount - unpaid;
     this.#limitResets();
   }
 
   /** Moves usage from the latest draws to the allowance at `at`, after a refund in another fragment. Returns the amount. */
   returnCredit(most: bigint, at: number): bigint {
-    const amount = lesser(lesser(most, this.granted), this.roomAt(at));
+    const isAfterEnd = this.isAfterEnd(at);
+    const drawn = isAfterEnd ? this.spilledGranted : this.granted - this.spilledGranted;
+    const amount = lesser(lesser(most, drawn), this.roomAt(at));
     if (amount === 0n) return 0n;
     this.#hasChanged = true;
     this.#undoDraws(amount);
-    if (this.isAfterEnd(at)) this.#spill(amount);
+    if (isAfterEnd) {
+      this.#spill(amount);
+      this.#spillGranted(-amount);
+    }
     this.#limitSpill();
     return amount;
   }
@@ -349,8 +375,10 @@ export class Balance {
         overages: this.#overages(),
       };
     if (isUsed && this.#period.paidFrom !== undefined) {
-      this.#ledger.resetCarried = (this.#ledger.resetCarried ?? 0n) + greater(0n, this.#carried);
-      this.#carried = 0n;
+      // A refund in this fragment may have cancelled a part of the carried usage already.
+      const cleared = greater(0n, this.#carried + lesser(0n, this.chargedEver));
+      this.#ledger.resetCarried = (this.#ledger.resetCarried ?? 0n) + cleared;
+      this.#carried = greater(0n, this.#carried - cleared);
     }
     this.#ledger.resetIncluded = greater(0n, this.#included - this.spilled);
     this.#ledger.resetOverage = this.#ledger.overage;
@@ -444,6 +472,11 @@ export class Balance {
     this.#hasChanged = true;
   }
 
+  #spillGranted(amount: bigint): void {
+    this.#ledger.spilledGranted = greater(0n, this.spilledGranted + amount) || undefined;
+    this.#hasChanged ||= amount !== 0n;
+  }
+
   #limitSpill(): void {
     this.#ledger.spilled &&= lesser(this.#ledger.spilled, greater(0n, this.#included));
   }
@@ -470,10 +503,9 @@ export class Balance {
     const ledger = this.#ledger;
     if (ledger.beforeReset === undefined) return;
     const { overages: spans, ...reset } = ledger.beforeReset;
+    const history = this.#allowances(spans[0]?.first ?? reset.at);
     const overages = limitOverages(spans, ledger.resetOverage).flatMap((overage) => {
-      const allowances = this.#allowances(overage.first).filter(
-        ({ since }, at) => at === 0 || since < reset.at,
-      );
+      const allowances = history.filter(({ since }) => since < reset.at || since <= overage.first);
       const side = overage.last < this.#period.until ? "included" : "spilled";
       const covered = lesser(overage.amount, greater(0n, this.#highest(overage, allowances) - reset[side]));
       this.#hasChanged ||= covered > 0n;
@@ -501,7 +533,7 @@ export class Balance {
   }
 
   /** Returns the part of the amount that the grants cannot pay. */
-  #draw(amount: bigint, grants: readonly Grant[], level: Level): bigint {
+  #draw(amount: bigint, grants: readonly Grant[], amounts: NoticeAmounts): bigint {
     const [ledger, { time }] = [this.#ledger, this.#history.view];
     let [unpaid, hasSpentLiveGrant] = [amount, false];
     for (const grant of grants) {
@@ -522,20 +554,22 @@ export class Balance {
       !this.account.grants.some((grant) => isLive(grant, time))
     ) {
       this.account.isExhausted = true;
-      this.#notify(level, undefined);
+      this.#notify(amounts, undefined);
     }
     return unpaid;
   }
 
   #refund(amount: bigint, usedAt: number): void {
     const ledger = this.#ledger;
-    // A refund of this period's own usage leaves the overage of the next paid period due.
+    // A refund of this period's own usage leaves the overage and the draws of the next paid period.
     const [overages, { until }] = [this.#datesOverage ? this.#overages() : [], this.#period];
-    const kept = overages.filter(({ last }) => usedAt < until && last >= until);
+    const isOwn = usedAt < until && amount <= this.#recorded - this.spilledOverage - this.spilledGranted;
+    const kept = overages.filter(({ last }) => isOwn && last >= until);
     const overage = lesser(amount, ledger.overage - sumOverages(kept));
-    const drawn = lesser(ledger.granted, amount - overage);
+    const drawn = lesser(ledger.granted - (isOwn ? this.spilledGranted : 0n), amount - overage);
+    if (!isOwn) this.#spillGranted(-drawn);
     this.#recorded -= amount;
-    this.#refunded = amount - overage - drawn;
+    this.#refundRest = amount - overage - drawn;
     this.#hasChanged ||= this.#period.hasLedger || this.#period.paidFrom !== undefined;
     ledger.overage -= overage;
     if (kept.length > 0) {
@@ -580,34 +614,34 @@ export class Balance {
     [ledger.resetOverage, ledger.resetIncluded] = [overage, included];
   }
 
-  /** The carried usage may have crossed a threshold under another allowance, and so without a notice. */
-  #notifyThresholds(level: Level): void {
-    const { max, before, used } = level;
+  /** Carried usage may have crossed a threshold before the webhook, without a notice. */
+  #notifyThresholds(amounts: NoticeAmounts): void {
+    const { max, before, used } = amounts;
     for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
       const threshold = BigInt(percent) * max;
       if (threshold === 0n || 100n * used < threshold || 100n * before >= threshold) continue;
-      const others = level.isNext ? this.#sharing?.next : this.#sharing?.own;
-      if (!others?.notified.includes(`${percent} ${max}`)) this.#notifyOnce(level, percent);
+      const others = amounts.isNext ? this.#sharing?.next : this.#sharing?.own;
+      if (!others?.notified.includes(`${percent} ${max}`)) this.#notifyOnce(amounts, percent);
     }
   }
 
   /** The usage need not cross the amount itself, because an expiry or a downgrade may have done so without a notice. */
-  #notifyIfLow(notifyBelow: bigint, room: bigint, level: Level): void {
+  #notifyIfLow(notifyBelow: bigint, room: bigint, amounts: NoticeAmounts): void {
     let left = room;
     for (const grant of this.#grants) if (isLive(grant, this.#history.view.time)) left += grant.left;
-    if (left < notifyBelow) this.#notifyOnce(level, undefined, left);
+    if (left < notifyBelow) this.#notifyOnce(amounts, undefined, left);
   }
 
-  #notifyOnce(level: Level, percent: number | undefined, left?: bigint): void {
-    const name = `${percent ?? LOW} ${level.max}`;
+  #notifyOnce(amounts: NoticeAmounts, percent: number | undefined, left?: bigint): void {
+    const name = `${percent ?? LOW} ${amounts.max}`;
     const { notified } = this.#ledger;
     if (notified.includes(name) || notified.includes(name + NEXT)) return;
-    this.#ledger.notified = [...notified, level.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
+    this.#ledger.notified = [...notified, amounts.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
     this.#hasChanged = true;
-    this.#notify(level, percent, left);
+    this.#notify(amounts, percent, left);
   }
 
-  #notify({ used, max }: Level, percent: number | undefined, left?: bigint): void {
+  #notify({ used, max }: NoticeAmounts, percent: number | undefined, left?: bigint): void {
     const { view, owner } = this.#history;
     const about = { policy: owner.policy.name, subject: owner.subject, name: this.#period.name };
     this.#notices.push({ time: view.time, used, max, percent, left, ...about });

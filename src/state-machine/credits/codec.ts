@@ -68,6 +68,7 @@ export const LEDGER: Field<Ledger> = {
       OPTIONAL_SUM.encode(ledger.carriedAfter),
       OPTIONAL_SUM.encode(ledger.resetCarried),
       ledger.beforeReset && BEFORE_RESET.encode(ledger.beforeReset),
+      OPTIONAL_SUM.encode(ledger.spilledGranted),
     ]),
   decode(value) {
     const [
@@ -86,6 +87,7 @@ export const LEDGER: Field<Ledger> = {
       carriedAfter,
       resetCarried,
       beforeReset,
+      spilledGranted,
     ] = decodeArray(value);
     return {
       name: decodeString(name),
@@ -103,6 +105,7 @@ export const LEDGER: Field<Ledger> = {
       carriedAfter: OPTIONAL_SUM.decode(carriedAfter),
       resetCarried: OPTIONAL_SUM.decode(resetCarried),
       beforeReset: decodeOptional(beforeReset, BEFORE_RESET.decode),
+      spilledGranted: OPTIONAL_SUM.decode(spilledGranted),
     };
   },
 };

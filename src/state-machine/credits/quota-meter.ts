@@ -19,6 +19,8 @@ interface Quota {
   readonly at: number;
   /** The timestamp of the reservation that the call settles. */
   readonly reservedAt: number | undefined;
+  /** The amount of that reservation. */
+  readonly reserved: bigint | undefined;
 }
 
 export class QuotaMeter extends CounterMeter {
@@ -31,11 +33,14 @@ export class QuotaMeter extends CounterMeter {
   readonly #maxOverage: bigint;
   /** Grants cannot be rewound, so a duplicate reports what remains now. */
   #heldBeforeRewind: bigint | undefined;
+  /** The amount of the call's reservation, until the call settles it. */
+  #reserved: bigint | undefined;
 
   constructor(view: LimitView, quota: Quota, rule: Rule & Pick<PolicySettings, "maxOverage">) {
     super(view, quota, rule, true);
     this.#view = view;
     this.#quota = quota;
+    this.#reserved = quota.reserved;
     this.#checkedAt = Math.max(quota.at, view.time);
     this.#hasGrants = quota.history.owner.policy.hasGrants === true;
     this.#maxOverage = rule.maxOverage ?? 0n;
@@ -72,7 +77,7 @@ export class QuotaMeter extends CounterMeter {
   }
 
   protected override get usedElsewhere(): bigint {
-    return this.#balance.carried + this.#balance.carriedDebt;
+    return this.#balance.usedElsewhere;
   }
 
   get #usedAt(): number {
@@ -84,15 +89,18 @@ export class QuotaMeter extends CounterMeter {
     let credit = balance.credit(this.#checkedAt);
     const usesGrants = credit > 0n || balance.granted > 0n;
     if (!usesGrants && this.#maxOverage === 0n && !isLate) return 0n;
+    const isAfterEnd = balance.isAfterEnd(this.#usedAt);
+    const paidFrom = isAfterEnd ? period.spillUntil && period.until : period.paidFrom;
     for (const claim of usesGrants ? balance.account.claims : [])
-      if (claim.name !== period.name) credit -= claimedCredit(this.#view, history, claim, period.paidFrom);
+      if (claim.name !== period.name) credit -= claimedCredit(this.#view, history, claim, paidFrom);
+    const held = this.#heldBeforeRewind ?? this.held;
+    // The other holds that this period's leftover covers need nothing of the next allowance.
+    const taken = isAfterEnd ? greater(this.#reserved ?? 0n, held - balance.room) : held;
     const payable = room + greater(0n, credit);
     // Usage spends even claimed credit, and thereby leaves its overage to the holds of the other period.
     const overageLeft = greater(0n, this.#maxOverage + lesser(0n, credit)) - balance.debtAt(this.#usedAt);
     return (
-      (payable > 0n ? payable + greater(0n, overageLeft) : overageLeft) -
-      (this.#heldBeforeRewind ?? this.held) -
-      (this.capacity - this.used)
+      (payable > 0n ? payable + greater(0n, overageLeft) : overageLeft) - taken - (this.capacity - this.used)
     );
   }
 
@@ -120,8 +128,8 @@ export class QuotaMeter extends CounterMeter {
   protected override addEvent(event: NewEvent, isUsage: boolean): bigint {
     const by = super.addEvent(event, isUsage);
     const { at, reservedAt = isUsage ? at : this.#checkedAt } = this.#quota;
-    const reserved = this.#quota.reservedAt === undefined ? undefined : event.hold?.hold?.by;
-    if (event.heldUntil === undefined) this.#balance.record(by, this.#usedAt, reservedAt, reserved);
+    if (event.heldUntil === undefined) this.#balance.record(by, this.#usedAt, reservedAt, this.#reserved);
+    this.#reserved = undefined;
     return by;
   }
 
@@ -140,8 +148,8 @@ export class QuotaMeter extends CounterMeter {
     const { history, period } = this.#quota;
     if (this.#hasGrants) updateClaims(this.#view, history.owner, period.name, this.#balance);
     this.#balance.store(writer, period);
-    const rest = this.#balance.refunded;
+    const rest = this.#balance.refundRest;
     if (rest !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
-      shareRefund(this.#view, writer, history, { period, at: this.#usedAt, rest });
+      shareRefund(this.#view, writer, history, period, rest);
   }
 }

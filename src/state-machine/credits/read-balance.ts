@@ -57,24 +57,19 @@ export function storeFragments(
     readBalance(view, limits, period).store(writer, period);
 }
 
-/** Like {@link storeFragments}, after a refund. Its rest, which has undone nothing in its own period, undoes the draws of the others. */
+/** Like {@link storeFragments}, after a refund. The remainder of the refund undoes the draws of the other fragments. */
 export function shareRefund(
   view: BalanceView,
   writer: LimitWriter,
   limits: LimitHistory,
-  {
-    period: { name, from, paidFrom },
-    at,
-    rest,
-  }: { readonly period: StoredPeriod; readonly at: number; readonly rest: bigint },
+  { name, from, paidFrom }: StoredPeriod,
+  remainder: bigint,
 ): void {
+  let rest = remainder;
   for (const other of listSharing(view, limits, [from])) {
     const balance = readBalance(view, limits, other);
-    if (paidFrom !== undefined && other.name !== name) {
-      if (other.paidFrom === paidFrom) rest -= balance.returnCredit(rest, other.from);
-      else if (other.until === paidFrom && at < other.searchUntil)
-        rest -= balance.returnCredit(rest, paidFrom);
-    }
+    if (paidFrom !== undefined && other.name !== name && [other.paidFrom, other.until].includes(paidFrom))
+      rest -= balance.returnCredit(rest, Math.max(other.from, paidFrom));
     balance.store(writer, other);
   }
 }
@@ -87,7 +82,7 @@ function isSharing({ time }: BalanceView, { owner }: LimitHistory, period: PaidP
 function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, paidFrom: number): Fragments {
   const [{ owner }, sums] = [
     limits,
-    { included: 0n, debt: 0n, held: 0n, notified: [] as string[], isComplete: true },
+    { included: 0n, debt: 0n, granted: 0n, held: 0n, notified: [] as string[], isComplete: true },
   ];
   for (const other of view.periods.near(owner, paidFrom)) {
     const isFragment = other.paidFrom === paidFrom;
@@ -107,6 +102,7 @@ function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, 
         ? balance.chargedEver
         : balance.charged;
     sums.debt += isFragment ? balance.debt - balance.spilledOverage : balance.spilledOverage;
+    sums.granted += isFragment ? balance.granted - balance.spilledGranted : balance.spilledGranted;
     sums.notified.push(...balance.listNotified(!isFragment));
   }
   return sums;

@@ -56,13 +56,16 @@ export interface Ledger {
   /** The carried usage from before a reset. Set if a fragment has been reset. */
   readonly resetCarried?: bigint | undefined;
   readonly beforeReset?: BeforeReset | undefined;
+  /** The part of `granted` that has paid for usage from after the period's end. */
+  readonly spilledGranted?: bigint | undefined;
 }
 
 /** The overage that the latest reset has left due, which a request with an earlier `asOf` can still cover. */
 export interface BeforeReset {
   readonly at: number;
-  /** The usage that counted against this paid period's allowance then, and against the next one's. */
+  /** The usage that counted against this paid period's allowance at the reset. */
   readonly included: bigint;
+  /** The same for the next paid period. */
   readonly spilled: bigint;
   readonly overages: readonly Overage[];
 }

@@ -201,11 +201,12 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
   const dated = max === rule.max ? rule : { ...rule, max };
   const { key, period } = target;
   const reservedAt = event?.state === "held" ? event.event?.at : undefined;
+  const reserved = reservedAt === undefined ? undefined : event?.hold?.hold?.by;
   const meter =
     history !== undefined && isStored(period)
       ? new QuotaMeter(
           view,
-          { key, period, history, at: event?.at ?? limit.at ?? view.time, reservedAt },
+          { key, period, history, at: event?.at ?? limit.at ?? view.time, reservedAt, reserved },
           dated,
         )
       : new CounterMeter(view, target, dated, "policy" in limit);

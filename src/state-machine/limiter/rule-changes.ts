@@ -297,9 +297,10 @@ function decideOverride(
       hasSubjectCalendars: policy.hasSubjectCalendars || calendars.length > 0,
     });
     totals.ruleChanges = stamp.serial;
-    const changed =
-      before?.max !== settings?.max && takesAnchor(policy.settings.unit) && rules.policy(policy.name);
-    if (changed) storeSubjectFragments(transaction, { policy: changed, subject }, [totals.time]);
+    if (before?.max === settings?.max || !takesAnchor(policy.settings.unit)) return;
+    storeSubjectFragments(transaction, { policy: rules.policy(policy.name) ?? policy, subject }, [
+      totals.time,
+    ]);
   };
   return { before, after: settings, overrides, startsPeriod, store };
 }
