@@ -70,17 +70,23 @@ async function supportsAsOf(client: RaftallyClient): Promise<boolean> {
   }
 }
 
+type Columns = Readonly<Record<"subject" | "plan" | "anchor" | "zone", readonly Column[]>>;
+
+function findColumns(all: readonly Column[], values: Values): Columns {
+  return {
+    subject: requireRole(all, "subject", values),
+    plan: requireRole(all, "plan", values, ", or --plan NAME to give all subjects one plan"),
+    anchor: findRole(all, "anchor", values),
+    zone: findRole(all, "zone", values),
+  };
+}
+
 export async function importSubjects(run: Run): Promise<number> {
   const { source, values } = run;
   const records = await readRecords(source, values, (cells) =>
     (["subject", "plan"] as const).every((role) => cells.some((cell) => fitsRole(cell, role, values))),
   );
-  const columns = {
-    subject: requireRole(records.columns, "subject", values),
-    plan: requireRole(records.columns, "plan", values, ", or --plan NAME to give all subjects one plan"),
-    anchor: findRole(records.columns, "anchor", values),
-    zone: findRole(records.columns, "zone", values),
-  };
+  const columns = findColumns(records.columns, values);
   const client = await reached(values);
   const plans = (await client.plans.list()).map(({ name }) => name);
   const fileZone = values.zone ?? findNamedZone(columns.anchor);
@@ -153,7 +159,7 @@ export async function importSubjects(run: Run): Promise<number> {
 
 function parseSubscription(
   row: RecordRow,
-  columns: Readonly<Record<"subject" | "plan" | "anchor" | "zone", readonly Column[]>>,
+  columns: Columns,
   plans: readonly string[],
   fileZone: string | undefined,
   order: DateOrder | undefined,
