@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import type { Cluster } from "../../chaos/index.ts";
 import { PAGE_MAX } from "../../src/base/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
+import { output } from "../child.ts";
 import { checkOut, installMissingPackages } from "../contenders/installed.ts";
 import { leaderUrl, startRaftally } from "../contenders/raftally-cluster.ts";
 import { CHECK_POLICY, Checks } from "../events/checks.ts";
@@ -73,9 +73,10 @@ async function readRows(list: () => AsyncIterable<unknown>, expected: number): P
 }
 
 /** Returns rows per second. */
-async function exportRows(cluster: Cluster, url: string, file: string): Promise<number> {
+async function exportRows(directory: string, url: string): Promise<number> {
+  const [program, file] = [join(directory, "program/bin/raftally.js"), join(directory, "export.csv")];
   const beganMs = performance.now();
-  await cluster.run("export", file, "--prefix", prefix, "--url", url);
+  await output(process.execPath, [program, "export", file, "--prefix", prefix, "--url", url]);
   const tookMs = performance.now() - beganMs;
   const rows = readFileSync(file, "utf8").trimEnd().split("\n").length - 1;
   rmSync(file);
@@ -119,7 +120,7 @@ async function measureBuild(directory: string, commit: string | undefined): Prom
         readRows(() => client.usage.list({ policy, closedFrom: new Date(0), groupBy: "label" }), subjects),
       "running period": () => readRows(() => client.usage.list({ policy }), subjects),
       "list of counters": () => readRows(() => client.counters({ prefix, limit: PAGE_MAX }), 2 * subjects),
-      "raftally export": () => exportRows(raftally.cluster, url, join(directory, "export.csv")),
+      "raftally export": () => exportRows(directory, url),
     };
     for (const [name, read] of Object.entries(reports)) {
       await besideWriter(client, read());
