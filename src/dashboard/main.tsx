@@ -1,5 +1,5 @@
 /**
- * The dashboard, which every node serves at `/`, `/counters`, `/operations` and `/limits`. It is a Preact application.
+ * The dashboard, which every node serves at `/`, `/counters`, `/operations`, `/limits` and `/subjects`. It is a Preact application.
  *
  * This file is the entry point. It subscribes to the nodes' event streams (live/), which update the model (model/).
  * The model uses neither the DOM nor a clock, so its tests need no browser. Its main input is the status snapshot

@@ -43,7 +43,10 @@ export function backdateClosings(policy: Policy, time: number): Policy {
   };
 }
 
-/** Usage from the reset on counts, even if the wrong clock has removed the running periods. */
+/**
+ * A clock that was ahead may have removed the running periods as expired, so that their events would be too late. This moves the
+ * policy's timestamps back to the time of the reset, and usage counts again from then on.
+ */
 export function afterClockReset(policy: Policy, reset: Milestone): Policy {
   const { time } = reset;
   const { removedUntil, legacyUntil, lastExpired, resets } = readPast(policy, time);
@@ -64,7 +67,7 @@ export function afterAdoption(deleted: Policy, adoption: Milestone): Policy {
   });
 }
 
-/** Names the sets of a policy's overrides and periods, which an adoption continues. */
+/** The key under which the tables store a policy's overrides and periods. A policy that adopts a deleted one gets the same key. */
 export function lineageSet({ name, id, past }: Policy): string {
   return `${name}:${past?.lineage ?? id}`;
 }

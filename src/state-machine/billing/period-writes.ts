@@ -48,7 +48,10 @@ function changePast({ workingSet, totals }: Transaction, known: Policy, changes:
   else rules.putDeletedPolicy(totals, changed);
 }
 
-/** A period that a client's fast clock prolongs by up to this much still keeps its limit. */
+/**
+ * How far a client's clock may be ahead. `newPeriod` cannot end a period before its latest event, which such a client dates in
+ * the future. Within this limit, a new `max` waits for that end, so that it does not apply to the period that is ending.
+ */
 export const CLOCK_ERROR_MS = 300_000;
 
 /**

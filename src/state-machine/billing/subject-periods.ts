@@ -196,7 +196,8 @@ export class SubjectPeriods {
     if (stored === undefined && time < removedUntil) return true;
     if (legacyUntil === 0) return false;
     return [proposal.nominalUntil, ...proposal.legacyEnds].some((end) => {
-      // A row knows of its own expiry, except if cluster version 5 has created the counter again afterwards.
+      // A stored period records when its counter expires. Only an expiry before the upgrade is unknown: cluster version 5 may
+      // have created the counter again, without the IDs of its earlier events.
       const expiredBy = end === stored?.nominalUntil ? legacyUntil : this.#view.time;
       return (
         time < end && mayHaveExpired(policy, [end, end], Math.min(expiredBy, this.#view.time), legacyUntil)

@@ -12,6 +12,7 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import { PLANS } from "./plan-rows.ts";
 import { PLANS_MAX, type PlanLimits } from "./types.ts";
 
+/** The part of a change of a plan or a subject that lets the state machine enforce the caller's permissions. */
 export interface Authorized {
   /**
    * The policies for which the front end has checked the caller's permission. The change is refused with POLICY_CHANGED if it
