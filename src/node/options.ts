@@ -39,6 +39,8 @@ export interface NodeOptions extends NodeInfo {
   readonly directory: string;
   /** The memory for the state machine's working set; 128 MiB by default. */
   readonly cacheBytes?: number;
+  /** The memory limit; that of the container or the machine by default. */
+  readonly memoryBytes?: number | undefined;
   readonly listenPeer: { readonly host: string; readonly port: number };
   /** Address overrides: to reach a peer at the host:port in a key, this node dials the host:port in the value. */
   readonly detours?: ReadonlyMap<string, string>;

@@ -195,6 +195,7 @@ class Start {
     }
     const store = await this.#parts.openStore(this.#directory, (error) => this.#driver?.fail(error), {
       cacheBytes: this.#options.cacheBytes,
+      memoryBytes: this.#options.memoryBytes,
       logBytesMax: this.#options.settings?.raft?.cachedBytesMax ?? RAFT_SETTINGS.cachedBytesMax,
       scanMs: this.#options.settings?.node?.scanMs,
       reserveBytes: this.#options.settings?.node?.diskReserveBytes,

@@ -33,8 +33,8 @@ class Node {
   readonly #options;
   #flushSteps: (() => void)[] = [];
 
-  constructor(bytesMax = 1e6) {
-    this.#options = { bytesMax, seed: 1 };
+  constructor(bytesMax = 1e6, spareBytes = 0) {
+    this.#options = { bytesMax, spareBytes, seed: 1 };
     this.table = new WorkingSet(this.disk, EMPTY_TOTALS, this.#options);
   }
 
@@ -125,6 +125,39 @@ it("reads few rows for a page, a duplicate, a new event and a start", () => {
   node.apply([event("a", "e77"), ...ids(1_000).map((id) => event("a", `new ${id}`))]);
   expect(node.table.read("a")?.value).toBe(5_200n);
   expect(get.mock.calls.length).toBeLessThan(100);
+});
+
+/** Returns the numbers of the parts of runs that these events read. */
+function listRunReads(node: Node, names: readonly string[]) {
+  const get = vi.spyOn(node.disk, "get");
+  node.apply(names.map((id) => event("a", id)));
+  const reads = get.mock.calls.filter(([table]) => table === RUNS).map(([, key]) => Number(key));
+  get.mockRestore();
+  return reads;
+}
+
+it("keeps the filters whole in spare memory, which does not displace cached rows", () => {
+  const [cramped, spacious] = [new Node(300), new Node(300, 8_192)];
+  const [folded, whole] = [cramped, spacious].map((node) => {
+    node.apply(ids(4_200).map((id) => event("a", id)));
+    node.restart();
+    return listRunReads(
+      node,
+      ids(1_000).map((id) => `new ${id}`),
+    );
+  });
+  expect(folded?.length).toBeGreaterThan(3_000);
+  expect(whole?.length).toBeLessThan(100);
+  expect(spacious.table.eventLog.bytes).toBeLessThan(cramped.table.eventLog.bytes);
+});
+
+it("reads no older run for a duplicate", () => {
+  const node = new Node(300);
+  node.apply(ids(4_200).map((id) => event("a", id)));
+  node.restart();
+  expect(listRunReads(node, ["e4199"])).toEqual([]);
+  expect(Math.min(...listRunReads(node, ["e4000"]))).toBe(2_048);
+  expect(node.table.read("a")?.value).toBe(4_200n);
 });
 
 it("removes the events of several counters in the order of the log, within a budget", () => {

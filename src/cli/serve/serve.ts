@@ -379,6 +379,7 @@ class Server {
       bootstrapMs: foundingWait,
       directory: data,
       cacheBytes: this.#memory.cacheBytes,
+      memoryBytes: this.#memory.limitBytes,
       listenPeer,
       detours,
       secret: this.#watchSecrets(service, frontEnd),

@@ -8,7 +8,7 @@ import { SUMS, type SumRows } from "../counters/sum-rows.ts";
 import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../types.ts";
 import type { MapRows } from "../working-set/map-rows.ts";
-import type { OpenRows, StoredRows } from "../working-set/table.ts";
+import type { OpenRows, StoredRows, WorkingSetOptions } from "../working-set/table.ts";
 import { CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
 import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
 import { IdIndex } from "./id-index.ts";
@@ -28,13 +28,13 @@ export class EventLog {
   /** False in a cluster without events, which saves a lookup for each deleted counter. */
   #mayHaveChains: boolean;
 
-  constructor(rows: OpenRows, stored: StoredRows, totals: Totals, bytesMax: number) {
+  constructor(rows: OpenRows, stored: StoredRows, totals: Totals, options: WorkingSetOptions) {
     this.#log = rows(EVENT_LOG);
     this.#chains = rows(CHAINS);
     this.#dead = rows(DEAD_CHAINS).queue;
     this.#sums = rows(SUMS);
     this.#subtotals = rows(SUBTOTALS);
-    this.#index = new IdIndex(rows, stored, totals, bytesMax);
+    this.#index = new IdIndex(rows, stored, totals, options);
     this.#stored = stored;
     this.#mayHaveChains = Boolean(totals.eventChains);
   }
@@ -61,14 +61,14 @@ export class EventLog {
   find(key: string, id: string): RecordedEvent | undefined {
     const chain = this.chain(key);
     if (chain === undefined) return undefined;
-    for (const serial of this.#index.findCandidates(chain, id)) {
+    return this.#index.find(chain, id, (serial) => {
       const row = this.#log.get(serial);
       const event = row && decodeEvent(row);
       if (event?.chain === chain.first && event.id === id) return event;
       // A missing row should belong to a deleted counter. If it belongs to this chain, the search reports the damage.
       if (row === undefined) this.#search(chain, (other) => other >= serial);
-    }
-    return undefined;
+      return undefined;
+    });
   }
 
   /** Returns the chain's events from position `high` of the statement down to `low`, or to the start of the chain. */

@@ -6,7 +6,12 @@
 import { crc32c, digestAdd, digestRemove, type Hash52, hash52 } from "../../base/index.ts";
 import type { OpenTotals, Totals } from "../types.ts";
 import { type MapRows, type MapTable, mapTable } from "../working-set/map-rows.ts";
-import { decodeInteger, type OpenRows, type StoredRows } from "../working-set/table.ts";
+import {
+  decodeInteger,
+  type OpenRows,
+  type StoredRows,
+  type WorkingSetOptions,
+} from "../working-set/table.ts";
 import type { Chain } from "./chains.ts";
 import { decodeEvent, EVENT_LOG } from "./log-rows.ts";
 import {
@@ -74,7 +79,7 @@ interface Run {
   usedAt: number;
 }
 
-/** The share of the working set's memory for filters. */
+/** The share of the working set's memory for the filters that do not fit into the spare memory. */
 const FILTER_SHARE = 1 / 2;
 
 function hashId(chain: number, id: string): Hash52 {
@@ -85,6 +90,7 @@ export class IdIndex {
   readonly #segments: MapRows<Segment>;
   readonly #parts: MapRows<RunPart>;
   readonly #filterBytesMax: number;
+  readonly #spareBytes: number;
   #filterBytes = 0;
   /** Newest first. */
   #runs: Run[] = [];
@@ -95,11 +101,12 @@ export class IdIndex {
     rows: OpenRows,
     stored: StoredRows,
     { eventSerial = 0, eventRows = 0 }: Totals,
-    bytesMax: number,
+    { bytesMax, spareBytes = 0 }: WorkingSetOptions,
   ) {
     this.#segments = rows(SEGMENTS);
     this.#parts = rows(RUNS);
-    this.#filterBytesMax = bytesMax * FILTER_SHARE;
+    this.#filterBytesMax = spareBytes + bytesMax * FILTER_SHARE;
+    this.#spareBytes = spareBytes;
     this.#open = new OpenSegment(segmentStart(eventSerial));
     if (eventRows === 0) return;
     let found = 0;
@@ -116,14 +123,22 @@ export class IdIndex {
     if (found !== eventRows) stored.damaged(EVENT_LOG);
   }
 
+  /** Excludes the spare memory. */
   get bytes(): number {
-    return this.#filterBytes + this.#open.bytes;
+    return Math.max(0, this.#filterBytes - this.#spareBytes) + this.#open.bytes;
   }
 
-  /** Includes the serial of the chain's event with this ID, if there is one. */
-  findCandidates({ first, links: [last = first] }: Chain, id: string): number[] {
+  /** Passes `read` each serial that may be the chain's event with this ID, until it returns an event. Recent events come first. */
+  find<Event>(
+    { first, links: [last = first] }: Chain,
+    id: string,
+    read: (serial: number) => Event | undefined,
+  ): Event | undefined {
     const hash = hashId(first, id);
-    const serials = last >= this.#open.start ? this.#open.findSerials(hash) : [];
+    for (const serial of last >= this.#open.start ? this.#open.findSerials(hash) : []) {
+      const event = read(serial);
+      if (event !== undefined) return event;
+    }
     const [probe, oldest] = [new Probe(hash), segmentStart(first)];
     for (const run of this.#runs) {
       const { start } = run;
@@ -132,9 +147,12 @@ export class IdIndex {
       run.usedAt = this.#open.start;
       if (!probe.mayBeIn(run.filter ?? this.#loadFilter(run))) continue;
       const bucket = toWords(this.#parts.existing(start + probe.part(start)).bytes);
-      for (const offset of probe.findOffsets(bucket)) serials.push(start + offset);
+      for (const offset of probe.findOffsets(bucket)) {
+        const event = read(start + offset);
+        if (event !== undefined) return event;
+      }
     }
-    return serials;
+    return undefined;
   }
 
   add(totals: OpenTotals, serial: number, chain: number, id: string): void {

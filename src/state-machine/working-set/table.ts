@@ -51,6 +51,8 @@ export interface Table<
 export interface WorkingSetOptions {
   /** The memory for cached and unflushed rows. One log entry or query may exceed it. */
   readonly bytesMax: number;
+  /** Further memory, which only the filters of event IDs use. */
+  readonly spareBytes?: number;
   /** The seed of the hash tables. It does not affect any result. */
   readonly seed: number;
 }

@@ -67,7 +67,7 @@ export class WorkingSet {
     this.outcomeRows = this.rows(OUTCOMES);
     this.sessionRows = this.rows(SESSIONS);
     this.settingRows = this.rows(SETTINGS);
-    this.eventLog = new EventLog((table) => this.rows(table), stored, totals, options.bytesMax);
+    this.eventLog = new EventLog((table) => this.rows(table), stored, totals, options);
     this.history = new ChangeHistory(this.counterRows, totals.revision);
   }
 

@@ -257,6 +257,7 @@ class OpenStore implements NodeStore {
         clusterId,
         initial,
         cacheBytes: options.cacheBytes,
+        memoryBytes: options.memoryBytes,
         scanMs: options.scanMs,
         reserveBytes: options.reserveBytes,
         onFailure,

@@ -36,6 +36,7 @@ import type {
 import type { FlushThread } from "./flush-thread.ts";
 import { Flusher, type StateFlush } from "./flusher.ts";
 import { boundedRows } from "./scan.ts";
+import { findSpareBytes } from "./spare-memory.ts";
 import {
   createState,
   DIGEST_INTERVAL,
@@ -286,7 +287,11 @@ export class StateDatabase {
       const { position, totals } = readMeta(database, clusterId);
       if (databaseBytes(database) <= VERIFY_BYTES_MAX) verifyWhole(database, totals);
       const stored = new StoredState(database, totals);
-      const workingSet = new WorkingSet(stored, totals, { bytesMax: cacheBytes, seed: randomInt(2 ** 32) });
+      const workingSet = new WorkingSet(stored, totals, {
+        bytesMax: cacheBytes,
+        spareBytes: findSpareBytes(cacheBytes, this.#options.memoryBytes),
+        seed: randomInt(2 ** 32),
+      });
       stored.endReading();
       return { database, stored, workingSet, flusher: new Flusher(database, walBytesMax), position };
     } catch (error) {

@@ -22,6 +22,8 @@ export interface StateWorkerOptions {
   readonly walBytesMax: number;
   /** The memory for cached and unflushed rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
+  /** The memory limit; that of the container or the machine by default. */
+  readonly memoryBytes?: number | undefined;
   readonly load?: StateLoad;
 }
 

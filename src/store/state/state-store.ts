@@ -33,6 +33,8 @@ const TRANSFER_BYTES_MIN = 16_384;
 export interface StateLimits {
   /** The memory for cached and unflushed rows; 128 MiB by default. */
   readonly cacheBytes?: number | undefined;
+  /** The memory limit; that of the container or the machine by default. */
+  readonly memoryBytes?: number | undefined;
   /** The time limit for one scan; `SCAN_MS` by default. */
   readonly scanMs?: number | undefined;
   /** The disk space that a scan leaves free, if it is not the default reserve. */
@@ -78,14 +80,15 @@ export class StateStore {
    * @throws {StorageFailure} if it cannot be read or written.
    */
   static async open(options: StateStoreOptions): Promise<StateStore> {
-    const { path, clusterId, initial, walBytesMax = WAL_BYTES_MAX, cacheBytes } = options;
+    const { path, clusterId, initial, walBytesMax = WAL_BYTES_MAX, cacheBytes, memoryBytes } = options;
+    const limits = { walBytesMax, cacheBytes, memoryBytes };
     const load = createStateLoad();
     let store: StateStore | undefined;
     const worker = new WorkerClient<StateCalls>({
       module: "state/state-worker",
       name: "raftally-state",
       subject: "state.db",
-      workerData: { path, clusterId, initial, walBytesMax, cacheBytes, load } satisfies StateWorkerOptions,
+      workerData: { path, clusterId, initial, ...limits, load } satisfies StateWorkerOptions,
       onFailure: (failure) => {
         if (store !== undefined) void store.#scans.close(failure);
         options.onFailure?.(failure);
