@@ -409,6 +409,18 @@ describe("snapshots", () => {
     expect(leader.snapshotsAsked).toBe(2);
   });
 
+  it.each([
+    [2_048, 1_024],
+    [10_240, 3_072],
+  ])("of %i MiB let a leader keep %i MiB of log for a lagging peer", (snapshotMib, keptMib) => {
+    const { cluster, leader } = led(3, { raft: { retainedBytesMax: 2 ** 30 } });
+    cluster.at(3).holdDisk = true;
+    grow(cluster, leader, 2);
+    cluster.step(leader, { kind: "snapshotTaken", snapshot: leader.position, bytes: snapshotMib * 2 ** 20 });
+    cluster.settle();
+    expect(leader.reducer.retention?.bytesMax).toBe(keptMib * 2 ** 20);
+  });
+
   it("begin at once if a peer needs entries that the disk cannot return", () => {
     const { cluster, leader } = led(3, { raft: { cachedEntriesMax: 2 } });
     const { id } = cluster.at(3);

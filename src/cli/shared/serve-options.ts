@@ -211,8 +211,8 @@ export const SERVE_OPTIONS = {
     fallbackLabel: "1024",
     help:
       "The disk space, in MiB, for compacted log entries that a leader keeps for followers that are catching " +
-      "up. It must be large enough for the writes that arrive while a follower loads a snapshot. 0 keeps no " +
-      "entries.",
+      "up. It must be large enough for the writes that arrive while a follower loads a snapshot. A quarter of " +
+      "the data beyond 2 GiB is added to it. 0 keeps no entries.",
     read: wholeNumber(0, 16_777_216),
   }),
   writes: SHARED.writes,

@@ -347,7 +347,12 @@ export class NodeReducer {
    * before each log write.
    */
   get retention(): LogRetention | undefined {
-    return this.#disk.limitRetention(this.#raft.retention);
+    const wanted = this.#raft.retention;
+    if (wanted === undefined || wanted.bytesMax === 0) return wanted;
+    return this.#disk.limitRetention({
+      ...wanted,
+      bytesMax: wanted.bytesMax + this.#snapshots.extraLogBytes,
+    });
   }
 
   /** Undefined while the free space is unknown. */
@@ -839,6 +844,11 @@ class SnapshotTrigger {
   /** A measurement of the disk also shows the size of a snapshot that came from the leader. */
   measured(snapshotBytes: number): void {
     this.#size = snapshotBytes;
+  }
+
+  /** By how much the log behind a large snapshot may exceed `snapshotBytesMax`. A peer that loads the snapshot needs all of it. */
+  get extraLogBytes(): number {
+    return Math.max(0, this.#size * SNAPSHOT_LOG_SHARE_MIN - this.#settings.snapshotBytesMax);
   }
 
   handedOut(entries: readonly Entry[]): void {
