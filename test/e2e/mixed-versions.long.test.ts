@@ -82,7 +82,7 @@ async function useEverything(cluster: Cluster, round: string): Promise<void> {
 }
 
 it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])(
-  "keeps TTLs, the Redis port and tokens working throughout an upgrade from version $clusterVersion",
+  "keeps TTLs, the Redis port and tokens working throughout an upgrade from version $clusterVersion, with a rollback",
   LONG,
   async (release, context) => {
     requires(context, "history");
@@ -104,6 +104,12 @@ it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])(
       }
       await untilVersion(cluster, release.clusterVersion);
     }
+    expect(await cluster.terminate("n1")).toBe(0);
+    programs.set("n1", program);
+    await cluster.startNode("n1");
+    await makeLeader(cluster, "n1");
+    await useEverything(cluster, "rolled-back");
+    await upgrade("n1");
     await upgrade("n3");
     await untilVersion(cluster, NEWEST_VERSION);
     await useEverything(cluster, "upgraded");
