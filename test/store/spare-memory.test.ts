@@ -1,0 +1,12 @@
+import { expect, it } from "vitest";
+import { MIB } from "../../src/base/index.ts";
+import { findSpareBytes } from "../../src/store/state/spare-memory.ts";
+
+it.each([
+  [512, 52, 0],
+  [1_024, 128, 128],
+  [1_024, 400, 0],
+  [2_048, 128, 640],
+])("a node with %i MiB and a cache of %i MiB has %i MiB to spare", (memoryMib, cacheMib, spareMib) => {
+  expect(findSpareBytes(cacheMib * MIB, memoryMib * MIB)).toBe(spareMib * MIB);
+});
