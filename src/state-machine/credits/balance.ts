@@ -13,15 +13,10 @@ import { closingTime } from "../limiter/closing.ts";
 import type { LimitWriter } from "../limiter/meters.ts";
 import { hasSubscriptionRules } from "../limiter/rules.ts";
 import { isLive, OpenAccount } from "./account.ts";
+import { type NoticeAmounts, Notifier } from "./notifier.ts";
 import { addOverage, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
-import type { Grant, Ledger, Notice, Overage } from "./types.ts";
+import type { Grant, Ledger, Overage } from "./types.ts";
 
-/** A period remembers this many notices. It must be the same on all nodes. */
-const NOTIFIED_MAX = 64;
-/** Replaces the percentage in `Ledger.notified`. */
-const LOW = "low";
-/** Ends the name of a notice about the next paid period. */
-const NEXT = " next";
 /** Dated changes split the overage from before a reset no further. It must be the same on all nodes. */
 const RESET_SPANS_MAX = 16;
 /** One refund undoes this many draws, and returns the rest as one grant. It must be the same on all nodes. */
@@ -57,15 +52,6 @@ function updateCarried(stored: bigint, others: Fragments | undefined, reset?: bi
   return others.isComplete ? carried : greater(carried, stored);
 }
 
-interface NoticeAmounts {
-  readonly max: bigint;
-  /** The usage before the change, without what other fragments have added. */
-  readonly before: bigint;
-  readonly used: bigint;
-  /** Whether the amounts belong to the next paid period. */
-  readonly isNext: boolean;
-}
-
 interface Amounts {
   readonly max: bigint;
   readonly recorded: bigint;
@@ -82,7 +68,7 @@ export class Balance {
   readonly #carriedAfter: bigint;
   readonly #sharing: Sharing | undefined;
   readonly #ledger: Draft<Ledger>;
-  readonly #notices: Notice[] = [];
+  readonly notifier: Notifier;
   #account: OpenAccount | undefined;
   #recorded: bigint;
   #carried: bigint;
@@ -108,6 +94,7 @@ export class Balance {
           lastDraw: undefined,
           notified: [],
         };
+    this.notifier = new Notifier(history, this.#ledger);
     this.#limitResets();
     const { carried = 0n, carriedAfter = 0n, resetCarried } = this.#ledger;
     this.#carried = updateCarried(carried, sharing?.own, resetCarried);
@@ -192,11 +179,9 @@ export class Balance {
     return at >= this.#period.until && at < this.#history.view.time && this.#datesOverage;
   }
 
-  listNotified(isNext: boolean): readonly string[] {
-    const { notified } = this.#ledger;
-    return isNext
-      ? notified.flatMap((name) => (name.endsWith(NEXT) ? name.slice(0, -NEXT.length) : []))
-      : notified;
+  /** Whether this period has ended, or with `isNext` the paid period into which it has spilled. */
+  hasEnded(isNext: boolean): boolean {
+    return this.#history.view.time >= (isNext ? this.#horizons[1] : this.#period.until);
   }
 
   /** The overage of the usage from after the period's end. */
@@ -246,19 +231,11 @@ export class Balance {
   record(by: bigint, usedAt: number, at: number, reserved?: bigint): void {
     if (by < 0n) return this.#refund(-by, usedAt);
     if (by === 0n) return;
-    const [{ granted, overage }, amounts] = [this.#ledger, this.#noticeAmounts(by, usedAt)];
-    this.#notifyThresholds(amounts);
-    this.#divide(by, usedAt, at, reserved, amounts);
-    const { notifyBelow } = this.#history.owner.policy.settings;
-    if (notifyBelow === undefined) return;
-    const { time } = this.#history.view;
-    if (time < (amounts.isNext ? this.#horizons[1] : this.#period.until)) {
-      const room = amounts.isNext ? this.roomAt(usedAt) : this.room;
-      if (this.overage - overage < by) this.#notifyIfLow(notifyBelow, room, amounts);
-    } else if (this.granted > granted) {
-      // Late usage concerns the subject only through its grants. The running period has at most its whole allowance left.
-      this.#notifyIfLow(notifyBelow, this.#history.maxBefore(time + 1), amounts);
-    }
+    const [{ granted }, amounts] = [this.#ledger, this.#noticeAmounts(by, usedAt)];
+    const others = amounts.isNext ? this.#sharing?.next : this.#sharing?.own;
+    this.notifier.notifyThresholds(amounts, others?.notified);
+    const unpaid = this.#divide(by, usedAt, at, reserved, amounts);
+    if (unpaid < by) this.notifier.notifyIfLow(amounts, this, usedAt, this.granted > granted);
   }
 
   #noticeAmounts(by: bigint, usedAt: number): NoticeAmounts {
@@ -281,16 +258,17 @@ export class Balance {
     return covered;
   }
 
+  /** Returns the new overage. */
   #divide(
     by: bigint,
     usedAt: number,
     at: number,
     reserved: bigint | undefined,
     amounts: NoticeAmounts,
-  ): void {
+  ): bigint {
     const [ledger, covered] = [this.#ledger, this.#include(by, usedAt, greater(0n, reserved ?? 0n))];
     this.#recorded += by;
-    if (covered === by) return;
+    if (covered === by) return 0n;
     this.#hasChanged = true;
     const unpaid = this.#draw(
       by - covered,
@@ -306,6 +284,7 @@ export class Balance {
         this.#history.view.time,
       );
     ledger.overage += unpaid;
+    return unpaid;
   }
 
   /** Prepares for a change that applies from `time` on. @param usedSince - the usage with this timestamp or a later one. */
@@ -358,9 +337,7 @@ export class Balance {
   }
 
   forgetLowNotices(): void {
-    const notified = this.#ledger.notified.filter((name) => !name.startsWith(LOW));
-    this.#hasChanged ||= notified.length < this.#ledger.notified.length;
-    this.#ledger.notified = notified;
+    if (this.notifier.forgetLowNotices()) this.#hasChanged = true;
   }
 
   /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */
@@ -388,9 +365,10 @@ export class Balance {
   store(writer: LimitWriter, period: StoredPeriod): void {
     const { view, owner } = this.#history;
     const ledger = this.#ledger;
+    const { notices } = this.notifier;
     const carried = (this.#recorded !== 0n && this.#carried) || undefined;
     const carriedAfter = (this.#recorded !== 0n && this.#carriedAfter) || undefined;
-    if (this.#hasChanged || carried !== ledger.carried || carriedAfter !== ledger.carriedAfter) {
+    if (this.#hasChanged || notices || carried !== ledger.carried || carriedAfter !== ledger.carriedAfter) {
       // Another period of the same check may have stored the account. With grants, `decide` refuses such a check.
       if (!owner.policy.hasGrants) this.#account = undefined;
       if (this.#datesOverage) ledger.overages = this.debt > 0n ? this.#overages() : undefined;
@@ -402,7 +380,7 @@ export class Balance {
         writer.putPeriod(owner, { ...(view.periods.period(owner, period.name) ?? period), hasLedger: true });
     }
     this.#account?.store(writer);
-    for (const notice of this.#notices) writer.putNotice(notice);
+    if (notices) for (const notice of notices) writer.putNotice(notice);
   }
 
   get #grants(): readonly Grant[] {
@@ -548,14 +526,7 @@ export class Balance {
       unpaid -= drawn;
       hasSpentLiveGrant ||= drawn === grant.left && isLive(grant, time);
     }
-    if (
-      hasSpentLiveGrant &&
-      !this.account.isExhausted &&
-      !this.account.grants.some((grant) => isLive(grant, time))
-    ) {
-      this.account.isExhausted = true;
-      this.#notify(amounts, undefined);
-    }
+    if (hasSpentLiveGrant) this.notifier.notifyIfUsedUp(amounts, this.account);
     return unpaid;
   }
 
@@ -612,38 +583,5 @@ export class Balance {
     const included = lesser(ledger.resetIncluded, greater(0n, this.#included));
     this.#hasChanged ||= overage !== ledger.resetOverage || included !== ledger.resetIncluded;
     [ledger.resetOverage, ledger.resetIncluded] = [overage, included];
-  }
-
-  /** Carried usage may have crossed a threshold before the webhook, without a notice. */
-  #notifyThresholds(amounts: NoticeAmounts): void {
-    const { max, before, used } = amounts;
-    for (const percent of this.#history.owner.policy.settings.notifyAt ?? []) {
-      const threshold = BigInt(percent) * max;
-      if (threshold === 0n || 100n * used < threshold || 100n * before >= threshold) continue;
-      const others = amounts.isNext ? this.#sharing?.next : this.#sharing?.own;
-      if (!others?.notified.includes(`${percent} ${max}`)) this.#notifyOnce(amounts, percent);
-    }
-  }
-
-  /** The usage need not cross the amount itself, because an expiry or a downgrade may have done so without a notice. */
-  #notifyIfLow(notifyBelow: bigint, room: bigint, amounts: NoticeAmounts): void {
-    let left = room;
-    for (const grant of this.#grants) if (isLive(grant, this.#history.view.time)) left += grant.left;
-    if (left < notifyBelow) this.#notifyOnce(amounts, undefined, left);
-  }
-
-  #notifyOnce(amounts: NoticeAmounts, percent: number | undefined, left?: bigint): void {
-    const name = `${percent ?? LOW} ${amounts.max}`;
-    const { notified } = this.#ledger;
-    if (notified.includes(name) || notified.includes(name + NEXT)) return;
-    this.#ledger.notified = [...notified, amounts.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
-    this.#hasChanged = true;
-    this.#notify(amounts, percent, left);
-  }
-
-  #notify({ used, max }: NoticeAmounts, percent: number | undefined, left?: bigint): void {
-    const { view, owner } = this.#history;
-    const about = { policy: owner.policy.name, subject: owner.subject, name: this.#period.name };
-    this.#notices.push({ time: view.time, used, max, percent, left, ...about });
   }
 }

@@ -103,7 +103,7 @@ function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, 
         : balance.charged;
     sums.debt += isFragment ? balance.debt - balance.spilledOverage : balance.spilledOverage;
     sums.granted += isFragment ? balance.granted - balance.spilledGranted : balance.spilledGranted;
-    sums.notified.push(...balance.listNotified(!isFragment));
+    sums.notified.push(...balance.notifier.listNotified(!isFragment));
   }
   return sums;
 }
