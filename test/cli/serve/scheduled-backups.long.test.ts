@@ -141,6 +141,23 @@ it("uses a rotated secret, and keeps it while its file is unreadable", async () 
   expect(await laterCredentials()).toBe(`Bearer ${operatorToken(second)}`);
 });
 
+it("reads a secret from a named pipe only once", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  const { file } = await oldBackup(directory.path, 1);
+  const { url, credentials } = await serve(readFileSync(file));
+  const [pipe, secret] = [join(directory.path, "secret"), "the secret of the cluster in a pipe"];
+  expect(spawnSync("mkfifo", [pipe]).status).toBe(0);
+  // Opening a pipe blocks, so only processes that can be killed open it.
+  const writer = spawn("sh", ["-c", 'printf %s "$1" > "$2"', "sh", secret, pipe]);
+  ends.push(() => writer.kill("SIGKILL"));
+  const flags = ["--every", "1s", "--secret-file", pipe, "--url", url];
+  const child = spawn(process.execPath, [EXECUTABLE, "backup", join(directory.path, "backups"), ...flags]);
+  ends.push(() => child.kill("SIGKILL"));
+  await until(() => credentials.length >= 2 || child.exitCode !== null, "two backups");
+  expect(credentials.slice(0, 2)).toEqual(Array(2).fill(`Bearer ${operatorToken(secret)}`));
+});
+
 it("passes over what a wrong clock has dated, clears away what a killed one left, and ends while a command hangs", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
