@@ -117,7 +117,7 @@ export async function importSubjects(run: Run): Promise<number> {
       const dated = withStart(parsed, row, starts, values.zone, order);
       // Release 0.5.0 ignored a start date, whatever it contained.
       if (!("why" in dated) || values.startColumn !== undefined) return dated;
-      ignoredStarts[0] ??= `Warning: start dates such as that of line ${row.line} are ignored: ${dated.why}.`;
+      ignoredStarts[0] ??= `Warning: start dates such as that of ${records.unit.toLowerCase()} ${row.line} are ignored: ${dated.why}.`;
       return withStart(parsed, row, starts.slice(1), values.zone, order);
     },
     format: ({ identity, plan, anchor = "", zone = "", asOf = "" }) => [

@@ -405,6 +405,11 @@ describe("--subjects", () => {
       expect([exitCode, out + error]).toEqual([0, expect.stringMatching(/line 2 are ignored/)]);
     });
 
+    it("names the item of a JSON array whose start it ignores", async () => {
+      const item = { subject: "ada", plan: "team", anchor: "2029-10-09", start: "soon" };
+      expect((await subjects(JSON.stringify([item]))).error).toContain("item 1 are ignored");
+    });
+
     it("dates the plan that the subject already has, and keeps its scheduled change", async () => {
       const next = { plan: "solo", from: "2031-01-01T00:00:00.000Z" };
       await client.subjects.update("ada", { plan: "team", anchor: "2029-10-09", next });
