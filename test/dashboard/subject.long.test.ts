@@ -142,6 +142,7 @@ it("grants once if the page is reloaded after a lost response", SLOW, async (con
   await page.route("**/grants/*", (route) => (isLost ? route.fetch() : route.continue()));
   await grant();
   await expect.poll(countGrants, WAIT).toBe(1);
+  await expectTexts(page, "dialog dd", ["100", "100"]);
   await page.reload();
   isLost = false;
   for (const expected of [1, 2]) {

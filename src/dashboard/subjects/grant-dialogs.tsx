@@ -102,15 +102,16 @@ function Preview({
   readonly draft: Draft;
 }): VNode {
   const { policy = "", subject = "", grants = [], overage = 0n } = quota ?? {};
-  // A spent or voided grant is not among the limit's, and its ID grants nothing either.
-  const [{ data: all = grants }] = useLimits(
+  // The limit lacks spent and voided grants. This list has them, but lacks grants made since the dialog opened.
+  const [{ data: earlier = [] }] = useLimits(
     `grants ${policy} ${subject}`,
     (client, options) => client.grants.list(policy, subject, options),
     null,
   );
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, 0n);
   const digits = draft.amount.trim().replaceAll(",", "");
-  const amount = /^\d+$/.test(digits) && !all.some(({ id }) => id === draft.grant) ? BigInt(digits) : 0n;
+  const isNew = ![...grants, ...earlier].some(({ id }) => id === draft.grant);
+  const amount = /^\d+$/.test(digits) && isNew ? BigInt(digits) : 0n;
   const paid = amount < overage ? amount : overage;
   return (
     <Figures
