@@ -1,6 +1,7 @@
 /** A late webhook must leave the same totals as a prompt one. The policy allows 5 a month, and the time starts on 10 January. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { LEDGER } from "../../src/state-machine/credits/codec.ts";
 import { Delivery, WEBHOOK_SETTING } from "../../src/node/service/index.ts";
 import type { Fields } from "./limit-kit.ts";
 import { UsageBench } from "./usage-kit.ts";
@@ -340,6 +341,27 @@ describe.for(["prompt", "late"])("a %s webhook", (delivery) => {
     await extend();
     expect(await check(11)).toMatchObject({ allowed: false, remaining: 10 });
   });
+});
+
+it("keeps a ledger small, however many dated changes divide its overage", async ({ onTestFinished }) => {
+  const { api, billed } = await start(onTestFinished);
+  const minutes = Array.from({ length: 90 }, (_, minute) =>
+    new Date(Date.parse(at("01-11T00:00")) + minute * 60_000).toISOString(),
+  );
+  for (const time of minutes) {
+    await api.passTo(time);
+    await api.record(time, 1_000, { at: time });
+  }
+  const encode = vi.spyOn(LEDGER, "encode");
+  onTestFinished(() => encode.mockRestore());
+  for (const [position, from] of minutes.slice(1).entries())
+    await api.ok("PATCH", "/v1/subjects/acme", {
+      plan: "capped",
+      asOf: minutes[position],
+      next: { plan: "small", from },
+    });
+  expect(Math.max(...encode.mock.calls.map(([{ overages = [] }]) => overages.length))).toBe(64);
+  expect(await billed()).toEqual({ granted: 0, overage: 89_900 });
 });
 
 it("invoices a short period that a webhook has extended", async ({ onTestFinished }) => {

@@ -17,7 +17,9 @@ import { type NoticeAmounts, Notifier } from "./notifier.ts";
 import { addOverage, limitOverages, spansTime, splitOverages, sumOverages } from "./overages.ts";
 import type { Grant, Ledger, Overage } from "./types.ts";
 
-/** Dated changes split the overage from before a reset no further. It must be the same on all nodes. */
+/** Dated changes split the overage into at most this many spans. The number must be the same on all nodes. */
+const SPANS_MAX = 64;
+/** The same for the overage from before a reset. */
 const RESET_SPANS_MAX = 16;
 /** One refund undoes this many draws, and returns the rest as one grant. It must be the same on all nodes. */
 const REFUNDED_DRAWS_MAX = 50;
@@ -292,7 +294,7 @@ export class Balance {
     const [overages, { beforeReset }] = [this.#overages(), this.#ledger];
     if (![...overages, ...(beforeReset?.overages ?? [])].some((overage) => spansTime(overage, time))) return;
     const used = usedSince();
-    this.#ledger.overages = splitOverages(overages, time, used);
+    if (overages.length < SPANS_MAX) this.#ledger.overages = splitOverages(overages, time, used);
     if (beforeReset !== undefined && beforeReset.overages.length < RESET_SPANS_MAX)
       this.#ledger.beforeReset = {
         ...beforeReset,
