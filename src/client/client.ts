@@ -16,7 +16,7 @@ import { clusterEvents, watch } from "./connection/stream.ts";
 import { withToken } from "./connection/token.ts";
 import { fetchTransport, type HttpRequest, type Transport } from "./connection/transport.ts";
 import { trustingTransport } from "./connection/trust.ts";
-import { type Cart, cartOperations } from "./counters/cart.ts";
+import { type Cart, cartOperations, toCartError } from "./counters/cart.ts";
 import { batchDecoder, Combining, type CombiningOptions, type SendBatch } from "./counters/combine.ts";
 import { decodeHolds, type Holds, type HoldsOptions } from "./counters/held.ts";
 import {
@@ -349,12 +349,15 @@ export class RaftallyClient {
 
   /**
    * Holds the quantities of a new or edited cart in one batch, and restarts its TTL. A refusal leaves the earlier holds in place.
-   * @throws {Refused} LIMIT_REACHED if stock is short, HOLD_NOT_FOUND if a line is paid, and others | {Unavailable} |
-   * {OutcomeUnknown}, or the signal's reason.
+   * @throws {Refused} LIMIT_REACHED if stock is short, HOLD_NOT_FOUND if a line is paid, and others (`position` is the index in
+   * `Object.keys(items)`) | {Unavailable} | {OutcomeUnknown}, or the signal's reason.
    */
   async holdCart(cart: Cart, options: WriteOptions = {}): Promise<BatchDone> {
     CART.check(cart);
-    return this.batch(cartOperations(cart), options);
+    const operations = cartOperations(cart);
+    return this.batch(operations, options).catch((error) =>
+      Promise.reject(toCartError(error, cart, operations)),
+    );
   }
 
   /**

@@ -54,7 +54,7 @@ export interface LimitMet {
 export class Refused extends RaftallyError {
   override readonly name: string = "Refused";
   override readonly outcome = "not-applied";
-  /** The zero-based position of the refused operation in a batch. */
+  /** The zero-based position of the refused operation in a batch, or of the product in a cart. */
   readonly position: number | undefined;
   /** Set for LIMIT_REACHED, unless the server is too old to send the details. */
   readonly limit: LimitMet | undefined;

@@ -24,6 +24,25 @@ it("adds, changes and removes lines, and keeps the old cart if the new one does 
   expect([await hold({ plums: 0 }), await stock()]).toEqual(["held", [5, 5]]);
 });
 
+it("names the product of a refusal, and its position in the items", async () => {
+  const { client, hold } = await openShop();
+  const refusal = (items: Record<string, number>) =>
+    client.holdCart({ event: "order-1", items, hold: "15m" }).catch((error: unknown) => error);
+  expect(await refusal({ figs: 0, pears: 1, plums: 6 })).toMatchObject({
+    code: "LIMIT_REACHED",
+    position: 2,
+    message: expect.stringMatching(/^plums: /),
+    limit: { value: 5n },
+  });
+  await hold({ pears: 2 });
+  await client.increment("pears", { by: -2, event: "order-1" });
+  expect(await refusal({ plums: 1, pears: 1 })).toMatchObject({
+    code: "HOLD_NOT_FOUND",
+    position: 1,
+    message: expect.stringMatching(/^pears: /),
+  });
+});
+
 it("holds an expired cart again, and refuses a paid one", async () => {
   const { client, service, hold, stock } = await openShop();
   await hold({ pears: 2 });

@@ -49,8 +49,9 @@ def test_a_cart(client: Client, name: str) -> None:
         client.set(key, 5)
     client.hold_cart("order-1", {pears: 2}, "15m")
     client.hold_cart("order-1", {pears: 0, plums: 4}, timedelta(minutes=15))
-    with pytest.raises(Refused):
-        client.hold_cart("order-1", {pears: 6, plums: 1}, "15m")
+    with pytest.raises(Refused, match=f"^LIMIT_REACHED: {pears}: ") as refusal:
+        client.hold_cart("order-1", {name: 0, plums: 1, pears: 6}, "15m")
+    assert refusal.value.problem and refusal.value.problem["position"] == 2
     assert [client.holds(key)["value"] for key in (pears, plums)] == [5, 1]
 
 

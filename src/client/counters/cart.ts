@@ -29,3 +29,17 @@ export function cartOperations({ event, items, hold }: Cart): (Operation | Event
     ...lines.filter(({ by }) => by < 0n).map((line) => ({ ...line, min: 0, event, hold })),
   ];
 }
+
+/** Makes the refusal of an operation name its product, because the caller does not see the batch. */
+export function toCartError(
+  error: unknown,
+  { items }: Cart,
+  operations: readonly { key: string }[],
+): unknown {
+  if (!(error instanceof Refused)) return error;
+  const { code, message, attempts, position = -1, limit, prefixes, expired } = error;
+  const key = operations[position]?.key;
+  if (key === undefined) return error;
+  const index = Object.keys(items).indexOf(key);
+  return new Refused(code, `${key}: ${message}`, attempts, index, limit, prefixes, expired);
+}

@@ -181,7 +181,17 @@ class Operations:
             for key, quantity in items.items()
             if quantity > 0
         ]
-        return self._call(t.BatchDone, "POST", "/v1/batch", {"operations": [*releases, *holds], **options})
+        operations: list[Mapping[str, Any]] = [*releases, *holds]
+        body = {"operations": operations, **options}
+        try:
+            return (yield from self._call(t.BatchDone, "POST", "/v1/batch", body))
+        except Refused as error:
+            if not (problem := error.problem) or "position" not in problem:
+                raise
+            # The caller does not see the batch, so the error names the product.
+            key = operations[problem["position"]]["key"]
+            problem["position"] = list(items).index(key)
+            raise Refused(error.code, f"{key}: {problem['detail']}", problem) from None
 
     @operation
     def counters(self, **options: Unpack[t.ListCountersOptions]) -> Steps[t.Page]:
