@@ -31,6 +31,21 @@ it("grants once, and says what a prepaid subject has left", async () => {
   expect((await run("grant add tokens ada unpaid")).exitCode).toBe(2);
 });
 
+it("reports the permitted overage of a subject, unless it is blocked", async () => {
+  const { policies, plans, subjects } = cluster.client;
+  const read = async () => (await subjects.get("ada")).limits[0]?.maxOverage;
+  expect(await read()).toBeUndefined();
+  await policies.update("tokens", { maxOverage: 5 });
+  expect(await read()).toBe(5n);
+  await plans.put("pro", { limits: { tokens: { max: 100, maxOverage: 20 } } });
+  await subjects.update("ada", { plan: "pro" });
+  expect(await read()).toBe(20n);
+  await policies.override("tokens", "ada", { maxOverage: 7 });
+  expect(await read()).toBe(7n);
+  await policies.override("tokens", "ada", { max: 0 });
+  expect(await read()).toBeUndefined();
+});
+
 it("says that a prepaid subject has nothing left", async () => {
   await run("grant add tokens acme payment 9000");
   await run("limit tokens acme --cost 9000");

@@ -115,7 +115,7 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
   await expectRows(
     page,
     "Grants",
-    ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY, "Void…"]),
+    ["1,000", "5,000"].map((amount) => [ANY, "live", amount, ANY, ANY, ANY, ANY, "Void…"]),
   );
 
   await client.limit({ policy: "jobs", subject: "acme", cost: 4 });
@@ -182,6 +182,16 @@ it("leads support staff from the list of subjects to voiding a mistyped grant", 
   expect(await client.grants.list("tokens", "acme")).toContainEqual(
     expect.objectContaining({ state: "voided", used: 100n }),
   );
+  await expectTexts(page, "#subject-overview .one-actions [role=status]", [
+    expect.stringMatching(/^Voided.* 100 /),
+  ]);
+  await expectRows(page, "Grants", [
+    [ANY, "voided", "5,000,000", "100", "0", ANY, ANY, ""],
+    ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, ""],
+  ]);
+  await client.policies.update("tokens", { maxOverage: 20_000 });
+  await expectTexts(page, ".limits-left", [ANY, ANY, "20,000 left"]);
+  await expectTexts(page, ".limits-used[data-part=overage]", ["0 of 20,000 overage used"]);
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 

@@ -1407,6 +1407,8 @@ export interface SubjectLimit {
   readonly granted?: bigint;
   /** The part of `used` beyond the limit and the grants. Absent if it is 0 */
   readonly overage?: bigint;
+  /** The permitted overage, which `remaining` includes. Absent if it is 0 */
+  readonly maxOverage?: bigint;
   /** The live grants, in the order in which they are spent */
   readonly grants: readonly Grant[];
 }
@@ -1430,6 +1432,7 @@ export const SubjectLimit: Readers<SubjectLimit> = {
   fromPlan: optional(object(OverrideFields)),
   granted: optional(int64),
   overage: optional(int64),
+  maxOverage: optional(int64),
   grants: list(object(Grant)),
 };
 

@@ -9,7 +9,7 @@ import { Link } from "../app/router.tsx";
 import { formatTimestamp } from "../counters/change.ts";
 import { formatInteger } from "../format.ts";
 
-type UsageProps = SubjectUsage & Partial<Pick<SubjectLimit, "grants" | "granted" | "overage">>;
+type UsageProps = SubjectUsage & Partial<Pick<SubjectLimit, "grants" | "granted" | "overage" | "maxOverage">>;
 
 interface Part {
   readonly name: "allowance" | "credit" | "overage";
@@ -20,12 +20,13 @@ interface Part {
 const positive = (amount: bigint): bigint => (amount > 0n ? amount : 0n);
 
 /** After a refund, `used` can be negative. Without `granted` and `overage`, the allowance has all usage. */
-function splitUsage({ used, limit, grants = [], granted = 0n, overage = 0n }: UsageProps): Part[] {
+function splitUsage(usage: UsageProps): Part[] {
+  const { used, limit, grants = [], granted = 0n, overage = 0n, maxOverage = overage } = usage;
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, granted);
   const parts: Part[] = [
     { name: "allowance", used: used - granted - overage, size: limit },
     { name: "credit", used: granted, size: credit },
-    { name: "overage", used: overage, size: overage },
+    { name: "overage", used: overage, size: maxOverage },
   ];
   const present = parts.filter((part) => part.size > 0n || part.used !== 0n);
   return present.length > 0 ? present : parts.slice(0, 1);
@@ -60,9 +61,9 @@ export function Usage(usage: UsageProps): VNode {
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   const parts = splitUsage(usage);
   const describe = ({ name, size, ...part }: Part): string => {
-    if (name === "overage") return `${formatInteger(size)} overage`;
+    if (name === "overage" && !usage.maxOverage) return `${formatInteger(size)} overage`;
     if (size === 0n) return `${formatInteger(part.used)} used`;
-    const label = name === "credit" || parts.length > 1 ? ` ${name}` : "";
+    const label = name !== "allowance" || parts.length > 1 ? ` ${name}` : "";
     return `${formatInteger(part.used)} of ${formatInteger(size)}${label} used`;
   };
   return (

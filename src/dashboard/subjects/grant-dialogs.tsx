@@ -124,14 +124,18 @@ function Preview({
   );
 }
 
-interface VoidProps extends RequestCallbacks {
+export interface VoidProps extends RequestCallbacks {
   readonly limit: SubjectLimit;
   readonly grant: Grant;
+  readonly onDone: (outcome: string) => void;
 }
 
-export function VoidDialog({ limit: { policy, subject }, grant, ...callbacks }: VoidProps): VNode {
+export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callbacks }: VoidProps): VNode {
   const { writer } = useServices();
-  const send = async (): Promise<void> => void (await writer.client().grants.void(policy, subject, grant.id));
+  const send = async (): Promise<void> => {
+    const { used } = await writer.client().grants.void(policy, subject, grant.id);
+    onDone(`Voided the grant. ${formatInteger(used)} stays spent.`);
+  };
   return (
     <Dialog title={`Void the grant ${visible(grant.id)}?`} onClose={callbacks.onClose}>
       <RequestForm send={send} action="Void" tone="danger" ifUnknown={IF_UNKNOWN} {...callbacks}>

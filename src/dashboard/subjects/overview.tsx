@@ -15,13 +15,15 @@ import { PlanDialog } from "./plan-dialog.tsx";
 
 interface OverviewProps extends Read<Subject> {
   readonly name: string;
+  /** The confirmation of the page's latest change. */
+  readonly outcome: string | undefined;
+  readonly onDone: (outcome: string) => void;
   readonly onSettled: () => void;
 }
 
-export function Overview({ name, data, error, onSettled }: OverviewProps): VNode {
+export function Overview({ name, data, error, outcome, onDone, onSettled }: OverviewProps): VNode {
   const permissions = usePermissions();
   const [dialog, setDialog] = useState<"plan" | "grant">();
-  const [outcome, onDone] = useState<string>();
   const { plan, next, anchor, zone, limits } = data ?? {};
   const changeable = limits?.filter((limit) => permissions?.may("customers", keyPrefix(limit))) ?? [];
   const quotas = changeable.filter(({ per }) => per);

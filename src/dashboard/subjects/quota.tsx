@@ -16,7 +16,7 @@ import { formatInteger } from "../format.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Breakdown } from "./breakdown.tsx";
-import { VoidDialog } from "./grant-dialogs.tsx";
+import { VoidDialog, type VoidProps } from "./grant-dialogs.tsx";
 import { readStatementLines } from "./statement-csv.ts";
 
 /** The numbers of past periods that the card offers. The largest fits one page. */
@@ -24,7 +24,7 @@ const RANGES = [12, 60, 600];
 
 type QuotaProps = { readonly limit: SubjectLimit };
 
-export function QuotaCard({ limit, onSettled }: QuotaProps & { readonly onSettled: () => void }): VNode {
+export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "onClose">): VNode {
   const { policy, subject } = limit;
   const permissions = usePermissions();
   const mayRead = permissions?.may("read", keyPrefix(limit));
@@ -60,6 +60,7 @@ export function QuotaCard({ limit, onSettled }: QuotaProps & { readonly onSettle
           Grant: ({ id }) => <bdi>{visible(id)}</bdi>,
           State: ({ state }) => state,
           Amount: ({ amount }) => formatInteger(amount),
+          Spent: ({ used }) => formatInteger(used),
           Left: ({ remaining }) => formatInteger(remaining),
           Granted: ({ grantedAt }) => formatTimestamp(grantedAt),
           Expires: ({ expiresAt }) => (expiresAt ? formatTimestamp(expiresAt) : "never"),
@@ -67,7 +68,7 @@ export function QuotaCard({ limit, onSettled }: QuotaProps & { readonly onSettle
         }}
       />
       {shown && (
-        <VoidDialog limit={limit} grant={shown} onSettled={onSettled} onClose={() => setVoiding(undefined)} />
+        <VoidDialog limit={limit} grant={shown} {...callbacks} onClose={() => setVoiding(undefined)} />
       )}
     </Card>
   );

@@ -47,6 +47,12 @@ function findSource({ override, planned }: SubjectRules, isBlocked: boolean): Su
   return sets(override?.settings) ? "override" : sets(planned) ? "plan" : "policy";
 }
 
+/** An override's `max` of 0 permits no overage. */
+function findMaxOverage({ override, planned }: SubjectRules, { settings }: Policy): bigint | undefined {
+  const own = override?.settings;
+  return (own?.max !== 0n && (own?.maxOverage ?? planned?.maxOverage ?? settings.maxOverage)) || undefined;
+}
+
 /** Splits the usage of the running period as its usage row does. */
 async function readParts(
   { service }: RouteServices,
@@ -85,7 +91,8 @@ async function readLimit(
     const span = settings.unit ? { unit: settings.unit } : { windowMs: verdict?.windowMs };
     const source = findSource(rules, verdict?.capacity === 0n);
     const parts = await readParts(node, stored, named.subject, checked);
-    return [{ policy, source, ...describeSettings(span), ...usage, ...parts, grants }];
+    const maxOverage = findMaxOverage(rules, stored);
+    return [{ policy, source, ...describeSettings(span), ...usage, ...parts, maxOverage, grants }];
   } catch (error) {
     if (error instanceof ProblemError && error.code === "POLICY_NOT_FOUND") return [];
     throw error;
