@@ -93,6 +93,22 @@ it("asks a user, but not a script, before lateEvents closes periods", async () =
   expect(await change("policy update tokens --late-events 2d --json", "no")).toBe("2d");
 });
 
+it("bills usage that a voided grant has paid for, after a refund and a new event", async () => {
+  const { usage } = cluster.client;
+  const record = (event: string, by: number) => usage.record({ policy: "tokens", subject: "ada", event, by });
+  const read = async () => (await usage.page({ policy: "tokens" })).usage;
+  await run("policy update tokens --max 100000");
+  await run("grant add tokens ada payment 1000");
+  await record("calls", 109_300);
+  await run("grant add tokens ada typo 5000000");
+  await run("grant void tokens ada typo --yes");
+  await record("later", 500);
+  expect(await read()).toMatchObject([{ used: 109_800n, granted: 9_300n, overage: 500n }]);
+  await record("typo-refund", -9_800);
+  await record("typo-rebill", 9_800);
+  expect(await read()).toMatchObject([{ used: 109_800n, granted: 1_000n, overage: 8_800n }]);
+});
+
 it("asks before a file of policies closes periods", async () => {
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());
