@@ -123,6 +123,12 @@ def test_limits(client: Client, name: str) -> None:
     assert client.limit(key=name, max=3, window=timedelta(minutes=1))["windowMs"] == 60_000
 
 
+def test_an_update_keeps_the_other_settings_of_a_policy(client: Client, name: str) -> None:
+    client.put_policy(name, max=10, per="month", notify_at=[50])
+    policy = client.update_policy(name, late_events=timedelta(days=3), notify_at=None)
+    assert (policy["max"], policy["lateEvents"], policy.get("notifyAt")) == (10, "3d", None)
+
+
 def test_billing(node: Node, client: Client, name: str) -> None:
     client.put_policy(name, max=10, per="hour", late_events="1m", notify_at=[50, 100])
     client.put_plan(name, {name: {"max": 20, "maxOverage": 5}})

@@ -24,6 +24,7 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   readHistory: [],
   checkLimit: ["policy", "subject"],
   putPolicy: [],
+  patchPolicy: [],
   putPlan: ["limits"],
   assignPlan: [],
   readSubjectLimits: [],

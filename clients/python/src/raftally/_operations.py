@@ -294,6 +294,11 @@ class Operations:
         return self._call(t.Policy, "PUT", format_path("/v1/policies/{}", name), options)
 
     @operation
+    def update_policy(self, name: str, **options: Unpack[t.PatchPolicyOptions]) -> Steps[t.Policy]:
+        """Changes some settings of a policy. None removes a setting."""
+        return self._call(t.Policy, "PATCH", format_path("/v1/policies/{}", name), options)
+
+    @operation
     def put_plan(
         self, name: str, limits: Mapping[str, t.PlanLimit], **options: Unpack[t.WriteOptions]
     ) -> Steps[t.Plan]:

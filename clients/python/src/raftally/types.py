@@ -937,6 +937,39 @@ class Policy(TypedDict):
     """Reasons why an invoice may be wrong or missing. Absent if there are none"""
 
 
+class PatchPolicyOptions(WriteOptions):
+    max: NotRequired[int]
+    """The total cost that is allowed in one window or period"""
+    window: NotRequired[Time | None]
+    """The length of the window, such as `1m`"""
+    algorithm: NotRequired[Literal["fixed", "sliding", "bucket", "concurrent"] | None]
+    """`fixed` (the default) counts in a window that starts with its first call. `sliding` estimates the cost of the calls that are less than a window ago. `bucket` allows `burst` at once, and then `max` per window at an even rate. `concurrent` limits the calls in progress, and needs a policy without `window` and `per`"""
+    burst: NotRequired[int | None]
+    """The most that a bucket allows at once; `max` by default"""
+    per: NotRequired[Literal["minute", "hour", "day", "week", "month", "year"] | None]
+    """Instead of `window`: limit each minute, hour, day, week, month or year"""
+    zone: NotRequired[str | None]
+    """The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC"""
+    anchor: NotRequired[Time | None]
+    """A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
+    expires: NotRequired[Time | None]
+    """With `per`: how long a period's counter is kept after the period; forever by default"""
+    late_events: NotRequired[Time | None]
+    """With `per`: how long after its end a period closes, and accepts no more events; never by default. `expires` must be longer"""
+    notify_at: NotRequired[Sequence[int] | None]
+    """With `per`: up to 10 percentages of the limit, each from 1 to 1,000. Recorded usage that reaches one stores a notice"""
+    notify_below: NotRequired[int | None]
+    """With `per`: stores a notice when recorded usage takes the rest of the limit and the grants below this amount"""
+    max_overage: NotRequired[int | None]
+    """With `per`: how far checks may go beyond `max` and the grants in one period; 0 by default"""
+    block_for: NotRequired[Time | None]
+    """With `window`: once a subject exceeds the limit, it is refused for this long. Further refusals do not extend the block, and a reset lifts it"""
+    subjects: NotRequired[Literal["ip"] | None]
+    """With `ip`, an IPv6 address counts as its /64 network, and `::ffff:a.b.c.d` as `a.b.c.d`. Other text stays as it is. It cannot be changed later"""
+    enforce: NotRequired[bool | None]
+    """If false, every call is allowed and counted, and a call over the limit is reported as `exceeded`"""
+
+
 class PlanLimit(TypedDict):
     max: NotRequired[int | None]
     """The total cost that is allowed in one window or period"""
