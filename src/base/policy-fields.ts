@@ -65,7 +65,7 @@ const FIELDS = {
   anchor: {
     kind: "anchor",
     alsoIn: ["rule", "override"],
-    help: "A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods",
+    help: "A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods",
     label: "Anchor",
     needs: ["per", "week", "month", "year"],
   },

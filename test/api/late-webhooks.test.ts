@@ -406,3 +406,28 @@ it("sends a period that was ended before the start of an outgoing webhook", asyn
   }
   expect(overages).toEqual([300n]);
 });
+
+describe("an anchor with milliseconds", () => {
+  const time = (ms: number): string => `2030-01-28T10:00:00.${ms}Z`;
+  const subscribe = (plan: string, ms: number, asOf = true) => ({
+    plan,
+    anchor: time(ms),
+    newPeriod: true,
+    asOf: asOf ? time(ms) : undefined,
+  });
+
+  it.for([
+    ["with asOf", [subscribe("pro", 822)]],
+    ["without asOf", [subscribe("pro", 822, false)]],
+    ["after another plan in that second", [subscribe("small", 100), subscribe("pro", 822)]],
+    ["before an older request of that second", [subscribe("pro", 822), subscribe("small", 100)]],
+  ] as const)("starts the plan with its period, %s", async ([, requests], { onTestFinished }) => {
+    const { api, pass, use } = await start(onTestFinished);
+    await api.passTo(time(850));
+    for (const request of requests) await api.ok("PATCH", "/v1/subjects/acme", request);
+    await pass("01-28T10:01");
+    await use(900, "01-28T10:01");
+    const rows = await api.usage();
+    expect(rows).toMatchObject([{ overage: 0, plans: [{ plan: "pro", from: rows[0]?.["start"] }] }]);
+  });
+});

@@ -77,7 +77,7 @@ export const periodOptions = {
       type: "string",
       description:
         "The start of a subscription, as a timestamp or a date. Each period then starts on that day of the " +
-        "week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, " +
+        "week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, " +
         "`month` or `year`.",
     }),
   at: parsedTime(parseTime, TIME_FORM).optional().meta({

@@ -1009,7 +1009,7 @@ export interface UsageRow {
   readonly overage: bigint;
   /** Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0 */
   readonly carried?: bigint;
-  /** The subject's plans in the period, oldest first. Absent if it had none that names the policy */
+  /** The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy */
   readonly plans?: readonly PlanPhase[];
   /** Only with `groupBy`: subtotals that add up to `used` */
   readonly parts?: readonly UsagePart[];
@@ -1218,7 +1218,7 @@ export interface ClosedPeriod {
   readonly overage: bigint;
   /** Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0 */
   readonly carried?: bigint;
-  /** The subject's plans in the period, oldest first. Absent if it had none that names the policy */
+  /** The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy */
   readonly plans?: readonly PlanPhase[];
   /** Only with `groupBy`: subtotals that add up to `used` */
   readonly parts?: readonly UsagePart[];

@@ -135,7 +135,9 @@ const row = z.object({
     .optional(),
   plans: z
     .array(planPhase)
-    .describe("The subject's plans in the period, oldest first. Absent if it had none that names the policy")
+    .describe(
+      "The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy",
+    )
     .optional(),
   parts: z.array(part).describe("Only with `groupBy`: subtotals that add up to `used`").optional(),
 });

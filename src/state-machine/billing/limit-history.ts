@@ -111,10 +111,12 @@ export class LimitHistory {
       ...this.#assignments().timesBetween(since, end, this.#closedAt).reverse(),
       this.#dueChange(end)?.from ?? since,
     ];
-    const phases = times
-      .map((time) => Math.max(since, time))
-      .sort((a, b) => a - b)
-      .map((from) => ({ plan: this.#planName(from + 1), from }));
+    // Anchors are rounded down to seconds, so the last plan of the first second is the one that began the period.
+    const first = Math.max(...times.filter((time) => time < since + 1_000));
+    const phases = [first, ...times.filter((time) => time > first).sort((a, b) => a - b)].map((time) => ({
+      plan: this.#planName(time + 1),
+      from: time === first ? since : time,
+    }));
     const distinct = phases.filter(({ plan }, at) => at === 0 || plan !== phases[at - 1]?.plan);
     return distinct.some(({ plan }) => plan !== undefined) ? distinct : [];
   }

@@ -41,7 +41,7 @@ class IncrementCounterOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -94,7 +94,7 @@ class SetCounterOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     if_revision: NotRequired[int]
@@ -126,7 +126,7 @@ class DeleteCounterOptions(WriteOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     if_revision: NotRequired[int]
@@ -139,7 +139,7 @@ class ReadCounterOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     consistency: NotRequired[Literal["linearizable", "stale"]]
@@ -173,7 +173,7 @@ class ExpireCounterOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     if_revision: NotRequired[int]
@@ -190,7 +190,7 @@ class ConfirmHoldOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     by: NotRequired[int | None]
@@ -207,7 +207,7 @@ class ReleaseHoldOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -222,7 +222,7 @@ class ResizeHoldOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     min: NotRequired[int | None]
@@ -243,7 +243,7 @@ class AllocateNumbersOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -278,7 +278,7 @@ class IncrementOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -298,7 +298,7 @@ class SetOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     ifRevision: NotRequired[int | Literal["any"]]
@@ -318,7 +318,7 @@ class ConfirmOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     by: NotRequired[int | None]
@@ -338,7 +338,7 @@ class ReleaseOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
 
@@ -356,7 +356,7 @@ class ResizeOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     by: int
@@ -380,7 +380,7 @@ class ExpireOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     ifRevision: NotRequired[int | Literal["any"]]
@@ -396,7 +396,7 @@ class DeleteOperation(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time | None]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time | None]
     """Instead of the current period, use the period that contains this timestamp."""
     ifRevision: NotRequired[int | Literal["any"]]
@@ -553,7 +553,7 @@ class ListHoldsOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     limit: NotRequired[int]
@@ -607,7 +607,7 @@ class ListEventsOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     at: NotRequired[Time]
     """Instead of the current period, use the period that contains this timestamp."""
     event: NotRequired[str]
@@ -680,7 +680,7 @@ class ReadHistoryOptions(CallOptions):
     zone: NotRequired[str]
     """The time zone of the periods, such as `Europe/Berlin`. The default is UTC."""
     anchor: NotRequired[Time]
-    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
+    """The start of a subscription, as a timestamp or a date. Each period then starts on that day of the week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, `month` or `year`."""
     from_: NotRequired[Time]
     """The start of the range: a timestamp, or a date such as `2026-12-01`, `2026-12` or `2026`. A date is interpreted in the time zone given in `zone`. The range includes the whole period that contains this time. In a UTC offset such as `+01:00`, write the plus sign as `%2B`."""
     to: NotRequired[Time]
@@ -731,7 +731,7 @@ class Limit(TypedDict):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC"""
     anchor: NotRequired[Time | None]
-    """A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
+    """A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
     expires: NotRequired[Time | None]
     """With `per`: how long a period's counter is kept after the period; forever by default"""
 
@@ -756,7 +756,7 @@ class CheckLimitOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC"""
     anchor: NotRequired[Time | None]
-    """A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
+    """A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
     expires: NotRequired[Time | None]
     """With `per`: how long a period's counter is kept after the period; forever by default"""
     limits: NotRequired[Sequence[Limit] | None]
@@ -891,7 +891,7 @@ class PutPolicyOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC"""
     anchor: NotRequired[Time | None]
-    """A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
+    """A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
     expires: NotRequired[Time | None]
     """With `per`: how long a period's counter is kept after the period; forever by default"""
     late_events: NotRequired[Time | None]
@@ -1009,7 +1009,7 @@ class AssignPlanOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC"""
     anchor: NotRequired[Time | None]
-    """A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
+    """A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
     new_period: NotRequired[bool | None]
     """End the running period, and start the next with the whole quota. Needs an `anchor` that is not in the future. An anchor on a boundary of the running calendar starts no period. Without `asOf`, the request changes nothing unless its anchor is later than that of the subject's previous `newPeriod`"""
     as_of: NotRequired[Time | None]
@@ -1133,7 +1133,7 @@ class PatchOverrideOptions(WriteOptions):
     zone: NotRequired[str | None]
     """The time zone of the periods, such as `Europe/Berlin`. Without any zone, periods are in UTC"""
     anchor: NotRequired[Time | None]
-    """A date such as `2026-01-31`, or a timestamp. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
+    """A date such as `2026-01-31`, or a timestamp, which is rounded down to seconds. Each week, month or year starts on that day and at that time, in the time zone of the periods"""
     max_overage: NotRequired[int | None]
     """With `per`: how far checks may go beyond `max` and the grants in one period; 0 by default"""
     enforce: NotRequired[bool | None]
@@ -1322,7 +1322,7 @@ class UsageRow(TypedDict):
     carried: NotRequired[int]
     """Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0"""
     plans: NotRequired[list[PlanPhase]]
-    """The subject's plans in the period, oldest first. Absent if it had none that names the policy"""
+    """The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy"""
     parts: NotRequired[list[UsagePart]]
     """Only with `groupBy`: subtotals that add up to `used`"""
 
@@ -1490,7 +1490,7 @@ class ClosedPeriod(TypedDict):
     carried: NotRequired[int]
     """Usage in other rows of the same paid period that counts against `limit`. A closed row has the amount at its last change. Absent if it is 0"""
     plans: NotRequired[list[PlanPhase]]
-    """The subject's plans in the period, oldest first. Absent if it had none that names the policy"""
+    """The subject's plans in the period, oldest first. A change in the first second counts from `start`. Absent if it had none that names the policy"""
     parts: NotRequired[list[UsagePart]]
     """Only with `groupBy`: subtotals that add up to `used`"""
     policy: str
