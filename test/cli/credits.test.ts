@@ -109,6 +109,20 @@ it("bills usage that a voided grant has paid for, after a refund and a new event
   expect(await read()).toMatchObject([{ used: 109_800n, granted: 1_000n, overage: 8_800n }]);
 });
 
+it("shows the carried usage of a subject's period", async () => {
+  const { client, service } = cluster;
+  await client.plans.put("pro", { limits: { tokens: { max: 1_000 } } });
+  const paidAt = new Date(service.time);
+  service.time += 60_000;
+  await client.usage.record({ policy: "tokens", subject: "ada", event: "early", by: 300 });
+  expect((await run("subject ada")).out).not.toContain("carried");
+  await client.subjects.update("ada", { plan: "pro", anchor: paidAt, asOf: paidAt, newPeriod: true });
+  await client.usage.record({ policy: "tokens", subject: "ada", event: "late", by: 20 });
+  const { out } = await run("subject ada");
+  expect(out).toMatch(/^tokens +1000 +month +plan +320 /m);
+  expect(out).toMatch(/ used +carried +limit .*\n\S+ +\S+ +20 +300 +1000 /);
+});
+
 it("asks before a file of policies closes periods", async () => {
   const directory = temporaryDirectory();
   onTestFinished(() => directory.remove());

@@ -93,7 +93,9 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
       if (blockedUntil !== undefined) terminal.out(`Blocked by ${policy} until ${blockedUntil}.`);
     printRefusals();
     print("Grants:", grants, "policy", "id", "state", "amount", "remaining", "expiresAt");
-    print("Periods:", periods, "key", "end", "used", "limit", "included", "granted", "overage", "closed");
+    const carried = periods.some((row) => row.carried) ? (["carried"] as const) : [];
+    const amounts = ["used", ...carried, "limit", "included", "granted", "overage"] as const;
+    print("Periods:", periods, "key", "end", ...amounts, "closed");
     print("Running periods by day:", days, "policy", "day", "used");
     print("Periods by label:", labels, "key", "label", "used");
     if (subject.plan !== undefined || refusals.length + periods.length > 0) return EXIT.done;
