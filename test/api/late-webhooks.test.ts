@@ -1,8 +1,8 @@
 /** A late webhook must leave the same totals as a prompt one. The policy allows 5 a month, and the time starts on 10 January. */
 
 import { describe, expect, it, vi } from "vitest";
-import { LEDGER } from "../../src/state-machine/credits/codec.ts";
 import { Delivery, WEBHOOK_SETTING } from "../../src/node/service/index.ts";
+import { LEDGER } from "../../src/state-machine/credits/codec.ts";
 import type { Fields } from "./limit-kit.ts";
 import { UsageBench } from "./usage-kit.ts";
 
@@ -191,6 +191,26 @@ describe.for(["prompt", "late"])("a %s webhook", (delivery) => {
       expect(await billed()).toEqual({ granted: 0, overage: anchor === "01-28T10:00" ? 300 : 400 });
     },
   );
+
+  it("divides only the usage since a reset on the subject's page", async ({ onTestFinished }) => {
+    const { api, use, grant } = await pay(onTestFinished, "small", 0);
+    const read = async () => {
+      const [{ used, granted, overage } = {}] = (await api.get("/v1/subjects/acme"))["limits"] as Fields[];
+      return [used, granted, overage];
+    };
+    await grant(50);
+    await use(170, "01-28T10:03");
+    expect(await read()).toEqual([170, 50, 20]);
+    await api.ok("POST", "/v1/policies/tokens/subjects/acme/reset");
+    expect((await api.get("/v1/subjects/acme"))["limits"]).toMatchObject([{ used: 0, earlierOverage: 20 }]);
+    await use(5, "01-28T10:03");
+    expect(await read()).toEqual([5, undefined, undefined]);
+    await use(102, "01-28T10:03");
+    expect(await read()).toEqual([107, undefined, 7]);
+    await api.put("tokens/subjects/acme/grants/second", { amount: 100 });
+    await use(10, "01-28T10:03");
+    expect(await read()).toEqual([117, 17, undefined]);
+  });
 
   it("returns refunded credit to its grant", async ({ onTestFinished }) => {
     const customer = await start(onTestFinished, { max: 0 });

@@ -1407,6 +1407,8 @@ export interface SubjectLimit {
   readonly granted?: bigint;
   /** The part of `used` beyond the limit and the grants. Absent if it is 0 */
   readonly overage?: bigint;
+  /** The period's overage from before a reset, which is still due. Absent if it is 0 */
+  readonly earlierOverage?: bigint;
   /** The permitted overage, which `remaining` includes. Absent if it is 0 */
   readonly maxOverage?: bigint;
   /** The live grants, in the order in which they are spent */
@@ -1432,6 +1434,7 @@ export const SubjectLimit: Readers<SubjectLimit> = {
   fromPlan: optional(object(OverrideFields)),
   granted: optional(int64),
   overage: optional(int64),
+  earlierOverage: optional(int64),
   maxOverage: optional(int64),
   grants: list(object(Grant)),
 };

@@ -101,7 +101,7 @@ function Preview({
   readonly quota: SubjectLimit | undefined;
   readonly draft: Draft;
 }): VNode {
-  const { policy = "", subject = "", grants = [], overage = 0n } = quota ?? {};
+  const { policy = "", subject = "", grants = [], overage = 0n, earlierOverage = 0n } = quota ?? {};
   // The limit lacks spent and voided grants. This list has them, but lacks grants made since the dialog opened.
   const [{ data: earlier = [] }] = useLimits(
     `grants ${policy} ${subject}`,
@@ -112,7 +112,8 @@ function Preview({
   const digits = draft.amount.trim().replaceAll(",", "");
   const isNew = ![...grants, ...earlier].some(({ id }) => id === draft.grant);
   const amount = /^\d+$/.test(digits) && isNew ? BigInt(digits) : 0n;
-  const paid = amount < overage ? amount : overage;
+  const due = overage + earlierOverage;
+  const paid = amount < due ? amount : due;
   return (
     <Figures
       figures={{

@@ -36,6 +36,9 @@ const subjectLimit = z.object({
   ...LIMIT_SCHEMAS.SubjectUsage.shape,
   granted: int64.describe("The part of `used` that grants have paid for. Absent if it is 0").optional(),
   overage: int64.describe("The part of `used` beyond the limit and the grants. Absent if it is 0").optional(),
+  earlierOverage: int64
+    .describe("The period's overage from before a reset, which is still due. Absent if it is 0")
+    .optional(),
   maxOverage: int64
     .describe("The permitted overage, which `remaining` includes. Absent if it is 0")
     .optional(),

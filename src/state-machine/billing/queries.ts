@@ -44,6 +44,9 @@ export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
   readonly max: bigint;
   readonly granted: bigint;
   readonly overage: bigint;
+  /** The parts of `granted` and `overage` since the latest reset. */
+  readonly grantedSinceReset: bigint;
+  readonly debt: bigint;
   readonly carried: bigint;
   readonly plans: readonly PlanPhase[];
   /** With `groupBy`: by label, or by the start of the day. The rest of `used` is in no subtotal. */
@@ -109,7 +112,7 @@ export function readPeriodAmounts(
       held: scanned.held,
     };
     const used = value - held;
-    const { granted, overage, carried } = readBalance(view, history, period, used);
+    const { granted, overage, grantedSinceReset, debt, carried } = readBalance(view, history, period, used);
     return {
       used,
       held,
@@ -117,6 +120,8 @@ export function readPeriodAmounts(
       carried,
       granted,
       overage,
+      grantedSinceReset,
+      debt,
       plans: history.plans(from, until),
       subtotals: query.groupBy && workingSet.eventLog.subtotals(key, query.groupBy),
     };

@@ -57,7 +57,7 @@ function updateCarried(stored: bigint, others: Fragments | undefined, reset?: bi
 interface Amounts {
   readonly max: bigint;
   readonly recorded: bigint;
-  /** The usage before a reset, which cluster version 5 has made without a ledger. */
+  /** The usage before the latest reset. Cluster version 5 has made resets without a ledger. */
   readonly offset: bigint;
   readonly sharing?: Sharing | undefined;
 }
@@ -67,6 +67,7 @@ export class Balance {
   readonly #history: LimitHistory;
   readonly #period: PaidPeriod;
   readonly #max: bigint;
+  readonly #offset: bigint;
   readonly #carriedAfter: bigint;
   readonly #sharing: Sharing | undefined;
   readonly #ledger: Draft<Ledger>;
@@ -81,6 +82,7 @@ export class Balance {
     this.#history = history;
     this.#period = period;
     this.#max = max;
+    this.#offset = offset;
     this.#recorded = recorded;
     this.#ledger = period.hasLedger
       ? { ...this.account.readLedger(period.name) }
@@ -162,6 +164,12 @@ export class Balance {
   /** The overage since the latest reset. */
   get debt(): bigint {
     return this.#ledger.overage - this.#ledger.resetOverage;
+  }
+
+  /** The credit that has been spent since the latest reset. */
+  get grantedSinceReset(): bigint {
+    const beyond = this.#recorded - this.#offset - this.charged - this.spilled - this.debt;
+    return greater(0n, lesser(beyond, this.granted));
   }
 
   /** The overage of the other fragments, unless this fragment has been reset. */

@@ -1105,6 +1105,8 @@ class SubjectLimit(TypedDict):
     """The part of `used` that grants have paid for. Absent if it is 0"""
     overage: NotRequired[int]
     """The part of `used` beyond the limit and the grants. Absent if it is 0"""
+    earlierOverage: NotRequired[int]
+    """The period's overage from before a reset, which is still due. Absent if it is 0"""
     maxOverage: NotRequired[int]
     """The permitted overage, which `remaining` includes. Absent if it is 0"""
     grants: list[Grant]

@@ -53,19 +53,24 @@ function findMaxOverage({ override, planned }: SubjectRules, { settings }: Polic
   return (own?.max !== 0n && (own?.maxOverage ?? planned?.maxOverage ?? settings.maxOverage)) || undefined;
 }
 
-/** Splits the usage of the running period as its usage row does. */
+/** Splits the usage of the running period as its usage row does, but leaves out the usage before a reset. */
 async function readParts(
   { service }: RouteServices,
   policy: Policy,
   subject: string,
   { verdicts: [verdict] }: Checked,
-): Promise<Pick<SubjectLimit, "granted" | "overage">> {
-  const { counter: key, resetAt: until, windowMs = 0, used } = verdict ?? {};
-  if (policy.settings.unit === undefined || key === undefined || until === undefined || !used) return {};
+): Promise<Pick<SubjectLimit, "granted" | "overage" | "earlierOverage">> {
+  const { counter: key, resetAt: until, windowMs = 0 } = verdict ?? {};
+  if (policy.settings.unit === undefined || key === undefined || until === undefined) return {};
   const periods = [{ subject, key, from: until - windowMs, until, used: 0n, held: 0n }];
   const query = { kind: "periodLimits", policy, periods, ends: [until, until] } as const;
   const [amounts] = (await readState<"periodLimits">(service, query, LINEARIZABLE)).answer.amounts;
-  return { granted: amounts?.granted || undefined, overage: amounts?.overage || undefined };
+  const { grantedSinceReset = 0n, debt = 0n, overage = 0n } = amounts ?? {};
+  return {
+    granted: grantedSinceReset || undefined,
+    overage: debt || undefined,
+    earlierOverage: overage - debt || undefined,
+  };
 }
 
 /** Returns nothing if the policy is hidden or was just deleted. */

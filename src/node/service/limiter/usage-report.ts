@@ -115,7 +115,7 @@ export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal
   }
 }
 
-type ScannedRow = Omit<UsageRow, "max" | "granted" | "overage" | "carried" | "plans">;
+type ScannedRow = Omit<UsageRow, keyof PeriodAmounts> & Pick<PeriodAmounts, "used" | "held">;
 
 function* scanPage(
   request: UsageRequest,
