@@ -80,6 +80,8 @@ export async function stageKillPoints(): Promise<Stage> {
           [FUSE_VARIABLE]: fuse(id).path,
           [SMALL_VARIABLE]: String(SMALL),
           [SEGMENT_VARIABLE]: String(SEGMENT_BYTES),
+          // Otherwise each of the many starts strips the types of every file again.
+          NODE_COMPILE_CACHE: join(directory, "compiled"),
         },
       }),
     });
