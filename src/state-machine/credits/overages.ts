@@ -6,7 +6,7 @@
 import { greater, lesser } from "../../base/index.ts";
 import type { Overage } from "./types.ts";
 
-/** A ledger has at most this many spans. The number must be the same on all nodes. */
+/** New overage merges a ledger's spans into this many. The number must be the same on all nodes. */
 const OVERAGES_MAX = 8;
 
 export function sumOverages(overages: readonly Overage[]): bigint {
