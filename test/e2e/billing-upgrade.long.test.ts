@@ -5,6 +5,7 @@ import type { Cluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { requires } from "../support/capability.ts";
 import { SECOND_RELEASE } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { startClientLoad, sumOf } from "./client-load.ts";
 import {
@@ -114,7 +115,7 @@ it("loses no count in an upgrade, and then applies the new operations to old hol
   const program = programOf(SECOND_RELEASE);
   const programs = new Map(NODES.map((id) => [id, program]));
   // On a busy machine, the load could exceed the default timeouts.
-  const cluster = await startMixed(programs, ["--election-timeout", "3s", "--write-timeout", "30s"]);
+  const cluster = await startMixed(programs, LONG_TIMEOUTS);
   await untilVersion(cluster, SECOND_RELEASE.clusterVersion);
   await operator(cluster).setAccess({});
   const post = postTo(cluster, "n1");

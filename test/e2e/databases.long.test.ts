@@ -9,6 +9,7 @@ import { Cluster, EXECUTABLE, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 
 const SECRET = "the secret of an upgraded cluster";
 const REFUSED = "-ERR DB index is out of range\r\n";
@@ -21,7 +22,10 @@ it("keeps one database until the operator enables the others and moves the count
   const env = { RAFTALLY_SECRET: SECRET };
   const old = new Set(["n2"]);
   const program = join(release, "bin/raftally.js");
-  const cluster = await Cluster.start({ launch: (id) => (old.has(id) ? { env, program } : { env }) });
+  const cluster = await Cluster.start({
+    flags: LONG_TIMEOUTS,
+    launch: (id) => (old.has(id) ? { env, program } : { env }),
+  });
   onTestFinished(() => cluster.stop());
   const connect = (id: string): RedisConnection => {
     const connection = new RedisConnection(cluster.node(id).redisPort);

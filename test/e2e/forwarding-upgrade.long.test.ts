@@ -6,6 +6,7 @@ import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { type Load, startLoad } from "../redis/load.ts";
 import { requires } from "../support/capability.ts";
 import { THIRD_RELEASE } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { startClientLoad } from "./client-load.ts";
 import {
@@ -151,7 +152,7 @@ it("counts each write and script once, under old and new leaders, and then locks
   const program = programOf(THIRD_RELEASE);
   const programs = new Map(NODES.map((id) => [id, program]));
   // On a busy machine, the load could exceed the default timeouts.
-  const cluster = await startMixed(programs, ["--election-timeout", "3s", "--write-timeout", "30s"]);
+  const cluster = await startMixed(programs, LONG_TIMEOUTS);
   await untilVersion(cluster, THIRD_RELEASE.clusterVersion);
   const prefixes = ["load:", "nodes:"];
   const { token } = await operator(cluster).createToken("app", {

@@ -12,6 +12,7 @@ import {
   SECOND_RELEASE,
   THIRD_RELEASE,
 } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import {
   expectEqualStates,
@@ -125,7 +126,7 @@ it("forwards Redis writes to an older leader once and in order", LONG, async (co
   requires(context, "history");
   const programs = new Map([["n3", programOf(SECOND_RELEASE)]]);
   // On a busy machine, the load could exceed the default timeouts.
-  const cluster = await startMixed(programs, ["--election-timeout", "3s", "--write-timeout", "30s"]);
+  const cluster = await startMixed(programs, LONG_TIMEOUTS);
   await untilVersion(cluster, 3);
   await makeLeader(cluster, "n3");
 

@@ -10,6 +10,7 @@ import { Cluster, type Launch, SOURCE_EXECUTABLE } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { OLDEST_NODE, requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const AUTHORITY = new Authority();
@@ -38,7 +39,7 @@ it("is the version that package.json requires", (context) => {
 
 it("serves HTTP, Redis, TLS, scripts, scans, backups and the command line", async (context) => {
   requires(context, "oldest-node");
-  const cluster = await Cluster.start({ launch });
+  const cluster = await Cluster.start({ launch, flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const dispatcher = new Agent({ connect: { ca: AUTHORITY.cert } });
   onTestFinished(() => dispatcher.close());

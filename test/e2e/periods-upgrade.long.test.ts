@@ -6,6 +6,7 @@ import { NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import { DAY_MS } from "../state-machine/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
 import { FOURTH_RELEASE } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { sumOf } from "./client-load.ts";
 import {
@@ -162,7 +163,7 @@ it("bills each event once, fails no check, and offers the new options after the 
   const program = programOf(FOURTH_RELEASE);
   const programs = new Map(NODES.map((id) => [id, program]));
   // On a busy machine, the load could exceed the default timeouts.
-  const cluster = await startMixed(programs, ["--election-timeout", "3s", "--write-timeout", "30s"]);
+  const cluster = await startMixed(programs, LONG_TIMEOUTS);
   await untilVersion(cluster, FOURTH_RELEASE.clusterVersion);
   const put = async (path: string, body: object): Promise<void> =>
     expect(await send(cluster, NODES, ["PUT", `/v1/policies/${path}`, body])).toMatchObject({

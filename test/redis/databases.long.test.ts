@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Cluster, RedisConnection } from "../../chaos/index.ts";
 import { Authenticator, operatorToken } from "../../src/node/access/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { findRoles } from "./cluster.ts";
 import { serveMemory } from "./service.ts";
 
@@ -12,7 +13,10 @@ const SECRET = "the secret of the cluster";
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }) });
+  cluster = await Cluster.start({
+    flags: LONG_TIMEOUTS,
+    launch: () => ({ env: { RAFTALLY_SECRET: SECRET } }),
+  });
 }, 120_000);
 afterAll(() => cluster.stop());
 

@@ -7,13 +7,14 @@ import { expect, it, onTestFinished } from "vitest";
 import { Cluster, EXECUTABLE } from "../../../chaos/index.ts";
 import { startRedis } from "../../redis/redis-server.ts";
 import { requires } from "../../support/capability.ts";
+import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
 import { blocksOf } from "./blocks.ts";
 
 const BLOCKS = blocksOf("docs/how-to/migrate-from-redis.md");
 
 it("migrates, verifies and rolls back as the page says", { timeout: 120_000 }, async (context) => {
   requires(context, "redis-server");
-  const cluster = await Cluster.start();
+  const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const server = await startRedis(cluster.directory);
   onTestFinished(() => server.stop());

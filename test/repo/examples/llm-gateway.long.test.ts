@@ -13,6 +13,7 @@ import { type InvoiceRun, writeInvoices } from "../../../examples/llm-gateway/in
 import { type Completion, fakeModel } from "../../../examples/llm-gateway/model.ts";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
 import type { RaftallyClient } from "../../../src/client/index.ts";
+import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
 
 const MAIN = join(import.meta.dirname, "../../../examples/llm-gateway/main.ts");
 const POLICY = "llm-tokens";
@@ -287,7 +288,7 @@ it("invoices each period once, with the tokens that the model counted, through k
   timeout: 1_800_000,
 }, async () => {
   // On a busy machine, the default timeouts would cause further elections.
-  const cluster = await Cluster.start({ flags: ["--election-timeout", "3s", "--write-timeout", "30s"] });
+  const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);
   await setUp(shop.client, "minute");
@@ -333,7 +334,7 @@ it("invoices each period once, with the tokens that the model counted, through k
 });
 
 it("delivers the settlement of a running stream before it stops", { timeout: 300_000 }, async () => {
-  const cluster = await Cluster.start({ flags: ["--election-timeout", "3s", "--write-timeout", "30s"] });
+  const cluster = await Cluster.start({ flags: LONG_TIMEOUTS });
   onTestFinished(() => cluster.stop());
   const shop = new Shop(cluster);
   for (const command of ["setup month", "subscribe acme free", "credit acme order-7 5"])

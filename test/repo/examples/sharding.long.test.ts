@@ -15,6 +15,7 @@ import { counted, fakeNode, hangUp, inTurn, json, redirect, routes } from "../..
 import { failure } from "../../client/kit.ts";
 import { requires } from "../../support/capability.ts";
 import { checkOutRelease, SECOND_RELEASE } from "../../support/released.ts";
+import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
 import { type ShardProxies, startProxies } from "./shard-proxies.ts";
 
 const run = promisify(execFile);
@@ -58,6 +59,7 @@ beforeEach((context) => requires(context, "haproxy", "nutcracker"));
 /** Fills one cluster, and splits it as docs/how-to/sharding.md describes, except for the pruning. */
 async function split(): Promise<Shards> {
   const cluster = await Cluster.start({
+    flags: LONG_TIMEOUTS,
     launch: () => ({ env: { RAFTALLY_BADGES: "1" } }),
   });
   cleanups.push(() => cluster.stop());
