@@ -57,7 +57,8 @@ class FilesOnly implements Pick<Disk, "list" | "read"> {
     return [...this.#files.keys()];
   }
   async read(path: string): Promise<Uint8Array | undefined> {
-    return this.#files.get(path.slice(path.lastIndexOf("/") + 1));
+    const file = this.#files.get(path.slice(path.lastIndexOf("/") + 1));
+    return file && Buffer.from(file);
   }
 }
 
