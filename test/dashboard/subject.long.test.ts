@@ -220,6 +220,19 @@ it("knows of credit that was spent in an earlier period", SLOW, async (context) 
   await expectTexts(page, "dialog dd", ["0", "0"]);
 });
 
+it("previews a grant that pays the overage from before a reset", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  await client.usage.record({ policy: "tokens", subject: "acme", event: "over", by: 2_500 });
+  await client.policies.reset("tokens", "acme");
+  const { page } = await stage.open(`${node.url}/subjects?name=acme`);
+  await page.getByRole("button", { name: "Grant credit…" }).click();
+  await page.getByLabel("Amount").fill("1,000");
+  await expectTexts(page, "dialog dd", ["0", "100", "900"]);
+  await page.keyboard.press("Enter");
+  await expectTexts(page, ".limits-left", [ANY, ANY, "50,900 left"]);
+});
+
 it("releases a hold, and lists plans and webhooks", SLOW, async (context) => {
   await stage.begin(context);
   const { node, client } = await startCustomer();
