@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
 import { escapeGlob, RaftallyClient, type WatchChange, type WatchEvent } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
+import { openAccess } from "../support/open-access.ts";
 import { until } from "../support/until.ts";
 import { failure } from "./kit.ts";
 
@@ -234,7 +235,7 @@ describe("a token", { timeout: PATIENT_MS }, () => {
       await until(async () => (await codeOf(shop.increment("stock:pears"))) === "TOKEN_REQUIRED", "it ends");
       expect(await operator.tokens()).toEqual({ tokens: [], anyone: {} });
     } finally {
-      await operator.setAccess("everything");
+      await openAccess(cluster, operator);
     }
   });
 });

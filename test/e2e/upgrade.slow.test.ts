@@ -12,6 +12,7 @@ import { Cluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { requires } from "../support/capability.ts";
+import { openAccess } from "../support/open-access.ts";
 import { checkOutRelease } from "../support/released.ts";
 import { until } from "../support/until.ts";
 
@@ -130,7 +131,7 @@ it("loses, doubles and refuses nothing, and uses what is new only when nobody ol
   await countsOn();
   rmSync(place("next"));
   await allAccept(SECRET, false);
-  await operator(NEXT_SECRET).setAccess("everything");
+  await openAccess(cluster, operator(NEXT_SECRET));
 
   isOver = true;
   await Promise.all(callers);

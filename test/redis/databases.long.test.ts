@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Cluster, RedisConnection } from "../../chaos/index.ts";
 import { Authenticator, operatorToken } from "../../src/node/access/index.ts";
 import { MemoryService } from "../api/memory-service.ts";
+import { openAccess } from "../support/open-access.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { findRoles } from "./cluster.ts";
 import { serveMemory } from "./service.ts";
@@ -114,7 +115,7 @@ it("applies permissions to the prefixed names", async () => {
   await expect(five.incr("other")).rejects.toThrow("NOPERM");
   await expect(zero.incr("rl:a")).rejects.toThrow("NOPERM");
   await expect(zero.incr("__db:5:rl:a")).rejects.toThrow("NOPERM");
-  await operator.setAccess("everything");
+  await openAccess(cluster, operator);
 });
 
 it.each([

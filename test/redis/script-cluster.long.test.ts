@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Cluster, RedisConnection } from "../../chaos/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
+import { openAccess } from "../support/open-access.ts";
 import { until } from "../support/until.ts";
 import { findRoles, startWithDeadUrls } from "./cluster.ts";
 
@@ -104,7 +105,7 @@ it("adds no log entry for a read-only script, or for a client that may not write
   const operator = cluster.clientOf(leader, { token: operatorToken(SECRET) });
   const { token } = await operator.createToken("reports", { read: [""] });
   await operator.setAccess({ read: [""] });
-  onTestFinished(async () => void (await operator.setAccess("everything")));
+  onTestFinished(() => openAccess(cluster, operator));
   const [reader, writer] = [connect(follower), connect(follower)];
   await writer.ask("AUTH", operatorToken(SECRET));
   await writer.ask("SET", "report", "7");
