@@ -16,6 +16,7 @@ interface SecretWatch {
   /** The secrets that the node accepts when the polling starts. The node authenticates itself with the first one. */
   readonly current: readonly string[];
   readonly everyMs: number;
+  readonly signal: AbortSignal;
   readonly onChange: (secrets: readonly string[]) => void;
   /** Called when a secret file has changed but is invalid. The same message is not reported twice in a row. */
   readonly onProblem: (message: string) => void;
@@ -34,12 +35,12 @@ export function acceptedSecrets(
 }
 
 /**
- * Polls the secret files for changes. The timer does not keep the process alive.
+ * Polls the secret files for changes until `signal` aborts. The timer does not keep the process alive.
  * @returns a function that returns the currently accepted secrets.
  */
 export function watchSecrets(
   values: SecretValues,
-  { current, everyMs, onChange, onProblem }: SecretWatch,
+  { current, everyMs, signal, onChange, onProblem }: SecretWatch,
 ): () => readonly string[] {
   let accepted = current;
   let seen: FileState | undefined;
@@ -61,7 +62,7 @@ export function watchSecrets(
     onChange(found);
   };
   const schedulePoll = (): void => {
-    setTimeout(() => void poll().then(schedulePoll), everyMs).unref();
+    if (!signal.aborted) setTimeout(() => void poll().then(schedulePoll), everyMs).unref();
   };
   if (values.secretFile !== undefined || values.nextSecretFile !== undefined) schedulePoll();
   return () => accepted;

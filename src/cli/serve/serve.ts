@@ -270,6 +270,7 @@ class Server {
     return watchSecrets(this.#values, {
       current,
       everyMs: SECRETS_POLL_MS,
+      signal: this.#stopping.signal,
       onChange: (secrets) => {
         frontEnd.trust(secrets.map(operatorToken));
         checkForDefault(secrets);

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { acceptedSecrets, watchSecrets } from "../../../src/cli/serve/secrets.ts";
 import { until } from "../../support/until.ts";
 
@@ -27,11 +27,14 @@ describe("the secrets that count", () => {
     writeFileSync(file("secret"), `${OLD}\n`);
     const problems: string[] = [];
     const changes: (readonly string[])[] = [];
+    const stopping = new AbortController();
+    onTestFinished(() => stopping.abort());
     const secrets = watchSecrets(
       { secret: undefined, secretFile: file("secret"), nextSecretFile: file("next") },
       {
         current: [OLD],
         everyMs: 2,
+        signal: stopping.signal,
         onChange: (counted) => changes.push(counted),
         onProblem: (sentence) => problems.push(sentence),
       },
