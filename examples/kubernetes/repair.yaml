@@ -16,7 +16,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:0.6.0
+      image: raftally:0.7.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

@@ -10,6 +10,7 @@
  * | 5 | 0.4.0 | forwarded writes carry the version of the access rules; nodes report their disk level; clock resets; forwarded scripts carry their random seed and their caller; policies and limit checks; periods for set, expire and delete; a hold that sets its counter's expiry; events, usage and closed periods; sums of holds; anchors for weeks and years; Redis strings and hashes |
  * | 6 | 0.5.0 | stored periods and the history of limits; patches and results of policy changes; `newPeriod` and `ifClosed`; the times of calls in sliding windows; raised rates of buckets; holds and missing TTLs in fixed windows; refunds ignore holds; policies for IP addresses; plans, grants, slots, labels and notices |
  * | 7 | 0.6.0 | a batch is refused if it gives one `once` ID of a counter two amounts; an event's ID is searched in both neighbouring periods; `asOf`, and the allowance of late usage; anchors on a boundary, in `next` and of gained quotas; the permission `customers`; `blockFor`; seats; `maxOverage` and `notifyBelow`; every settlement of a hold spends grants; claims follow allowances and closing; a limit on the grants that a refund revives; chains have the subtotals of their first labels; the log grows to a quarter of a large snapshot; fragments of a period share its allowance; webhooks |
+ * | 8 | 0.7.0 | entries carry the budget of their background work |
  */
 
 import { defined } from "./assert.ts";
@@ -58,7 +59,9 @@ export const PLANS_VERSION = 6;
 export const WITHOUT_HOLDS_VERSION = 6;
 /** The first cluster version with `asOf`, `maxOverage`, `notifyBelow`, `blockFor`, seats and the permission `customers`. */
 export const SUBSCRIPTIONS_VERSION = 7;
-export const NEWEST_VERSION = 7;
+/** The first cluster version in which entries carry the budget of their background work. */
+export const BUDGET_VERSION = 8;
+export const NEWEST_VERSION = 8;
 
 /** The formats that the nodes of a cluster version write. */
 const FORMATS = {
@@ -68,6 +71,7 @@ const FORMATS = {
   5: { payload: 4, identity: 4 },
   6: { payload: 5, identity: 5 },
   7: { payload: 6, identity: 6 },
+  8: { payload: 7, identity: 7 },
 } as const;
 
 type Formats = (typeof FORMATS)[keyof typeof FORMATS];

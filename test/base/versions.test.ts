@@ -7,6 +7,8 @@ describe("the formats of a cluster version", () => {
     [3, { payload: 2, identity: 2 }],
     [4, { payload: 3, identity: 3 }],
     [5, { payload: 4, identity: 4 }],
+    [6, { payload: 5, identity: 5 }],
+    [7, { payload: 6, identity: 6 }],
   ])("stay as they were released for version %i", (version, formats) => {
     expect(versionFormats(version)).toEqual(formats);
   });

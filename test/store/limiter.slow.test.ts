@@ -58,6 +58,7 @@ it.for([
   { version: 5, emptyFormat: 1, format: 4 },
   { version: 6, emptyFormat: 5, format: 5 },
   { version: 7, emptyFormat: 6, format: 6 },
+  { version: 8, emptyFormat: 6, format: 6 },
 ])(
   "keeps the rows of the limiter through a restart, a snapshot and a backup, in format $format",
   async ({ version, emptyFormat, format }) => {
