@@ -310,6 +310,7 @@ export class NodeDriver {
       this.#await(this.#store.query(queries), (answers) => this.feed({ kind: "queried", ticket, answers }));
     }
     for (const digest of effects.digests) this.#broadcastDigest(digest);
+    if (effects.slowDown !== undefined) this.#transport.send(effects.slowDown, { kind: "slowDown" });
     if (effects.takeSnapshot) this.#await(this.#keeper.takeWithRoom(), () => undefined);
     for (const { to, snapshot } of effects.sendSnapshot) this.#transfers.send(to, snapshot);
     for (const load of effects.loadEntries) this.#load(load);
@@ -481,6 +482,8 @@ export class NodeDriver {
         return this.#replyWithClock(from);
       case "diskLevel":
         return this.feed({ kind: "diskLevel", from, level: packet.level });
+      case "slowDown":
+        return this.feed(packet);
       case "snapshotOffer":
         return this.#offered(from, packet.offer);
       case "snapshotProgress":

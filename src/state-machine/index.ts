@@ -26,6 +26,7 @@
 
 export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
 export { applyPayload } from "./apply/apply.ts";
+export { type Background, findBackground } from "./apply/background.ts";
 export { isExpiredPeriod } from "./apply/results.ts";
 export { ScratchView } from "./apply/scratch.ts";
 export { changeTime, readPast } from "./billing/past.ts";

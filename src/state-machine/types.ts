@@ -64,6 +64,8 @@ export interface PayloadHead {
    * `resetTo` moves the cluster time back.
    */
   readonly time?: number | undefined;
+  /** How much background work the entry does (see apply/background.ts); only from format 7 on, and only with `time`. */
+  readonly budget?: number | undefined;
   /** The time for the entry's `ResetClock`, by the wall clocks of a majority; only from cluster version 5 on. */
   readonly resetTo?: number | undefined;
   /** The periods that the items need, by their names in `periodsNeeded`. "day utc" is the day that contains `time`. */
@@ -418,14 +420,13 @@ export interface Limits {
    */
   readonly sessionBytesMax: number;
   /**
-   * The maximum number of `once` IDs of deleted counters that one log entry removes. The remaining IDs
+   * The maximum number of `once` IDs of deleted counters that an entry without a budget removes. The remaining IDs
    * are left for later entries, and no longer deduplicate adds.
    */
   readonly idsRemoved: number;
   /**
-   * The maximum number of expired rows of each kind that one entry removes, so that the first entry after a long pause
-   * does not block clients while it removes a million rows. An entry may always remove twice as many rows as it has
-   * items, so that removal keeps up.
+   * The maximum number of expired rows of each kind that an entry without a budget removes. The entry may always remove twice
+   * as many rows as it has items, so that removal keeps up.
    */
   readonly expiredRemoved: number;
 }

@@ -13,6 +13,7 @@ import type {
   Term,
 } from "../raft/index.ts";
 import type {
+  Background,
   CounterRow,
   FoundSubjects,
   HoldsPage,
@@ -232,6 +233,7 @@ export interface Applied {
   /** The state's digest at each newly applied index that is a multiple of 1,024. */
   readonly digests: readonly StateDigest[];
   readonly totals: Totals;
+  readonly background: Background;
 }
 
 /** Hints in shared memory. The state machine's thread writes all but `callers`. The first two have one element. */
@@ -249,6 +251,8 @@ export interface StateLoad {
 /** An {@link Applied} as it leaves the state machine's thread. */
 export interface PackedApplied extends Omit<Applied, "outcomes"> {
   readonly outcomes: readonly PackedOutcomes[];
+  /** See `StateLoad.isFlushBehind`. */
+  readonly isFlushBehind?: boolean;
 }
 
 export interface SnapshotManifest {

@@ -87,6 +87,7 @@ const SNAPSHOT_PROGRESS = 6;
 const ANNOUNCE = 7;
 const CLOCK = 8;
 const DISK_LEVEL = 9;
+const SLOW_DOWN = 10;
 
 const packr = new Packr({ useRecords: false });
 // `copyBuffers` makes msgpackr copy binary data. A decoded log entry stays in memory for a long time, and would
@@ -129,6 +130,8 @@ function encodeContent(content: FrameContent): unknown[] {
       return [CLOCK, content.clockMs];
     case "diskLevel":
       return [DISK_LEVEL, content.level !== "ok", content.level === "full"];
+    case "slowDown":
+      return [SLOW_DOWN];
     case "snapshotOffer": {
       const { meta, bytes, sha256, digest, token } = content.offer;
       return [SNAPSHOT_OFFER, encodeMeta(meta), bytes, sha256, digest, token];
@@ -162,6 +165,8 @@ function decodeContent(value: unknown): FrameContent {
       const [isLow, isFull] = [fields.flag("isLow"), fields.flag("isFull")];
       return { kind: "diskLevel", level: isFull ? "full" : isLow ? "low" : "ok" };
     }
+    case SLOW_DOWN:
+      return { kind: "slowDown" };
     case SNAPSHOT_OFFER: {
       const offer = {
         meta: decodeMeta(fields.raw()),

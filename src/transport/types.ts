@@ -11,6 +11,8 @@ export type Packet =
   | { readonly kind: "clock"; readonly clockMs: number }
   /** How much room the sender's disk has (`DiskLevel` in src/node/service). Sent only from cluster version 5 on. */
   | { readonly kind: "diskLevel"; readonly level: "ok" | "low" | "full" }
+  /** Asks the leader for less background work. Sent only from cluster version 8 on. */
+  | { readonly kind: "slowDown" }
   /**
    * Asks the receiver to fetch a snapshot from the sender's peer port over HTTP, using the offer's
    * `token`.

@@ -40,6 +40,7 @@ import {
   Combiner,
   type Command,
   decodePayload,
+  findBackground,
   encodeBundle,
   type Item,
   LIMITS,
@@ -389,6 +390,7 @@ export class Cluster {
       outcomes: wantOutcomes ? outcomes.map(packOutcomes) : [],
       digests: [],
       totals: member.table.totals(),
+      background: findBackground(member.table, LIMITS),
     };
   }
 }

@@ -92,7 +92,16 @@ class LazyStore {
     const at = ++this.#numbers;
     this.revision = at;
     const totals = { ...EMPTY_TOTALS, revision: at };
-    return [`state ${at}`, { index: index(at), outcomes: [], digests: [], totals }];
+    return [
+      `state ${at}`,
+      {
+        index: index(at),
+        outcomes: [],
+        digests: [],
+        background: { nextDue: Infinity, backlog: undefined },
+        totals,
+      },
+    ];
   }
 
   #ask<T>(worker: Worker, act: () => [string, T]): Promise<T> {

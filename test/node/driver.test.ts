@@ -24,7 +24,13 @@ function recordedDriver(wants: readonly Partial<Effects>[]): { driver: NodeDrive
     },
     restore: (meta) => {
       call("restore", meta);
-      return Promise.resolve({ index: index(9), outcomes: [], digests: [], totals: EMPTY_TOTALS });
+      return Promise.resolve({
+        index: index(9),
+        outcomes: [],
+        digests: [],
+        background: { nextDue: Infinity, backlog: undefined },
+        totals: EMPTY_TOTALS,
+      });
     },
     holdSnapshot: (meta) => {
       call("hold", meta);

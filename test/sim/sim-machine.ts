@@ -92,7 +92,13 @@ export class SimMachine {
       }
       if (prng.chance(0.1)) disk.keepState();
       state.schedule();
-      this.#done({ index: state.position.index, outcomes, digests, totals: state.totals() });
+      this.#done({
+        index: state.position.index,
+        outcomes,
+        digests,
+        totals: state.totals(),
+        background: state.background(),
+      });
       return true;
     });
   }
@@ -163,7 +169,13 @@ export class SimMachine {
     }
     disk.release(index);
     this.#open();
-    this.#done({ index, outcomes: [], digests: [], totals: disk.state.totals });
+    this.#done({
+      index,
+      outcomes: [],
+      digests: [],
+      totals: disk.state.totals,
+      background: this.#state.background(),
+    });
   }
 
   #inTurn(job: Job): void {

@@ -8,7 +8,9 @@ import { defined, type Prng } from "../../src/base/index.ts";
 import type { Entry, Index, SnapshotMeta } from "../../src/raft/index.ts";
 import {
   applyPayload,
+  type Background,
   decodePayload,
+  findBackground,
   type Flush,
   type ItemOutcome,
   isStateQuery,
@@ -94,6 +96,10 @@ export class SimState {
 
   totals(): Totals {
     return this.#table.totals();
+  }
+
+  background(): Background {
+    return findBackground(this.#table, this.#options.limits);
   }
 
   /** Returns whether an entry may be applied. If not, calls `resume` when the next write-back has ended. */

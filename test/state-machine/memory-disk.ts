@@ -85,10 +85,10 @@ export class MemoryDisk implements StoredRows {
 
   range<Row>(range: Range<Row>, values: readonly ColumnValue[], limit?: number): readonly Row[] {
     const { table, equal, above, order, hasEnd } = range;
-    if (above !== undefined) return this.#above(range, table.columns.indexOf(above), values, limit);
     const positions = [...equal, ...order].map((name) => [...table.columns, "hash"].indexOf(name));
     let rows = this.#read(table);
-    const offset = positions.every((position, at) => position === at) ? 0 : positions.length;
+    const offset =
+      above === undefined && positions.every((position, at) => position === at) ? 0 : positions.length;
     if (offset > 0) rows = this.#index(range, positions);
     const prefix = values.slice(0, equal.length);
     const from = search(rows, values.slice(0, positions.length), "after");
@@ -97,21 +97,6 @@ export class MemoryDisk implements StoredRows {
     return rows
       .slice(from, Math.min(to, from + length))
       .map((columns) => decode(table, columns.slice(offset)));
-  }
-
-  /** Only for a range in the order of the primary key, with a text column in `above`. */
-  #above<Row>(
-    { table }: Range<Row>,
-    column: number,
-    [least, ...after]: readonly ColumnValue[],
-    limit = PAGE_ROWS,
-  ): readonly Row[] {
-    const rows = this.#read(table);
-    return rows
-      .slice(search(rows, after, "after"))
-      .filter((columns) => String(columns[column]) > String(least))
-      .slice(0, limit)
-      .map((columns) => decode(table, columns));
   }
 
   all<Row>(table: Table<Row>): Iterable<Row> {
@@ -186,7 +171,7 @@ export class MemoryDisk implements StoredRows {
   #index(range: Range<unknown>, positions: readonly number[]): readonly Columns[] {
     const rows =
       this.#indexes.get(range)?.rows ??
-      this.#read(range.table)
+      inRange(range, this.#read(range.table))
         .map((row) => indexRow(row, positions))
         .sort(compareStart);
     this.#indexes.set(range, { positions, rows });
@@ -198,8 +183,14 @@ export class MemoryDisk implements StoredRows {
       if (range.table !== table) continue;
       const find = (row: Columns): number =>
         search(rows, indexRow(row, positions).slice(0, positions.length + table.keyColumns), "first");
-      for (const row of removed) rows.splice(find(row), 1);
-      for (const row of added) rows.splice(find(row), 0, indexRow(row, positions));
+      for (const row of inRange(range, removed)) rows.splice(find(row), 1);
+      for (const row of inRange(range, added)) rows.splice(find(row), 0, indexRow(row, positions));
     }
   }
+}
+
+function inRange({ table, above }: Range<unknown>, rows: readonly Columns[]): readonly Columns[] {
+  return above === undefined
+    ? rows
+    : rows.filter((row) => String(row[table.columns.indexOf(above[0])]) > above[1]);
 }

@@ -51,7 +51,7 @@ describe("the queries of the working set", () => {
     workingSet.list("", "a", 1);
     expiryRows.hold("k", "id");
     expiryRows.holds("k", 1);
-    expiryRows.firstTime();
+    expiryRows.first();
     expiryRows.holdsAfter("k", "id", 1);
     Array.from(expiryRows.allHolds());
     idRows.has("k", "id");

@@ -148,6 +148,7 @@ export const otherPackets: readonly fc.Arbitrary<Packet>[] = [
     },
     { noNullPrototype: true },
   ),
+  fc.record({ kind: fc.constant("slowDown" as const) }, { noNullPrototype: true }),
   fc.record({ kind: fc.constant("snapshotProgress" as const) }, { noNullPrototype: true }),
 ];
 

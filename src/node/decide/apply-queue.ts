@@ -17,6 +17,7 @@ const IN_FLIGHT_MAX = 2;
 export class ApplyQueue {
   readonly #inFlight: { readonly commands: readonly number[]; readonly atMs: number }[] = [];
   #handedOut: number;
+  #doneMs = 0;
   /** The ticks since the last batch was handed to the state machine. */
   #ticks = Number.POSITIVE_INFINITY;
 
@@ -53,9 +54,15 @@ export class ApplyQueue {
     this.#push(last, [], nowMs);
   }
 
-  /** Records that the oldest batch has been applied. @returns the indexes of its command entries. */
-  applyDone(): readonly number[] {
-    return this.#inFlight.shift()?.commands ?? [];
+  /**
+   * Records that the oldest batch has been applied.
+   * @returns the indexes of its command entries, and its duration without the wait for the previous batch.
+   */
+  applyDone(nowMs: number): { readonly indexes: readonly number[]; readonly tookMs: number } {
+    const { commands = [], atMs = nowMs } = this.#inFlight.shift() ?? {};
+    const tookMs = nowMs - Math.max(atMs, this.#doneMs);
+    this.#doneMs = nowMs;
+    return { indexes: commands, tookMs };
   }
 
   #push(last: number, commands: readonly number[], nowMs: number): void {

@@ -84,6 +84,8 @@ export type NodeEvent =
   /** A measurement of this node's disk; undefined if it failed. */
   | { readonly kind: "diskSpace"; readonly space: StoreSpace | undefined }
   | { readonly kind: "diskLevel"; readonly from: NodeId; readonly level: DiskLevel }
+  /** A follower cannot keep up with the background work. */
+  | { readonly kind: "slowDown" }
   /** The log write with this sequence number, and all earlier ones, are durable. */
   | { readonly kind: "persisted"; readonly seq: number }
   /** The oldest pending `apply` or `restore` effect has finished. */
@@ -168,6 +170,8 @@ export interface Effects {
   readonly responses: readonly Response[];
   /** Send these digests to every peer, so that the replicas can be compared. */
   readonly digests: readonly StateDigest[];
+  /** Send `slowDown` to this leader. */
+  readonly slowDown?: NodeId | undefined;
   /** Take a snapshot, then report `snapshotTaken`. This flag is never set while another snapshot is in progress. */
   readonly takeSnapshot: boolean;
   /** Offer the latest snapshot to these peers; report `snapshotSent`. */
@@ -210,8 +214,8 @@ export interface NodeSettings {
   /** A leader transfers leadership if its state machine has not responded for this many ms. */
   readonly applyStallMs: number;
   /**
-   * While counters are due to expire and no client is writing, the leader appends an entry every this many ms. The
-   * entry contains only the cluster time, and triggers the expiry.
+   * While rows fall due and no client is writing, the leader appends an entry without commands every this many ms. A backlog
+   * gets more entries (see background-pace.ts).
    */
   readonly timeEveryMs: number;
   /** The maximum size in bytes of the commands in one entry. A single larger command is still accepted. */

@@ -6,6 +6,7 @@
  */
 
 import {
+  BUDGET_VERSION,
   CLOCK_RESET_VERSION,
   defined,
   FORWARDING_VERSION,
@@ -43,6 +44,7 @@ import type {
 import { AcceptedOrigins } from "./accepted-origins.ts";
 import { AccessChanges } from "./access-changes.ts";
 import { ApplyQueue } from "./apply-queue.ts";
+import { BackgroundPace } from "./background-pace.ts";
 import { awaitsClockReset, ClusterClock } from "./clock.ts";
 import { ClusterChanges } from "./cluster-changes.ts";
 import { Contact } from "./contact.ts";
@@ -74,6 +76,9 @@ const LAG_ENTRIES_MAX = 1_000;
 
 /** After an election, a follower waits this many ms for the cluster version that lets it forward writes. */
 const UPGRADE_WAIT_MS = 1_000;
+
+/** During a backlog, nothing is proposed while an apply is older than this, so that the waiting writes share one entry. */
+const APPLY_WAIT_MS_MAX = 2;
 
 const NO_LEADER = noLeader(0);
 
@@ -123,8 +128,9 @@ export class NodeReducer {
   readonly #snapshots: SnapshotTrigger;
   readonly #logTime = new LogTime();
   readonly #clock = new ClusterClock();
-  /** The cluster time of the next expiry, as of the last apply; undefined if nothing will expire. */
-  #nextExpiry: number | undefined;
+  readonly #pace = new BackgroundPace();
+  /** The cluster time from which the state needs another entry, as of the last apply. */
+  #nextDue = Number.POSITIVE_INFINITY;
   #proposedMs = 0;
   #leader: NodeId | undefined;
   #leaderSinceMs = 0;
@@ -169,13 +175,7 @@ export class NodeReducer {
   step(event: NodeEvent, nowMs: number): void {
     switch (event.kind) {
       case "tick":
-        this.#raft.step(event);
-        this.#applies.tick();
-        this.#writes.expire(nowMs, this.#settings);
-        this.#reads.expire(nowMs, this.#settings, this.#raft);
-        this.#clusterChanges.tick(nowMs);
-        this.#mayRequestReadIndex = true;
-        return;
+        return this.#tick(event, nowMs);
       case "resumed":
         return this.#contact.resumed();
       case "write":
@@ -202,8 +202,8 @@ export class NodeReducer {
         return this.#measured(event);
       case "diskLevel":
         return this.#disk.reported(event.from, event.level);
-      case "persisted":
-        return this.#raft.step(event);
+      case "slowDown":
+        return this.#pace.slowDown(nowMs);
       case "applied":
         return this.#applied(event.applied, nowMs);
       case "queried":
@@ -211,6 +211,7 @@ export class NodeReducer {
       case "snapshotTaken":
         this.#snapshots.taken(event.snapshot, event.bytes);
         return this.#compact();
+      case "persisted":
       case "snapshotReceived":
       case "snapshotProgress":
       case "snapshotSent":
@@ -273,6 +274,7 @@ export class NodeReducer {
       queries,
       responses: this.#responses(),
       digests: this.#divergence.takeDigests(),
+      slowDown: this.#takeSlowDown(nowMs),
       takeSnapshot:
         this.mayTakeSnapshot &&
         this.#snapshots.maybeBegin(this.#raft.applied, snapshotAfterBytes, this.clusterVersion),
@@ -280,6 +282,20 @@ export class NodeReducer {
       loadEntries: ready.loadEntries,
       trace,
     };
+  }
+
+  #tick(event: NodeEvent & { kind: "tick" }, nowMs: number): void {
+    this.#raft.step(event);
+    this.#applies.tick();
+    this.#writes.expire(nowMs, this.#settings);
+    this.#reads.expire(nowMs, this.#settings, this.#raft);
+    this.#clusterChanges.tick(nowMs);
+    this.#mayRequestReadIndex = true;
+  }
+
+  #takeSlowDown(nowMs: number): NodeId | undefined {
+    if (this.#raft.isLeader || !this.#hasBudgets) return undefined;
+    return this.#pace.takeSlowDown(this.#applies.waitingMs(nowMs), nowMs) ? this.leader : undefined;
   }
 
   #takeQueries(nowMs: number): Effects["queries"] {
@@ -306,7 +322,7 @@ export class NodeReducer {
 
   /** The number of ticks until the reducer next has work to do, provided that only heartbeats arrive meanwhile. */
   get nextTick(): number {
-    if (!this.isIdle) return 1;
+    if (!this.isIdle || this.#pace.hasBacklog) return 1;
     return this.#raft.isLeader ? Math.min(LEADER_IDLE_TICKS, this.#raft.nextTick) : this.#raft.nextTick;
   }
 
@@ -510,7 +526,7 @@ export class NodeReducer {
   get #ticksBetweenApplies(): number {
     const piledUp = this.#raft.unappliedBytes >= this.#settings.applyBytesMax || this.#isFull;
     if (this.#raft.isLeader || this.#writes.hasLocal || !this.#reads.isEmpty || piledUp) return 0;
-    return this.#writes.isEmpty ? this.#settings.applyBatchTicks : 1;
+    return this.#writes.isEmpty && !this.#pace.hasBacklog ? this.#settings.applyBatchTicks : 1;
   }
 
   #fitness(nowMs: number): Fitness {
@@ -590,6 +606,7 @@ export class NodeReducer {
     if (leader !== this.#leader) {
       this.#leader = leader;
       this.#leaderSinceMs = nowMs;
+      this.#pace.leaderChanged();
       this.#mayRequestReadIndex = true;
     }
     if (!this.#writes.hasWaiting) return;
@@ -637,6 +654,7 @@ export class NodeReducer {
     if (!this.#raft.isLeader || this.#stopping) return false;
     if (!this.#writes.hasUnblocked && !this.#isTimeDue(nowMs)) return false;
     if (this.#entrySeq > this.#raft.persistedSeq || this.#raft.transferring) return false;
+    if (this.#awaitsStateMachine(nowMs)) return false;
     if (this.#writes.awaitsEarlierTerm(this.#raft.term)) return false;
     // A follower may know before a new leader that the version with clock resets is committed.
     if (this.clusterVersion < CLOCK_RESET_VERSION && this.#writes.hasClockReset) return false;
@@ -660,6 +678,7 @@ export class NodeReducer {
       elapsedMs: this.#logTime.elapsed(this.#raft.term, nowMs),
       bytesMax: this.#settings.entryBytesMax,
       time,
+      budget: this.#hasBudgets ? this.#pace.takeBudget(this.#raft.last + 1, nowMs) : undefined,
       clusterVersion: this.clusterVersion,
       resetTo: () => this.#clock.resetTarget(allVoters(this.configuration), nowMs),
     });
@@ -669,10 +688,23 @@ export class NodeReducer {
     return true;
   }
 
-  /** Whether a counter is due to expire, so that an entry with the current time must be appended. */
+  #awaitsStateMachine(nowMs: number): boolean {
+    const waitMs = this.#applies.waitingMs(nowMs);
+    if (this.#hasBudgets) return this.#pace.hasBacklog && waitMs > APPLY_WAIT_MS_MAX;
+    // Without a budget, any entry may remove thousands of rows, even the first after a deadline.
+    if (this.#pace.hasBacklog) return this.#raft.applied < this.#raft.last;
+    return waitMs > APPLY_WAIT_MS_MAX && this.#nextDue <= this.#clock.at(nowMs);
+  }
+
+  get #hasBudgets(): boolean {
+    return this.clusterVersion >= BUDGET_VERSION;
+  }
+
+  /** Whether background work is due, so that an entry with the current time must be appended. */
   #isTimeDue(nowMs: number): boolean {
-    if (this.#nextExpiry === undefined || !this.#isUpgraded) return false;
-    return nowMs - this.#proposedMs >= this.#settings.timeEveryMs && this.#nextExpiry <= this.#timeNow(nowMs);
+    if (this.#nextDue === Number.POSITIVE_INFINITY || !this.#isUpgraded) return false;
+    if (this.#hasBudgets && this.#pace.wantsEntry(nowMs)) return true;
+    return nowMs - this.#proposedMs >= this.#settings.timeEveryMs && this.#nextDue <= this.#timeNow(nowMs);
   }
 
   #timeNow(nowMs: number): number {
@@ -735,13 +767,12 @@ export class NodeReducer {
   }
 
   #applied(applied: PackedApplied, nowMs: number): void {
-    const { ends, nextEnd, time, closingPolicies, deadChains } = applied.totals;
+    const { time, closingPolicies } = applied.totals;
     this.#clock.applied(applied.totals, nowMs);
-    this.#nextExpiry = ends === 0 ? undefined : nextEnd;
-    if (deadChains) this.#nextExpiry = time;
-    if (closingPolicies)
-      this.#nextExpiry = Math.min(this.#nextExpiry ?? Number.POSITIVE_INFINITY, time + CLOSING_TICK_MS);
-    const indexes = this.#applies.applyDone();
+    this.#nextDue = applied.background.nextDue;
+    if (closingPolicies) this.#nextDue = Math.min(this.#nextDue, time + CLOSING_TICK_MS);
+    const { indexes, tookMs } = this.#applies.applyDone(nowMs);
+    this.#pace.applied(applied, tookMs, nowMs);
     if (this.#divergence.diverged) {
       // The results from a diverged state are unreliable, so report `OUTCOME_UNKNOWN`. The other nodes still apply the
       // writes.

@@ -60,6 +60,7 @@ interface EntryParameters {
   readonly bytesMax: number;
   /** The cluster time; undefined while the cluster version is too old for entries to carry it. */
   readonly time: number | undefined;
+  readonly budget?: number | undefined;
   readonly clusterVersion: number;
   /** Returns `Payload.resetTo`, for an entry that resets the clock. */
   readonly resetTo?: () => number | undefined;
@@ -261,7 +262,15 @@ export class WriteQueue {
    * Builds the next log entry from the waiting bundles, in order: as many as fit in `bytesMax`, but at least one.
    * Without a bundle, the entry carries only the time.
    */
-  propose({ term, elapsedMs, bytesMax, time, clusterVersion, resetTo }: EntryParameters): ProposedEntry {
+  propose({
+    term,
+    elapsedMs,
+    bytesMax,
+    time,
+    budget,
+    clusterVersion,
+    resetTo,
+  }: EntryParameters): ProposedEntry {
     const group: PendingWrite[] = [];
     const rest: PendingWrite[] = [];
     let [bytes, commands, isFull] = [0, 0, false];
@@ -281,6 +290,7 @@ export class WriteQueue {
       format: payloadFormat(clusterVersion),
       elapsed: elapsedMs,
       time,
+      budget,
       periods: time === undefined ? undefined : this.#periodsAt(time, bundles),
       resetTo: bundles.some(({ resetsClock }) => resetsClock) ? resetTo?.() : undefined,
     };

@@ -13,6 +13,7 @@ import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from 
 import { expireSessions, storeSessions } from "../retries/sessions.ts";
 import type { ItemOutcome, Limits, Outcome } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
+import { withBackgroundWork } from "./background.ts";
 import { removeExpired } from "./expiry.ts";
 import { overflow, unchanged, withHeld } from "./results.ts";
 import { beginTransaction, refused, type Transaction } from "./transaction.ts";
@@ -27,20 +28,30 @@ import { beginTransaction, refused, type Transaction } from "./transaction.ts";
  */
 export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const transaction = beginTransaction(workingSet, payload, limits);
-  const budget = Math.max(limits.expiredRemoved, 2 * payload.items.length);
+  const { budget, resetTo } = payload;
   sumEarlierHolds(transaction);
+  const runCommands = (): ItemOutcome[] => {
+    const made = payload.items.map((item) => applyItem(transaction, item));
+    transaction.writeSet.finish();
+    return made;
+  };
+  if (budget === undefined) removeEachKind(transaction, payload);
+  let outcomes = budget === undefined ? runCommands() : withBackgroundWork(transaction, budget, runCommands);
+  if (resetTo !== undefined) outcomes = resetClock(transaction, resetTo, outcomes);
+  if (budget === undefined && transaction.totals.deadChains) removeDeadEvents(transaction, payload.elapsed);
+  finish(transaction);
+  return outcomes;
+}
+
+/** An entry without a budget removes a fixed number of rows of each kind. */
+function removeEachKind(transaction: Transaction, payload: DecodedPayload): void {
+  const budget = Math.max(transaction.limits.expiredRemoved, 2 * payload.items.length);
   expireOutcomes(transaction, budget);
   expireSessions(transaction, budget);
   removeExpired(transaction, budget);
   expireNotices(transaction, budget);
   if (transaction.totals.limitStates)
     removeExpiredStates(transaction, Math.max(budget, 2 * countLimits(payload)));
-  let outcomes = payload.items.map((item) => applyItem(transaction, item));
-  transaction.writeSet.finish();
-  if (payload.resetTo !== undefined) outcomes = resetClock(transaction, payload.resetTo, outcomes);
-  if (transaction.totals.deadChains) removeDeadEvents(transaction, payload.elapsed);
-  finish(transaction);
-  return outcomes;
 }
 
 /** This rate takes about a tenth of the thread, however many entries there are. It must be the same on all nodes. */

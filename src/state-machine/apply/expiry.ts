@@ -22,18 +22,21 @@ export function expiryTime({ totals }: CounterTransaction, expiry: Expiry, perio
  * reads. They are removed by a later log entry, or as soon as a command uses them.
  */
 export function removeExpired(transaction: Transaction, budget: number): void {
-  const { workingSet, totals, writeSet } = transaction;
+  const { workingSet, totals } = transaction;
   if (totals.ends === 0 || totals.nextEnd > totals.time) return;
-  for (const row of workingSet.expiryRows.upTo(totals.time, budget)) {
-    if (row.generation !== undefined) writeSet.removeEarlierIds(row);
-    else if (row.hold === undefined) writeSet.at(row.key);
-    else {
-      const counter = writeSet.at(ownerOf(row.key));
-      const hold = writeSet.heldBy(counter, row);
-      if (hold === undefined) continue;
-      totals.revision++;
-      releaseHold(transaction, counter, hold, totals.revision);
-    }
+  for (const row of workingSet.expiryRows.upTo(totals.time, budget)) expireRow(transaction, row);
+}
+
+export function expireRow(transaction: Transaction, row: ExpiryRow): void {
+  const { totals, writeSet } = transaction;
+  if (row.generation !== undefined) writeSet.removeEarlierIds(row);
+  else if (row.hold === undefined) writeSet.at(row.key);
+  else {
+    const counter = writeSet.at(ownerOf(row.key));
+    const hold = writeSet.heldBy(counter, row);
+    if (hold === undefined) return;
+    totals.revision++;
+    releaseHold(transaction, counter, hold, totals.revision);
   }
 }
 

@@ -28,7 +28,8 @@ export class WriteSet extends OpenCounters {
    */
   readonly #journal: OpenCounter[] = [];
   /** How many more `once` IDs of deleted counters this log entry may remove. */
-  #idsRemovable: number;
+  idsRemovable: number;
+  idsAdded = 0;
   #haveExpiriesChanged = false;
 
   /**
@@ -43,7 +44,7 @@ export class WriteSet extends OpenCounters {
     this.#workingSet = workingSet;
     this.#rows = workingSet.counterRows;
     this.#totals = totals;
-    this.#idsRemovable = format === 1 ? Number.POSITIVE_INFINITY : idsRemovable;
+    this.idsRemovable = format === 1 ? Number.POSITIVE_INFINITY : idsRemovable;
   }
 
   /**
@@ -146,7 +147,10 @@ export class WriteSet extends OpenCounters {
     return undefined;
   }
 
-  /** Puts all changes into the working set and the watch history, and updates the digest and the numbers of rows. */
+  /**
+   * Puts all changes into the working set and the watch history, and updates the digest and the numbers of rows. The write set
+   * is then empty, and can be used again.
+   */
   finish(): void {
     const { sumRows } = this.#workingSet;
     const changed: OpenCounter[] = [];
@@ -166,7 +170,9 @@ export class WriteSet extends OpenCounters {
     }
     if (!isSorted) changed.sort((a, b) => a.revision - b.revision);
     for (const { slot, expired } of changed) this.#workingSet.history.record(slot, expired);
-    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.expiryRows.firstTime() ?? 0;
+    if (this.#haveExpiriesChanged) this.#totals.nextEnd = this.#workingSet.expiryRows.first()?.at ?? 0;
+    this.#haveExpiriesChanged = false;
+    this.#journal.length = 0;
   }
 
   /**
@@ -199,7 +205,7 @@ export class WriteSet extends OpenCounters {
    * used up, because the caller learns whether IDs are left only by trying to remove one.
    */
   #removable(): number {
-    return Math.max(1, this.#idsRemovable);
+    return Math.max(1, this.idsRemovable);
   }
 
   /** Removes at most `limit` IDs from a set, lowest first, along with their holds. Returns the number removed. */
@@ -211,7 +217,7 @@ export class WriteSet extends OpenCounters {
       if (hold !== undefined) this.#replaceExpiry(hold, undefined);
       this.#workingSet.eventRows.remove(totals, set, id);
     });
-    this.#idsRemovable -= removed;
+    this.idsRemovable -= removed;
     return removed;
   }
 
@@ -247,6 +253,7 @@ export class WriteSet extends OpenCounters {
     if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, state);
     if (isPresent && !isStored) {
       this.#workingSet.idRows.add(set, name);
+      this.idsAdded++;
       totals.digest = digestAdd(totals.digest, idRowHash(set, name));
     } else if (!isPresent && isStored) {
       this.#workingSet.idRows.delete(set, name);

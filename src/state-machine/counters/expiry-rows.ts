@@ -11,7 +11,13 @@ import {
   sortedPositions,
   type Table,
 } from "../working-set/table.ts";
-import { TimedRows } from "../working-set/timed-rows.ts";
+import { TimedRows, type TimedTable } from "../working-set/timed-rows.ts";
+
+/**
+ * The member of an expiry row that tracks a counter's generation of `once` IDs. It cannot be mistaken for the ID of a
+ * hold, because IDs have no control characters.
+ */
+export const GENERATION = "\u0001";
 
 export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
   name: "ends",
@@ -21,6 +27,7 @@ export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
     PRIMARY KEY (key, member)
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX ends_by_time ON ends (at, hash);`,
+  laterIndex: `CREATE INDEX IF NOT EXISTS holds_by_time ON ends (at) WHERE member > '${GENERATION}'`,
   columns: ["key", "member", "amount", "at"],
   keyColumns: 2,
   hasBigints: true,
@@ -47,7 +54,13 @@ export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
 
 const BY_TIME: Range<ExpiryRow> = { table: EXPIRIES, equal: [], order: ["at", "hash", "key", "member"] };
 const BY_MEMBER: Range<ExpiryRow> = { table: EXPIRIES, equal: ["key"], order: ["member"] };
-const ALL_HOLDS: Range<ExpiryRow> = { table: EXPIRIES, equal: [], above: "member", order: ["key", "member"] };
+const ALL_HOLDS: Range<ExpiryRow> = {
+  table: EXPIRIES,
+  equal: [],
+  above: ["member", GENERATION],
+  order: ["key", "member"],
+};
+const HOLDS_BY_TIME: Range<ExpiryRow> = { ...ALL_HOLDS, order: ["at", "key", "member"] };
 const DUE_BETWEEN: Range<ExpiryRow> = { table: EXPIRIES, equal: ["member"], order: ["at"], hasEnd: true };
 
 const EXPIRY_TAG = 5;
@@ -59,12 +72,6 @@ export function expiryRowHash({ key, at, hold, generation }: ExpiryRow): Hash52 
   if (hold === undefined) return hash52([EXPIRY_TAG, key, at]);
   return hash52([HOLD_TAG, key, at, hold.id, hold.by.toString()]);
 }
-
-/**
- * The member of an expiry row that tracks a counter's generation of `once` IDs. It cannot be mistaken for the ID of a
- * hold, because IDs have no control characters.
- */
-export const GENERATION = "\u0001";
 
 /** Distinguishes the expiry rows of one key: "" for the counter's own expiry, the ID for a hold, or {@link GENERATION}. */
 function expiryMember({ hold, generation }: ExpiryRow): string {
@@ -90,6 +97,8 @@ const NO_IDS: ReadonlySet<string> = new Set();
 export class ExpiryRows {
   readonly #stored: StoredRows;
   readonly #rows: TimedRows<string, ExpiryRow>;
+  /** The holds among `#rows` again, so that they are found behind any number of expired counters. */
+  readonly #holds: TimedRows<string, ExpiryRow>;
   /** False in most clusters, which saves a read from the disk for each deleted counter. */
   #mayHaveGenerations: boolean;
   /** For each set of IDs, the IDs whose holds have changed since the last flush began, and those of the running flush. */
@@ -99,7 +108,7 @@ export class ExpiryRows {
   constructor(stored: StoredRows, totals: Totals) {
     this.#stored = stored;
     this.#mayHaveGenerations = hasGenerations(stored, totals);
-    this.#rows = new TimedRows({
+    const table: TimedTable<string, ExpiryRow> = {
       key: (row) => rowKey(row.key, expiryMember(row)),
       time: ({ at }) => at,
       rank: expiryRowHash,
@@ -112,6 +121,16 @@ export class ExpiryRows {
             ? [-1, 0, "", ""]
             : [after.at, expiryRowHash(after), after.key, expiryMember(after)],
         ),
+    };
+    this.#rows = new TimedRows(table);
+    this.#holds = new TimedRows({
+      ...table,
+      rank: () => 0,
+      stored: (after) =>
+        stored.range(
+          HOLDS_BY_TIME,
+          after === undefined ? [-1, "", ""] : [after.at, after.key, expiryMember(after)],
+        ),
     });
   }
 
@@ -120,7 +139,7 @@ export class ExpiryRows {
   }
 
   get unflushedBytes(): number {
-    return this.#rows.unflushedBytes;
+    return this.#rows.unflushedBytes + this.#holds.unflushedBytes;
   }
 
   get bytes(): number {
@@ -174,7 +193,7 @@ export class ExpiryRows {
         if (row !== undefined) yield row;
       }
     for (let after = ["", ""]; ; ) {
-      const page = this.#stored.range(ALL_HOLDS, [GENERATION, ...after]);
+      const page = this.#stored.range(ALL_HOLDS, after);
       for (const row of page) {
         after = [row.key, expiryMember(row)];
         if (this.#rows.unflushed(rowKey(row.key, expiryMember(row))) === undefined) yield row;
@@ -195,11 +214,13 @@ export class ExpiryRows {
   put(row: ExpiryRow): void {
     if (row.generation !== undefined) this.#mayHaveGenerations = true;
     this.#rows.put(row);
+    if (row.hold !== undefined) this.#holds.put(row);
     this.#markHold(row);
   }
 
   delete(row: ExpiryRow): void {
     this.#rows.delete(row);
+    if (row.hold !== undefined) this.#holds.delete(row);
     this.#markHold(row);
   }
 
@@ -213,13 +234,18 @@ export class ExpiryRows {
     return this.#rows.upTo(time, limit);
   }
 
-  /** The earliest time of any row; undefined if the table is empty. */
-  firstTime(): number | undefined {
-    return this.#rows.first()?.at;
+  first(): ExpiryRow | undefined {
+    return this.#rows.first();
+  }
+
+  /** The first hold by time, set and ID. */
+  firstHold(): ExpiryRow | undefined {
+    return this.#holds.first();
   }
 
   beginFlush(): ExpiryChanges {
     const changes = this.#rows.beginFlush();
+    this.#holds.beginFlush();
     this.#flushingHolds = this.#dirtyHolds;
     this.#dirtyHolds = new Map();
     const amounts = new BigInt64Array(changes.length);
@@ -236,6 +262,7 @@ export class ExpiryRows {
 
   endFlush(): void {
     this.#rows.endFlush();
+    this.#holds.endFlush();
     this.#flushingHolds = new Map();
   }
 

@@ -4,6 +4,7 @@
  *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 7: see `PayloadHead`
  *               [format, elapsed, [item ...], time, periods?, tags, size]   with forwarded bundles: see bundle-tags.ts
  *     elapsed   ms, or [ms, resetTo] in an entry that resets the clock
+ *     time      ms since 1970, or [ms, budget] from format 7 on
  *     periods   [per, name, until, per, name, until, ...]
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
@@ -36,6 +37,9 @@ const FORMAT = 1;
 /** The first payload format that can have `resetTo`. */
 const CLOCK_RESET_FORMAT = 4;
 
+/** The first payload format that can have `budget`. */
+const BUDGET_FORMAT = 7;
+
 const RUN = 0;
 const COMMAND = 1;
 /** A separate kind of item, because an older decoder would ignore a tenant that is appended to a COMMAND. */
@@ -65,7 +69,7 @@ export function encodePayload(payload: Payload): Uint8Array {
 
 /** Like {@link encodePayload}. `writeItems` must append `count` items, with {@link writeItem} or as encoded bytes. */
 export function encodePayloadWith(
-  { format, elapsed, time, periods, resetTo }: PayloadHead,
+  { format, elapsed, time, budget, periods, resetTo }: PayloadHead,
   count: number,
   writeItems: (out: WireWriter) => void,
   tags: readonly BundleTag[] = [],
@@ -78,7 +82,7 @@ export function encodePayloadWith(
   else scratch.value([elapsed, resetTo]);
   scratch.array(count);
   writeItems(scratch);
-  if (fields > 3) scratch.value(time);
+  if (fields > 3) scratch.value(budget === undefined ? time : [time, budget]);
   if (fields > 4)
     scratch.value(periods && [...periods].flatMap(([per, { name, until }]) => [per, name, until]));
   if (fields > 5) writeTags(scratch, tags);
@@ -113,7 +117,10 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
   };
   if (format === FORMAT) return payload;
   payload.format = format;
-  if (isSet(at)) payload.time = wire.decodeCount(at);
+  if (format >= BUDGET_FORMAT && Array.isArray(at)) {
+    payload.time = wire.decodeCount(at[0]);
+    payload.budget = wire.decodeCount(at[1]);
+  } else if (isSet(at)) payload.time = wire.decodeCount(at);
   if (periods !== undefined) payload.periods = periods;
   if (reset !== undefined) payload.resetTo = wire.decodeCount(reset[1]);
   return payload;

@@ -128,9 +128,11 @@ export class EventLog {
   /**
    * Removes at most `budget` events of deleted counters, newest first. Counters that expire together then free whole pages,
    * whereas one counter after the other would rewrite a page for each event.
+   * @returns the number of rows removed.
    */
-  removeDead(totals: OpenTotals, budget: number): void {
-    for (let left = budget; left > 0 && totals.deadChains; left--) {
+  removeDead(totals: OpenTotals, budget: number): number {
+    let left = budget;
+    for (; left > 0 && totals.deadChains; left--) {
       const dead = this.#dead.first() ?? this.#stored.damaged(DEAD_CHAINS);
       const row = this.#log.existing(dead.last);
       const [last] = decodeEvent(row).links;
@@ -143,6 +145,7 @@ export class EventLog {
         left -= this.#subtotals.removeChain(totals, dead.first);
       } else this.#addDead(totals, { first: dead.first, last });
     }
+    return budget - left;
   }
 
   #addDead(totals: OpenTotals, dead: DeadChain): void {

@@ -11,23 +11,30 @@ import { hasSubscriptionRules } from "./rules.ts";
 import { PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "./states.ts";
 import type { LimitState } from "./types.ts";
 
-/** Removes at most `budget` expired rows and as many rows of sets. Expired rows are invisible, so no entry is written for them. */
+/** Removes at most `budget` expired rows and as many rows of sets. */
 export function removeExpiredStates(transaction: Transaction, budget: number): void {
   const { workingSet, totals } = transaction;
   let left = budget;
-  for (const row of workingSet.rows(LIMIT_STATES).upTo(totals.time, budget)) {
-    const kind = row.key.charAt(0);
-    if (kind === RULE_CLEANUP || kind === PERIOD_CLEANUP) {
-      const rows = kind === PERIOD_CLEANUP ? workingSet.rows(PERIODS) : workingSet.rows(RULES);
-      left -= rows.removeLowest(totals, row.key.slice(1), left);
-      if (left === 0) continue;
-    }
-    removeState(transaction, row);
-    if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
-    if (row.key.endsWith(OFFSET_SUFFIX) && hasSubscriptionRules(transaction.format))
-      keepOffset(transaction, row);
-    if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));
+  for (const row of workingSet.rows(LIMIT_STATES).upTo(totals.time, budget))
+    left -= expireState(transaction, row, left);
+}
+
+/** Handles a due row. If it schedules the removal of a set, removes at most `limit` rows of that set, and returns their number. */
+export function expireState(transaction: Transaction, row: LimitState, limit: number): number {
+  const { workingSet, totals } = transaction;
+  const kind = row.key.charAt(0);
+  let removed = 0;
+  if (kind === RULE_CLEANUP || kind === PERIOD_CLEANUP) {
+    const rows = kind === PERIOD_CLEANUP ? workingSet.rows(PERIODS) : workingSet.rows(RULES);
+    removed = rows.removeLowest(totals, row.key.slice(1), limit);
+    if (removed === limit) return removed;
   }
+  removeState(transaction, row);
+  if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
+  if (row.key.endsWith(OFFSET_SUFFIX) && hasSubscriptionRules(transaction.format))
+    keepOffset(transaction, row);
+  if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));
+  return removed;
 }
 
 /**

@@ -138,6 +138,10 @@ export class LimitStateRows {
     return this.#rows.upTo(time, limit);
   }
 
+  first(): LimitState | undefined {
+    return this.#rows.first();
+  }
+
   beginFlush(): StateChanges {
     const changes = this.#rows.beginFlush();
     const kept = changes.filter(({ isDeleted }) => !isDeleted).map(({ row }) => row);

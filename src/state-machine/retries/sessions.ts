@@ -31,7 +31,7 @@ export function evictSession(transaction: Transaction): boolean {
   return true;
 }
 
-/** Removes at most `budget` expired sessions. Must run before the items of an entry. */
+/** Removes at most `budget` expired sessions. The sessions that the entry has used must be stored first. */
 export function expireSessions(transaction: Transaction, budget: number): void {
   for (let left = budget; left > 0; left--) {
     if (!isSessionExpired(transaction, { usedAt: transaction.workingSet.sessionRows.usedSince })) return;

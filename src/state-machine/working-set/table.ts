@@ -19,6 +19,8 @@ export interface Table<
   readonly format: number;
   /** The SQL that creates the table and its indexes. SQLite stores this text. */
   readonly schema: string;
+  /** Creates an index unless it exists. An index needs no new format, because SQLite maintains it in older releases too. */
+  readonly laterIndex?: string;
   /** The columns, starting with the primary key. Every table has one more column at the end, `hash`. */
   readonly columns: readonly string[];
   /** The number of columns in the primary key. */
@@ -95,8 +97,8 @@ export interface Range<Row> {
   readonly table: Table<Row>;
   /** The columns that must equal the first values that are passed with the query. */
   readonly equal: readonly string[];
-  /** A column that must be greater than the next value. The query passes over the other rows. */
-  readonly above?: string;
+  /** A column that must be greater than a constant. Without a partial index, the query passes over the other rows. */
+  readonly above?: readonly [column: string, text: string];
   /** The columns that sort the rows. The next values are the position after which the rows begin. */
   readonly order: readonly string[];
   /** Whether a last value follows, which the first column of `order` must be below. */

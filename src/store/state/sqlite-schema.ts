@@ -74,6 +74,13 @@ export function raiseFormat(database: Database, format: number): void {
   for (const table of TABLES)
     if (table.format > before && table.format <= format) database.exec(table.schema);
   database.pragma(`user_version = ${format}`);
+  addLaterIndexes(database);
+}
+
+/** Creates the indexes that the file of an earlier release lacks. */
+export function addLaterIndexes(database: Database): void {
+  for (const table of TABLES)
+    if (table.laterIndex !== undefined && hasTable(database, table)) database.exec(table.laterIndex);
 }
 
 /**

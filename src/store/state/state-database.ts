@@ -10,6 +10,7 @@ import {
   applyPayload,
   type DecodedPayload,
   decodePayload,
+  findBackground,
   type ItemOutcome,
   isStateQuery,
   LIMITS,
@@ -38,6 +39,7 @@ import { Flusher, type StateFlush } from "./flusher.ts";
 import { boundedRows } from "./scan.ts";
 import { findSpareBytes } from "./spare-memory.ts";
 import {
+  addLaterIndexes,
   createState,
   DIGEST_INTERVAL,
   isBlank,
@@ -133,7 +135,9 @@ export class StateDatabase {
         this.#digests.push(digest);
       }
     }
-    return { index: this.#position.index, outcomes, digests, totals: this.totals() };
+    const background = findBackground(this.#opened.workingSet, LIMITS);
+    this.#opened.stored.endReading();
+    return { index: this.#position.index, outcomes, digests, totals: this.totals(), background };
   }
 
   get dirtyRows(): number {
@@ -265,7 +269,7 @@ export class StateDatabase {
     this.#position = position;
     this.#flushed = position.index;
     this.#flushStarted = position.index;
-    return { index: this.#position.index, outcomes: [], digests: [], totals: this.totals() };
+    return this.apply([], false);
   }
 
   close(): void {
@@ -286,6 +290,7 @@ export class StateDatabase {
       if (isBlank(database)) createState(database, clusterId, initial);
       const { position, totals } = readMeta(database, clusterId);
       if (databaseBytes(database) <= VERIFY_BYTES_MAX) verifyWhole(database, totals);
+      addLaterIndexes(database);
       const stored = new StoredState(database, totals);
       const workingSet = new WorkingSet(stored, totals, {
         bytesMax: cacheBytes,

@@ -41,7 +41,7 @@ serveCalls<StateCalls>(
         const applied = state.apply(entries, wantOutcomes, skip);
         const outcomes = withEntries(entries, () => applied.outcomes.map(packOutcomes));
         flushes.applied(performance.now() - startMs);
-        return { index: applied.index, outcomes, digests: applied.digests, totals: applied.totals };
+        return { ...applied, outcomes, isFlushBehind: options.load?.isFlushBehind[0] === 1 };
       },
       query: (queries) => state.query(queries),
       totals: () => state.totals(),

@@ -147,7 +147,7 @@ function selectByKey(database: Database, table: Table): RowQuery {
 }
 
 function selectRange(database: Database, { table, equal, above, order, hasEnd }: Range<unknown>): RowQuery {
-  const filter = above === undefined ? [] : [`${above} > ?`];
+  const filter = above === undefined ? [] : [`${above[0]} > '${above[1]}'`];
   const where = [...equalTo(equal), ...filter, sortsAfter(order), ...(hasEnd ? [`${order[0]} < ?`] : [])];
   // With a bare parameter as its limit, SQLite would compile the statement again for each call.
   return selectRows(database, table, `WHERE ${where.join(" AND ")} ORDER BY ${order.join(", ")} LIMIT +?`);

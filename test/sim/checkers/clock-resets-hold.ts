@@ -109,7 +109,7 @@ function checkReset(
   proposal: Proposal | undefined,
 ): "done" | "waits" | undefined {
   const hasExpired =
-    (table.expiryRows.firstTime() ?? Number.POSITIVE_INFINITY) <= time ||
+    (table.expiryRows.first()?.at ?? Number.POSITIVE_INFINITY) <= time ||
     table.rows(LIMIT_STATES).upTo(time, 1).length > 0;
   const isDue = resetTo !== undefined && resetTo < time;
   const expected = isDue && !hasExpired ? resetTo : time;

@@ -1,0 +1,187 @@
+/**
+ * Background work: releasing expired holds, and removing the rows that no command can see any more. A million rows can fall due at
+ * midnight, so each entry does only as much as its budget allows. The due rows that are left are the *backlog*.
+ */
+
+import { defined } from "../../base/index.ts";
+import { PERIOD_TIMER } from "../billing/period-writes.ts";
+import { expireNotices } from "../credits/notices.ts";
+import { expireState } from "../limiter/cleanup.ts";
+import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
+import { PLAN_TIMER } from "../plans/assignments.ts";
+import { expireOutcomes } from "../retries/idempotency.ts";
+import { expireSessions, storeSessions } from "../retries/sessions.ts";
+import type { Limits } from "../types.ts";
+import type { WorkingSet } from "../working-set/working-set.ts";
+import { expireRow, NEVER } from "./expiry.ts";
+import type { Transaction } from "./transaction.ts";
+
+/** What one row takes from the budget: about its CPU time in µs. A change needs a new payload format. */
+const COSTS = {
+  hold: 50,
+  counter: 20,
+  id: 10,
+  limitState: 10,
+  periodTimer: 60,
+  planTimer: 100,
+  setRow: 10,
+  outcome: 5,
+  session: 20,
+  notice: 20,
+  event: 10,
+} as const;
+
+/** Whatever its budget, an entry may remove this many due rows of a kind for each row of that kind that it adds. */
+const FLOOR_FACTOR = 2;
+
+type State = Pick<Transaction, "workingSet" | "totals" | "limits">;
+
+export type BackgroundKind = "holds" | "counters" | "limiter" | "retries" | "sessions" | "notices" | "events";
+
+interface Work {
+  readonly kind: BackgroundKind;
+  /** The cluster time at which the next row is due. */
+  dueAt(state: State): number | undefined;
+  /** Removes the next row, and returns its cost. A row that stands for a whole set uses up to `budget`. */
+  step(transaction: Transaction, budget: number): number;
+  /** A sum that grows by the cost of each row that a command adds. */
+  owed(transaction: Transaction): number;
+}
+
+/** In order of priority. Holds come first, because an expired hold counts until it is released. */
+const WORK: readonly Work[] = [
+  {
+    kind: "holds",
+    dueAt: ({ workingSet, totals }) =>
+      totals.heldCounters && totals.nextEnd <= totals.time
+        ? workingSet.expiryRows.firstHold()?.at
+        : undefined,
+    step(transaction) {
+      expireRow(
+        transaction,
+        defined(transaction.workingSet.expiryRows.firstHold(), "background: a hold is due"),
+      );
+      return COSTS.hold;
+    },
+    owed: ({ totals }) => totals.ends * COSTS.hold,
+  },
+  {
+    kind: "counters",
+    dueAt: ({ totals }) => (totals.ends === 0 ? undefined : totals.nextEnd),
+    step(transaction) {
+      const row = defined(transaction.workingSet.expiryRows.first(), "background: an expiry is due");
+      expireRow(transaction, row);
+      return row.hold === undefined ? COSTS.counter : COSTS.hold;
+    },
+    owed: ({ totals, writeSet }) => totals.ends * COSTS.counter + writeSet.idsAdded * COSTS.id,
+  },
+  {
+    kind: "limiter",
+    // The removal of a set has the time 0.
+    dueAt: ({ workingSet, totals }) =>
+      totals.limitStates ? workingSet.rows(LIMIT_STATES).first()?.at || totals.time : undefined,
+    step(transaction, budget) {
+      const row = defined(transaction.workingSet.rows(LIMIT_STATES).first(), "background: a state is due");
+      const setRows = expireState(transaction, row, Math.ceil(budget / COSTS.setRow));
+      if (row.key.startsWith(PERIOD_TIMER)) return COSTS.periodTimer;
+      return row.key.startsWith(PLAN_TIMER) ? COSTS.planTimer : COSTS.limitState + setRows * COSTS.setRow;
+    },
+    owed: ({ totals }) => (totals.limitStates ?? 0) * COSTS.periodTimer,
+  },
+  {
+    kind: "retries",
+    dueAt: (state) => expiredAt(state, state.workingSet.outcomeRows.oldest()?.at),
+    step(transaction) {
+      expireOutcomes(transaction, 1);
+      return COSTS.outcome;
+    },
+    owed: ({ totals }) => totals.rememberedKeys * COSTS.outcome,
+  },
+  {
+    kind: "sessions",
+    dueAt(state) {
+      const { sessionRows } = state.workingSet;
+      if (expiredAt(state, sessionRows.usedSince) === undefined) return undefined;
+      return expiredAt(state, sessionRows.oldest()?.usedAt);
+    },
+    step(transaction) {
+      expireSessions(transaction, 1);
+      return COSTS.session;
+    },
+    owed: ({ totals }) => totals.sessions * COSTS.session,
+  },
+  {
+    kind: "notices",
+    dueAt: ({ totals }) => totals.noticeExpiry || undefined,
+    step(transaction) {
+      expireNotices(transaction, 1);
+      return COSTS.notice;
+    },
+    // `putNotice` limits the number of notices.
+    owed: () => 0,
+  },
+  {
+    kind: "events",
+    dueAt: ({ totals }) => (totals.deadChains ? totals.time : undefined),
+    step: ({ workingSet, totals }, budget) =>
+      workingSet.eventLog.removeDead(totals, Math.ceil(budget / COSTS.event)) * COSTS.event,
+    owed: ({ totals }) => (totals.eventSerial ?? 0) * COSTS.event,
+  },
+];
+
+/** The cluster time at which an outcome or a session has expired. Undefined until then, because only entries advance the log time. */
+function expiredAt({ totals, limits }: State, usedAt: number = NEVER): number | undefined {
+  const overdueMs = totals.logTime - usedAt - limits.windowMs;
+  return overdueMs > 0 ? totals.time - overdueMs : undefined;
+}
+
+/** Spends the budget, runs the entry's commands, and then removes due rows in proportion to those that the commands have added. */
+export function withBackgroundWork<T>(transaction: Transaction, budget: number, runCommands: () => T): T {
+  const left = WORK.reduce((rest, work) => spend(transaction, work, rest), budget);
+  const before = WORK.map((work) => ({ work, owed: work.owed(transaction) }));
+  transaction.writeSet.idsRemovable = Math.ceil(left / COSTS.id);
+  const result = runCommands();
+  storeSessions(transaction);
+  const floors = before.map(({ work, owed }) => ({
+    work,
+    floor: FLOOR_FACTOR * (work.owed(transaction) - owed),
+  }));
+  for (const { work, floor } of floors) spend(transaction, work, floor);
+  return result;
+}
+
+/** Returns the rest of the budget. The last row may overdraw it, so that any budget makes progress. */
+function spend(transaction: Transaction, work: Work, budget: number): number {
+  const { writeSet, totals } = transaction;
+  let left = budget;
+  while (left > 0 && (work.dueAt(transaction) ?? NEVER) <= totals.time) {
+    // Any step may load an expired counter, which takes its IDs along.
+    const ids = Math.ceil(left / COSTS.id);
+    writeSet.idsRemovable = ids;
+    left -= work.step(transaction, left);
+    writeSet.finish();
+    left -= (ids - writeSet.idsRemovable) * COSTS.id;
+  }
+  return left;
+}
+
+export interface Background {
+  /** The earliest cluster time at which any work is due, or infinity. */
+  readonly nextDue: number;
+  /** For each kind that has due rows, when the oldest fell due. Rows without such a time report about the current time. */
+  readonly backlog: Readonly<Partial<Record<BackgroundKind, number>>> | undefined;
+}
+
+export function findBackground(workingSet: WorkingSet, limits: Limits): Background {
+  const state = { workingSet, totals: workingSet.totals(), limits };
+  let nextDue = NEVER;
+  let backlog: Partial<Record<BackgroundKind, number>> | undefined;
+  for (const work of WORK) {
+    const at = work.dueAt(state) ?? NEVER;
+    nextDue = Math.min(nextDue, at);
+    if (at > state.totals.time) continue;
+    backlog ??= {};
+    backlog[work.kind] = at;
+  }
+  return { nextDue, backlog };
+}
