@@ -155,6 +155,7 @@ describe("pictures", () => {
 });
 
 const APPLIED = {
+  background: { nextDue: Infinity, backlog: undefined },
   index: 1 as never,
   totals: { revision: 1 } as never,
 };
