@@ -8,6 +8,9 @@ tests:
   # A healthy cluster of three nodes raises no alert.
   - interval: 5s
     input_series:
+      # A backlog at midnight, in its tenth minute.
+      - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4000", kind="counters"}'
+        values: '_x120 0+5x120'
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
         values: '0.02x240'
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
@@ -247,6 +250,9 @@ tests:
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyCannotCatchUp
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyBacklogGrows
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallySlowDisk
@@ -536,6 +542,30 @@ tests:
           - exp_labels: { severity: "critical", instance: "127.0.0.1:4001", job: "raftally", check: "catchup" }
             exp_annotations:
               summary: "127.0.0.1:4001 cannot catch up with the leader at the current write rate."
+
+  # RaftallyBacklogGrows
+  - interval: 5s
+    input_series:
+      - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4000"}'
+        values: '1x240'
+      - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4000", kind="limiter"}'
+        values: '0+5x240'
+      - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4000", kind="counters"}'
+        values: '0+5x120 stale'
+      - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4001"}'
+        values: '0x240'
+      - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4001", kind="counters"}'
+        values: '0+5x240'
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: RaftallyBacklogGrows
+        exp_alerts: []
+      - eval_time: 17m
+        alertname: RaftallyBacklogGrows
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally", kind: "limiter" }
+            exp_annotations:
+              summary: "The background work for limiter in raftally has been behind for 17m 0s."
 
   # RaftallySlowDisk
   - interval: 5s

@@ -96,6 +96,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot catch up with the leader at the current write rate."
 
+      - alert: RaftallyBacklogGrows
+        # A million rows that fall due together are gone within ten minutes. A node without a leader has outdated figures.
+        expr: max by (job, kind) (raftally_backlog_kind_age_seconds and on (job, instance) raftally_has_leader == 1) > 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The background work for {{ $labels.kind }} in {{ $labels.job }} has been behind for {{ $value | humanizeDuration }}."
+
       - alert: RaftallySlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(raftally_wal_fsync_duration_seconds_bucket[5m]))) > 0.1

@@ -77,7 +77,7 @@ const CLOCK_MS = 1_000;
 const SEEK_MS = 2_000;
 /** How often the progress of learners and this node's own lag are sampled, in ms. */
 const SAMPLE_MS = 250;
-/** How often the driver checks for a stalled log write, in ms. */
+/** How often the driver checks for a stalled log write or state machine, in ms. */
 const STALL_CHECK_MS = 100;
 /** A removed node keeps running for at most this many ms to finish its pending requests. */
 const LEAVE_MS_MAX = 2_000;
@@ -184,6 +184,7 @@ export class NodeDriver {
       this.#transfers.sendingTo(id);
     this.#periodic = [
       every(STALL_CHECK_MS, () => this.#telemetry.checkForStalledWrite()),
+      every(STALL_CHECK_MS, () => this.#telemetry.checkForStalledState(store.load)),
       every(ANNOUNCE_MS, () => this.#peers.announce(reducer.status().leader)),
       every(CLOCK_MS, () => this.#broadcastClock()),
       every(CLOCK_MS, (nowMs) => this.#checkClocks(nowMs)),

@@ -8,7 +8,13 @@ import { randomUUID } from "node:crypto";
 import { Buckets } from "../base/index.ts";
 import type { LogWrite, Message, NodeId, SnapshotMeta } from "../raft/index.ts";
 import type { Totals } from "../state-machine/index.ts";
-import type { NodeStore, PackedApplied, StateDigest } from "../store/index.ts";
+import {
+  type NodeStore,
+  type PackedApplied,
+  readTask,
+  type StateDigest,
+  type StateLoad,
+} from "../store/index.ts";
 import type { Packet, Transport } from "../transport/index.ts";
 import type { Response } from "./decide/events.ts";
 import type { NodeReducer } from "./decide/reducer.ts";
@@ -27,6 +33,8 @@ import {
   type Traffic,
   threadUse,
 } from "./service/index.ts";
+import { ApplyClock } from "./telemetry/apply-clock.ts";
+import { Backlog } from "./telemetry/backlog.ts";
 import { CommitClock } from "./telemetry/commit-clock.ts";
 import { countResponse, toTally, zeroCounts } from "./telemetry/counting.ts";
 import {
@@ -97,6 +105,7 @@ export class Telemetry implements TelemetrySource {
   readonly #durations = {
     fsync: new Buckets(DISK_BOUNDS),
     apply: new Buckets(DISK_BOUNDS),
+    applyWait: new Buckets(DISK_BOUNDS),
     commit: new Buckets(DISK_BOUNDS),
     election: new Buckets(ELECTION_BOUNDS),
   };
@@ -108,6 +117,8 @@ export class Telemetry implements TelemetrySource {
   readonly #everLinked: Set<NodeId> = new Set();
   #tail = new LogTail();
   readonly #commits = new CommitClock();
+  #applies = new ApplyClock();
+  readonly #backlog = new Backlog();
   #digests: readonly StateDigest[] = [];
   #role = "follower";
   #term = 0;
@@ -133,6 +144,7 @@ export class Telemetry implements TelemetrySource {
     this.#parts = parts;
     const raft = parts.reducer.status();
     this.#tail = new LogTail(parts.store.recovered.entries);
+    this.#applies = new ApplyClock(raft.applied);
     this.#role = raft.role;
     this.#term = raft.term;
     this.#digests = parts.digests.slice(-DIGESTS_SHOWN);
@@ -152,18 +164,20 @@ export class Telemetry implements TelemetrySource {
 
   async measures(): Promise<NodeMeasures> {
     const diskBytes = (await this.#parts?.store.diskBytes()) ?? 0;
-    const { fsync, apply, commit, election } = this.#durations;
+    const { fsync, apply, applyWait, commit, election } = this.#durations;
     return {
       status: this.#view.status(),
       checks: this.#view.checks(),
       counts: { ...this.#counts },
       proposalsPending: this.#commits.pending,
+      backlog: this.#backlog.read(performance.now()),
       traffic: this.#traffic(),
       diskSpace: this.diskSpace,
       diskBytes,
       durations: {
         fsync: fsync.read(),
         apply: apply.read(),
+        applyWait: applyWait.read(),
         commit: commit.read(),
         election: election.read(),
         loopDelay: this.#loopDelay.read(),
@@ -273,8 +287,9 @@ export class Telemetry implements TelemetrySource {
   /** Logs, streams and counts an event, as specified for its kind by `EVENTS` in telemetry/events.ts. */
   report(event: TelemetryEvent): void {
     if (event.kind === "commit") {
-      for (const ms of this.#commits.committed(event.index, performance.now()))
-        this.#recordDuration("commit", ms);
+      const nowMs = performance.now();
+      this.#applies.committed(event.index, nowMs);
+      for (const ms of this.#commits.committed(event.index, nowMs)) this.#recordDuration("commit", ms);
       return;
     }
     const reporting = findReporting(event);
@@ -338,15 +353,25 @@ export class Telemetry implements TelemetrySource {
     };
   }
 
-  applied({ digests }: PackedApplied, ms: number): void {
+  applied(applied: PackedApplied, ms: number): void {
+    const { digests } = applied;
+    this.#advance(applied);
     this.#recordDuration("apply", ms);
     if (digests.length > 0) this.#digests = [...this.#digests, ...digests].slice(-DIGESTS_SHOWN);
   }
 
   /** Records that a snapshot has replaced the state. */
-  restored({ index }: SnapshotMeta, { digests }: PackedApplied): void {
-    this.#digests = digests.slice(-DIGESTS_SHOWN);
+  restored({ index }: SnapshotMeta, applied: PackedApplied): void {
+    this.#advance(applied);
+    this.#digests = applied.digests.slice(-DIGESTS_SHOWN);
     this.report({ kind: "snapshotRestored", index });
+  }
+
+  #advance(applied: PackedApplied): void {
+    const nowMs = performance.now();
+    this.#backlog.applied(applied, nowMs);
+    for (const ms of this.#applies.applied(applied.index, nowMs))
+      this.#durations.applyWait.observe(ms / 1_000);
   }
 
   #updateState(event: TelemetryEvent): void {
@@ -394,6 +419,18 @@ export class Telemetry implements TelemetrySource {
     if (oldest === undefined || oldest.isReported || ms <= SLOW_WRITE_MS) return;
     oldest.isReported = true;
     this.report({ kind: "writeStalled", ms });
+  }
+
+  /** Reports a stall of the state machine while it lasts. The driver calls this periodically. */
+  checkForStalledState(load: StateLoad): void {
+    const nowMs = performance.now();
+    const stall = this.#applies.findStall(readTask(load), nowMs);
+    if (stall === undefined) return;
+    this.report({
+      kind: "stateStalled",
+      ...stall,
+      backlog: this.#backlog.read(nowMs).map(({ kind }) => kind),
+    });
   }
 
   #recordDuration(measure: Exclude<Measure, "loop">, ms: number): void {

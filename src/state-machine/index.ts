@@ -26,7 +26,7 @@
 
 export { ACCESS_SETTING, mayRestrictAccess, TOKEN_SETTING } from "./access-settings.ts";
 export { applyPayload } from "./apply/apply.ts";
-export { type Background, findBackground } from "./apply/background.ts";
+export { type Background, type BackgroundKind, findBackground } from "./apply/background.ts";
 export { isExpiredPeriod } from "./apply/results.ts";
 export { ScratchView } from "./apply/scratch.ts";
 export { changeTime, readPast } from "./billing/past.ts";
@@ -185,7 +185,14 @@ export {
   keyProblem,
   utf8Bytes,
 } from "./proposal/validate.ts";
-export { isStateQuery, isTimedQuery, runQuery, type StateAnswer, type StateQuery } from "./queries.ts";
+export {
+  isStateQuery,
+  isTimedQuery,
+  QUERY_KINDS,
+  runQuery,
+  type StateAnswer,
+  type StateQuery,
+} from "./queries.ts";
 export { isRemembered } from "./retries/idempotency.ts";
 export { tenantProblem, withTenant } from "./retries/tenants.ts";
 export {

@@ -93,6 +93,8 @@ const QUERIES: { readonly [Kind in StateQuery["kind"]]: Row<Kind> } = {
   notices: { needsTime: true, run: readNotices },
 };
 
+export const QUERY_KINDS: readonly string[] = Object.keys(QUERIES);
+
 export function isStateQuery(query: { readonly kind: string }): query is StateQuery {
   return query.kind in QUERIES;
 }

@@ -242,6 +242,8 @@ export interface StateLoad {
   readonly checkedAtMs: Float64Array;
   /** 1 while applies are close to waiting for the running flush. */
   readonly isFlushBehind: Int32Array;
+  /** What the thread is doing: see `runTask`. */
+  readonly task: Int32Array;
   /** The tenants of the checks that were applied, with "" for no tenant. */
   readonly tenants: Activity;
   /** The clients of this node's front-end threads, by `fairnessKey`. */

@@ -280,7 +280,7 @@ describe("durations", () => {
 
   it("of entries on their way are counted in classes", async () => {
     const { telemetry: live } = bench.service;
-    const applied = { index: 1, outcomes: [], digests: [], totals: { revision: 1 } } as never;
+    const applied = { index: 1, outcomes: [], digests: [], totals: { revision: 1 }, background: {} } as never;
     for (const ms of [0.05, 0.3, 3, 9_000]) live.applied(applied, ms);
     const families = await scrape();
     const name = "raftally_apply_duration_seconds";

@@ -373,6 +373,25 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     for (const section of report.sections) expect(ENTRIES).toContain(section);
   });
 
+  it.each([
+    [600.5, []],
+    [960.5, ["backlog-grows"]],
+  ])("reports for a backlog of %d s on all nodes: %j", async (seconds, codes) => {
+    const name = "raftally_backlog_kind_age_seconds";
+    const metrics = `${name}{kind="holds"} 2\n${name}{kind="limiter"} ${seconds}\n`;
+    const report = await doctor(await cluster(WELL.map((node) => ({ ...node, metrics }))));
+    expect(report.codes).toEqual(codes);
+    for (const code of codes)
+      expect(report.what(code).match(/holds|limiter|\d+/g)).toEqual(["limiter", "16"]);
+    for (const section of report.sections) expect(ENTRIES).toContain(section);
+  });
+
+  it("ignores the backlog of a node without a leader", async () => {
+    const metrics = 'raftally_backlog_kind_age_seconds{kind="holds"} 5000\n';
+    const report = await doctor(await cluster(with_("n3", { metrics, status: { leader: undefined } })));
+    expect(report.codes).not.toContain("backlog-grows");
+  });
+
   it("tells a node that catches up from one that does not move", async () => {
     const urls = await cluster(with_("n3", { status: { applied: 20 }, later: { applied: 30 } }));
     const ran = await raftally(["doctor", "--url", urls.join(","), "--timeout", "5s"]);

@@ -5,6 +5,7 @@ import { type Effects, LocalService, type NodeEvent, type NodeReducer } from "..
 import { index, nodeId, type SnapshotMeta, term } from "../../src/raft/index.ts";
 import { EMPTY_TOTALS } from "../../src/state-machine/index.ts";
 import type { NodeStore } from "../../src/store/index.ts";
+import { createStateLoad } from "../../src/store/state/state-load.ts";
 import type { Packet, Transport } from "../../src/transport/index.ts";
 import { initialMeta } from "../raft/initial-meta.ts";
 
@@ -84,7 +85,7 @@ export function scriptedDriver(script: Script): NodeDriver {
   return new NodeDriver({
     clusterId: "test",
     reducer: reducer as unknown as NodeReducer,
-    store: { checkLog: async () => undefined, ...store } as NodeStore,
+    store: { checkLog: async () => undefined, load: createStateLoad(), ...store } as NodeStore,
     own: OWN,
     wantsVote: false,
     onLaterVersion: () => Promise.resolve(),

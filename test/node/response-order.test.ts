@@ -6,6 +6,7 @@ import { type Effects, LocalService, type NodeEvent, type NodeReducer } from "..
 import { nodeId } from "../../src/raft/index.ts";
 import { EMPTY_TOTALS, encodeBundle, packOutcomes } from "../../src/state-machine/index.ts";
 import type { NodeStore } from "../../src/store/index.ts";
+import { createStateLoad } from "../../src/store/state/state-load.ts";
 import type { Transport } from "../../src/transport/index.ts";
 
 it("answers a write before it hands out the entry in the same turn", async () => {
@@ -56,6 +57,7 @@ it("answers a write before it hands out the entry in the same turn", async () =>
       digests: [],
     },
     store: {
+      load: createStateLoad(),
       apply: () => {
         order.push("the state machine has its work");
         return new Promise(() => undefined);

@@ -1,7 +1,9 @@
 /** What a real cluster tells of itself is true: its pictures, its events, its metrics. */
 
 import { afterEach, describe, expect, it } from "vitest";
+import { defined } from "../../src/base/index.ts";
 import type { ClusterEvent, StatusSnapshot } from "../../src/node/service/index.ts";
+import { runTask } from "../../src/store/state/state-task.ts";
 import { type Family, parseExposition } from "../api/exposition.ts";
 import { until } from "../support/until.ts";
 import { Cluster, type Machine, PATIENT_MS } from "./machines.ts";
@@ -48,6 +50,22 @@ function metricBecomes(
 ): Promise<unknown> {
   return until(async () => isWanted(await metric(machine, name, labels)), `${machine.id} says so of ${name}`);
 }
+
+describe("the state machine", { timeout: PATIENT_MS }, () => {
+  it("has its waits measured on every node, and a task that does not end is logged", async () => {
+    cluster = await Cluster.formed();
+    await increment(3);
+    const leader = await cluster.leader();
+    for (const machine of [leader, ...(await cluster.followers())])
+      await metricBecomes(machine, "apply_wait_seconds_count", (count) => count > 0);
+    const load = defined(leader.service.cluster.view.load, "a running node has a load");
+    const stuck = runTask(load, "statement", () => load.task.slice());
+    await until(() => {
+      load.task.set(stuck);
+      return leader.notices.some(({ event, detail }) => event === "stall" && detail.includes("statement"));
+    }, "the stall is logged");
+  });
+});
 
 describe("pictures", { timeout: PATIENT_MS }, () => {
   it("count what a command changes several times once, as the revision does, and metrics each change", async () => {

@@ -1,11 +1,14 @@
 /** The flags that the store's threads share with the front end. */
 
 import { join } from "node:path";
+import Sqlite from "better-sqlite3";
 import { expect, it, onTestFinished } from "vitest";
 import { othersActiveAtMs } from "../../src/base/index.ts";
+import { readTask } from "../../src/store/index.ts";
 import type { ScanCalls } from "../../src/store/state/scan-worker.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
 import { WorkerClient } from "../../src/store/worker.ts";
+import { until } from "../support/until.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 async function open() {
@@ -37,6 +40,18 @@ it("reports the tenant of a check only if the command names it", async () => {
   );
   expect(othersActiveAtMs(state.load.tenants, "acme")).toBe(0);
   expect(othersActiveAtMs(state.load.tenants, "")).toBeGreaterThan(0);
+});
+
+it("reports a wait for a flush while the thread is blocked", async () => {
+  const { state, path, log } = await open();
+  const lock = new Sqlite(path).exec("BEGIN IMMEDIATE");
+  await state.apply([log.adds("a", 0, 1)], false);
+  const flushed = state.digests();
+  await until(() => readTask(state.load)?.name.includes("waiting"), "the thread waits").finally(() =>
+    lock.close(),
+  );
+  await flushed;
+  expect(readTask(state.load)).toBeUndefined();
 });
 
 it("skips cancelled scans, and gives their room in the queue to others", async () => {

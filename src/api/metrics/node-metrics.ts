@@ -278,6 +278,26 @@ const REDIS: readonly NodeMetric[] = [
   ),
 ];
 
+const BACKLOG: readonly NodeMetric[] = [
+  gauge(
+    "backlog_age_seconds",
+    "How long due background work has been waiting on this node: the time for which some kind has had due rows without a break. 0 if no work is due.",
+    ({ backlog }) => Math.max(0, ...backlog.map(({ ageMs }) => ageMs / 1_000)),
+  ),
+  gauge(
+    "backlog_kind_age_seconds",
+    "How long this kind of background work has had due rows without a break. Absent while it has none.",
+    ({ backlog }) => backlog.map(({ kind, ageMs }) => ({ labels: { kind }, value: ageMs / 1_000 })),
+    ["kind"],
+  ),
+  gauge(
+    "backlog_table_rows",
+    "The rows in the table of this kind of background work, due or not. Absent while none is due.",
+    ({ backlog }) => backlog.map(({ kind, rows }) => ({ labels: { kind }, value: rows })),
+    ["kind"],
+  ),
+];
+
 const HEALTH: readonly NodeMetric[] = [
   gauge(
     "build_info",
@@ -403,6 +423,7 @@ export const NODE_METRICS: readonly NodeMetric[] = [
   ...TRAFFIC,
   ...THREADS,
   ...REDIS,
+  ...BACKLOG,
   ...HEALTH,
 ];
 
@@ -448,6 +469,11 @@ export const NODE_DURATIONS: readonly HistogramMetric[] = [
     "fsync",
   ),
   duration("apply_duration", "The time to apply a batch of committed log entries to the counters.", "apply"),
+  duration(
+    "apply_wait",
+    "The time from when this node learns that log entries are committed until it has applied them.",
+    "applyWait",
+  ),
   duration(
     "commit_duration",
     "The time from when this node proposes a log entry as leader until a majority has stored the entry.",

@@ -1,6 +1,7 @@
 /** Turns the polled statuses of a cluster into the findings and the summary of `raftally doctor`. Does no I/O. */
 
 import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } from "../../base/index.ts";
+import { backlogFindings } from "./backlog.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
 import { diskSpaceFinding, type Finding, freePagesFinding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
@@ -47,6 +48,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...roundTrips(own, reference?.voters ?? []),
     ...own.flatMap(disks),
     ...own.flatMap(memoryFindings),
+    ...backlogFindings(own),
     ...own.flatMap(certificates),
     ...own.flatMap(redisFindings),
     ...defaultSecret(own),

@@ -9,6 +9,7 @@ type Severity = "fault" | "warning" | "note";
 type Section =
   | "Look first"
   | "A follower is behind"
+  | "Background work is behind"
   | "Add a node"
   | "Remove a node"
   | "Replace a lost disk"

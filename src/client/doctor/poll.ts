@@ -54,6 +54,8 @@ export interface NodePoll {
   readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
   /** The tokens that have recently sent the most new idempotency keys to the node. */
   readonly recentKeys?: ReadonlyMap<string, number>;
+  /** The age of the backlog, by kind of background work. */
+  readonly backlogSeconds?: ReadonlyMap<string, number>;
 }
 
 export interface RespondingNode extends NodePoll {
@@ -277,11 +279,17 @@ export async function failingChecks(
 
 type Measured = Pick<
   NodePoll,
-  "diskSpace" | "statePages" | "certificateMs" | "memory" | "recentKeys" | "hasBackupSchedule"
+  | "diskSpace"
+  | "statePages"
+  | "certificateMs"
+  | "memory"
+  | "recentKeys"
+  | "hasBackupSchedule"
+  | "backlogSeconds"
 >;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
 
-/** Reads the disk space, the memory, the certificate's expiry and the counts of idempotency keys from the node's metrics. */
+/** Reads the figures that the status lacks from the node's metrics. */
 async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Measured> {
   const metrics = await client.metrics({ timeoutMs }).catch(ignoreFailure);
   if (metrics === undefined) return UNMEASURED;
@@ -293,12 +301,14 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const reserve = Number.isNaN(reserveBytes + level) ? {} : { reserveBytes, level };
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
+  const ages = metrics.matchAll(/^raftally_backlog_kind_age_seconds\{kind="(\w+)"\} ([\d.]+)$/gm);
   const [usedBytes, limitBytes] = [value("resident_memory_bytes", "process"), value("memory_limit_bytes")];
   const statePages = { usedBytes: value("state_used_bytes"), freeBytes: value("state_free_bytes") };
   return {
     ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
     hasBackupSchedule: !Number.isNaN(value("backup_due_timestamp_seconds")),
+    backlogSeconds: new Map(Array.from(ages, ([, kind = "", seconds]) => [kind, Number(seconds)])),
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace:
       Number.isNaN(freeBytes) || Number.isNaN(totalBytes) ? undefined : { freeBytes, totalBytes, ...reserve },

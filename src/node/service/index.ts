@@ -31,6 +31,7 @@ export {
 } from "./scripts.ts";
 export { type Certificate, SecurePort } from "./secure-port.ts";
 export {
+  type BacklogMeasure,
   type ClusterEvent,
   COUNTS,
   type CountMetric,

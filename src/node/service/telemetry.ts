@@ -9,12 +9,23 @@ export interface Durations {
   readonly fsync: Histogram;
   /** The time from handing committed entries to the state machine until they are applied. */
   readonly apply: Histogram;
+  /** The time from learning that entries are committed until they are applied. */
+  readonly applyWait: Histogram;
   /** The time from proposing an entry on this leader until it is committed. */
   readonly commit: Histogram;
   /** The time from losing a leader until this node knows a leader again. */
   readonly election: Histogram;
   /** The event loop delay of the main thread. */
   readonly loopDelay: Histogram;
+}
+
+/** One kind of background work that has due rows. */
+export interface BacklogMeasure {
+  readonly kind: string;
+  /** How long this node has had due rows of the kind without a break; at least 1. */
+  readonly ageMs: number;
+  /** The rows in the kind's table, due or not. */
+  readonly rows: number;
 }
 
 export interface ThreadUse {

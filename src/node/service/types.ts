@@ -10,7 +10,16 @@ import type { Query, QueryAnswer, SnapshotManifest } from "../../store/index.ts"
 import type { Complete, ResponseBody } from "../schemas/index.ts";
 import type { ClusterWatch } from "./cluster-view.ts";
 import type { ScriptJob, ScriptSources } from "./scripts.ts";
-import type { ClusterEvent, Counts, DiskSpace, Durations, Tally, ThreadUse, Traffic } from "./telemetry.ts";
+import type {
+  BacklogMeasure,
+  ClusterEvent,
+  Counts,
+  DiskSpace,
+  Durations,
+  Tally,
+  ThreadUse,
+  Traffic,
+} from "./telemetry.ts";
 
 /** Requests resolve with a result or a refusal; a refusal is never a rejected promise. */
 export interface NodeService {
@@ -424,6 +433,7 @@ export interface NodeMeasures {
   readonly counts: Counts;
   /** Entries of this leader that are not committed yet. */
   readonly proposalsPending: number;
+  readonly backlog: readonly BacklogMeasure[];
   /** All zero while the node is starting. */
   readonly traffic: Traffic;
   /** Undefined until the first measurement. */

@@ -8,6 +8,7 @@ import type { Configuration, NodeId } from "../../raft/index.ts";
 import type { NodeTrace } from "../decide/events.ts";
 import type { NodeNotice } from "../notices.ts";
 import type { ClusterEvent, CountName, DiskSpace } from "../service/index.ts";
+import type { Stall } from "./apply-clock.ts";
 
 /** A state transition of the reducer, or something that the code around the reducer has observed. */
 export type TelemetryEvent =
@@ -21,6 +22,7 @@ export type TelemetryEvent =
   | { readonly kind: "snapshotRestored"; readonly index: number }
   | { readonly kind: "snapshotSent"; readonly peer: NodeId; readonly index: number }
   | { readonly kind: "snapshotFailed"; readonly peer: NodeId; readonly index: number }
+  | ({ readonly kind: "stateStalled"; readonly backlog: readonly string[] } & Stall)
   | { readonly kind: "writeStalled"; readonly ms: number }
   | { readonly kind: "slowWrite"; readonly ms: number };
 
@@ -165,6 +167,14 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
     stream: ({ peer, index }, { self }) =>
       streamEvent("snapshot", `${peer} could not use the snapshot at entry ${index} of ${self}`, peer),
   },
+  stateStalled: {
+    log: (stall) => ({
+      level: "warn",
+      event: "stall",
+      detail: describeStall(stall),
+      repeatKey: stall.task ?? "",
+    }),
+  },
   writeStalled: {
     stream: ({ ms }, { self }) =>
       streamEvent(
@@ -230,6 +240,14 @@ function describeDisk({ level, freeBytes, reserveBytes }: DiskSpace, node: strin
     full: "is full: it stores no more writes. Free some space",
   }[level];
   return `the disk of ${node} (${formatBytes(freeBytes)} free, reserve ${formatBytes(reserveBytes)}) ${state}`;
+}
+
+function describeStall({ ms, task, entries, backlog }: EventOfKind<"stateStalled">): string {
+  const doing = task ?? "between tasks, so the node may lack CPU time or disk space";
+  const parts = [`the state machine is ${formatSeconds(ms, 1)} behind, and is ${doing}`];
+  if (entries !== undefined) parts.push(`committed entries ${entries.join(" to ")} are waiting`);
+  if (backlog.length > 0) parts.push(`background work is due for ${backlog.join(", ")}`);
+  return parts.join("; ");
 }
 
 function formatSeconds(ms: number, decimals: number): string {

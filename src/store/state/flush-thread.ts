@@ -1,8 +1,10 @@
 /** The apply thread's handle on the flush thread, which is started by the first request. */
 
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
+import type { StateLoad } from "../types.ts";
 import { startThread } from "../worker.ts";
 import type { StateFlush } from "./flusher.ts";
+import { runTask } from "./state-task.ts";
 
 export type FlushRequest =
   | { readonly kind: "flush"; readonly flush: StateFlush }
@@ -34,6 +36,7 @@ interface FlushThreadOptions extends Pick<FlushWorkerOptions, "path" | "walBytes
   readonly onFailure: (error: unknown) => void;
   /** Overrides {@link POLL_MS} in tests. */
   readonly pollMs?: number;
+  readonly load?: StateLoad;
 }
 
 /**
@@ -77,7 +80,7 @@ export class FlushThread {
    */
   waitUntilIdle(): void {
     while (this.isBusy) {
-      this.#wait();
+      runTask(this.#options.load, "awaitFlush", () => this.#wait());
       const received = this.#port === undefined ? undefined : receiveMessageOnPort(this.#port);
       if (received !== undefined) this.#onReply(received.message as FlushReply);
     }

@@ -51,6 +51,7 @@ import {
 } from "./sqlite-schema.ts";
 import { recordChecks } from "./state-load.ts";
 import type { ScanRows, StateWorkerOptions } from "./state-protocol.ts";
+import { runTask } from "./state-task.ts";
 import { StoredState } from "./stored-state.ts";
 
 /**
@@ -195,7 +196,7 @@ export class StateDatabase {
   #takeFlush(): StateFlush {
     const { clusterId } = this.#options;
     const flush = {
-      rows: this.#opened.workingSet.beginFlush(),
+      rows: runTask(this.#options.load, "beginFlush", () => this.#opened.workingSet.beginFlush()),
       meta: { clusterId, position: this.#position, totals: this.totals() },
       digests: this.#digests,
     };
@@ -242,7 +243,7 @@ export class StateDatabase {
     if (queries.some(({ kind }) => kind === "limits")) this.#options.load?.checkedAtMs.fill(Date.now());
     const answers = queries.map((query) => {
       assert(isStateQuery(query), "state: scans are answered in a thread of their own");
-      return runQuery(this.#opened.workingSet, query);
+      return runTask(this.#options.load, query.kind, () => runQuery(this.#opened.workingSet, query));
     });
     this.#opened.stored.endReading();
     return { answers, index: this.#position.index, term: this.#position.term };
@@ -250,7 +251,7 @@ export class StateDatabase {
 
   /** Returns all rows that a scan reads, or undefined if it may read too many and must run on state.db. */
   scanRows(query: ScanQuery): ScanRows | undefined {
-    const rows = boundedRows(query, this.#opened.workingSet);
+    const rows = runTask(this.#options.load, "scan", () => boundedRows(query, this.#opened.workingSet));
     this.#opened.stored.endReading();
     return rows && { rows, index: this.#position.index, term: this.#position.term };
   }

@@ -9,6 +9,7 @@ import { FlushSchedule } from "./flush-schedule.ts";
 import { FlushThread } from "./flush-thread.ts";
 import { StateDatabase } from "./state-database.ts";
 import { type StateCalls, type StateWorkerOptions, unpackEntries } from "./state-protocol.ts";
+import { runTask } from "./state-task.ts";
 
 const options = workerData as StateWorkerOptions;
 let thread: FlushThread | undefined;
@@ -38,12 +39,12 @@ serveCalls<StateCalls>(
       apply: (packed, wantOutcomes, skip) => {
         const startMs = performance.now();
         const entries = unpackEntries(packed);
-        const applied = state.apply(entries, wantOutcomes, skip);
+        const applied = runTask(options.load, "apply", () => state.apply(entries, wantOutcomes, skip));
         const outcomes = withEntries(entries, () => applied.outcomes.map(packOutcomes));
         flushes.applied(performance.now() - startMs);
         return { ...applied, outcomes, isFlushBehind: options.load?.isFlushBehind[0] === 1 };
       },
-      query: (queries) => state.query(queries),
+      query: (queries) => runTask(options.load, "queries", () => state.query(queries)),
       totals: () => state.totals(),
       digests: () => state.digests(),
       flush: () => flushes.flush(),
@@ -51,7 +52,10 @@ serveCalls<StateCalls>(
       checkpoint: () => new Promise((resolve) => writer.send({ kind: "checkpoint" }, resolve)),
       space: () => state.space(),
       emptyWal: () => new Promise((resolve) => writer.send({ kind: "emptyWal" }, resolve)),
-      restore: (file, manifest) => ({ ...state.restore(file, manifest), outcomes: [] }),
+      restore: (file, manifest) => ({
+        ...runTask(options.load, "restore", () => state.restore(file, manifest)),
+        outcomes: [],
+      }),
       close: () => {
         state.close();
         flushes.stop();

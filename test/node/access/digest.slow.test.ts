@@ -26,7 +26,7 @@ async function start(access: "open" | "required"): Promise<Bench> {
   for (const [name, may] of Object.entries(TOKENS))
     await set(`token:${name}`, { hash: hashOfToken(name), may });
   await service.write({ operation: { kind: "add", key: "b:revenue", by: 4_711n } });
-  service.telemetry.applied({ digests: [EARLIER] } as Pick<PackedApplied, "digests"> as PackedApplied, 1);
+  service.telemetry.applied({ digests: [EARLIER], background: {} } as unknown as PackedApplied, 1);
   return bench;
 }
 
