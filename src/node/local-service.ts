@@ -57,7 +57,7 @@ import type {
   WriteResult,
   WritesResult,
 } from "./service/index.ts";
-import { ClusterWatch, createWriters } from "./service/index.ts";
+import { ClusterWatch, createWriters, readList } from "./service/index.ts";
 import { type NodeView, Telemetry, type TelemetryParts } from "./telemetry.ts";
 
 /** What is known about a node that is still joining or bootstrapping. */
@@ -192,7 +192,9 @@ export class LocalService implements NodeService, NodeView {
       if (this.#starting?.state === "forming") return this.read(query, "linearizable", minIndex);
       return Promise.resolve(CATCHING_UP);
     }
-    return this.#request((id) => ({ kind: "read", id, query, consistency, minIndex, accessVersion }));
+    const read = (sent: Query): Promise<ReadResult> =>
+      this.#request((id) => ({ kind: "read", id, query: sent, consistency, minIndex, accessVersion }));
+    return query.kind === "list" ? readList(query, read) : read(query);
   }
 
   changeMembership(request: MembershipRequest, options?: LeaderOptions): Promise<MembershipResult> {

@@ -34,8 +34,9 @@ interface Pattern {
   readonly type?: string | undefined;
 }
 
+const LAST_CHARACTER = "\u{10ffff}";
 /** Sorts after every name with the reserved prefix, and before all later names. */
-const RESERVED_END = DATABASE_PREFIX + "\u{10ffff}".repeat(KEY_BYTES_MAX / 4);
+const RESERVED_END = DATABASE_PREFIX + LAST_CHARACTER.repeat(KEY_BYTES_MAX / 4);
 
 export class Keyspace {
   readonly databases: Databases;
@@ -63,8 +64,8 @@ export class Keyspace {
         const read: Reader["read"] = (query) => runner.read(query);
         if (database > 0) return integer(await countKeys(read, databasePrefix(database)));
         // The result of this read is not used. After a linearizable read, this node has applied every acknowledged
-        // write, so the number of counters in its status is current.
-        await readPage(runner, parsePattern("*", database), undefined, 1);
+        // write, so the number of counters in its status is current. The read starts at the end, to skip no expired keys.
+        await readPage(runner, parsePattern("*", database), LAST_CHARACTER, 1);
         const status = await this.#service.status();
         const counters = status.counters + (status.smallValues ?? 0);
         return integer(

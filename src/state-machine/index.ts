@@ -29,6 +29,7 @@ export { applyPayload } from "./apply/apply.ts";
 export { type Background, type BackgroundKind, findBackground } from "./apply/background.ts";
 export { isExpiredPeriod } from "./apply/results.ts";
 export { ScratchView } from "./apply/scratch.ts";
+export type { TimerPosition } from "./billing/expired-periods.ts";
 export { changeTime, readPast } from "./billing/past.ts";
 export type { ListedPeriod, PeriodAmounts } from "./billing/queries.ts";
 export type { InferredPeriod, PeriodProposal, ResolvedAnchor } from "./billing/types.ts";
@@ -217,6 +218,7 @@ export {
   type Totals,
   type ValueType,
 } from "./types.ts";
+export { isVisible } from "./working-set/counter-cursor.ts";
 export { SETTINGS } from "./working-set/setting-rows.ts";
 export type {
   Columns,

@@ -99,7 +99,7 @@ function expectAgreement(
   );
   const counters = table
     .list("", undefined, 1_000)
-    .map(({ key, value, expiresAt }) => [key, [value, expiresAt]] as const);
+    ?.map(({ key, value, expiresAt }) => [key, [value, expiresAt]] as const);
   expect(new Map(counters)).toEqual(
     new Map([...model.counters].map(([key, { value, expiry }]) => [key, [value, expiry]])),
   );

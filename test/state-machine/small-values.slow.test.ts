@@ -92,8 +92,8 @@ it("stores, lists and reports keys of all types as the model does", () => {
       }
       const keys = [...model.counters.keys()].sort();
       const counters = keys.filter((key) => model.counters.get(key)?.small === undefined);
-      expect(node.state.list("", undefined, 9).map(({ key }) => key)).toEqual(counters);
-      expect(node.state.list("", undefined, 9, true).map(({ key }) => key)).toEqual(keys);
+      expect(node.state.list("", undefined, 9)?.map(({ key }) => key)).toEqual(counters);
+      expect(node.state.list("", undefined, 9, true)?.map(({ key }) => key)).toEqual(keys);
       expect(node.state.totals().smallValues ?? 0).toBe(keys.length - counters.length);
       if (prng.chance(0.3)) {
         const page = node.state.changes(after, 9);

@@ -57,7 +57,7 @@ afterEach(() => removeDirectory(directory));
 function readEverything(program: Program, table: WorkingSet, { items, format = 4 }: Payload): unknown[] {
   const pages = table
     .list("", undefined, 1_000)
-    .map(({ key }) => [
+    ?.map(({ key }) => [
       program.readStatement(table, { kind: "statement", key, isNewestFirst: true, limit: 3 }),
       program.readFewHolds(table, { key, after: undefined, limit: 2 }),
     ]);

@@ -52,7 +52,7 @@ describe("the queries of the working set", () => {
     expiryRows.hold("k", "id");
     expiryRows.holds("k", 1);
     expiryRows.first();
-    expiryRows.holdsAfter("k", "id", 1);
+    expiryRows.holdsAfter("k", "id", 1, 1_000);
     Array.from(expiryRows.allHolds());
     idRows.has("k", "id");
     idRows.deleteLowest("k", 1, () => undefined);
@@ -179,6 +179,11 @@ describe("paging through a list with 100,000 unflushed new counters", () => {
     const keys: string[] = [];
     for (let isFull = true; isFull; ) {
       const page = table.list("", keys.at(-1), PAGE_ROWS);
+      if (page === undefined) {
+        // The scan that takes over waits for a flush.
+        state.flush();
+        continue;
+      }
       keys.push(...page.map(({ key }) => key));
       isFull = page.length === PAGE_ROWS;
     }

@@ -301,10 +301,9 @@ export class ReadQueue {
   }
 }
 
-/** False for the scans that read only a few counters (see `boundedRows` in the store). */
+/** False for the scans that always read only a few counters (see `boundedRows` in the store). */
 function mayBeLong(query: Query): boolean {
-  if (query.kind === "select") return query.globs.length > 0;
-  return query.kind !== "scan" || query.limitsExamined !== true;
+  return query.kind !== "select" || query.globs.length > 0;
 }
 
 function needsNodeTime({ query, time }: WaitingRead): boolean {

@@ -16,6 +16,7 @@ export { type CheckResult, type LimitCheck, Limiter } from "./limiter/limiter.ts
 export { anchorTime, resolveAnchor } from "./limiter/schedule.ts";
 export { describeSubject, escapeSubject, isShortened, unescapeSubject } from "./limiter/subjects.ts";
 export { type UsageRow, type UsageSelection, usagePage } from "./limiter/usage-report.ts";
+export { readList } from "./list-reads.ts";
 export { afterCallback } from "./microtask.ts";
 export { leadsCheck, type ProbeResult, probeAnswer } from "./probes.ts";
 export {

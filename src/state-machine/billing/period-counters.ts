@@ -50,5 +50,6 @@ export function listPeriodCounters(workingSet: WorkingSet, query: PeriodCounters
     }
   }
   const hasMore = examined > limit || cursor.last !== undefined;
-  return { kind, rows: rows.map((row) => workingSet.withHeld(row)), next: hasMore ? position : undefined };
+  const next = cursor.stoppedAt ?? (hasMore ? position : undefined);
+  return { kind, rows: rows.map((row) => workingSet.withHeld(row)), next };
 }

@@ -4,13 +4,14 @@ import { NEWEST_FORMATS } from "../../base/index.ts";
 import { readBalance } from "../credits/read-balance.ts";
 import type { Grouping } from "../event-log/subtotals.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasExpiredStates, liveState } from "../limiter/states.ts";
+import { liveState } from "../limiter/states.ts";
 import type { Policy } from "../limiter/types.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { AsEntry } from "../types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
+import { type ExpiryResult, type ExpirySearch, findExpiredPeriod } from "./expired-periods.ts";
 import { LimitHistory, type PlanPhase } from "./limit-history.ts";
-import { mayHaveExpired, readPast } from "./past.ts";
+import { readPast } from "./past.ts";
 import { PERIODS } from "./period-rows.ts";
 import type { PeriodBounds } from "./types.ts";
 
@@ -21,14 +22,12 @@ export type PeriodQuery =
       readonly counters: readonly { readonly subject: string; readonly name: string }[];
       readonly needsNext: boolean;
     }
-  | {
+  | ({
       readonly kind: "periodLimits";
       readonly policy: Policy;
       readonly periods: readonly UsedPeriod[];
       readonly groupBy?: Grouping | undefined;
-      /** The first and the last `nominalUntil` that the report selects. */
-      readonly ends: readonly [number, number];
-    };
+    } & ExpirySearch);
 
 interface UsedPeriod extends Pick<PeriodBounds, "from" | "until"> {
   readonly subject: string;
@@ -60,11 +59,10 @@ export interface ListedPeriod extends PeriodBounds {
 
 export type PeriodAnswer =
   | { readonly kind: "storedPeriods"; readonly periods: readonly (ListedPeriod | undefined)[] }
-  | {
+  | ({
       readonly kind: "periodLimits";
       readonly amounts: readonly PeriodAmounts[];
-      readonly mayHaveExpired: boolean;
-    };
+    } & ExpiryResult);
 
 type Query<Kind> = AsEntry & Extract<PeriodQuery, { readonly kind: Kind }>;
 type Answer<Kind> = Extract<PeriodAnswer, { readonly kind: Kind }>;
@@ -94,7 +92,7 @@ export function readPeriodAmounts(
   time: number,
 ): Answer<"periodLimits"> {
   const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
-  const [policy, totals] = [findLatest(workingSet, query.policy), workingSet.totals()];
+  const policy = findLatest(workingSet, query.policy);
   const view = {
     format: query.format ?? NEWEST_FORMATS.payload,
     time,
@@ -126,14 +124,5 @@ export function readPeriodAmounts(
       subtotals: query.groupBy && workingSet.eventLog.subtotals(key, query.groupBy),
     };
   });
-  const { firstExpired, lastExpired, legacyUntil } = readPast(policy);
-  const [first, last] = query.ends;
-  const hasExpired = lastExpired > 0 && Math.max(first, firstExpired) <= Math.min(last, lastExpired);
-  // The policy learns of an expiry from the period's timer, which may be waiting, and which older counters lack.
-  const unknownUntil = hasExpiredStates({ workingSet, totals }) ? totals.time : legacyUntil;
-  return {
-    kind: query.kind,
-    amounts,
-    mayHaveExpired: hasExpired || mayHaveExpired(policy, query.ends, totals.time, unknownUntil),
-  };
+  return { kind: query.kind, amounts, ...findExpiredPeriod(workingSet, policy, query) };
 }

@@ -164,11 +164,16 @@ export class ExpiryRows {
       .sort((a, b) => compareKeys(expiryMember(a), expiryMember(b)));
   }
 
-  /** The first `limit` holds of a set whose IDs sort after `after`. Each call passes all unflushed changes of the set. */
-  holdsAfter(set: string, after: string | undefined, limit: number): readonly ExpiryRow[] {
-    const changed = new Set(
-      [this.#dirtyHolds, this.#flushingHolds].flatMap((sets) => [...(sets.get(set) ?? [])]),
-    );
+  /** The first `limit` holds of a set whose IDs sort after `after`. Undefined if more than `changesMax` have unflushed changes. */
+  holdsAfter(
+    set: string,
+    after: string | undefined,
+    limit: number,
+    changesMax: number,
+  ): readonly ExpiryRow[] | undefined {
+    const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
+    if (dirty.size + flushing.size > changesMax) return undefined;
+    const changed = new Set([...dirty, ...flushing]);
     const start = after ?? GENERATION;
     const found = [...changed].flatMap((id) =>
       compareKeys(id, start) > 0 ? (this.hold(set, id) ?? []) : [],

@@ -172,10 +172,12 @@ export function readMany(workingSet: WorkingSet, query: Query<"getMany">): Answe
   };
 }
 
-export function listCounters(workingSet: WorkingSet, query: Query<"list">): Answer<"list"> {
+/** After `tooMuch`, the node repeats the query as a scan. */
+export function listCounters(workingSet: WorkingSet, query: Query<"list">): Answer<"list" | "tooMuch"> {
   const { prefix, after, limit } = query;
   assert(Number.isSafeInteger(limit) && limit > 0, "state: a list asks for at least one row");
   const rows = workingSet.list(prefix, after, limit + 1, query.withSmall);
+  if (rows === undefined) return { kind: "tooMuch", detail: "The list must skip too many rows." };
   return { kind: "list", rows: rows.slice(0, limit), more: rows.length > limit };
 }
 
@@ -203,9 +205,11 @@ export function readFewHolds(workingSet: WorkingSet, request: HoldsRequest): Hol
     const holds = row === undefined ? [] : expiryRows.holds(set, FEW_HOLDS);
     return holds && pageOfHolds(request, { row, holds, time });
   }
-  const holds = expiryRows.holdsAfter(set, request.after, request.limit + 1);
   const { count, amount: held } = sumRows.sum("holds", key);
-  return { ...pageOfHolds(request, { row, holds, time }), held, count };
+  if (request.limit === 0 && request.after === undefined)
+    return { row, held, count, holds: [], more: count > 0 };
+  const holds = expiryRows.holdsAfter(set, request.after, request.limit + 1, FEW_HOLDS);
+  return holds && { ...pageOfHolds(request, { row, holds, time }), held, count };
 }
 
 /**

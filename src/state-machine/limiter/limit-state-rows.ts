@@ -142,6 +142,15 @@ export class LimitStateRows {
     return this.#rows.first();
   }
 
+  unflushedUpTo(time: number): readonly LimitState[] {
+    return this.#rows.unflushedUpTo(time);
+  }
+
+  /** The rows on the disk that follow a position in the order of {@link upTo}. They may have changed since. */
+  storedAfter({ at, key }: Pick<LimitState, "at" | "key">, limit: number): readonly LimitState[] {
+    return this.#stored.range(BY_TIME, [at, key], limit);
+  }
+
   beginFlush(): StateChanges {
     const changes = this.#rows.beginFlush();
     const kept = changes.filter(({ isDeleted }) => !isDeleted).map(({ row }) => row);

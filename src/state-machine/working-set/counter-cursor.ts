@@ -14,12 +14,18 @@ export interface CounterRange {
   readonly withSmall?: boolean;
 }
 
+/** A cursor passes at most this many stored rows that it does not list, because writes wait while it reads. */
+const SKIPPED_ROWS_MAX = 1_500;
+
 export class CounterCursor {
   /**
    * Set if new counters alone reach the limit. The cursor then ends at this key, because each page would otherwise read the same
    * stored rows whose deletion is unflushed.
    */
   readonly last: string | undefined;
+  /** Set once the cursor has skipped too many rows. It has then yielded only the counters up to this key. */
+  stoppedAt: string | undefined;
+  #skipped = 0;
   readonly #rows: CounterRows;
   readonly #stored: StoredRows;
   readonly #range: CounterRange;
@@ -38,15 +44,19 @@ export class CounterCursor {
 
   /** The rows lack `held`, because nothing else may be read from the disk until the iteration has ended. */
   *rowsAfter(after: string | undefined): Generator<CounterRow> {
-    const [created, { prefix, withSmall }] = [this.#created, this.#range];
+    const [created, { prefix }] = [this.#created, this.#range];
     let at = after === undefined ? 0 : created.findLastIndex(({ key }) => compareKeys(key, after) <= 0) + 1;
-    for (const stored of this.#stored.counters(prefix, after, withSmall)) {
+    for (const stored of this.#stored.counters(prefix, after)) {
       if (this.last !== undefined && compareKeys(stored.key, this.last) > 0) break;
       for (let row = created[at]; row && compareKeys(row.key, stored.key) <= 0; row = created[++at])
         if (row.key !== stored.key) yield row;
       const slot = this.#rows.find(stored.key);
       const row = slot < 0 ? stored : this.#rows.row(slot);
       if (this.#isListed(row)) yield row;
+      else if (++this.#skipped >= SKIPPED_ROWS_MAX) {
+        this.stoppedAt = stored.key;
+        return;
+      }
     }
     yield* created.slice(at);
   }

@@ -17,6 +17,14 @@ export class Heap<Node extends HeapNode> {
     return this.#nodes[0];
   }
 
+  /** The nodes that pass a test, in no order. If a node passes, all nodes before it must pass too. */
+  leading(passes: (node: Node) => boolean): Node[] {
+    const found = this.#nodes.slice(0, 1).filter(passes);
+    for (const { position } of found)
+      found.push(...this.#nodes.slice(2 * position + 1, 2 * position + 3).filter(passes));
+    return found;
+  }
+
   add(node: Node): void {
     this.#siftUp(node, this.#nodes.length);
   }

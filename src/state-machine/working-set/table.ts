@@ -126,11 +126,10 @@ export interface StoredRows {
   /** A counter joined with its expiry, even if that has passed. */
   counter(key: string): CounterRow | undefined;
   /**
-   * The counters whose key starts with `prefix` and sorts after `after`, by key. Counters that had expired when the last
-   * completed flush began may be left out, and so may small values unless `withSmall` is set. No other method may be
-   * called until the iteration has finished.
+   * The counters whose key starts with `prefix` and sorts after `after`, by key, including expired counters and small
+   * values. No other method may be called until the iteration has finished.
    */
-  counters(prefix: string, after: string | undefined, withSmall?: boolean): Iterable<CounterRow>;
+  counters(prefix: string, after: string | undefined): Iterable<CounterRow>;
 }
 
 /** Decodes an integer column. A row's hash ignores fractions, so it would not reveal that damage has added one. */

@@ -65,6 +65,13 @@ export class TimedRows<Key, Row> {
     return this.#dirty.byKey.get(key) ?? this.#flushing.byKey.get(key);
   }
 
+  /** The rows up to `time` that the disk may lack, in no order. */
+  unflushedUpTo(time: number): Row[] {
+    return [this.#dirty, this.#flushing]
+      .flatMap(({ heap }) => heap.leading((node) => node.time <= time))
+      .map(({ row }) => row);
+  }
+
   put(row: Row): void {
     this.#dirty.heap.add(this.#change(row, false));
   }

@@ -199,12 +199,18 @@ export class WorkingSet {
    * Returns the counters whose key starts with `prefix` and sorts after `after`, as clients see them, by key.
    * @param limit - the maximum number of rows; at least 1.
    * @param withSmall - whether to include the keys of small values.
+   * @returns undefined if too many expired counters or other hidden rows are in the way. Only a scan may skip them.
    */
-  list(prefix: string, after: string | undefined, limit: number, withSmall = false): readonly CounterRow[] {
+  list(
+    prefix: string,
+    after: string | undefined,
+    limit: number,
+    withSmall = false,
+  ): readonly CounterRow[] | undefined {
     const found: CounterRow[] = [];
-    for (const row of this.openCursor({ prefix, after, limit, withSmall }).rowsAfter(after))
-      if (found.push(row) === limit) break;
-    return found.map((row) => this.withHeld(row));
+    const cursor = this.openCursor({ prefix, after, limit, withSmall });
+    for (const row of cursor.rowsAfter(after)) if (found.push(row) === limit) break;
+    return cursor.stoppedAt === undefined ? found.map((row) => this.withHeld(row)) : undefined;
   }
 
   openCursor(range: CounterRange): CounterCursor {

@@ -32,7 +32,7 @@ export function* packedCounters(
   prefix: string,
   after: string | undefined,
 ): Generator<CounterRow> {
-  // An entry removes the counters that have expired, unless there are thousands.
+  // Expired counters are stored only during a backlog.
   if (totals.ends > 0 && database.prepare(HAS_EXPIRED).get(totals.time) !== undefined)
     return yield* counters.rows(prefix, after, totals);
   const select = database.prepare<unknown[], PackedPage>(PACKED).raw();

@@ -7,7 +7,7 @@ import type { QueryAnswers, ScanQuery } from "../types.ts";
 import { serveCalls } from "../worker.ts";
 import { withHeldAmounts } from "./held-amounts.ts";
 import { packedCounters } from "./packed-counters.ts";
-import { boundedSource, type RowSource, runScan } from "./scan.ts";
+import { boundedSource, type RowSource, runScan, stopIfDue } from "./scan.ts";
 import { isCancelled, realEnvironment, type ScanLimit, watchLimits } from "./scan-limits.ts";
 import { RowReader } from "./sqlite-rows.ts";
 import { openToRead, readMeta } from "./sqlite-schema.ts";
@@ -34,18 +34,12 @@ export interface ScanCalls {
 const options = workerData as ScanWorkerOptions;
 const stop = new Int32Array(options.stop);
 
-interface Opened {
-  readonly database: Database;
-  readonly counters: VisibleCounters;
-}
+let opened: Database | undefined;
 
-let opened: Opened | undefined;
-
-function open(): Opened {
+function open(): Database {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
-  // RowReader checks every row against its hash, so that a damaged row cannot end up in a scan's result.
-  return { database, counters: new VisibleCounters(database, new RowReader(database.name)) };
+  return database;
 }
 
 function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): QueryAnswers {
@@ -57,14 +51,17 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
     return { answers: [runScan(query, boundedSource(rows), whyStop)], index, term };
   }
   opened ??= open();
-  const { database, counters } = opened;
+  const database = opened;
+  // RowReader checks every row against its hash, so that a damaged row cannot end up in a scan's result.
+  const counters = new VisibleCounters(database, new RowReader(database.name), () => stopIfDue(whyStop));
   // Use one transaction, so that the position and the rows come from the same state.
   return database
     .transaction((): QueryAnswers => {
       const { position, totals } = readMeta(database, options.clusterId);
       const stored: RowSource = {
         row: (key) => counters.row(key, totals),
-        rows: (prefix, after) => counters.rows(prefix, after, totals),
+        rows: (prefix, after) =>
+          counters.rows(prefix, after, totals, query.kind === "scan" && query.withSmall),
         manyRows: (prefix, after) => packedCounters({ database, counters, totals }, prefix, after),
         smallKeys: (prefix) => counters.smallKeys(prefix, totals),
         subjectKeys: () => subjectKeys(database),
@@ -84,7 +81,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
 }
 
 function release(): void {
-  opened?.database.close();
+  opened?.close();
   opened = undefined;
 }
 

@@ -87,12 +87,17 @@ export function runScan(
   }
 }
 
+/** Ends the surrounding {@link runScan} if there is a reason. */
+export function stopIfDue(whyStop: () => string | undefined): void {
+  const reason = whyStop();
+  if (reason !== undefined) throw new ScanStopped(reason);
+}
+
 function stoppable(source: RowSource, whyStop: () => string | undefined): Source {
   let read = 0;
   function* limited<Row>(rows: Iterable<Row>): Iterable<Row> {
     for (const row of rows) {
-      const reason = ++read % ROWS_PER_CHECK === 0 ? whyStop() : undefined;
-      if (reason !== undefined) throw new ScanStopped(reason);
+      if (++read % ROWS_PER_CHECK === 0) stopIfDue(whyStop);
       yield row;
     }
   }

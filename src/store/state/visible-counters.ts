@@ -11,6 +11,7 @@ import {
   type ExpiryRow,
   GENERATION,
   idSetName,
+  isVisible,
   type Totals,
 } from "../../state-machine/index.ts";
 import { lowerBound, upperBound } from "./scan.ts";
@@ -22,11 +23,11 @@ interface Statements {
   readonly range: RowQuery;
 }
 
-const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c WHERE";
-/** Selects the unexpired counters, with their expiry times. The first SQL parameter is the cluster's current time. */
+const PLAIN = "SELECT c.key, c.value, c.revision, c.hash FROM counters c";
 const WITH_EXPIRY =
-  "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = '' " +
-  "WHERE (e.at IS NULL OR e.at > ?) AND";
+  "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c LEFT JOIN ends e ON e.key = c.key AND e.member = ''";
+/** SQLite skips hidden rows much faster than JavaScript, but cannot be interrupted. It therefore returns a sample of them. */
+const IS_SAMPLE = "c.hash % 128 = 0";
 
 /** Leaves out small values unless the parameter is 1. Without small values, no row is filtered, so that damage is noticed. */
 export const IS_KEPT = "(? OR revision > 0)";
@@ -36,6 +37,7 @@ export const AFTER_ALL_KEYS: Buffer = Buffer.of(0xff);
 export class VisibleCounters {
   readonly #database: Database;
   readonly #reader: RowReader;
+  readonly #onSkip: (() => void) | undefined;
   #plain: Statements | undefined;
   /**
    * The statements that join the expiry table `ends`. They are prepared lazily, because that table does not exist until
@@ -43,27 +45,43 @@ export class VisibleCounters {
    */
   #withExpiry: Statements | undefined;
 
-  constructor(database: Database, reader: RowReader) {
+  /** @param onSkip - called regularly while hidden rows are skipped. It may throw to end the read. */
+  constructor(database: Database, reader: RowReader, onSkip?: () => void) {
     this.#database = database;
     this.#reader = reader;
+    this.#onSkip = onSkip;
   }
 
   row(key: string, totals: Totals): CounterRow | undefined {
-    const { statements, time } = this.#for(totals);
-    const columns = statements.one.get(...time, key);
+    const columns = this.#for(totals).one.get(key);
     const row = columns && this.#reader.counter(columns);
-    return row?.type === undefined ? row : undefined;
+    return isVisible(row, totals.time) && row.type === undefined ? row : undefined;
   }
 
   /** Lazily yields the counters whose key starts with `prefix` and sorts after `after`. */
   *rows(prefix: string, after: string | undefined, totals: Totals, withSmall = false): Generator<CounterRow> {
-    const { statements, time } = this.#for(totals);
+    for (const row of this.#range(prefix, after, totals, withSmall)) {
+      if (isVisible(row, totals.time) && (withSmall || row.type === undefined)) yield row;
+      else this.#onSkip?.();
+    }
+  }
+
+  /** Like {@link rows}, but skips nothing, so that the caller can limit its work. */
+  withHidden(prefix: string, after: string | undefined, totals: Totals): Iterable<CounterRow> {
+    return this.#range(prefix, after, { ...totals, time: -1 }, true);
+  }
+
+  *#range(
+    prefix: string,
+    after: string | undefined,
+    totals: Totals,
+    withSmall: boolean,
+  ): Generator<CounterRow> {
+    const filter = [Number(withSmall || !totals.smallValues), ...(totals.ends === 0 ? [] : [totals.time])];
     const [from, before] = [lowerBound(prefix, after), upperBound(prefix)];
-    const keepsAll = Number(withSmall || !totals.smallValues);
+    const { all, range } = this.#for(totals);
     const found =
-      before === undefined
-        ? statements.all.iterate(...time, keepsAll, from)
-        : statements.range.iterate(...time, keepsAll, from, before);
+      before === undefined ? all.iterate(...filter, from) : range.iterate(...filter, from, before);
     for (const columns of found) yield this.#reader.counter(columns);
   }
 
@@ -82,10 +100,13 @@ export class VisibleCounters {
   *smallKeys(prefix: string, { smallValues, time }: Totals): Generator<string> {
     if (!smallValues) return;
     const select =
-      "SELECT key FROM small_values s WHERE key >= ? AND key < CAST(? AS TEXT) AND " +
-      "NOT EXISTS (SELECT 1 FROM ends e WHERE e.key = s.key AND e.member = '' AND e.at <= ?)";
-    const keys = this.#database.prepare<unknown[], string>(select).pluck();
-    yield* keys.iterate(prefix, upperBound(prefix) ?? AFTER_ALL_KEYS, time);
+      "SELECT iif(EXISTS (SELECT 1 FROM ends e WHERE e.key = s.key AND e.member = '' AND e.at <= ?), NULL, key) " +
+      "FROM small_values s WHERE key >= ? AND key < CAST(? AS TEXT)";
+    const keys = this.#database.prepare<unknown[], string | null>(select).pluck();
+    for (const key of keys.iterate(time, prefix, upperBound(prefix) ?? AFTER_ALL_KEYS)) {
+      if (key === null) this.#onSkip?.();
+      else yield key;
+    }
   }
 
   /** The number of counters and small values with a prefix, which must not be empty. */
@@ -102,22 +123,22 @@ export class VisibleCounters {
     return count("counters WHERE") - (ends === 0 ? 0 : count("ends WHERE member = '' AND at <= ? AND", time));
   }
 
-  #for({ ends, time }: Totals): { readonly statements: Statements; readonly time: readonly number[] } {
+  #for({ ends }: Totals): Statements {
     if (ends === 0) {
-      this.#plain ??= this.#prepare(PLAIN);
-      return { statements: this.#plain, time: [] };
+      this.#plain ??= this.#prepare(PLAIN, IS_KEPT);
+      return this.#plain;
     }
-    this.#withExpiry ??= this.#prepare(WITH_EXPIRY);
-    return { statements: this.#withExpiry, time: [time] };
+    this.#withExpiry ??= this.#prepare(WITH_EXPIRY, `${IS_KEPT} AND (e.at IS NULL OR e.at > ?)`);
+    return this.#withExpiry;
   }
 
-  #prepare(select: string): Statements {
+  #prepare(select: string, filter: string): Statements {
     const read = (where: string): RowQuery =>
-      this.#database.prepare<unknown[], Columns>(`${select} ${where}`).raw().safeIntegers();
+      this.#database.prepare<unknown[], Columns>(`${select} WHERE ${where}`).raw().safeIntegers();
     return {
       one: read("c.key = ?"),
-      all: read(`${IS_KEPT} AND c.key >= ? ORDER BY c.key`),
-      range: read(`${IS_KEPT} AND c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key`),
+      all: read(`(${filter} OR ${IS_SAMPLE}) AND c.key >= ? ORDER BY c.key`),
+      range: read(`(${filter} OR ${IS_SAMPLE}) AND c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key`),
     };
   }
 }

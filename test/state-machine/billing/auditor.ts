@@ -123,8 +123,7 @@ export class Auditor {
     this.#holds.delete(event);
   }
 
-  /** @param isExact - false if expired rows may be waiting for their removal, which can cause a needless warning. */
-  runInvoiceJob(isExact: boolean): void {
+  runInvoiceJob(): void {
     const { closedTo, time } = this.#cluster;
     const { rows, leftOut, mayHaveExpired } = this.#cluster.runInvoiceJob();
     const open = this.#periods.filter(
@@ -143,7 +142,7 @@ export class Auditor {
       assert(period.isInvoiced || mayHaveExpired, "5: a missing period causes a warning");
       this.#saw(period.isInvoiced ? "invoice" : "warning");
     }
-    if (mayHaveExpired && isExact)
+    if (mayHaveExpired)
       assert(
         open.some((one) => one.hasExpired || one.wasWiped),
         "5: a warning has a cause",

@@ -1,8 +1,8 @@
-import { expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { DAY_MS } from "../../../src/node/service/time-zones.ts";
 import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
-import { LIMIT_STATES } from "../../../src/state-machine/limiter/limit-state-rows.ts";
-import { Account, OR_CURRENT } from "./account.ts";
+import { LIMIT_STATES, LimitStateRows } from "../../../src/state-machine/limiter/limit-state-rows.ts";
+import { Account, MONTHLY, OR_CURRENT, parseTime } from "./account.ts";
 
 it("reports a redelivery as expired after expires is raised", () => {
   const account = new Account({ keepMs: 30 * DAY_MS });
@@ -31,6 +31,48 @@ it("warns of an expiry that waits behind other expired rows", () => {
   account.on("02-05").record("b");
   account.invoice();
   expect(account.on("04-01").invoice()).toEqual(["warning"]);
+});
+
+describe.each(["flushed", "unflushed"])("behind a backlog of %s timers", (storage) => {
+  /** The 450 periods of January expire on 15 February, and that of "z", which ends on 20 January, too. */
+  function openBacklog(policy: string): Account {
+    const account = new Account({ keepMs: 14 * DAY_MS });
+    account.changePolicy({ name: policy, settings: { ...MONTHLY, keepMs: 14 * DAY_MS } });
+    for (let at = 0; at < 450; at++)
+      account.check({ kind: "limit", limits: [{ policy, subject: `s${at}`, cost: 1n }] });
+    account.on("01-10").record("a", undefined, { subject: "z" });
+    const newPeriod = parseTime("01-20");
+    account
+      .on("01-20")
+      .changeOverride("z", { patch: { anchor: new Date(newPeriod).toISOString() }, newPeriod });
+    account.on("02-05").record("b");
+    account.limits = { ...account.limits, expiredRemoved: 1 };
+    if (storage === "flushed") account.flush();
+    return account.on("04-01");
+  }
+
+  const isWarned = (account: Account, from: string, to: string): boolean =>
+    account.list({ kind: "closed", from: parseTime(from), to: parseTime(to) }).mayHaveExpired;
+
+  it.each(["o", "p", "q"])(
+    "warns only of periods that are missing, if the policy %s has the backlog",
+    (policy) => {
+      const account = openBacklog(policy);
+      expect(isWarned(account, "01-10", "01-22")).toBe(false);
+      expect(isWarned(account, "01-22", "01-25")).toBe(true);
+      expect(isWarned(account, "01-25", "02-10")).toBe(policy === "p");
+      expect(isWarned(account, "01-25", "03-10")).toBe(true);
+      expect(isWarned(account, "02-10", "03-01")).toBe(false);
+      expect(isWarned(account, "03-10", "04-01")).toBe(false);
+    },
+  );
+
+  it.each(["o", "q"])("jumps over the timers of the policy %s", (policy) => {
+    const [account, read] = [openBacklog(policy), vi.spyOn(LimitStateRows.prototype, "storedAfter")];
+    isWarned(account, "01-10", "01-22");
+    expect(read.mock.results.flatMap(({ value }) => value).length).toBeLessThan(210);
+    read.mockRestore();
+  });
 });
 
 it("never warns a job that comes in time", () => {

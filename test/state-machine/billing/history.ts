@@ -64,7 +64,7 @@ export function runHistory(seed: number, saw: (name: string) => void): void {
   const actions = [
     ...requests,
     [22, () => advanceTo(customers.drawLaterTime())],
-    [prng.pick([1, 8]), () => auditor.runInvoiceJob(!hasBacklog)],
+    [prng.pick([1, 8]), () => auditor.runInvoiceJob()],
     [2, () => auditor.checkReports(customers.drawTimestamp())],
   ] as const;
   // A second jump would remove the rows that the first has expired. clock.test.ts has that case.
@@ -79,7 +79,7 @@ export function runHistory(seed: number, saw: (name: string) => void): void {
     for (const usage of customers.sent) customers.deliver(usage);
     for (let step = 0; step < 4; step++) {
       advanceTo(cluster.time + periodMs / 2);
-      auditor.runInvoiceJob(!hasBacklog);
+      auditor.runInvoiceJob();
     }
   } catch (error) {
     throw customers.explain(error);

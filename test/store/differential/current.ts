@@ -127,7 +127,7 @@ export class Current implements Queries {
   }
 
   list(prefix: string, after: string | undefined, limit: number): readonly CounterRow[] {
-    return this.#read(this.#workingSet.list(prefix, after, limit));
+    return this.#read(defined(this.#workingSet.list(prefix, after, limit), "test: few rows are hidden"));
   }
 
   query<Answer>(run: (workingSet: WorkingSet) => Answer): Answer {

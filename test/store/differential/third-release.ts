@@ -73,7 +73,7 @@ export async function loadThirdRelease(folder: string): Promise<OpenRelease> {
       },
       totals: () => workingSet.totals(),
       get: (key) => workingSet.read(key),
-      list: (prefix, after, limit) => workingSet.list(prefix, after, limit),
+      list: (prefix, after, limit) => workingSet.list(prefix, after, limit) ?? [],
       settings: () => workingSet.settingRows.all(),
       changes: (after, limit) => workingSet.history.after(after, limit, workingSet.totals().revision),
       dump: () => dump(database),

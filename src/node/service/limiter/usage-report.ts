@@ -17,6 +17,7 @@ import {
   type PeriodUnit,
   type Policy,
   perOf,
+  type TimerPosition,
 } from "../../../state-machine/index.ts";
 import { periodAt } from "../calendar.ts";
 import { type Reads, readStep } from "../read-steps.ts";
@@ -79,6 +80,8 @@ export interface UsagePage {
 
 /** One read concerns at most this many counters, because writes wait while it runs. */
 const READ_COUNTERS_MAX = 100;
+/** Applies with `groupBy`, because a counter can have a hundred subtotals. */
+const READ_GROUPED_MAX = 10;
 /** One page takes at most this many scans. */
 const SCANS_MAX = 100;
 /** No local time differs from UTC by this much, even in an hour that is repeated. */
@@ -89,8 +92,12 @@ export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal
   if ("kind" in page) return page;
   const { policy, groupBy } = request;
   const rows: UsageRow[] = [];
+  let afterTimer: TimerPosition | undefined;
   for (;;) {
-    const scanned = page.rows.slice(rows.length, rows.length + READ_COUNTERS_MAX);
+    const scanned = page.rows.slice(
+      rows.length,
+      rows.length + (groupBy ? READ_GROUPED_MAX : READ_COUNTERS_MAX),
+    );
     const periods = scanned.map(({ subject, key, from, until, used, held }) => ({
       subject,
       key,
@@ -101,17 +108,20 @@ export function* usagePage(request: UsageRequest): Reads<UsagePage | NodeRefusal
     }));
     // This read follows the scans, so it knows of each counter that expired before they reached it.
     const read = yield* readStep(
-      { kind: "periodLimits", policy, periods, groupBy, ends: selectedEnds(request) },
+      { kind: "periodLimits", policy, periods, groupBy, ends: selectedEnds(request), afterTimer },
       "stale",
     );
     if (!("answer" in read)) return read;
-    const { amounts, mayHaveExpired } = read.answer;
+    const { amounts, mayHaveExpired, nextTimer } = read.answer;
     for (const [at, row] of scanned.entries()) {
       const own = defined(amounts[at], "usage: each period has its amounts");
       // A hold that outlasts the closing, as after `lateEvents` is lowered, cannot be settled through the policy.
       rows.push({ ...row, ...own, held: row.isClosed ? 0n : own.held });
     }
-    if (rows.length === page.rows.length) return { ...page, rows, mayHaveExpired };
+    if (rows.length < page.rows.length) continue;
+    // The search for an expiry concerns the whole report, so only the last page completes it.
+    afterTimer = page.next === undefined ? nextTimer : undefined;
+    if (afterTimer === undefined) return { ...page, rows, mayHaveExpired };
   }
 }
 
