@@ -22,6 +22,8 @@ const LAST_LINES = 4;
 export interface ClusterOptions {
   /** The initial number of nodes; 3 by default. */
   readonly size?: number;
+  /** Needed to open the data of an earlier run. By default, the ID is unique to this process. */
+  readonly clusterId?: string;
   /** Flags of `raftally serve` for every node. */
   readonly flags?: readonly string[];
   /** The network between the nodes; a direct one by default. Closed with the cluster. */
@@ -71,7 +73,7 @@ export class Cluster implements Target {
     this.#flags = options.flags ?? [];
     this.#network = options.network ?? new DirectNetwork();
     this.#launch = options.launch ?? (() => ({}));
-    this.#clusterId = `chaos-${process.pid}`;
+    this.#clusterId = options.clusterId ?? `chaos-${process.pid}`;
   }
 
   /** Starts a new cluster in a temporary directory on free ports, and waits until every node is ready. */
