@@ -21,7 +21,7 @@ it.each(["a new file", "the file of a release"])(
     const state = new StateDatabase(options);
     const hold = add("seats", 1n, { once: "order", expiry: { afterMs: 2_000, holds: true } });
     const items = [item(add("daily", 1n, { expiry: { afterMs: 1_000 } })), item(hold)];
-    const { totals } = state.apply([new LogMaker().commands(items)], false);
+    const { totals } = state.apply([new LogMaker(1).commands(items)], false);
     state.close();
     if (file !== "a new file") {
       new Sqlite(options.path).exec("DROP INDEX holds_by_time").close();
