@@ -83,8 +83,10 @@ const FLUSHING = 4;
 const USED = 8;
 /** The counter is known to have no `once` IDs. This only saves reads from the disk. */
 const LACKS_IDS = 16;
+/** The counter was created since the last flush began. */
+const CREATED = 32;
 /** The bits from here on hold an index into `TYPES`. */
-const TYPE_SHIFT = 5;
+const TYPE_SHIFT = 6;
 const TYPE_BITS = 3 << TYPE_SHIFT;
 /** A row with one of these flags must not be evicted, because the disk may have an older version. */
 const UNFLUSHED = DIRTY | FLUSHING;
@@ -105,14 +107,16 @@ export class CounterRows {
   #ints = new Int32Array(this.#floats.buffer);
   #dirty: number[] = [];
   #flushing: readonly number[] = [];
-  /** The slots of the counters that were created recently, and that the disk may not have yet. */
-  readonly #created = new Set<number>();
+  /** The slots that have the flag `CREATED`, and those that had it when the running flush began. */
+  #created: number[] = [];
+  #flushingCreated: readonly number[] = [];
   /** The number of counters that are not in memory. While it is 0, a new key needs no read from the disk. */
   #onlyStored: number;
   /** The slot at which eviction continues. */
   #hand = 0;
   #bytes = 0;
   #unflushedBytes = 0;
+  #dirtyBytes = 0;
 
   /** @param counters - the number of stored counters. */
   constructor(stored: StoredRows, counters: number, seed: number) {
@@ -135,7 +139,7 @@ export class CounterRows {
 
   /** The slots of the counters that a list of the stored counters may lack. Some may have been deleted again. */
   get created(): Iterable<number> {
-    return this.#created;
+    return this.#flushingCreated.filter((slot) => (this.#flags(slot) & CREATED) === 0).concat(this.#created);
   }
 
   /** Returns the slot of a key, or -1 if the counter is not in memory. */
@@ -226,8 +230,9 @@ export class CounterRows {
 
   /** Creates or changes a counter, and returns the row's new hash. */
   put(slot: number, value: bigint, revision: number, expiry: number | undefined): Hash52 {
-    if (!this.exists(slot)) this.#created.add(slot);
-    this.#setFlags(slot, this.#markDirty(slot) | EXISTS);
+    const isCreated = (this.#flags(slot) & (EXISTS | CREATED)) === 0;
+    if (isCreated) this.#created.push(slot);
+    this.#setFlags(slot, this.#markDirty(slot) | EXISTS | (isCreated ? CREATED : 0));
     return this.#fill(slot, value, revision, expiry);
   }
 
@@ -240,13 +245,16 @@ export class CounterRows {
     const slots = this.#dirty;
     this.#flushing = slots;
     this.#dirty = [];
+    this.#dirtyBytes = 0;
+    this.#flushingCreated = this.#created;
+    this.#created = [];
     const keys = slots.map((slot) => this.#keys[slot] as string);
     const values = new BigInt64Array(slots.length);
     const revisions = new Float64Array(slots.length);
     const hashes = new Float64Array(slots.length);
     for (let at = 0; at < slots.length; at++) {
       const slot = slots[at] as number;
-      this.#setFlags(slot, (this.#flags(slot) & ~DIRTY) | FLUSHING);
+      this.#setFlags(slot, (this.#flags(slot) & ~(DIRTY | CREATED)) | FLUSHING);
       if (!this.exists(slot)) continue;
       const type = this.#flags(slot) >> TYPE_SHIFT;
       values[at] = type === 0 ? this.value(slot) : BigInt(type);
@@ -257,13 +265,10 @@ export class CounterRows {
   }
 
   endFlush(): void {
-    for (const slot of this.#flushing) {
-      const flags = this.#flags(slot) & ~FLUSHING;
-      this.#setFlags(slot, flags);
-      if ((flags & DIRTY) === 0) this.#unflushedBytes -= this.#rowBytes(slot);
-    }
+    for (const slot of this.#flushing) this.#setFlags(slot, this.#flags(slot) & ~FLUSHING);
+    this.#unflushedBytes = this.#dirtyBytes;
     this.#flushing = [];
-    for (const slot of this.#created) if ((this.#flags(slot) & DIRTY) === 0) this.#created.delete(slot);
+    this.#flushingCreated = [];
   }
 
   /** Evicts clean rows with the clock algorithm, until at most `bytes` are in use or no clean row is left. */
@@ -323,8 +328,11 @@ export class CounterRows {
   /** Adds the row to the next flush. Returns the row's new flags, for the caller to store. */
   #markDirty(slot: number): number {
     const flags = this.#flags(slot);
-    if ((flags & DIRTY) === 0) this.#dirty.push(slot);
-    if ((flags & UNFLUSHED) === 0) this.#unflushedBytes += this.#rowBytes(slot);
+    if ((flags & DIRTY) !== 0) return flags;
+    this.#dirty.push(slot);
+    const bytes = this.#rowBytes(slot);
+    this.#dirtyBytes += bytes;
+    if ((flags & FLUSHING) === 0) this.#unflushedBytes += bytes;
     return flags | DIRTY;
   }
 

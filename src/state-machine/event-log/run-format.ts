@@ -106,15 +106,21 @@ export class OpenSegment {
   readonly #hashes: Float64Array;
   /** Open addressing. Each slot has an offset plus 1, or 0 if it is free. */
   readonly #slots: Int32Array;
+  /** The parts of the run grow with each event, because building them at once would hold up an entry for 50 ms. */
+  readonly #filter: DataView;
+  readonly #buckets: readonly number[][];
 
   constructor(start: number) {
     this.start = start;
-    this.#hashes = new Float64Array(segmentSize(start)).fill(-1);
+    this.#hashes = new Float64Array(segmentSize(start));
     this.#slots = new Int32Array(2 * segmentSize(start));
+    this.#filter = new DataView(new ArrayBuffer(2 * segmentSize(start)));
+    this.#buckets = Array.from({ length: countParts(start) - 1 }, (): number[] => []);
   }
 
   get bytes(): number {
-    return this.#hashes.byteLength + this.#slots.byteLength;
+    // The full buckets take as much memory as the hashes.
+    return 2 * this.#hashes.byteLength + this.#slots.byteLength + this.#filter.byteLength;
   }
 
   add(serial: number, hash: Hash52): void {
@@ -123,6 +129,9 @@ export class OpenSegment {
     while (this.#slots[slot] !== 0) slot = (slot + 1) & mask;
     this.#slots[slot] = serial - this.start + 1;
     this.#hashes[serial - this.start] = hash;
+    const probe = new Probe(hash);
+    probe.addTo(this.#filter);
+    this.#buckets[probe.part(this.start) - 1]?.push(probe.entry(serial - this.start));
   }
 
   findSerials(hash: Hash52): number[] {
@@ -136,15 +145,7 @@ export class OpenSegment {
   }
 
   toRun(): Uint8Array[] {
-    const filter = new DataView(new ArrayBuffer(2 * this.#hashes.length));
-    const buckets = Array.from({ length: countParts(this.start) - 1 }, (): number[] => []);
-    this.#hashes.forEach((hash, offset) => {
-      if (hash < 0) return;
-      const probe = new Probe(hash);
-      probe.addTo(filter);
-      buckets[probe.part(this.start) - 1]?.push(probe.entry(offset));
-    });
-    return [new Uint8Array(filter.buffer), ...buckets.map(encodeBucket)];
+    return [new Uint8Array(this.#filter.buffer), ...this.#buckets.map(encodeBucket)];
   }
 }
 

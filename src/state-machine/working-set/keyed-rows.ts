@@ -7,6 +7,7 @@
 import { defined } from "../../base/index.ts";
 import { ownerOf } from "../events/id-sets.ts";
 import { compareKeys } from "../keys.ts";
+import { IdOrder } from "./id-order.ts";
 import {
   type Columns,
   type ColumnValue,
@@ -91,8 +92,8 @@ interface SetChanges<Values> {
   readonly ids: Map<string, Values | false>;
   /** The set's earlier IDs up to and including this one are deleted. "" deletes nothing, because no ID is empty. */
   deletedUpTo: string;
-  /** The added IDs, highest first, without those that `deleteLowest` has passed. Sorted on demand. */
-  sorted: string[] | undefined;
+  /** The order of the added IDs. Undefined until the set is read in order. */
+  order: IdOrder | undefined;
 }
 
 class Changes<Values> {
@@ -105,7 +106,7 @@ class Changes<Values> {
   open(set: string): SetChanges<Values> {
     const known = this.sets.get(set);
     if (known !== undefined) return known;
-    const changes = { ids: new Map(), deletedUpTo: "", sorted: undefined };
+    const changes = { ids: new Map(), deletedUpTo: "", order: undefined };
     this.sets.set(set, changes);
     this.rows++;
     this.bytes += SET_BYTES + set.length;
@@ -122,6 +123,8 @@ export class KeyedRows<Values extends AnyValues> {
   readonly #stored: StoredRows;
   #dirty = new Changes<Values>();
   #flushing = new Changes<Values>();
+  /** For a set and an ID, a later ID up to which all stored rows have unflushed changes, and need not be read again. */
+  readonly #skipped = new Map<string, string>();
   /** False in a cluster that has never used this table, which saves a read from the disk for each deleted counter. */
   #mayHaveIds: boolean;
 
@@ -194,16 +197,19 @@ export class KeyedRows<Values extends AnyValues> {
     }
   }
 
-  /** The first `limit` rows of a set whose IDs sort after `after`. Each call passes all unflushed changes of the set. */
+  /** The first `limit` rows of a set whose IDs sort after `after`. */
   page(set: string, after: string, limit: number): readonly KeyedRow<Values>[] {
     if (!this.#mayHaveIds) return [];
-    const added = [this.#dirty, this.#flushing].flatMap(({ sets }) =>
-      [...(sets.get(set)?.ids.keys() ?? [])].flatMap((id) => {
-        const values = compareKeys(id, after) > 0 && this.#unflushed(set, id);
-        return values ? [{ set, id, values }] : [];
-      }),
-    );
-    return this.#withStored(added, set, after, limit);
+    const added: KeyedRow<Values>[] = [];
+    let start = after;
+    for (const changes of [this.#dirty.sets.get(set), this.#flushing.sets.get(set)]) {
+      if (changes === undefined) continue;
+      start = laterId(start, changes.deletedUpTo);
+      changes.order ??= new IdOrder(addedIds(changes));
+      for (const id of changes.order.page(after, limit, (one) => Boolean(this.#unflushed(set, one))))
+        added.push({ set, id, values: this.#unflushed(set, id) as Values });
+    }
+    return this.#withStored(added, set, start, limit);
   }
 
   /** Deletes up to `limit` IDs of a set, lowest first, and calls `onDelete` for each. Returns how many it deleted. */
@@ -211,7 +217,7 @@ export class KeyedRows<Values extends AnyValues> {
     let deleted = 0;
     while (this.#mayHaveIds && deleted < limit) {
       const wanted = Math.min(limit - deleted, PAGE_IDS);
-      const rows = this.#lowest(set, wanted);
+      const rows = this.page(set, "", wanted);
       const last = rows.at(-1)?.id;
       if (last === undefined) break;
       const changes = this.#dirty.open(set);
@@ -245,31 +251,21 @@ export class KeyedRows<Values extends AnyValues> {
   }
 
   endFlush(): void {
+    this.#skipped.clear();
     this.#flushing = new Changes<Values>();
   }
 
   #change(set: string, id: string, values: Values | false): void {
     const changes = this.#dirty.open(set);
     if (changes.ids.size > 0) this.#dirty.rows++;
+    if (changes.order !== undefined && values && !changes.ids.get(id)) changes.order.add(id);
     changes.ids.set(id, values);
-    changes.sorted = undefined;
     this.#dirty.bytes += ID_BYTES + id.length;
   }
 
   /** The latest unflushed change of a row; undefined if the disk is up to date for this ID. */
   #unflushed(set: string, id: string): Values | false | undefined {
     return findChange(this.#dirty.sets.get(set), id) ?? findChange(this.#flushing.sets.get(set), id);
-  }
-
-  #lowest(set: string, limit: number): readonly KeyedRow<Values>[] {
-    const added: KeyedRow<Values>[] = [];
-    let after = "";
-    for (const changes of [this.#dirty.sets.get(set), this.#flushing.sets.get(set)]) {
-      if (changes === undefined) continue;
-      if (compareKeys(changes.deletedUpTo, after) > 0) after = changes.deletedUpTo;
-      added.push(...this.#lowestAdded(set, changes, limit));
-    }
-    return this.#withStored(added, set, after, limit);
   }
 
   /** The lowest `limit` rows among `added` and the stored rows after the ID `start`. */
@@ -280,35 +276,33 @@ export class KeyedRows<Values extends AnyValues> {
     limit: number,
   ): KeyedRow<Values>[] {
     const found = new Map(added.map((row) => [row.id, row]));
-    let after = start;
-    for (let wanted = limit; wanted > 0; ) {
-      const page = this.#stored.range(this.#byId, [set, after], limit);
+    let [after, lastFound] = [start, start];
+    for (let [wanted, length] = [limit, limit]; wanted > 0; length = Math.min(2 * length, PAGE_IDS)) {
+      const page = this.#stored.range(this.#byId, [set, after], length);
       for (const { id, values } of page) {
         const latest = this.#unflushed(set, id);
         if (latest === false) continue;
         found.set(id, { set, id, values: latest ?? values });
+        lastFound = id;
         wanted--;
       }
-      if (page.length < limit) break;
-      after = page.at(-1)?.id ?? after;
+      if (page.length < length || wanted <= 0) break;
+      const from = JSON.stringify([set, lastFound]);
+      after = laterId(page.at(-1)?.id ?? after, this.#skipped.get(from) ?? "");
+      this.#skipped.set(from, after);
     }
     return [...found.values()].sort((a, b) => compareKeys(a.id, b.id)).slice(0, limit);
   }
+}
 
-  /** The lowest `limit` IDs that were added in `changes`, and have not been deleted since. */
-  #lowestAdded(set: string, changes: SetChanges<Values>, limit: number): readonly KeyedRow<Values>[] {
-    changes.sorted ??= [...changes.ids.keys()].sort((a, b) => compareKeys(b, a));
-    const { sorted } = changes;
-    const found: KeyedRow<Values>[] = [];
-    while (found.length < limit && sorted.length > 0) {
-      const id = sorted.pop() as string;
-      const values = this.#unflushed(set, id);
-      if (values) found.push({ set, id, values });
-    }
-    // Put back only the IDs that still exist, so that later calls do not pass the deleted ones again.
-    sorted.push(...found.map(({ id }) => id).reverse());
-    return found;
-  }
+function addedIds<Values>({ ids }: SetChanges<Values>): readonly string[] {
+  const added: string[] = [];
+  for (const [id, values] of ids) if (values) added.push(id);
+  return added;
+}
+
+function laterId(a: string, b: string): string {
+  return compareKeys(a, b) > 0 ? a : b;
 }
 
 function findChange<Values>(changes: SetChanges<Values> | undefined, id: string): Values | false | undefined {

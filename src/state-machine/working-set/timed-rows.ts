@@ -36,9 +36,13 @@ interface Changes<Key, Row> {
 interface Cursor<Row> {
   /** The rows that have been read and not skipped yet, latest first. */
   rows: TimedRow<Row>[];
-  lastRead: Row | undefined;
+  /** Each stored row up to this one is in `rows`, or has an unflushed change. */
+  lastRead: TimedRow<Row> | undefined;
   isAtEnd: boolean;
 }
+
+/** The cursor keeps at most this many rows when a flush ends. Later rows are read from the disk again. */
+const KEPT_ROWS_MAX = 16;
 
 export class TimedRows<Key, Row> {
   readonly #table: TimedTable<Key, Row>;
@@ -111,9 +115,23 @@ export class TimedRows<Key, Row> {
   }
 
   endFlush(): void {
-    // The flushed rows must now come from the disk, and the cursor may have passed them.
-    if (this.#flushing.byKey.size > 0) this.#cursor = { rows: [], lastRead: undefined, isAtEnd: false };
+    if (this.#flushing.byKey.size > 0) this.#moveFlushedToCursor();
     this.#flushing = this.#noChanges();
+  }
+
+  /** Gives the cursor the flushed rows that it has passed. A new cursor would read all unflushed deletions again. */
+  #moveFlushedToCursor(): void {
+    const { heap } = this.#flushing;
+    const { rows: before, lastRead, isAtEnd } = this.#cursor;
+    const rows = before.filter(({ row }) => this.unflushed(this.#table.key(row)) === undefined);
+    for (let moved = 0; moved <= KEPT_ROWS_MAX && heap.first !== undefined; moved++) {
+      if (!isAtEnd && (lastRead === undefined || this.#isBefore(lastRead, heap.first))) break;
+      rows.push(heap.first);
+      heap.remove(heap.first);
+    }
+    const kept = rows.sort((a, b) => (this.#isBefore(a, b) ? 1 : -1)).slice(-KEPT_ROWS_MAX);
+    if (kept.length < rows.length) this.#cursor = { rows: kept, lastRead: kept[0], isAtEnd: false };
+    else this.#cursor.rows = kept;
   }
 
   #change(row: Row, isDeleted: boolean): TimedRow<Row> {
@@ -145,7 +163,7 @@ export class TimedRows<Key, Row> {
     return a === undefined || (b !== undefined && this.#isBefore(b, a)) ? b : a;
   }
 
-  /** The first stored row without an unflushed change. The rows before it are skipped until the next flush ends. */
+  /** The first stored row without an unflushed change. */
   #firstStored(): TimedRow<Row> | undefined {
     const cursor = this.#cursor;
     for (;;) {
@@ -155,9 +173,9 @@ export class TimedRows<Key, Row> {
         cursor.rows.pop();
       } else if (cursor.isAtEnd) return undefined;
       else {
-        const page = this.#table.stored(cursor.lastRead);
+        const page = this.#table.stored(cursor.lastRead?.row);
         cursor.rows = page.map((row) => this.#node(row, false)).reverse();
-        cursor.lastRead = page.at(-1);
+        cursor.lastRead = cursor.rows[0];
         cursor.isAtEnd = page.length === 0;
       }
     }
