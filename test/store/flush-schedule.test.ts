@@ -27,6 +27,7 @@ class Fake {
   flushMs = 50;
   /** How often the apply thread was blocked. */
   blocks = 0;
+  pieces = 0;
   readonly #startMs = performance.now();
   #running: { readonly index: Index; readonly timer: NodeJS.Timeout } | undefined;
   readonly #idle: (() => void)[] = [];
@@ -54,7 +55,11 @@ class Fake {
     return new Promise((resolve) => (this.isBusy ? this.#idle.push(resolve) : resolve()));
   }
 
-  waitUntilIdle(): void {
+  sendPieces(count: number): void {
+    this.pieces += count;
+  }
+
+  waitForFlush(): void {
     if (this.isBusy) this.blocks++;
     this.#finish();
   }
@@ -151,6 +156,12 @@ describe("a flush that nobody waits for", () => {
     expect([fake.blocks, fake.flushed]).toEqual([1, 1]);
     await advance(0);
     expect(fake.beganMs).toEqual([0, 0]);
+  });
+
+  it("is sent in step with the applies, even if the event loop gets no turn", () => {
+    fake.apply(1, 0.1);
+    fake.apply(1, 20);
+    expect(fake.pieces).toBe(21);
   });
 
   it("is reported if it cannot begin", async () => {

@@ -195,6 +195,10 @@ class LateThread extends FlushThread {
     });
   }
 
+  override waitForFlush(): void {
+    this.waitUntilIdle();
+  }
+
   override waitUntilIdle(): void {
     for (const act of this.#asked.splice(0)) act();
   }

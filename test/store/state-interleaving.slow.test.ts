@@ -50,6 +50,10 @@ class SlowThread extends FlushThread {
     this.#asked.shift()?.done();
   }
 
+  override waitForFlush(): void {
+    this.waitUntilIdle();
+  }
+
   override waitUntilIdle(): void {
     while (this.isBusy) {
       this.write();

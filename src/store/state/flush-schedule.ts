@@ -34,10 +34,11 @@ type State = Pick<
   StateDatabase,
   "position" | "flushed" | "dirtyRows" | "needsFlush" | "isNearlyFull" | "beginFlush"
 >;
+type Thread = Pick<FlushThread, "isBusy" | "idle" | "waitForFlush" | "sendPieces">;
 
 export class FlushSchedule {
   readonly #state: State;
-  readonly #thread: Pick<FlushThread, "isBusy" | "idle" | "waitUntilIdle">;
+  readonly #thread: Thread;
   readonly #onFailure: (error: unknown) => void;
   readonly #isBehind: Int32Array | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -55,12 +56,7 @@ export class FlushSchedule {
    * @param onFailure - called if a flush cannot be started.
    * @param isBehind - see `StateLoad.isFlushBehind`.
    */
-  constructor(
-    state: State,
-    thread: Pick<FlushThread, "isBusy" | "idle" | "waitUntilIdle">,
-    onFailure: (error: unknown) => void,
-    isBehind?: Int32Array,
-  ) {
+  constructor(state: State, thread: Thread, onFailure: (error: unknown) => void, isBehind?: Int32Array) {
     this.#isBehind = isBehind;
     this.#state = state;
     this.#thread = thread;
@@ -74,7 +70,9 @@ export class FlushSchedule {
   applied(ms: number): void {
     this.#sinceMs ??= performance.now();
     this.#applyMs += ms;
-    if (this.#replayMs >= REPLAY_MS_MAX) this.#thread.waitUntilIdle();
+    // Continuous applies leave the event loop few turns in which to send a flush.
+    this.#thread.sendPieces(Math.ceil(ms));
+    if (this.#replayMs >= REPLAY_MS_MAX) this.#thread.waitForFlush();
     this.#reportLag();
     if (this.#isAwaitingThread) return;
     // Begin the flush in a microtask, so that the response to the apply is sent first.

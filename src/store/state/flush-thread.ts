@@ -1,8 +1,10 @@
 /** The apply thread's handle on the flush thread, which is started by the first request. */
 
+import { statSync } from "node:fs";
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import type { StateLoad } from "../types.ts";
 import { startThread } from "../worker.ts";
+import { type FlushPiece, splitFlush } from "./flush-pieces.ts";
 import type { StateFlush } from "./flusher.ts";
 import { runTask } from "./state-task.ts";
 
@@ -17,6 +19,8 @@ export type FlushRequest =
 
 /** The flush thread's reply to a request. Replies arrive in request order. */
 export interface FlushReply {
+  /** Marks the extra reply that a flush gets before its checkpoint. */
+  readonly isCommitted?: true;
   /** The fields that distinguish a storage error from an error that a log entry caused (see `blameEntry`). */
   readonly error?: Pick<NodeJS.ErrnoException, "name" | "message" | "code" | "syscall">;
 }
@@ -27,7 +31,7 @@ export interface FlushWorkerOptions {
   /** The memory of the working set, of which the page cache takes a share. */
   readonly cacheBytes?: number | undefined;
   readonly port: MessagePort;
-  /** A 32-bit counter of the requests that the flush thread has completed. */
+  /** A 32-bit counter of the flush thread's replies. */
   readonly answered: SharedArrayBuffer;
 }
 
@@ -45,8 +49,8 @@ interface FlushThreadOptions extends Pick<FlushWorkerOptions, "path" | "walBytes
  */
 const POLL_MS = 1_000;
 /**
- * {@link FlushThread.waitUntilIdle} fails after this many polls, which together take longer than any flush. Without
- * the limit, the apply thread would block forever if the flush thread died.
+ * {@link FlushThread.waitUntilIdle} fails after this many polls without a write to state.db or its WAL. Without the
+ * limit, the apply thread would block forever if the flush thread died.
  */
 const POLLS_MAX = 60;
 
@@ -58,6 +62,10 @@ export class FlushThread {
   /** The completion callbacks of the pending requests, in order. */
   readonly #waiting: (() => void)[] = [];
   readonly #idle: (() => void)[] = [];
+  readonly #unsent: (() => FlushRequest | FlushPiece)[] = [];
+  #sending: NodeJS.Immediate | undefined;
+  /** Called when the running flush is committed. */
+  #onCommitted: (() => void) | undefined;
 
   constructor(options: FlushThreadOptions) {
     this.#options = options;
@@ -67,11 +75,30 @@ export class FlushThread {
     return this.#waiting.length > 0;
   }
 
-  /** @param done - called in this thread when the reply arrives, possibly from within {@link waitUntilIdle}. */
+  /**
+   * @param done - called in this thread when the reply arrives, possibly from within {@link waitUntilIdle}. For a flush,
+   * that is before its checkpoint.
+   */
   send(request: FlushRequest, done: () => void = () => undefined): void {
     this.#port ??= this.#start();
-    this.#waiting.push(done);
-    this.#port.postMessage(request);
+    if (request.kind === "flush") {
+      const { rows, pieces } = splitFlush(request.flush.rows);
+      this.#unsent.push(...pieces, () => ({ kind: "flush", flush: { ...request.flush, rows } }));
+      this.#waiting.push(() => undefined);
+      this.#onCommitted = done;
+    } else {
+      this.#unsent.push(() => request);
+      this.#waiting.push(done);
+    }
+    this.sendPieces(1);
+  }
+
+  /** Posts `count` of the unsent messages now, and one more in each later turn of the event loop. */
+  sendPieces(count: number): void {
+    if (this.#unsent.length === 0) return;
+    for (const pack of this.#unsent.splice(0, count)) this.#port?.postMessage(pack());
+    clearImmediate(this.#sending);
+    if (this.#unsent.length > 0) this.#sending = setImmediate(() => this.sendPieces(1));
   }
 
   /**
@@ -79,7 +106,17 @@ export class FlushThread {
    * @throws {Error} if a request failed.
    */
   waitUntilIdle(): void {
-    while (this.isBusy) {
+    this.#waitWhile(() => this.isBusy);
+  }
+
+  /** Like {@link waitUntilIdle}, but waits only for the running flush, and not for the checkpoint after it. */
+  waitForFlush(): void {
+    this.#waitWhile(() => this.#onCommitted !== undefined);
+  }
+
+  #waitWhile(isPending: () => boolean): void {
+    this.sendPieces(this.#unsent.length);
+    while (isPending()) {
       runTask(this.#options.load, "awaitFlush", () => this.#wait());
       const received = this.#port === undefined ? undefined : receiveMessageOnPort(this.#port);
       if (received !== undefined) this.#onReply(received.message as FlushReply);
@@ -87,9 +124,14 @@ export class FlushThread {
   }
 
   #wait(): void {
-    for (let polls = 0; polls < POLLS_MAX; polls++)
-      if (Atomics.wait(this.#answered, 0, this.#received, this.#options.pollMs ?? POLL_MS) !== "timed-out")
-        return;
+    const { path, pollMs = POLL_MS } = this.#options;
+    for (let [polls, seen] = [0, ""]; polls < POLLS_MAX; polls++) {
+      if (Atomics.wait(this.#answered, 0, this.#received, pollMs) !== "timed-out") return;
+      const modified = [path, `${path}-wal`]
+        .map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs)
+        .join();
+      if (modified !== seen) [polls, seen] = [0, modified];
+    }
     throw new Error("the thread that flushes to state.db is not responding");
   }
 
@@ -110,6 +152,7 @@ export class FlushThread {
 
   /** Stops the thread after its pending requests. Does not wait. */
   stop(): void {
+    this.sendPieces(this.#unsent.length);
     this.#port?.postMessage({ kind: "stop" } satisfies FlushRequest);
     this.#port?.unref();
   }
@@ -135,9 +178,10 @@ export class FlushThread {
     return port1;
   }
 
-  #onReply({ error }: FlushReply): void {
+  #onReply({ error, isCommitted }: FlushReply): void {
     this.#received++;
-    const done = this.#waiting.shift();
+    const done = isCommitted ? this.#onCommitted : this.#waiting.shift();
+    if (isCommitted) this.#onCommitted = undefined;
     if (error !== undefined) throw Object.assign(new Error(error.message), error);
     done?.();
     if (this.isBusy) return;

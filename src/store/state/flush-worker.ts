@@ -2,6 +2,7 @@
 
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
+import { type FlushPiece, joinFlush } from "./flush-pieces.ts";
 import type { FlushReply, FlushRequest, FlushWorkerOptions } from "./flush-thread.ts";
 import { Flusher } from "./flusher.ts";
 import { openToWrite } from "./sqlite-schema.ts";
@@ -23,6 +24,8 @@ interface Opened {
 }
 
 let opened: Opened | undefined;
+/** The pieces of the next flush. */
+const pieces: FlushPiece[] = [];
 
 /**
  * How long a checkpoint waits for readers. The apply thread reads for a few milliseconds at a time, so most checkpoints
@@ -44,7 +47,11 @@ function handle(request: FlushRequest): void {
   opened ??= open();
   const { flusher } = opened;
   if (request.kind === "emptyWal") return void flusher.checkpoint("TRUNCATE");
-  if (request.kind === "flush") flusher.flush(request.flush);
+  if (request.kind === "flush") {
+    joinFlush(request.flush.rows, pieces.splice(0));
+    flusher.flush(request.flush);
+    post({ isCommitted: true });
+  }
   flusher.checkpointIfDue(request.kind === "checkpoint");
 }
 
@@ -58,12 +65,16 @@ function replyTo(request: FlushRequest): FlushReply {
   }
 }
 
-port.on("message", (request: FlushRequest) => {
-  const reply = replyTo(request);
+function post(reply: FlushReply): void {
   port.postMessage(reply);
   // Wake the apply thread, which may be blocked on the `answered` counter. The reply was posted first, so that thread
   // can read it immediately.
   Atomics.add(new Int32Array(answered), 0, 1);
   Atomics.notify(new Int32Array(answered), 0);
+}
+
+port.on("message", (request: FlushRequest | FlushPiece) => {
+  if (request.kind === "piece") return void pieces.push(request);
+  post(replyTo(request));
   if (request.kind === "stop") port.close();
 });

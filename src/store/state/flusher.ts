@@ -3,6 +3,7 @@
 import { statSync } from "node:fs";
 import type { Database } from "better-sqlite3";
 import type { Flush } from "../../state-machine/index.ts";
+import { syncNow } from "../disk.ts";
 import type { StateDigest } from "../types.ts";
 import { RowWriter } from "./row-writer.ts";
 import { BUSY_MS, lowestFormat, MetaWriter, raiseFormat, type StateMeta } from "./sqlite-schema.ts";
@@ -79,6 +80,9 @@ export class Flusher {
   checkpointIfDue(isDeferred: boolean = false): void {
     if (!this.isDue(isDeferred)) return;
     const isDone = this.checkpoint("RESTART");
+    // A blocked checkpoint may not sync the WAL. One fsync of all its growth during a snapshot would delay the log's
+    // writes. SQLite holds no lock on this file that closing it could drop.
+    if (!isDone) syncNow(`${this.#database.name}-wal`);
     this.#checkpointAt = this.#walBytesMax + (isDone ? 0 : this.#walBytes());
   }
 

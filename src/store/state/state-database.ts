@@ -183,8 +183,13 @@ export class StateDatabase {
 
   /** Blocks until the working set has room for another entry. */
   #makeRoom(): void {
+    if (this.#thread === undefined) return this.flush();
+    this.#opened.stored.endReading();
+    this.#thread.waitForFlush();
+    if (!this.#opened.workingSet.isFull) return;
     this.#waitForThread();
-    if (this.#opened.workingSet.isFull) this.flush();
+    this.beginFlush();
+    this.#thread.waitForFlush();
   }
 
   #waitForThread(): void {
