@@ -89,6 +89,8 @@ const FEATURES: readonly ((client: Client) => Promise<unknown>)[] = [
       { expires: "1d", tenant: "a", rateLimit: { requests: 9, seconds: 1 } },
     ),
   (c) => c.createToken("support", { customers: ["tokens:"] }),
+  // The node refuses each message, so the list also has a failure.
+  (c) => c.webhooks.add(`${cluster.node("n1").url}/hook`, { from: ANCHOR }),
   // The client of 0.1.0 cannot send a token.
   (c) => c.setAccess({ read: ALL, limit: ["fixed:"], customers: ["fixed:"] }),
 ];
@@ -181,6 +183,12 @@ const READS: Readonly<
         ({ kind }) => kind === "exhausted",
       ),
   ],
+  "low notices": [
+    7,
+    async (c) => (await c.notices.page({ include: "low" })).notices.filter(({ kind }) => kind === "low"),
+  ],
+  "plans.subjects": [7, (c) => collect(c.plans.subjects("pro"))],
+  "webhooks.list": [7, (c) => c.webhooks.list()],
 };
 
 /** The client of 0.4.0 rejects the algorithm `concurrent`. `policies.get` shows that it accepts the other policies. */

@@ -10,6 +10,7 @@ import {
   FIRST_RELEASE,
   FOURTH_RELEASE,
   SECOND_RELEASE,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
@@ -82,7 +83,7 @@ async function useEverything(cluster: Cluster, round: string): Promise<void> {
   await expectEqualStates(cluster);
 }
 
-it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE])(
+it.for([SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
   "keeps TTLs, the Redis port and tokens working throughout an upgrade from version $clusterVersion, with a rollback",
   LONG,
   async (release, context) => {

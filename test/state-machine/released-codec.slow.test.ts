@@ -1,4 +1,4 @@
-/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 to 0.4.0, on extreme values. */
+/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 to 0.6.0, on extreme values. */
 
 import { join } from "node:path";
 import fc from "fast-check";
@@ -16,6 +16,8 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   SECOND_RELEASE,
+  SIXTH_RELEASE,
+  stateMachineFolder,
   THIRD_RELEASE,
 } from "../support/released.ts";
 import { anyBillingCommand, leaderPeriods } from "./billing-commands.ts";
@@ -267,14 +269,15 @@ describe("release 0.3.0", () => {
     }));
 });
 
-describe.each([FOURTH_RELEASE, FIFTH_RELEASE])(
+describe.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
   "the release of cluster version $clusterVersion",
   (release) => {
     async function loadLimiter(
       context: TestContext,
     ): Promise<typeof current & { fingerprintOf: typeof fingerprintOf }> {
       requires(context, "history");
-      const folder = join(checkOutRelease(release.commit), "src/counter");
+      const checkout = checkOutRelease(release.commit);
+      const folder = join(checkout, "src", stateMachineFolder(checkout));
       return {
         ...(await import(join(folder, "index.ts"))),
         ...(await import(join(folder, "operations/all.ts"))),
@@ -308,10 +311,10 @@ describe.each([FOURTH_RELEASE, FIFTH_RELEASE])(
 
     it("gives a request the same fingerprint, unless the request has a new option", async (context) => {
       const released = await loadLimiter(context);
+      const newest = Math.max(release.clusterVersion, FIFTH_RELEASE.clusterVersion);
       for (const operation of release === FOURTH_RELEASE ? operations() : operations(extremePlanCommand)) {
         const request = operation.kind === "assignment" ? { ...operation, anchors: undefined } : operation;
-        if (request.kind !== "limit" && current.requiredVersion(request) > FIFTH_RELEASE.clusterVersion)
-          continue;
+        if (request.kind !== "limit" && current.requiredVersion(request) > newest) continue;
         const hasIfClosed = operation.kind === "limit" && operation.limits.some(({ ifClosed }) => ifClosed);
         const isNew =
           release === FOURTH_RELEASE && (hasIfClosed || "patch" in operation || "newPeriod" in operation);

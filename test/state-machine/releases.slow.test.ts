@@ -6,7 +6,7 @@ import { describe, expect, it, type TestContext } from "vitest";
 import * as current from "../../src/state-machine/index.ts";
 import { requires } from "../support/capability.ts";
 import { cases, ownSeed } from "../support/cases.ts";
-import { checkOutRelease, RELEASES, THIRD_RELEASE } from "../support/released.ts";
+import { checkOutRelease, RELEASES, stateMachineFolder, THIRD_RELEASE } from "../support/released.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "./billing-commands.ts";
 import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -35,10 +35,11 @@ describe.each(RELEASES)("release $commit", ({ commit, clusterVersion }) => {
   async function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
     requires(context, "history");
     const checkout = checkOutRelease(commit);
-    const released = await import(join(checkout, "src/counter/index.ts"));
+    const folder = stateMachineFolder(checkout);
+    const released = await import(join(checkout, "src", folder, "index.ts"));
     // From 0.3.0 on, the table in memory belongs to the tests.
     if ("MemoryTable" in released) return released;
-    return { ...released, ...(await import(join(checkout, "test/counter/memory-table.ts"))) };
+    return { ...released, ...(await import(join(checkout, "test", folder, "memory-table.ts"))) };
   }
 
   function passesGate(item: current.Item): boolean {

@@ -1,6 +1,6 @@
 /**
  * Compares policies, limit checks, events, strings and hashes with release 0.4.0, and histories that continue in payload
- * format 5, with stored periods, plans and grants, with release 0.5.0.
+ * format 5, with stored periods, plans and grants, with release 0.5.0. Those in format 6 are compared with release 0.6.0.
  * The model tests in test/state-machine check that these histories reach each rule.
  */
 
@@ -31,7 +31,7 @@ import { smallOperation } from "../state-machine/small-commands.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
-import { checkOutRelease, FIFTH_RELEASE, FOURTH_RELEASE } from "../support/released.ts";
+import { checkOutRelease, FIFTH_RELEASE, FOURTH_RELEASE, SIXTH_RELEASE } from "../support/released.ts";
 import { Current } from "./differential/current.ts";
 import { loadProgram, type Program } from "./differential/program.ts";
 import { dump } from "./differential/queries.ts";
@@ -213,3 +213,15 @@ it.for([
     expect(periodRows).toBeGreaterThan(10);
   },
 );
+
+it.for<[string, (seed: number, upgradeAt: number) => readonly Payload[]]>([
+  ["limit checks and blocks", (seed, upgradeAt) => limiterHistory(seed, 60, upgradeAt, 6)],
+  ["the events of limits", (seed, upgradeAt) => usageHistory(seed, 60, upgradeAt, 6)],
+  ["the events of increments", (seed) => eventHistory(seed, 40, 6)],
+  ["subscriptions, credits and seats", (seed, upgradeAt) => planHistory(seed, 60, upgradeAt)],
+])("agrees with 0.6.0 on %s, through evictions, flushes and crashes", async ([, makeHistory], context) => {
+  requires(context, "history");
+  const release = await loadProgram(checkOutRelease(SIXTH_RELEASE.commit));
+  for (let seed = 1; seed <= 4 + cases(8); seed++)
+    expectAgreement(release, seed, makeHistory(seed, 10 * (seed % 3)));
+});

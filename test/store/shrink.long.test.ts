@@ -25,6 +25,7 @@ import {
   FIFTH_RELEASE,
   FIRST_RELEASE,
   FOURTH_RELEASE,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
 } from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
@@ -210,6 +211,7 @@ describe("raftally shrink", { timeout: 180_000 }, () => {
     { name: "data-v0.3.0", release: THIRD_RELEASE },
     { name: "data-v0.4.0", release: FOURTH_RELEASE },
     { name: "data-v0.5.0", release: FIFTH_RELEASE },
+    { name: "data-v0.6.0", release: SIXTH_RELEASE },
   ])("leaves $name to the release that wrote it", async ({ name, release }, context) => {
     requires(context, "history");
     const released: { openDirectory: typeof openDirectory } = await import(

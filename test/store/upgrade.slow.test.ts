@@ -13,7 +13,7 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
-import { check, DAY_MS, WINDOW_ALGORITHMS } from "../state-machine/limiter-commands.ts";
+import { check, DAY_MS, START_MS, WINDOW_ALGORITHMS } from "../state-machine/limiter-commands.ts";
 import { RELEASES } from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";
@@ -106,7 +106,11 @@ describe("a data directory of every released format", { timeout: 180_000 }, () =
   });
 });
 
-describe.each(["data-v0.4.0", "data-v0.5.0"])("%s", { timeout: 180_000 }, (name) => {
+describe.each([
+  ["data-v0.4.0", { heldCounters: 2, closingPolicies: 1 }],
+  ["data-v0.5.0", { heldCounters: 4, closingPolicies: 2 }],
+  ["data-v0.6.0", { heldCounters: 5, closingPolicies: 2 }],
+])("%s", { timeout: 180_000 }, (name, totals) => {
   it.each(WINDOW_ALGORITHMS)(
     "has a policy of the algorithm %s, with an override and usage",
     async (policy) => {
@@ -129,11 +133,7 @@ describe.each(["data-v0.4.0", "data-v0.5.0"])("%s", { timeout: 180_000 }, (name)
       { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
       { row: { value: 5n, held: 5n }, events: [] },
     ]);
-    expect(await store.totals()).toMatchObject(
-      name === "data-v0.4.0"
-        ? { heldCounters: 2, closingPolicies: 1 }
-        : { heldCounters: 4, closingPolicies: 2 },
-    );
+    expect(await store.totals()).toMatchObject(totals);
   });
 
   it("has the options of policies and overrides, and usage under an anchor", async () => {
@@ -164,11 +164,14 @@ describe.each(["data-v0.4.0", "data-v0.5.0"])("%s", { timeout: 180_000 }, (name)
   });
 });
 
-describe("data-v0.5.0", { timeout: 180_000 }, () => {
+describe.each([
+  ["data-v0.5.0", []],
+  ["data-v0.6.0", [{ policy: "metered", subject: "initech" }]],
+])("%s", { timeout: 180_000 }, (name, lowNotices) => {
   const subscriber = { policy: "tokens", subject: "acme" };
   let store: NodeStore;
   beforeEach(async () => {
-    cpSync(join(FIXTURES, "data-v0.5.0", "n1"), data, { recursive: true });
+    cpSync(join(FIXTURES, name, "n1"), data, { recursive: true });
     store = await open("fixture");
   });
 
@@ -189,7 +192,7 @@ describe("data-v0.5.0", { timeout: 180_000 }, () => {
           { id: "top-up", amount: 100n, left: 100n },
         ],
       },
-      { notices: [{ percent: 50 }, { percent: 100 }, { percent: undefined }] },
+      { notices: [{ percent: 50 }, { percent: 100 }, { percent: undefined }, ...lowNotices] },
       { outcome: { verdicts: [{ capacity: 2n, used: 1n }] } },
     ]);
   });
@@ -213,6 +216,27 @@ describe("data-v0.5.0", { timeout: 180_000 }, () => {
     ]);
     expect((await store.query([query])).answers).toMatchObject([
       { amounts: [{ used: 45n, held: 4n, max: 30n, granted: 12n, overage: 3n, subtotals }] },
+    ]);
+  });
+});
+
+describe("data-v0.6.0", { timeout: 180_000 }, () => {
+  it("has a dated subscription, a limit on overage, a seat, a block and a webhook", async () => {
+    cpSync(join(FIXTURES, "data-v0.6.0", "n1"), data, { recursive: true });
+    const [store, subject] = [await open("fixture"), "initech"];
+    const { answers } = await store.query([
+      { kind: "plans", subject },
+      { kind: "rules", subjects: [{ policy: "metered", subject }] },
+      { kind: "limit", command: { operation: check({ policy: "jobs", subject, cost: 0n }) } },
+      { kind: "limit", command: { operation: check({ policy: "login", subject, cost: 0n }) } },
+      { kind: "settings" },
+    ]);
+    expect(answers).toMatchObject([
+      { assignment: { plan: "free", asOf: START_MS + 100, next: { anchor: "2026-01-20", newPeriod: true } } },
+      { rules: [{ policy: { settings: { maxOverage: 4n, notifyBelow: 3n } } }] },
+      { outcome: { verdicts: [{ used: 1n, resetAt: undefined }] } },
+      { outcome: { verdicts: [{ blockedUntil: START_MS + 162 + DAY_MS }] } },
+      { settings: new Map([["webhook:shop", expect.stringContaining("whsec_AAAA")]]) },
     ]);
   });
 });

@@ -1,7 +1,7 @@
 /** The releases, taken from the history of this clone: their data must open, and their nodes must form a cluster with new ones. */
 
 import { execFileSync } from "node:child_process";
-import { symlinkSync } from "node:fs";
+import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { buildOnce, ROOT } from "./build-once.ts";
@@ -16,13 +16,20 @@ export const SECOND_RELEASE: Release = { commit: "d00d9b88", clusterVersion: 3 }
 export const THIRD_RELEASE: Release = { commit: "39982b0e", clusterVersion: 4 };
 export const FOURTH_RELEASE: Release = { commit: "28349bca", clusterVersion: 5 };
 export const FIFTH_RELEASE: Release = { commit: "11a7aa34", clusterVersion: 6 };
+export const SIXTH_RELEASE: Release = { commit: "38bfc369", clusterVersion: 7 };
 export const RELEASES: readonly Release[] = [
   FIRST_RELEASE,
   SECOND_RELEASE,
   THIRD_RELEASE,
   FOURTH_RELEASE,
   FIFTH_RELEASE,
+  SIXTH_RELEASE,
 ];
+
+/** The name of the state machine's folder in `src` and `test` of a checkout. */
+export function stateMachineFolder(checkout: string): string {
+  return existsSync(join(checkout, "src/counter")) ? "counter" : "state-machine";
+}
 
 /**
  * Returns the sources of a release and some of its test helpers, with the packages of this clone. Tests share the folder, and
@@ -33,15 +40,19 @@ export function checkOutRelease(commit: string = FIRST_RELEASE.commit): string {
   const wanted = [
     "bin",
     "src",
+    "clients/python",
     "package.json",
     "tsconfig.base.json",
     "test/api",
     "test/counter",
+    "test/state-machine",
     "test/store",
     "test/support",
   ];
   return buildOnce(`releases/${commit}-${crc32(wanted.join())}`, (folder) => {
-    const archive = execFileSync("git", ["archive", commit, ...wanted], { cwd: ROOT, maxBuffer: 1e9 });
+    const git = (...args: string[]): Buffer => execFileSync("git", args, { cwd: ROOT, maxBuffer: 1e9 });
+    const present = git("ls-tree", "--name-only", commit, ...wanted).toString();
+    const archive = git("archive", commit, ...present.trim().split("\n"));
     execFileSync("tar", ["-x", "-C", folder], { input: archive });
     symlinkSync("../../../node_modules", join(folder, "node_modules"));
   });

@@ -16,17 +16,20 @@ export class Installation {
   readonly tests: string = join(this.directory, "tests");
   readonly example: string = join(this.directory, "example");
 
-  /** @param base - a Python that has the tools and the package's dependencies. */
-  async install(base: string): Promise<void> {
+  /**
+   * @param base - a Python that has the tools and the package's dependencies.
+   * @param source - the package's folder. The command `raftally` always runs the current code.
+   */
+  async install(base: string, source: string = PACKAGE): Promise<void> {
     const [venv, dist] = [join(this.directory, "venv"), join(this.directory, "dist")];
     // This builds the wheel from the source distribution.
-    await this.run(PACKAGE, ["-m", "build", "--no-isolation", "--outdir", dist], base);
+    await this.run(source, ["-m", "build", "--no-isolation", "--outdir", dist], base);
     await this.run(dist, ["-m", "venv", "--system-site-packages", "--without-pip", venv], base);
     const wheel = readdirSync(dist).find((name) => name.endsWith(".whl"));
     await this.run(dist, ["-m", "pip", "install", "--no-index", `${wheel}[fastapi]`]);
     const script = `#!/bin/sh\nexec "${process.execPath}" "${EXECUTABLE}" "$@"\n`;
     writeFileSync(join(venv, "bin/raftally"), script, { mode: 0o755 });
-    cpSync(join(PACKAGE, "tests"), this.tests, { recursive: true });
+    cpSync(join(source, "tests"), this.tests, { recursive: true });
     cpSync(join(ROOT, "examples/fastapi"), this.example, { recursive: true });
   }
 

@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import type { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
 import type * as counter from "../../../src/state-machine/index.ts";
+import { stateMachineFolder } from "../../support/released.ts";
 import type { Current } from "./current.ts";
 
 export interface Program extends Pick<typeof counter, "readStatement"> {
@@ -13,6 +14,12 @@ export interface Program extends Pick<typeof counter, "readStatement"> {
 
 /** @param folder - a checkout of the release that includes test/store. */
 export async function loadProgram(folder: string): Promise<Program> {
-  const files = ["src/counter/index.ts", "src/store/state/holds.ts", "test/store/differential/current.ts"];
-  return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, file))))));
+  const files = [
+    ...(stateMachineFolder(folder) === "counter"
+      ? ["src/counter/index.ts", "src/store/state/holds.ts"]
+      : ["src/state-machine/index.ts", "src/state-machine/counters/queries.ts"]),
+    "test/store/differential/current.ts",
+  ];
+  const loaded = Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, file))))));
+  return { runLimiterQuery: loaded.runQuery, ...loaded };
 }
