@@ -1,7 +1,7 @@
 /**
  * Measures the latency of unrelated checks while many rows fall due at once. bench/README.md lists the cases and options.
  *
- *     node bench/scale/deadlines.ts --data /tmp/deadlines counters holds
+ *     node bench/scale/deadlines.ts --data .build/deadlines counters holds
  */
 
 import { mkdtempSync, rmSync } from "node:fs";
