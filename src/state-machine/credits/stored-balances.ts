@@ -2,7 +2,7 @@
 
 import type { Transaction } from "../apply/transaction.ts";
 import { LimitHistory } from "../billing/limit-history.ts";
-import type { PolicySubject } from "../billing/period-rows.ts";
+import { PERIODS, type PolicySubject } from "../billing/period-rows.ts";
 import { periodKey } from "../billing/subject-periods.ts";
 import type { StoredPeriod } from "../billing/types.ts";
 import { closingTime } from "../limiter/closing.ts";
@@ -47,6 +47,19 @@ export interface Boundary {
   readonly time: number;
   /** Whether the later side has the higher allowance. Usage whose timestamp is unknown counts for the better side. */
   readonly isRaise: boolean;
+}
+
+/** About how many events of a subject {@link Backdating} can read for a change with these times. */
+export function estimateEventsRead(
+  workingSet: WorkingSet,
+  owners: readonly PolicySubject[],
+  times: readonly number[],
+): number {
+  let events = 0;
+  for (const owner of owners)
+    for (const { name } of workingSet.rows(PERIODS).nearAny(owner, times))
+      events += workingSet.eventLog.chain(periodKey(owner, name))?.length ?? 0;
+  return Math.min(events, EVENTS_READ_MAX);
 }
 
 /** Prepares the ledgers of a subject's recent periods for a change in the past. */

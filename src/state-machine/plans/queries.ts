@@ -1,6 +1,7 @@
 /** Reads of plans and assignments, and dry runs of their changes. */
 
 import { NEWEST_FORMATS } from "../../base/index.ts";
+import { estimateEventsRead } from "../credits/stored-balances.ts";
 import { nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
 import type { AsEntry, Outcome } from "../types.ts";
@@ -32,6 +33,8 @@ export type PlanAnswer =
       readonly assignment: Assignment;
       /** If the subject has an anchor or a zone but no plan: the policies to which these fields belong. */
       readonly calendarOwners?: readonly string[];
+      /** With `since`: about how many events a change from that time can read. */
+      readonly events: number;
       readonly time: number;
     }
   | { readonly kind: "planChange"; readonly outcome: Outcome };
@@ -61,17 +64,33 @@ export function readPlans(workingSet: WorkingSet, query: Query<"plans">, time: n
     ...new Set([...names, assignment.plan, assignment.next?.plan, ...earlier.map(({ name }) => name)]),
   ];
   const plans = wanted?.flatMap((name) => rows.plan(name) ?? []) ?? rows.plans();
+  const events = countEvents(workingSet, query, plans, time);
   const { plan, anchor, zone } = assignment;
   if (!query.withOwners || subject === undefined || plan !== undefined || (anchor ?? zone) === undefined)
-    return { kind, plans, assignment, time };
+    return { kind, plans, assignment, events, time };
   const left = new PlanHistory(workingSet, subject).calendarPlan(assignment) ?? [];
   return {
     kind,
     plans: plans.concat(left),
     assignment,
+    events,
     time,
     calendarOwners: listCalendarOwners(workingSet, subject),
   };
+}
+
+function countEvents(
+  workingSet: WorkingSet,
+  { subject, since }: Query<"plans">,
+  plans: readonly Plan[],
+  time: number,
+): number {
+  if (subject === undefined || since === undefined) return 0;
+  const owners = listPolicies(...plans.map(({ limits }) => limits)).flatMap((name) => {
+    const policy = workingSet.rows(RULES).policy(name);
+    return policy?.settings.unit === undefined ? [] : { policy, subject };
+  });
+  return estimateEventsRead(workingSet, owners, [since, time]);
 }
 
 /** Returns the policies of the subject's last plan. If that plan is deleted, returns those with a copy of the calendar, or else all. */

@@ -42,7 +42,8 @@ function storePlan(request: RuleRequest<string>, limits: PlanLimits | undefined,
   const { call, param: name } = request;
   const prepare = async () => {
     const { plans } = await readPlans(call, node, { names: [name] });
-    return { kind: "plan", name, limits, policies: listPolicies(plans[0]?.limits, limits) } as const;
+    const policies = listPolicies(plans[0]?.limits, limits);
+    return { operation: { kind: "plan", name, limits, policies } } as const;
   };
   const describe = (encoded: Uint8Array) => {
     const result = decodePlanResult(encoded);

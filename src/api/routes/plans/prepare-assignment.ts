@@ -16,7 +16,7 @@ import type { RouteServices } from "../../route.ts";
 import type { RuleRequest } from "../../steps/change-rule.ts";
 import { awaitAnchor, storeRunningPeriod } from "../../steps/new-period.ts";
 import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
-import { type PlansRead, readPlans } from "./steps.ts";
+import { type PlansRead, type PreparedChange, readPlans } from "./steps.ts";
 
 export interface AssignmentRequest extends Pick<Assign, "subject" | "patch" | "asOf"> {
   readonly startsPeriod: boolean;
@@ -64,7 +64,7 @@ export async function prepareAssignment(
   request: RuleRequest,
   { startsPeriod, ...change }: AssignmentRequest,
   node: RouteServices,
-): Promise<Assign> {
+): Promise<PreparedChange> {
   const { call } = request;
   const { subject, patch, asOf } = change;
   const names = [patch.plan, patch.next?.plan].flatMap((name) => name ?? []);
@@ -88,11 +88,12 @@ export async function prepareAssignment(
   );
   const resolves =
     typeof patch.anchor === "string" && node.service.cluster.view.clusterVersion >= SUBSCRIPTIONS_VERSION;
-  if (!startsPeriod && !resolves) return operation;
+  const { events } = read;
+  if (!startsPeriod && !resolves) return { operation, events };
   const anchored = await readAnchored(request, operation, read, node);
   const anchors = anchored.flatMap(({ resolved }) => resolved ?? []);
   const resolved = { ...operation, ...(resolves && { anchors }) };
-  if (!startsPeriod) return resolved;
+  if (!startsPeriod) return { operation: resolved, events };
   const { plan = read.assignment.plan, zone = read.assignment.zone, next } = patch;
   const limits = read.plans.find(
     ({ name }) => name === (next && next.from <= read.time ? next.plan : plan),
@@ -106,7 +107,7 @@ export async function prepareAssignment(
   const ending = moved.filter(({ resolved }) => !resolves || resolved?.alignedWith === undefined);
   if (request.query.dryRun !== "true")
     await Promise.all(ending.map(({ name }) => storeRunningPeriod(node, name, subject)));
-  return { ...resolved, newPeriod };
+  return { operation: { ...resolved, newPeriod }, events };
 }
 
 /** Reads the policies of the change that take an anchor, each with the zone that the subject will have there. */

@@ -20,6 +20,7 @@ import { LINEARIZABLE, readAsCaller, type StateRead } from "../../steps/read.ts"
 import { type DoneOutcome, exactJson, formatTimestamp } from "../../steps/response-bodies.ts";
 import { listingNeeds } from "../../steps/rules.ts";
 import { performWrite, type RefusedOutcome, toCommand, writeHeaders } from "../../steps/write.ts";
+import { paceChange } from "./pacing.ts";
 
 /** An attempt fails only if a plan or the assignment changes while it is on its way. */
 const ATTEMPTS_MAX = 5;
@@ -58,9 +59,15 @@ export interface DescribedChange {
   readonly warnings?: readonly ResponseBody<"Warning">[] | undefined;
 }
 
+export interface PreparedChange {
+  readonly operation: PutPlan | Assign;
+  /** About how many events the state machine can read for the change. */
+  readonly events?: number;
+}
+
 interface PlanChange {
   /** Reads which policies the change concerns. The caller needs the permission for each. */
-  prepare(): Promise<PutPlan | Assign>;
+  prepare(): Promise<PreparedChange>;
   describe(encoded: Uint8Array): DescribedChange;
 }
 
@@ -84,10 +91,12 @@ export async function changePlans(
   };
   const responder = { positions: false, done, refused };
   for (let attempt = 1; ; attempt++) {
-    const operation = await prepare();
+    const { operation, events = 0 } = await prepare();
     try {
       if (query.dryRun !== "true")
-        return await performWrite({ call, command: toCommand(operation, headers), responder, audited }, node);
+        return await paceChange(node, { policies: operation.policies.length, events }, () =>
+          performWrite({ call, command: toCommand(operation, headers), responder, audited }, node),
+        );
       await requireClusterVersion(node.service, requiredVersion(operation), "this change");
       const read = { ...LINEARIZABLE, needs: () => needsOfOperation(operation) };
       const { outcome } = (await readAsCaller(call, node.service, { kind: "planChange", operation }, read))

@@ -1,0 +1,30 @@
+/**
+ * Limits the changes of plans and subjects that a front end has in flight, so that checks get entries between them. A short request
+ * can reach 64 policies, or read 20,000 events. A limit for each entry would make invoices depend on how requests are grouped.
+ */
+
+import { CallerTurns, TURN_WEIGHT } from "../../../node/service/index.ts";
+import { perNode, type RouteServices } from "../../route.ts";
+
+/** Reading this many events takes as long as checking one limit, or as changing a subject in one policy. */
+const EVENTS_PER_WEIGHT = 20;
+
+/** These changes would delay their own caller's checks too. */
+class SharedTurns extends CallerTurns {
+  override isAlone(): boolean {
+    return false;
+  }
+}
+
+const findTurns = perNode(() => new SharedTurns(() => undefined));
+
+export function paceChange<T>(
+  node: RouteServices,
+  { policies, events }: { readonly policies: number; readonly events: number },
+  write: () => Promise<T>,
+): T | Promise<T> {
+  const weight = policies + Math.floor(events / EVENTS_PER_WEIGHT);
+  // A new customer does not wait behind the renewals of busy ones.
+  const key = weight < TURN_WEIGHT ? "light" : "heavy";
+  return findTurns(node).run({ key, tenant: undefined }, () => weight, write);
+}
