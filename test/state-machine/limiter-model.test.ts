@@ -136,6 +136,11 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
+  it("agrees with the naive model on plans in payload format 7", () => {
+    for (let seed = 1; seed <= 20 + cases(40); seed++)
+      expectAgreement(seed, WIDE, undefined, 0, (_, entries) => planHistory(seed, entries, 0, 7));
+  });
+
   it("agrees with the naive model on blocks and seats", () => {
     const reached = new Set<string>();
     const note = (name: string): unknown => reached.add(name);

@@ -57,6 +57,8 @@ interface Move {
   readonly before: Assignment;
   readonly after: Assignment;
   readonly reached: readonly string[];
+  /** From payload format 7: the time of a scheduled change. */
+  readonly scheduledAt?: number;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -119,6 +121,31 @@ export class NaiveAssignments {
     return { eras: [...eras, ...later], serial: Math.max(serial, scheduled) };
   }
 
+  /** The schedule that a read finds at `time`. A scheduled change that is due is made in a copy of the calendars. */
+  scheduleAt(name: string, subject: string, time: number): { eras: Era[]; serial: number } {
+    const { plans, policies } = this.#world;
+    const before = plans.subjects.get(subject) ?? {};
+    const { next } = before;
+    if (next === undefined || next.from > time) return this.schedule(name, subject);
+    const copies = [...policies].map(([key, one]): [string, Policy] => [
+      key,
+      {
+        ...one,
+        changes: [...one.changes],
+        assigned: new Map(one.assigned),
+        overrides: new Map(one.overrides),
+      },
+    ]);
+    const copy = new NaiveAssignments({ ...this.#world, policies: new Map(copies) });
+    const [after, reached] = [takeDue(before, time), this.#anchored(next.plan ?? before.plan)];
+    const move = { subject, patch: { anchor: next.anchor }, before, after, reached, scheduledAt: next.from };
+    for (const store of copy.#move(move, { since: time, serial: 0, isDated: true })) store?.();
+    plans.subjects.set(subject, after);
+    const schedule = copy.schedule(name, subject);
+    plans.subjects.set(subject, before);
+    return schedule;
+  }
+
   isAligned(subject: string, anchor: ResolvedAnchor | undefined): boolean {
     const isAligned =
       anchor !== undefined && this.schedule(anchor.policy, subject).serial === anchor.alignedWith;
@@ -146,7 +173,7 @@ export class NaiveAssignments {
   }
 
   /** Makes the scheduled changes that are due, and returns their number. */
-  advance(stamp: Stamp): number {
+  advance(stamp: Stamp, hasLateTimers: boolean): number {
     const { plans, note } = this.#world;
     const due = [...plans.subjects]
       .flatMap(([subject, before]) =>
@@ -156,7 +183,14 @@ export class NaiveAssignments {
     for (const [position, { subject, before, next }] of due.entries()) {
       note("scheduled changes of plans");
       const [after, reached] = [takeDue(before, stamp.since), this.#anchored(next.plan ?? before.plan)];
-      const move = { subject, patch: { anchor: next.anchor }, before, after, reached };
+      const move = {
+        subject,
+        patch: { anchor: next.anchor },
+        before,
+        after,
+        reached,
+        ...(hasLateTimers && { scheduledAt: next.from }),
+      };
       for (const store of this.#move(move, { ...stamp, serial: stamp.serial + position })) store?.();
       for (const name of next.newPeriod ? reached : []) this.#endAt(name, subject, next.from, stamp.since);
       plans.record(subject, after.plan, next.from, stamp.isDated);
@@ -325,7 +359,7 @@ export class NaiveAssignments {
 
   /** Returns a function that stores each change of a calendar, or undefined if that calendar has changed too often. */
   #move(
-    { subject, patch, before, after, reached }: Move,
+    { subject, patch, before, after, reached, scheduledAt }: Move,
     { since, serial, isDated }: Stamp,
   ): ((() => void) | undefined)[] {
     const earlier = this.#anchored(before.plan);
@@ -337,7 +371,11 @@ export class NaiveAssignments {
         reached.includes(name) && (isGained || patch.anchor !== undefined || patch.zone !== undefined);
       const own = patched<OverrideSettings>(policy.overrides.get(subject) ?? {}, replaced);
       const calendar = { zone: own.zone ?? after.zone, anchor: own.anchor ?? after.anchor };
-      if (moves && !recordCalendar(changes, { subject, ...calendar, since, serial })) return undefined;
+      const stamp =
+        scheduledAt === undefined
+          ? { since, serial }
+          : { since: scheduledAt, serial: this.schedule(name, subject).serial + 1 };
+      if (moves && !recordCalendar(changes, { subject, ...calendar, ...stamp })) return undefined;
       return () => {
         policy.changes.splice(0, NEVER, ...changes);
         policy.assigned.set(subject, moves ? after : (assigned ?? {}));

@@ -186,6 +186,8 @@ export class NaiveLimiter {
   isLegacy = true;
   /** Whether the rules of payload format 6 apply. */
   hasSubscriptions = false;
+  /** Whether the rules of payload format 7 apply. */
+  hasLateTimers = false;
   readonly #assignments = new NaiveAssignments({
     plans: this.plans,
     policies: this.policies,
@@ -221,7 +223,7 @@ export class NaiveLimiter {
     }
     this.#now = time;
     for (const { periods } of [...this.policies.values(), ...this.deleted.values()]) periods.sweep(time);
-    this.#changes += this.#assignments.advance(this.#stamp);
+    this.#changes += this.#assignments.advance(this.#stamp, this.hasLateTimers);
     this.orphanedTimers = this.orphanedTimers.filter((at) => at > time);
   }
 
@@ -738,7 +740,9 @@ export class NaiveLimiter {
     if (policy === undefined) return "POLICY_NOT_FOUND";
     const { settings, overrides, closedUpTo } = policy;
     if (!isResolved(settings, limit)) return "POLICY_CHANGED";
-    const { eras, serial: latest } = this.#assignments.schedule(limit.policy, limit.subject);
+    const { eras, serial: latest } = this.hasLateTimers
+      ? this.#assignments.scheduleAt(limit.policy, limit.subject, this.#now)
+      : this.#assignments.schedule(limit.policy, limit.subject);
     const serial = settings.unit && latest;
     const resolved = limit.periods ?? limit.proposal;
     const isOtherFormat = (this.isLegacy ? limit.proposal : limit.periods) !== undefined;

@@ -210,6 +210,7 @@ export class NaiveModel {
     this.#periods = periods;
     this.limiter.isLegacy = (format ?? 1) < 5;
     this.limiter.hasSubscriptions = (format ?? 1) >= 6;
+    this.limiter.hasLateTimers = (format ?? 1) >= 7;
     this.now += elapsed;
     this.time = Math.max(this.time, time);
     this.#removeExpired();

@@ -15,9 +15,10 @@ import {
   type PutGrant,
   type PutPlan,
   perOf,
+  type WorkingSet,
 } from "../../src/state-machine/index.ts";
 import { RULES } from "../../src/state-machine/limiter/rule-rows.ts";
-import { findOverride } from "../../src/state-machine/plans/plan-calendars.ts";
+import { findOverrideAt } from "../../src/state-machine/plans/plan-calendars.ts";
 import { PLANS } from "../../src/state-machine/plans/plan-rows.ts";
 import { drawSeat, withBlocks } from "./block-commands.ts";
 import { item, keyed, WIDE } from "./commands.ts";
@@ -270,14 +271,21 @@ export class PlanDrawer {
 }
 
 /** Resolves the anchor of a subscription as a front end does, which also finds out whether it is on a boundary. */
-function withAnchors(table: MemoryTable, operation: Operation, time: number): Operation {
+export function withAnchors(table: WorkingSet, operation: Operation, time: number): Operation {
   if (operation.kind !== "assignment" || operation.anchors === undefined) return operation;
   const [rules, plans, { subject, patch }] = [table.rows(RULES), table.rows(PLANS), operation];
   const anchors = operation.policies.flatMap((name) => {
     const policy = rules.policy(name);
     const calendar = { anchor: patch.anchor ?? undefined, zone: plans.assignment(subject).zone };
     return (
-      (policy && resolveAnchor(policy, findOverride(rules, plans, { policy, subject }), calendar, time)) ?? []
+      (policy &&
+        resolveAnchor(
+          policy,
+          findOverrideAt(rules, plans, { policy, subject }, { time: table.totals().time, format: 7 }),
+          calendar,
+          time,
+        )) ??
+      []
     );
   });
   return { ...operation, anchors };
@@ -285,12 +293,13 @@ function withAnchors(table: MemoryTable, operation: Operation, time: number): Op
 
 /**
  * Most entries are a whole number of steps apart, so that they meet expiries and the ends of periods exactly.
- * @param upgradeAt - the position of the first entry of payload format 6. By default, all entries have format 5.
+ * @param upgradeAt - the position of the first entry of `format`. By default, all entries have format 5.
  */
 export function planHistory(
   seed: number,
   entries: number,
   upgradeAt: number = Number.POSITIVE_INFINITY,
+  format: 6 | 7 = 6,
 ): readonly (Payload & { items: Item[] })[] {
   const [prng, table] = [new Prng(seed), new MemoryTable()];
   const stepMs = prng.pick([60_000, DAY_MS / 4, 3 * DAY_MS]);
@@ -317,7 +326,7 @@ export function planHistory(
       at === 0
         ? drawer.setup().map((one) => item(one))
         : Array.from({ length: prng.between(1, 6) }, () => drawItem(at >= upgradeAt));
-    const payload = { format: at < upgradeAt ? 5 : 6, elapsed: 1, time, items } as const;
+    const payload = { format: at < upgradeAt ? 5 : format, elapsed: 1, time, items } as const;
     for (const [position, one] of applyPayload(table, payload, WIDE).entries()) {
       const drawn = items[position];
       if (one.kind === "command" && drawn?.kind === "command")

@@ -15,6 +15,7 @@ import { hasSubscriptionRules, NO_POLICY, POLICY_CHANGED } from "../limiter/rule
 import type { NamedSubject } from "../limiter/types.ts";
 import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { CLOCK_SKEW } from "../periods/period-choice.ts";
+import { catchUpSubject } from "../plans/assignments.ts";
 import type { Expiry } from "../types.ts";
 import { isLive, OpenAccount } from "./account.ts";
 import { updateClaims } from "./claims.ts";
@@ -44,6 +45,7 @@ function conflict(detail: string): CommandRefusal {
 
 export function changeGrant(transaction: Transaction, operation: PutGrant): GrantResult | CommandRefusal {
   const { subject, id, amount, expiry } = operation;
+  catchUpSubject(transaction, operation);
   const state = new EntryState(transaction);
   const { time } = state;
   const policy = transaction.workingSet.rows(RULES).policy(operation.policy);

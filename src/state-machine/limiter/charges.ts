@@ -10,7 +10,7 @@ import type { StoredPeriod } from "../billing/types.ts";
 import { refuseType } from "../counters/small-value.ts";
 import { QuotaMeter } from "../credits/quota-meter.ts";
 import { keyInPeriod } from "../periods/periods.ts";
-import { findOverride } from "../plans/plan-calendars.ts";
+import { findOverrideAt } from "../plans/plan-calendars.ts";
 import { Block } from "./block.ts";
 import { isSubjectOutdated } from "./ip-subjects.ts";
 import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
@@ -139,7 +139,7 @@ function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | C
   const { settings } = policy;
   if (isSubjectOutdated(settings, limit)) return POLICY_CHANGED;
   const { subject } = limit;
-  const override = findOverride(rules, view.plans, { policy, subject });
+  const override = findOverrideAt(rules, view.plans, { policy, subject }, view);
   // The cluster version may have changed since the front end resolved the periods.
   const [resolved, ofOtherVersion] = isLegacy ? [periods, proposal] : [proposal, periods];
   if (ofOtherVersion !== undefined || isOutside(time, resolved) || isOutside(now, running))

@@ -16,7 +16,7 @@ import { EXPIRY_MS_MAX } from "../operations/fields.ts";
 import { isInt64 } from "../proposal/validate.ts";
 import type { CounterRow, EventRecord, Expiry, Period, SmallValue } from "../types.ts";
 import { OFFSET_SUFFIX } from "./limit-state-rows.ts";
-import { hasSubscriptionRules } from "./rules.ts";
+import { hasLateTimers, hasSubscriptionRules } from "./rules.ts";
 import type { Check, Limit, LimitState, Rule } from "./types.ts";
 import type { Slot } from "./verdict.ts";
 
@@ -254,16 +254,17 @@ export interface CounterTarget {
   readonly claim?: LimitState;
 }
 
-/** From cluster version 7, a period's offset counts even if its row is due, because the cleanup keeps it as long as the counter. */
+/**
+ * An offset counts even if its row is due, because the cleanup keeps it as long as the counter. The first call of a new window thus
+ * finds the row and removes it, before a late cleanup can take it for that window's.
+ */
 export function readOffset(
   view: Pick<LimitView, "format" | "time" | "state">,
   key: string,
   hasPeriod: boolean,
 ): bigint {
-  return (
-    view.state(key + OFFSET_SUFFIX, hasPeriod && hasSubscriptionRules(view.format) ? 0 : view.time)?.used ??
-    0n
-  );
+  const countsIfDue = hasPeriod ? hasSubscriptionRules(view.format) : hasLateTimers(view.format);
+  return view.state(key + OFFSET_SUFFIX, countsIfDue ? 0 : view.time)?.used ?? 0n;
 }
 
 /** An ordinary counter. A reset leaves the value alone, and stores it as an offset in `used` of a row. */

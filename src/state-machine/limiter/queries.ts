@@ -8,7 +8,7 @@ import { type Bundle, joinBundles } from "../encoding/bundle.ts";
 import { decodePayload } from "../encoding/codec.ts";
 import { type PackedOutcomes, packOutcomes } from "../encoding/outcome-columns.ts";
 import { idSetName } from "../events/id-sets.ts";
-import { findOverride } from "../plans/plan-calendars.ts";
+import { findOverrideAt } from "../plans/plan-calendars.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { PlanLimit } from "../plans/types.ts";
 import { mayBeRetry } from "../retries/idempotency.ts";
@@ -23,7 +23,7 @@ import { decideRuleChange, nextStamp, type PutOverride, type PutPolicy } from ".
 import { type OverridePage, RULES } from "./rule-rows.ts";
 import { hasLegacyRules } from "./rules.ts";
 import { liveState } from "./states.ts";
-import type { LimitState, Override, Policy } from "./types.ts";
+import type { Limit, LimitState, Override, Policy } from "./types.ts";
 import { isRefusal } from "./verdict.ts";
 
 export interface LimitCommand extends Command {
@@ -113,17 +113,22 @@ export function readClaims(workingSet: WorkingSet, query: Query<"claims">, time:
 
 export function readRules(workingSet: WorkingSet, query: Query<"rules">, time: number): Answer<"rules"> {
   const rows = workingSet.rows(RULES);
+  const { format = NEWEST_FORMATS.payload } = query;
   const rules = query.subjects.map(({ policy: name, subject }) => {
     const policy = rows.policy(name);
     if (policy === undefined || subject === undefined)
       return { policy, override: undefined, planned: undefined };
     const planned = policy.plans ? workingSet.rows(PLANS).limit(policy, subject, time) : undefined;
-    return { policy, override: findOverride(rows, workingSet.rows(PLANS), { policy, subject }), planned };
+    return {
+      policy,
+      override: findOverrideAt(rows, workingSet.rows(PLANS), { policy, subject }, { time, format }),
+      planned,
+    };
   });
   return {
     kind: "rules",
     rules,
-    isLegacy: hasLegacyRules(query.format ?? NEWEST_FORMATS.payload),
+    isLegacy: hasLegacyRules(format),
     time,
     appliedTime: workingSet.totals().time,
   };
@@ -134,7 +139,13 @@ export function previewRuleChange(
   query: Query<"ruleChange">,
   time: number,
 ): Answer<"ruleChange"> {
-  const decision = decideRuleChange(workingSet, nextStamp({ ...workingSet.totals(), time }), query.operation);
+  const { operation, format = NEWEST_FORMATS.payload } = query;
+  const decision = decideRuleChange(
+    workingSet,
+    nextStamp({ ...workingSet.totals(), time }),
+    operation,
+    format,
+  );
   return { kind: query.kind, outcome: "code" in decision ? refused(decision) : toRuleOutcome(decision) };
 }
 
@@ -171,6 +182,7 @@ function preview(
   { format = NEWEST_FORMATS.payload }: AsEntry,
 ): Answer<"limit"> {
   let isCertain = !mayBeRetry(workingSet, command);
+  isCertain &&= !command.operation.limits.some((limit) => awaitsNewPeriod(workingSet, limit, time));
   const view: LimitView = {
     format,
     time,
@@ -212,6 +224,14 @@ const FREE: KnownId = { isPresent: false, hold: undefined };
 function storedId(workingSet: WorkingSet, key: string, id: string): KnownId {
   const found = workingSet.findId(key, id);
   return found === undefined ? FREE : { isPresent: true, ...found };
+}
+
+/** A log entry would first store the subject's scheduled change, which can end the running period. */
+function awaitsNewPeriod(workingSet: WorkingSet, limit: Limit, time: number): boolean {
+  if (!("policy" in limit && limit.proposal && workingSet.rows(RULES).policy(limit.policy)?.plans))
+    return false;
+  const next = workingSet.rows(PLANS).scheduled(limit.subject);
+  return next?.newPeriod === true && next.from <= time;
 }
 
 /** A log entry would undo an expired hold before it checks the limit. */

@@ -1,6 +1,6 @@
 /** Decides a change of a policy or an override. A log entry and a dry run share this code. */
 
-import { fieldNames, POLICY_FIELDS } from "../../base/index.ts";
+import { fieldNames, type PayloadFormat, POLICY_FIELDS } from "../../base/index.ts";
 import type { CommandRefusal, Transaction } from "../apply/transaction.ts";
 import { afterAdoption, lineageSet, withMaxChange, withPast } from "../billing/past.ts";
 import { PERIODS, type PolicySubject } from "../billing/period-rows.ts";
@@ -11,7 +11,7 @@ import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
 import { hasLiveGrants } from "../credits/account.ts";
 import { storeSubjectFragments } from "../credits/stored-balances.ts";
 import { takesAnchor } from "../periods/periods.ts";
-import { findOverride } from "../plans/plan-calendars.ts";
+import { findOverrideAt } from "../plans/plan-calendars.ts";
 import { PLANS } from "../plans/plan-rows.ts";
 import type { AssignmentPatch } from "../plans/types.ts";
 import type { OpenTotals } from "../types.ts";
@@ -36,6 +36,7 @@ import type {
   Calendar,
   CalendarChange,
   NamedSubject,
+  Override,
   OverrideSettings,
   Policy,
   PolicySettings,
@@ -85,14 +86,17 @@ export function decideRuleChange(
   workingSet: WorkingSet,
   stamp: Stamp,
   operation: PutPolicy | PutOverride,
+  format: PayloadFormat,
 ): Decided<RuleResult> {
   const rules = workingSet.rows(RULES);
   if (operation.kind === "override") {
     const policy = rules.policy(operation.policy);
     if (policy === undefined) return NO_POLICY;
+    const owner = { policy, subject: operation.subject };
+    const override = findOverrideAt(rules, workingSet.rows(PLANS), owner, { time: stamp.since, format });
     return isSubjectOutdated(policy.settings, operation)
       ? POLICY_CHANGED
-      : decideOverride(workingSet, stamp, policy, operation);
+      : decideOverride(workingSet, stamp, { policy, override }, operation);
   }
   const deleted = (operation.settings ?? operation.patch) ? undefined : rules.policy(operation.name);
   if (deleted?.plans)
@@ -236,30 +240,39 @@ type OverrideChange = Pick<PutOverride, "subject" | "settings" | "patch" | "newP
   readonly assigned?: Calendar;
 };
 
+interface CurrentRules {
+  readonly policy: Policy;
+  readonly override: Override | undefined;
+}
+
 /** Stores the calendar that comes with a subject's plan. A field that the patch sets replaces that of the override. */
 export function decideAssignedCalendar(
   workingSet: WorkingSet,
   stamp: Stamp,
-  { policy, subject }: PolicySubject,
+  { policy, subject, override }: PolicySubject & CurrentRules,
   { patch, calendar }: { readonly patch: AssignmentPatch; readonly calendar: Calendar },
 ): Decided<RuleResult> {
-  return decideOverride(workingSet, stamp, policy, {
-    subject,
-    settings: workingSet.rows(RULES).override(policy, subject)?.settings,
-    patch: { ...(patch.zone && { zone: null }), ...(patch.anchor && { anchor: null }) },
-    assigned: calendar,
-  });
+  return decideOverride(
+    workingSet,
+    stamp,
+    { policy, override },
+    {
+      subject,
+      settings: workingSet.rows(RULES).override(policy, subject)?.settings,
+      patch: { ...(patch.zone && { zone: null }), ...(patch.anchor && { anchor: null }) },
+      assigned: calendar,
+    },
+  );
 }
 
 function decideOverride(
   workingSet: WorkingSet,
   stamp: Stamp,
-  policy: Policy,
+  { policy, override }: CurrentRules,
   operation: OverrideChange,
 ): Decided<RuleResult> {
   const { subject, newPeriod, resolved } = operation;
   const [rules, owner] = [workingSet.rows(RULES), { policy, subject }];
-  const override = findOverride(rules, workingSet.rows(PLANS), owner);
   const before = override?.settings;
   const { overrides } = policy;
   if (newPeriod !== undefined && newPeriod <= (override?.newPeriod ?? -1))

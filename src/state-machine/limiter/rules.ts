@@ -47,6 +47,11 @@ export function hasSubscriptionRules(format: PayloadFormat): boolean {
   return format >= 6;
 }
 
+/** Whether entries of this format follow the rules of cluster version 8, under which a timer can run minutes late. */
+export function hasLateTimers(format: PayloadFormat): boolean {
+  return format >= 7;
+}
+
 /** Why the fields of a rule do not fit together. The names are those of the HTTP API. */
 export function ruleProblem(
   { algorithm, windowMs, burst, keepMs }: Rule,

@@ -11,9 +11,10 @@ import type { MaxChange, ResolvedAnchor } from "../billing/types.ts";
 import { Backdating, storeSubjectFragments } from "../credits/stored-balances.ts";
 import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { hasSubscriptionRules, POLICY_CHANGED } from "../limiter/rules.ts";
+import { hasLateTimers, hasSubscriptionRules, POLICY_CHANGED } from "../limiter/rules.ts";
 import { putState } from "../limiter/states.ts";
 import type { Stamp } from "../limiter/types.ts";
+import { takesAnchor } from "../periods/periods.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import {
   type CalendarMove,
@@ -130,7 +131,7 @@ export function decideAssignment(
     return NO_PLAN;
   const isOutdated = asOf !== undefined && since < history.lastRequest(now);
   const request = { operation, before, described, since, isOutdated, concerned };
-  const change = { ...request, ...findMove(workingSet, request, now, isDated) };
+  const change = { ...request, ...findMove(workingSet, request, now, format) };
   const calendars = decideCalendars(workingSet, stamp, change);
   for (const decision of calendars) if ("code" in decision) return decision;
   const store = (transaction: Transaction): void => {
@@ -152,8 +153,9 @@ function findMove(
   workingSet: WorkingSet,
   { operation, before, described, isOutdated }: Omit<Change, keyof CalendarMove>,
   now: number,
-  isDated: boolean,
+  format: PayloadFormat,
 ): CalendarMove {
+  const isDated = hasSubscriptionRules(format);
   const { subject, patch, anchors = [] } = operation;
   const earlier = isDated ? listAnchored(workingSet, [before.plan]) : undefined;
   // The plan of an outdated request gets the current calendar, as it would if the requests had arrived in order.
@@ -171,7 +173,8 @@ function findMove(
   // A removal or a cancellation also reaches the policies that the subject leaves.
   const left = (patch.anchor ?? patch.zone) && due.plan !== undefined ? undefined : before.plan;
   const reached = listAnchored(workingSet, [due.plan, isDated ? described.plan : undefined, left]);
-  const aligned = dueAnchor === undefined ? listAligned(workingSet, subject, anchors) : [];
+  const aligned =
+    dueAnchor === undefined ? listAligned(workingSet, subject, anchors, { time: now, format }) : [];
   const keepsAnchor = reached.length > 0 && reached.every(({ name }) => aligned.includes(name));
   const after = keepsAnchor ? { ...due, anchor: before.anchor ?? due.anchor } : due;
   return {
@@ -289,6 +292,18 @@ function endPeriods(transaction: Transaction, change: Change): number[] {
   });
 }
 
+/** Precedes a command that uses a subject's periods in a policy, because the timer may be waiting behind others. */
+export function catchUpSubject(
+  transaction: Transaction,
+  { policy: name, subject }: { readonly policy: string; readonly subject: string },
+): void {
+  const { workingSet, totals, format } = transaction;
+  const policy = workingSet.rows(RULES).policy(name);
+  if (!policy?.plans || !takesAnchor(policy.settings.unit) || !hasLateTimers(format)) return;
+  const next = workingSet.rows(PLANS).scheduled(subject);
+  if (next !== undefined && next.from <= totals.time) storeScheduledChange(transaction, subject);
+}
+
 /** Does nothing unless the change is due. */
 export function storeScheduledChange(
   transaction: Transaction,
@@ -306,8 +321,9 @@ export function storeScheduledChange(
       listAnchored(workingSet, [stored.plan]),
     ];
     const move = { subject, after, patch: { anchor: next.anchor }, reached, aligned: [], earlier };
+    const scheduledAt = hasLateTimers(format) ? next.from : undefined;
     // A calendar that has changed too often stays as it is.
-    for (const decision of decideCalendars(workingSet, stamp, move))
+    for (const decision of decideCalendars(workingSet, stamp, move, scheduledAt))
       if ("store" in decision) decision.store(transaction);
     for (const policy of next.newPeriod ? reached : [])
       endPeriodAt(transaction, { policy, subject }, next.from);

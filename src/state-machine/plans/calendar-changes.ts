@@ -5,11 +5,17 @@ import { endPeriodAt, resumePeriod } from "../billing/period-writes.ts";
 import type { ResolvedAnchor } from "../billing/types.ts";
 import { decideAssignedCalendar } from "../limiter/rule-changes.ts";
 import { RULES } from "../limiter/rule-rows.ts";
-import { CALENDARS_MAX, calendarSerial } from "../limiter/rules.ts";
+import { CALENDARS_MAX, calendarSerial, hasLateTimers } from "../limiter/rules.ts";
 import type { Policy, Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
-import { findOverride, lacksCalendar } from "./plan-calendars.ts";
+import {
+  findOverride,
+  findOverrideAt,
+  lacksCalendar,
+  type RulesTime,
+  scheduledStamp,
+} from "./plan-calendars.ts";
 import { listPolicies } from "./plan-changes.ts";
 import { PLANS } from "./plan-rows.ts";
 import type { Assignment, AssignmentPatch } from "./types.ts";
@@ -31,11 +37,13 @@ export function listAligned(
   workingSet: WorkingSet,
   subject: string,
   anchors: readonly ResolvedAnchor[],
+  at: RulesTime,
 ): string[] {
   const [rules, plans] = [workingSet.rows(RULES), workingSet.rows(PLANS)];
   return anchors.flatMap(({ policy: name, alignedWith }) => {
     const policy = rules.policy(name);
-    return policy && calendarSerial(policy, findOverride(rules, plans, { policy, subject })) === alignedWith
+    return policy &&
+      calendarSerial(policy, findOverrideAt(rules, plans, { policy, subject }, at)) === alignedWith
       ? [name]
       : [];
   });
@@ -53,24 +61,29 @@ export interface CalendarMove {
   readonly earlier: readonly Policy[] | undefined;
 }
 
-/** Returns the changes of overrides, or their refusals. */
+/**
+ * Returns the changes of overrides, or their refusals.
+ * @param scheduledAt - dates the calendars at the time of a scheduled change, in place of `stamp`.
+ */
 export function decideCalendars(
   workingSet: WorkingSet,
   stamp: Stamp,
   { subject, after, patch, reached, aligned, earlier }: CalendarMove,
+  scheduledAt?: number,
 ): ({ store(transaction: Transaction): void } | CommandRefusal)[] {
   const [rules, plans] = [workingSet.rows(RULES), workingSet.rows(PLANS)];
   const hasPatch = patch.anchor !== undefined || patch.zone !== undefined;
   return [...new Set([...reached, ...(earlier ?? [])])].flatMap((policy) => {
-    const owner = { policy, subject };
-    const override = findOverride(rules, plans, owner);
+    const override = findOverride(rules, plans, { policy, subject });
+    const owner = { policy, subject, override };
+    const dated = scheduledAt === undefined ? stamp : scheduledStamp(policy, override, scheduledAt);
     const isGained = earlier?.includes(policy) === false && lacksCalendar(override, after);
     if (reached.includes(policy) && (hasPatch || isGained) && !aligned.includes(policy.name))
-      return [decideAssignedCalendar(workingSet, stamp, owner, { patch, calendar: after })];
+      return [decideAssignedCalendar(workingSet, dated, owner, { patch, calendar: after })];
     // A calendar that came with an edit of the earlier plan must outlast that plan.
     const calendar = override?.assigned;
     if (calendar === undefined || !lacksCalendar(rules.override(policy, subject), calendar)) return [];
-    return [decideAssignedCalendar(workingSet, stamp, owner, { patch: {}, calendar })];
+    return [decideAssignedCalendar(workingSet, dated, owner, { patch: {}, calendar })];
   });
 }
 
@@ -109,7 +122,14 @@ export function unscheduleCalendars(
 /** Ends the subject's stored periods in advance at a scheduled `newPeriod`. */
 export function scheduleCalendars(transaction: Transaction, subject: string, after: Assignment): void {
   const { workingSet, totals } = transaction;
-  for (const policy of listScheduled(workingSet, after)) {
+  const { plan, next, zone, anchor } = after;
+  // The quotas of the next plan get the subject's calendar, so front ends must not share one among their subjects.
+  const hasCalendar =
+    next !== undefined && (zone ?? anchor) !== undefined && hasLateTimers(transaction.format);
+  const reached = hasCalendar
+    ? listAnchored(workingSet, [next.plan ?? plan])
+    : listScheduled(workingSet, after);
+  for (const policy of reached) {
     if (after.next?.newPeriod) endPeriodAt(transaction, { policy, subject }, after.next.from, true);
     if (!policy.hasSubjectCalendars)
       workingSet.rows(RULES).putPolicy(totals, policy.name, { ...policy, hasSubjectCalendars: true });

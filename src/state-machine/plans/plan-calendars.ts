@@ -1,8 +1,10 @@
 /** The calendars that a subject gets from its plan without a write to its own rows. */
 
+import type { PayloadFormat } from "../../base/index.ts";
 import type { PolicySubject } from "../billing/period-rows.ts";
 import type { RuleRows } from "../limiter/rule-rows.ts";
-import type { Calendar, Override } from "../limiter/types.ts";
+import { calendarSerial, hasLateTimers, withCalendar } from "../limiter/rules.ts";
+import type { Calendar, Override, Policy, Stamp } from "../limiter/types.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { PlanRows } from "./plan-rows.ts";
 
@@ -37,4 +39,40 @@ export function findOverride(
   }
   if (next?.anchor === undefined || !names(next.plan ?? plan)) return override;
   return { calendars: [], ...override, scheduled: { since: next.from, serial, zone, anchor: next.anchor } };
+}
+
+/** The stamp of the calendar that a scheduled change brings. It does not depend on when the timer runs. */
+export function scheduledStamp(policy: Policy, override: Override | undefined, since: number): Stamp {
+  return { since, serial: calendarSerial(policy, override) + 1 };
+}
+
+export interface RulesTime {
+  readonly time: number;
+  readonly format: PayloadFormat;
+}
+
+/** Like {@link findOverride}, with the calendar that `storeScheduledChange` would store at this time. A read cannot store it. */
+export function findOverrideAt(
+  rules: RuleRows,
+  plans: PlanRows,
+  owner: PolicySubject,
+  { time, format }: RulesTime,
+): Override | undefined {
+  const { policy, subject } = owner;
+  const override = findOverride(rules, plans, owner);
+  if (!policy.plans || !policy.hasSubjectCalendars || !takesAnchor(policy.settings.unit)) return override;
+  const next = plans.scheduled(subject);
+  if (next === undefined || next.from > time || !hasLateTimers(format)) return override;
+  const { plan, zone, anchor } = plans.assignment(subject);
+  const [had, has] = [plan, next.plan ?? plan].map((name) => plans.plan(name)?.limits.has(policy.name));
+  const assigned = { zone, anchor: next.anchor ?? anchor };
+  if (!has || (next.anchor === undefined && (had || !lacksCalendar(override, assigned)))) return override;
+  const { scheduled: _, ...stored }: Override = override ?? { calendars: [] };
+  const settings = stored.settings && { ...stored.settings, ...(next.anchor && { anchor: undefined }) };
+  const calendars = withCalendar(stored.calendars, {
+    ...scheduledStamp(policy, override, next.from),
+    zone: settings?.zone ?? zone,
+    anchor: settings?.anchor ?? assigned.anchor,
+  });
+  return "code" in calendars ? stored : { ...stored, settings, calendars, assigned };
 }

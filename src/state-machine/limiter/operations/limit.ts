@@ -31,6 +31,7 @@ import {
   tupleCodec,
 } from "../../operations/definition.ts";
 import { badId, badKey, decodeExpiry, decodeMs, encodeExpiry, ITEM_BYTES } from "../../operations/fields.ts";
+import { catchUpSubject } from "../../plans/assignments.ts";
 import { utf8Bytes } from "../../proposal/validate.ts";
 import type { Outcome } from "../../types.ts";
 import { counterKeys, usageRefusal } from "../charges.ts";
@@ -312,6 +313,8 @@ function decodeCandidate(value: unknown): CandidatePeriod {
 }
 
 function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
+  for (const limit of check.limits)
+    if (limit.proposal !== undefined && "policy" in limit) catchUpSubject(transaction, limit);
   if (check.isUsage !== true) return applyCheck(transaction, check);
   const { time } = transaction.totals;
   const found = usageRefusal(new EntryState(transaction), transaction.workingSet.rows(RULES), check.limits);

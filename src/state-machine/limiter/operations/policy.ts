@@ -28,6 +28,7 @@ import {
 } from "../../encoding/wire.ts";
 import { type Definition, encodedOutcome, NO_KEYS, tupleCodec } from "../../operations/definition.ts";
 import { badKey, decodeMs } from "../../operations/fields.ts";
+import { catchUpSubject } from "../../plans/assignments.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../../proposal/validate.ts";
 import type { Outcome } from "../../types.ts";
 import {
@@ -172,10 +173,12 @@ function decodeOverride([tag, policy, subject, settings, ...rest]: readonly unkn
 }
 
 function applyRuleChange(transaction: Transaction, operation: PutPolicy | PutOverride): Outcome {
-  const decision = decideRuleChange(transaction.workingSet, nextStamp(transaction.totals), operation);
+  const { workingSet, totals, format } = transaction;
+  if (operation.kind === "override") catchUpSubject(transaction, operation);
+  const decision = decideRuleChange(workingSet, nextStamp(totals), operation, format);
   if ("code" in decision) return refused(decision);
   decision.store(transaction);
-  return hasLegacyRules(transaction.format) ? done([]) : toRuleOutcome(decision);
+  return hasLegacyRules(format) ? done([]) : toRuleOutcome(decision);
 }
 
 export function toRuleOutcome({ overrides, startsPeriod, before, after }: RuleResult): Outcome {
