@@ -20,7 +20,7 @@ const USUAL = { size: 1, restMs: 5, slowRestMs: 90 } as const;
 /** Expired holds block stock and quotas, whereas other rows only take space. */
 const URGENT = { size: 3, restMs: 0, slowRestMs: 20 } as const;
 
-/** During a backlog, a follower with an older apply asks the leader to slow down, and repeats that at this interval. */
+/** A follower with an older apply asks the leader to slow down, and repeats that at this interval. */
 const BEHIND_MS = 40;
 
 export class BackgroundPace {
@@ -80,7 +80,8 @@ export class BackgroundPace {
 
   /** Returns whether this follower should ask the leader to slow down now. */
   takeSlowDown(applyWaitMs: number, nowMs: number): boolean {
-    const isBehind = this.hasBacklog && (applyWaitMs > BEHIND_MS || this.#isFlushBehind);
+    // A follower learns of a backlog only when its first apply ends, and the leader can be far ahead by then.
+    const isBehind = applyWaitMs > BEHIND_MS || (this.hasBacklog && this.#isFlushBehind);
     if (!isBehind || nowMs < this.#nextRequestMs) return false;
     this.#nextRequestMs = nowMs + BEHIND_MS;
     return true;
