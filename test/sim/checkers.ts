@@ -114,7 +114,8 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     refusalsAreFinal(reference, profile.limits, (event) => coverage.count(event)),
     // If outcomes are forgotten within seconds, a late retry is applied again.
     ...(profile.limits.windowMs === LIMITS.windowMs ? [historyIsLinearizable()] : []),
-    ...(seed % MODEL_EVERY === 0 || profile.billing > 0 || profile.smallValues > 0 || profile.resetEveryMs > 0
+    ...(seed % MODEL_EVERY === 0 ||
+    profile.billing + profile.smallValues + profile.resetEveryMs + profile.massRows > 0
       ? [countsLikeTheModel(log, reference, profile.limits, (name) => coverage.count(name))]
       : []),
     counting(coverage, standing),

@@ -4,16 +4,14 @@
  */
 
 import { hash52, Prng } from "../../src/base/index.ts";
-import { NODE_SETTINGS, type NodeReducer, RAFT_SETTINGS, TICK_MS } from "../../src/node/index.ts";
+import { type NodeReducer, TICK_MS } from "../../src/node/index.ts";
 import type { WriteResult } from "../../src/node/service/index.ts";
-import { type Message, nodeId } from "../../src/raft/index.ts";
-import { type Command, LIMITS } from "../../src/state-machine/index.ts";
-import { initialMeta } from "../raft/initial-meta.ts";
+import { nodeId } from "../../src/raft/index.ts";
+import type { Command } from "../../src/state-machine/index.ts";
 import { EventQueue } from "./event-queue.ts";
+import { createHealthyCluster } from "./healthy-cluster.ts";
 import { all } from "./observer.ts";
-import { INSTANT_WRITE_BACK } from "./profile.ts";
-import type { Perils } from "./sim-node.ts";
-import { SimNode } from "./sim-node.ts";
+import type { SimNode } from "./sim-node.ts";
 import { Standing } from "./standing.ts";
 import { underVirtualClocks } from "./wall-clock.ts";
 
@@ -40,10 +38,6 @@ export interface Outage {
 
 const SIZE = 3;
 const INCREMENT: Command = { operation: { kind: "add", key: "a", by: 1n } };
-/** The relative variation of a sync's duration. */
-const SPREAD = 0.2;
-/** Maximum delay of a message between two machines in one place, ms. */
-const NETWORK_MS = 0.5;
 /** All survivors notice a closed link within this time, ms. */
 const CLOSING_MS = 2;
 /** The mean delay before a client retries after a broken connection or a redirect, ms. */
@@ -61,49 +55,19 @@ class Failover {
   readonly #queue = new EventQueue();
   readonly #standing = new Standing();
   readonly #nodes: readonly SimNode[];
-  /** When the last message on each link arrives. Messages do not overtake each other. */
-  readonly #arrivals: Map<string, number> = new Map();
   #acknowledged = 0;
 
   constructor(death: Death) {
     this.#death = death;
     this.#prng = new Prng(hash52([death.seed, "failover"]));
-    const ids = Array.from({ length: death.size ?? SIZE }, (_, at) => nodeId(`n${at + 1}`));
-    const members = ids.map((id) => ({
-      id,
-      incarnation: id.slice(1).repeat(32),
-      peer: `${id}:1`,
-      api: `http://${id}`,
-    }));
-    const initial = initialMeta({ voters: ids, outgoing: [], learners: [], removed: [], members });
-    this.#nodes = members.map(
-      ({ id, incarnation }) =>
-        new SimNode({
-          id,
-          incarnation,
-          initial,
-          raft: RAFT_SETTINGS,
-          node: NODE_SETTINGS,
-          limits: LIMITS,
-          queue: this.#queue,
-          prng: new Prng(hash52([death.seed, id])),
-          observer: all([this.#standing.observer]),
-          tickMs: TICK_MS,
-          syncMs: (1 - SPREAD) * death.syncMs,
-          diskMs: 0.5,
-          segmentBytes: 1_000_000,
-          sqlite: false,
-          state: { ...INSTANT_WRITE_BACK, prng: new Prng(death.seed), count: () => undefined },
-          clockRate: 1,
-          perils: this.#perils(),
-          core: death.cores?.[id],
-          send: (from, message) => this.#send(from, message),
-          forward: () => undefined,
-          sendClock: () => undefined,
-          sendDigest: () => undefined,
-          sendSnapshot: () => undefined,
-        }),
-    );
+    const observer = all([this.#standing.observer]);
+    this.#nodes = createHealthyCluster({
+      size: SIZE,
+      ...death,
+      queue: this.#queue,
+      prng: this.#prng,
+      observer,
+    });
   }
 
   run(): Outage {
@@ -184,34 +148,6 @@ class Failover {
         else again(undefined, answer.kind === "failed" ? answer.retryAfterMs : 0);
       },
     );
-  }
-
-  #send(from: SimNode, message: Message): void {
-    const link = `${from.id} ${message.to}`;
-    const soon = this.#queue.now + 0.05 + this.#prng.real() * NETWORK_MS;
-    const at = Math.max(soon, this.#arrivals.get(link) ?? 0);
-    this.#arrivals.set(link, at);
-    const to = this.#nodes.find(({ id }) => id === message.to);
-    this.#queue.after(at - this.#queue.now, () => to?.feed({ kind: "receive", message }));
-  }
-
-  #perils(): Perils {
-    const { syncMs } = this.#death;
-    const nothing = (): undefined => undefined;
-    return {
-      restoreMs: () => 0,
-      stall: () => 2 * SPREAD * syncMs * this.#prng.real(),
-      diesAfter: nothing,
-      onDeath: nothing,
-      diesRecovering: nothing,
-      onDeathInRecovery: nothing,
-      onRecovery: nothing,
-      onRefusal: nothing,
-      onFailure: nothing,
-      diesReceiving: nothing,
-      sendsSnapshot: nothing,
-      onTrouble: nothing,
-    };
   }
 }
 

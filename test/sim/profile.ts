@@ -125,6 +125,10 @@ export interface Profile {
   readonly smallValues: number;
   /** The applied entries that a node keeps in memory (P15); 0 for the product's limits. */
   readonly cachedEntries: number;
+  /** The time that an apply takes for each row that it touches, ms. */
+  readonly rowMs: number;
+  /** The number of rows that fall due together, a few times in a run (mass-deadlines.ts). */
+  readonly massRows: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -202,6 +206,8 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     upgradeMs: 0,
     smallValues: 0,
     cachedEntries: 0,
+    rowMs: 0,
+    massRows: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -307,6 +313,12 @@ export function withDrawnSmallValues(prng: Prng, profile: Profile, seed: number)
 export function withDrawnUnloading(prng: Prng, profile: Profile, seed: number): Profile {
   if (seed <= HUNTING_SEEDS || !prng.chance(0.3)) return profile;
   return { ...profile, cachedEntries: prng.pick([1, 4, 20]) };
+}
+
+/** On some of the later short runs, many rows fall due together, and applies take time. */
+export function withDrawnBacklogs(prng: Prng, profile: Profile, seed: number): Profile {
+  if (seed <= HUNTING_SEEDS || profile.length !== "short" || !prng.chance(0.2)) return profile;
+  return { ...profile, rowMs: prng.pick([0.02, 0.1]), massRows: prng.pick([60, 240]) };
 }
 
 /** An entry has about this size, so that sometimes the number of entries is the limit, and sometimes their bytes. */

@@ -25,6 +25,8 @@ export interface SimMachineOptions {
   readonly queue: EventQueue;
   readonly prng: Prng;
   readonly diskMs: number;
+  /** Returns the time that an apply takes for each row that it touches, ms. */
+  readonly rowMs: () => number;
   /** Multiplies the size that is reported for a snapshot. */
   readonly snapshotScale: number;
   /** Returns the duration of a restore, ms. */
@@ -39,7 +41,7 @@ export interface SimMachineOptions {
   readonly applied: (entry: Entry, digest: number) => void;
 }
 
-/** A request to the worker. It returns false if it has to wait for memory, and is then called again to continue. */
+/** A request to the worker. It returns false if it takes time or has to wait for memory, and is then called again to continue. */
 type Job = () => boolean;
 
 export class SimMachine {
@@ -75,20 +77,25 @@ export class SimMachine {
   }
 
   apply(entries: readonly Entry[], wantOutcomes: boolean): void {
-    const { disk, prng, applied } = this.#options;
+    const { disk, prng, applied, rowMs, later } = this.#options;
     const outcomes: PackedOutcomes[] = [];
     const digests: StateDigest[] = [];
     let done = 0;
     this.#inTurn(() => {
       const state = this.#state;
-      for (; done < entries.length; done++) {
+      while (done < entries.length) {
         if (!state.hasRoom(() => this.#work())) return false;
-        const entry = entries[done] as Entry;
+        const entry = entries[done++] as Entry;
+        const { touchedRows } = state;
         const returned = state.apply(entry);
         const { digest } = state.totals();
         applied(entry, digest);
         if (wantOutcomes && returned !== undefined) outcomes.push(packOutcomes(returned));
         if (entry.index % DIGEST_EVERY === 0) digests.push({ index: entry.index, digest });
+        const busyMs = (state.touchedRows - touchedRows) * rowMs();
+        if (busyMs === 0) continue;
+        later(busyMs, () => this.#work());
+        return false;
       }
       if (prng.chance(0.1)) disk.keepState();
       state.schedule();

@@ -68,6 +68,8 @@ interface SimNodeOptions {
   readonly syncMs: number;
   /** The maximum extra duration of a flush, and of an apply, ms. */
   readonly diskMs: number;
+  /** Returns the time that an apply takes for each row that it touches, ms. */
+  readonly rowMs: () => number;
   /** The size of a log segment, bytes. */
   readonly segmentBytes: number;
   /** Whether the state is in SQLite. */
@@ -90,6 +92,7 @@ interface SimNodeOptions {
   readonly forward: (from: SimNode, forward: Forward) => void;
   /** Tells all others what its wall clock shows, ms since 1970. */
   readonly sendClock: (from: SimNode, clockMs: number) => void;
+  readonly sendSlowDown: (from: SimNode, to: NodeId) => void;
   readonly sendDigest: (from: SimNode, digest: StateDigest) => void;
   readonly sendSnapshot: (from: SimNode, to: NodeId, snapshot: StateFile) => void;
 }
@@ -188,6 +191,7 @@ export class SimNode {
       limits: options.limits,
       snapshotScale: options.hasLargeSnapshots === true ? 40 : 1,
       state: options.state,
+      rowMs: options.rowMs,
       restoreMs: options.perils.restoreMs,
       mayWrite: () => this.#mayWrite(),
       damaged: (reason) => {
@@ -513,7 +517,7 @@ export class SimNode {
 
   /** Carries out the first `most` effects of a drain, without its write, in the order of the driver. */
   #carryOut(effects: Effects, most: number): void {
-    const { restore, apply } = effects;
+    const { restore, apply, slowDown } = effects;
     const machine = this.#machine;
     let left = most;
     const each = <T>(list: readonly T[], act: (one: T) => void): void => {
@@ -526,6 +530,7 @@ export class SimNode {
     each(effects.queries, ({ ticket, queries }) => machine.query(ticket, queries));
     each(effects.responses, (response) => this.#respond([response]));
     each(effects.digests, (digest) => this.#options.sendDigest(this, digest));
+    if (slowDown !== undefined && left-- > 0) this.#options.sendSlowDown(this, slowDown);
     if (effects.takeSnapshot && left-- > 0) machine.takeSnapshot();
     each(effects.sendSnapshot, ({ to }) => this.#sendSnapshot(to));
     each(effects.loadEntries, (load) => this.#load(load));
@@ -627,6 +632,7 @@ function countOf({
   queries,
   responses,
   digests,
+  slowDown,
   takeSnapshot,
   sendSnapshot,
   loadEntries,
@@ -638,6 +644,7 @@ function countOf({
     loadEntries.length +
     Number(restore !== undefined) +
     Number(apply !== undefined) +
+    Number(slowDown !== undefined) +
     Number(takeSnapshot)
   );
 }

@@ -10,13 +10,14 @@ import {
   applyPayload,
   type Background,
   decodePayload,
-  findBackground,
   type Flush,
+  findBackground,
   type ItemOutcome,
   isStateQuery,
   type Limits,
   runQuery,
   type StoredRows,
+  TABLES,
   type Totals,
   WorkingSet,
 } from "../../src/state-machine/index.ts";
@@ -64,6 +65,8 @@ interface WriteBack extends StateMeta {
 }
 
 export class SimState {
+  /** The work of all applies so far: one row for each item, and the rows that were changed. It ignores the product's costs. */
+  touchedRows = 0;
   readonly #options: SimStateOptions;
   readonly #table: WorkingSet;
   #position: SnapshotMeta;
@@ -87,6 +90,9 @@ export class SimState {
     });
     this.#table = new WorkingSet(stored, totals, { bytesMax: cacheBytes, seed: prng.next() });
     observeEvictions(this.#table, () => count("evictions"));
+    observeRemovedIds(this.#table, (ids) => {
+      this.touchedRows += ids;
+    });
   }
 
   /** The last applied entry. */
@@ -117,7 +123,12 @@ export class SimState {
     if (entry.kind !== "command") return undefined;
     if (this.#running !== undefined)
       count(`entries applied ${this.#running.isWritten ? "after" : "before"} a write-back reached the disk`);
-    return applyPayload(this.#table, decodePayload(entry.data), limits);
+    const [{ dirtyRows }, rows] = [this.#table, countRows(this.totals())];
+    const outcomes = applyPayload(this.#table, decodePayload(entry.data), limits);
+    // The removal of an unflushed row shows only in the totals.
+    this.touchedRows +=
+      outcomes.length + Math.max(0, this.#table.dirtyRows - dirtyRows, rows - countRows(this.totals()));
+    return outcomes;
   }
 
   answer(query: Query): QueryAnswer {
@@ -217,6 +228,20 @@ function observeCounterReads(stored: StoredRows, onRead: () => void): StoredRows
       return target[method].bind(target);
     },
   });
+}
+
+function countRows(totals: Totals): number {
+  return TABLES.reduce((sum, table) => sum + (table.count?.(totals) ?? 0), 0);
+}
+
+/** The IDs of a deleted counter go as a range, which is one dirty row. */
+function observeRemovedIds({ idRows }: WorkingSet, onRemoval: (ids: number) => void): void {
+  const deleteLowest = idRows.deleteLowest.bind(idRows);
+  idRows.deleteLowest = (...parameters) => {
+    const ids = deleteLowest(...parameters);
+    onRemoval(ids);
+    return ids;
+  };
 }
 
 function observeEvictions(table: WorkingSet, onEviction: () => void): void {

@@ -19,6 +19,7 @@ import { EventQueue } from "./event-queue.ts";
 import { type FaultId, Faults, type Happened } from "./faults.ts";
 import { LimitClients } from "./limit-clients.ts";
 import { Links, peersIn } from "./links.ts";
+import { startMassDeadlines } from "./mass-deadlines.ts";
 import { Nemesis, Survivors } from "./nemesis.ts";
 import { Network } from "./network.ts";
 import { all, type Observer } from "./observer.ts";
@@ -31,6 +32,7 @@ import {
   onDrawnDisks,
   type Profile,
   type RunLength,
+  withDrawnBacklogs,
   withDrawnBilling,
   withDrawnCache,
   withDrawnForwarding,
@@ -60,6 +62,8 @@ const CONVERGE_MS = 60_000;
 const SETTLE_MS = 2_500;
 /** The range of clock speeds on seeds with drifting clocks. */
 const CLOCK_RATES = { low: 0.8, high: 1.25 } as const;
+/** One node applies rows this many times slower than the others. */
+const SLOW_NODE_FACTOR = 4;
 /** Operations that must succeed once all faults are gone. */
 const CLOSING_OPERATIONS = 80;
 
@@ -215,7 +219,8 @@ export class World {
     const limiters = withDrawnLimiters(this.#stream("limit checks"), scripts);
     const small = withDrawnSmallValues(this.#stream("small values"), limiters, this.#seed);
     const unloading = withDrawnUnloading(this.#stream("unloading"), small, this.#seed);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), unloading, this.#seed), ...profile };
+    const backlogs = withDrawnBacklogs(this.#stream("backlogs"), unloading, this.#seed);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), backlogs, this.#seed), ...profile };
     const raft = { ...whole.raft, ...logCache(whole.cachedEntries) };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, raft, node: { ...drawn.node, ...whole.node } };
@@ -296,6 +301,7 @@ export class World {
       tickMs: profile.tickMs,
       syncMs: profile.syncMs,
       diskMs: profile.diskMs,
+      rowMs: () => profile.rowMs * (id.endsWith("3") ? SLOW_NODE_FACTOR : 1),
       segmentBytes: profile.segmentBytes,
       sqlite: profile.sqlite,
       hasLargeSnapshots: profile.cachedEntries > 1,
@@ -326,6 +332,7 @@ export class World {
         for (const to of this.#roster.nodes.map(({ id }) => id).filter((id) => id !== from.id))
           this.#links.send(from, to, (node) => node.feed({ kind: "clock", from: from.id, clockMs }));
       },
+      sendSlowDown: (from, to) => this.#links.send(from, to, (node) => node.feed({ kind: "slowDown" })),
       sendDigest: (from, digest) => {
         for (const to of peersIn(this.#views.of(from), from.id)) {
           this.#links.send(from, to, (node) => node.feed({ kind: "digest", from: from.id, digest }));
@@ -366,6 +373,13 @@ export class World {
       profile: this.profile,
       roster: this.#roster,
       faults: this.#faults,
+    });
+    startMassDeadlines({
+      queue: this.#queue,
+      prng: this.#stream("mass deadlines"),
+      profile: this.profile,
+      standing: this.#standing,
+      clusterTime: () => this.#clusterTime,
     });
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();

@@ -4,10 +4,7 @@ import { describe, expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import { readFewHolds } from "../../src/state-machine/counters/queries.ts";
 import {
-  applyPayload,
-  decodePayload,
   EMPTY_TOTALS,
-  encodePayload,
   type ListedEvent,
   type Payload,
   packOutcomes,
@@ -17,9 +14,11 @@ import {
 } from "../../src/state-machine/index.ts";
 import { cases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
+import { applyBoth } from "./apply-both.ts";
 import { WIDE } from "./commands.ts";
 import { EVENT_IDS, eventHistory } from "./event-commands.ts";
 import { storedOrder } from "./expiry-order.ts";
+import { withBudgets } from "./expiry-trace.ts";
 import { limiterHistory, usageHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { ADD_EVENT_CASES, type Counter, findId, LIMIT_EVENT_CASES, sumHolds } from "./naive-events.ts";
@@ -66,12 +65,17 @@ function expectSameCounter(table: WorkingSet, key: string, counter: Counter, whe
   );
 }
 
-function expectSameState(table: WorkingSet, { counters, limiter }: NaiveModel, where: string): void {
+function expectSameState(
+  table: WorkingSet,
+  { counters, unremoved, limiter }: NaiveModel,
+  where: string,
+): void {
   for (const [key, counter] of counters) expectSameCounter(table, key, counter, `${where}, ${key}`);
   const { counters: size, heldCounters = 0, closingPolicies = 0 } = table.totals();
   const holding = [...counters.values()].filter(({ holds = [] }) => holds.length > 0);
   const closing = [...limiter.policies.values()].filter(({ settings }) => settings.lateMs !== undefined);
-  expectEqual([size, heldCounters, closingPolicies], [counters.size, holding.length, closing.length], where);
+  expectEqual([size, closingPolicies], [counters.size + unremoved.size, closing.length], where);
+  if (unremoved.size === 0) expectEqual(heldCounters, holding.length, where);
 }
 
 /** Applies a history while flushes begin, reach the disk and end at random times. */
@@ -86,8 +90,7 @@ function expectAgreement(seed: number, history: readonly Payload[], reached: Set
   let steps: (() => void)[] = [];
   for (const [at, payload] of history.entries()) {
     const where = `seed ${seed}, entry ${at}`;
-    const expected = model.applyPayload(payload);
-    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
+    const { outcomes, expected } = applyBoth(table, model, payload, limits);
     const received = unpackOutcomes(packOutcomes(outcomes), payload.items);
     expectEqual(bareOutcomes(payload.items, received), expected, where);
     if ((payload.format ?? 1) >= 4 && (history[at - 1]?.format !== payload.format || prng.chance(0.25)))
@@ -140,6 +143,13 @@ describe("events", () => {
   it("agree with the naive model in payload format 6", () => {
     for (let seed = 1; seed <= 60; seed++)
       expectAgreement(seed, usageHistory(seed, 50, seed % 2 === 0 ? 0 : 15, 6), new Set());
+  });
+
+  it("agree with the naive model under any budget", () => {
+    for (let seed = 1; seed <= 40; seed++) {
+      expectAgreement(seed, withBudgets(eventHistory(seed, 40, 6), seed, 10));
+      expectAgreement(seed, withBudgets(usageHistory(seed, 50, 0, 6), seed));
+    }
   });
 
   it("agree with the naive model on further histories", () => {

@@ -2,17 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../src/base/index.ts";
-import {
-  applyPayload,
-  decodePayload,
-  EMPTY_TOTALS,
-  encodePayload,
-  type Limits,
-  runQuery,
-  WorkingSet,
-} from "../../src/state-machine/index.ts";
+import { EMPTY_TOTALS, type Limits, runQuery, WorkingSet } from "../../src/state-machine/index.ts";
 import { cases } from "../support/cases.ts";
+import { applyBoth } from "./apply-both.ts";
 import { SMALL, WIDE, withRetries } from "./commands.ts";
+import { withBudgets } from "./expiry-trace.ts";
 import { addressHistory, limiterHistory } from "./limiter-commands.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { BLOCK_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "./naive-limiter.ts";
@@ -79,10 +73,11 @@ function expectAgreement(
   const drawn = makeHistory(seed, 50, upgradeAt);
   const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
   // The empty entry removes the overrides of a policy that the last entry has deleted.
-  for (const [at, payload] of [...history, { ...history.at(-1), elapsed: 0, items: [] }].entries()) {
-    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
+  const last = { ...history.at(-1), elapsed: 0, items: [], budget: history.at(-1)?.budget && 1_000_000 };
+  for (const [at, payload] of [...history, last].entries()) {
+    const { outcomes, expected } = applyBoth(table, model, payload, limits);
     const where = `seed ${seed}, entry ${at}`;
-    expect(bareOutcomes(payload.items, outcomes), where).toEqual(model.applyPayload(payload));
+    expect(bareOutcomes(payload.items, outcomes), where).toEqual(expected);
     if (prng.chance(0.2)) expectSameRules(table, model, where);
     if (at % 3 === 2) expect(audit.inspect(table, model), where).toEqual([]);
     if (prng.chance(0.5)) flushes.next();
@@ -152,6 +147,17 @@ describe("the limiter", () => {
       [...BLOCK_CASES, ...RARE_BLOCK_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
+  });
+
+  it("agrees with the naive model under any budget", () => {
+    for (let seed = 1; seed <= 10 + cases(30); seed++) {
+      expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
+        withBudgets(limiterHistory(seed, entries, 0, 6), seed),
+      );
+      expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
+        withBudgets(planHistory(seed, entries, 0, 7), seed),
+      );
+    }
   });
 
   it("agrees with the naive model on IP addresses", () => {

@@ -1,34 +1,30 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { idSetName } from "../../src/state-machine/events/id-sets.ts";
-import {
-  applyPayload,
-  decodePayload,
-  encodePayload,
-  type Limits,
-  type Operation,
-  type Payload,
-} from "../../src/state-machine/index.ts";
+import { applyPayload, type Limits, type Operation, type Payload } from "../../src/state-machine/index.ts";
 import { storedKey } from "../../src/state-machine/retries/tenants.ts";
 import { cases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
+import { applyBoth } from "./apply-both.ts";
 import { anyBillingHistory } from "./billing-commands.ts";
 import { anyHistory, SMALL, WIDE, withRetries } from "./commands.ts";
 import { storedOrder } from "./expiry-order.ts";
+import { withBudgets } from "./expiry-trace.ts";
 import { MemoryTable } from "./memory-table.ts";
 import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
 import { anyPeriodHistory } from "./period-commands.ts";
+
+const AMPLE = 1_000_000;
 
 function agrees(limits: Limits, history: readonly Payload[], reached?: (name: BillingCase) => void): void {
   const table = new MemoryTable();
   const model = new NaiveModel(limits, reached);
   model.expiryOrder = storedOrder(table, limits.idsRemoved);
   for (const payload of history) {
-    // The model goes first, because it reads the table as it is before the payload.
-    const expected = model.applyPayload(payload);
-    const outcomes = applyPayload(table, decodePayload(encodePayload(payload)), limits);
+    const { outcomes, expected } = applyBoth(table, model, payload, limits);
     expectEqual(bareOutcomes(payload.items, outcomes), expected);
-    compareStates(table, model);
+    // A smaller budget may leave rows that the model has dropped.
+    if ((payload.budget ?? AMPLE) === AMPLE) compareStates(table, model);
   }
 }
 
@@ -86,6 +82,18 @@ describe("applying payloads", () => {
     fc.assert(
       fc.property(anyHistory, (history) => agrees(WIDE, history)),
       { numRuns: cases(250) },
+    );
+  });
+
+  it("does what the naive model does under any budget", () => {
+    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
+    const last: Payload = { format: 7, elapsed: 0, time: 0, budget: AMPLE, items: [] };
+    fc.assert(
+      fc.property(limits, histories, fc.nat(), (some, history, seed) =>
+        agrees(some, [...withBudgets(history, seed, seed % 3), last]),
+      ),
+      { numRuns: cases(600) },
     );
   });
 

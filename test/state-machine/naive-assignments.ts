@@ -173,9 +173,10 @@ export class NaiveAssignments {
   }
 
   /** Makes the scheduled changes that are due, and returns their number. */
-  advance(stamp: Stamp, hasLateTimers: boolean): number {
+  advance(stamp: Stamp, hasLateTimers: boolean, only?: string): number {
     const { plans, note } = this.#world;
     const due = [...plans.subjects]
+      .filter(([subject]) => subject === (only ?? subject))
       .flatMap(([subject, before]) =>
         before.next && before.next.from <= stamp.since ? { subject, before, next: before.next } : [],
       )

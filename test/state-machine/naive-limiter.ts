@@ -35,6 +35,7 @@ import {
 import { closingTime } from "../../src/state-machine/limiter/closing.ts";
 import { toRuleOutcome } from "../../src/state-machine/limiter/operations/policy.ts";
 import { toPlanOutcome } from "../../src/state-machine/plans/operations.ts";
+import type { Timer } from "./expiry-trace.ts";
 import {
   type Account,
   type Edit,
@@ -222,9 +223,16 @@ export class NaiveLimiter {
       else this.notes.delete(name);
     }
     this.#now = time;
-    for (const { periods } of [...this.policies.values(), ...this.deleted.values()]) periods.sweep(time);
-    this.#changes += this.#assignments.advance(this.#stamp, this.hasLateTimers);
     this.orphanedTimers = this.orphanedTimers.filter((at) => at > time);
+  }
+
+  /** Runs one timer if it is due, or all that are due. */
+  runTimers(only?: Timer): void {
+    if (only === undefined || "key" in only)
+      for (const { periods } of [...this.policies.values(), ...this.deleted.values()])
+        periods.sweep(this.#now, only?.key);
+    if (only === undefined || "subject" in only)
+      this.#changes += this.#assignments.advance(this.#stamp, this.hasLateTimers, only?.subject);
   }
 
   resetClock(time: number): void {

@@ -3,7 +3,7 @@
  * the same results.
  */
 
-import { INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
+import { assert, defined, INT64_MAX, INT64_MIN } from "../../src/base/index.ts";
 import type { HoldChange } from "../../src/state-machine/apply/open-counters.ts";
 import {
   type Add,
@@ -29,6 +29,7 @@ import {
   type SetSetting,
 } from "../../src/state-machine/index.ts";
 import { byTimeAndHash, type ExpiryOrder } from "./expiry-order.ts";
+import type { ExpiryTrace, Release, TracedPayload } from "./expiry-trace.ts";
 import type { LimiterCounters } from "./naive-account.ts";
 import {
   type Counter,
@@ -147,6 +148,13 @@ export function bareOutcomes(items: readonly Item[], outcomes: readonly ItemOutc
 export class NaiveModel {
   counters: Map<string, Counter> = new Map();
   revision = 0;
+  /** The expired counters whose removal has not taken its revision yet. */
+  readonly unremoved: Set<string> = new Set();
+  /** The expired holds that the budget has left for the commands of this entry. */
+  #overdue: readonly Hold[] = [];
+  /** The revisions of removals that the next write of each counter takes too. */
+  readonly #reused: Map<string, number> = new Map();
+  #removals: ExpiryTrace["removals"] | undefined;
   now = 0;
   /** The cluster's time. */
   time = 0;
@@ -199,12 +207,12 @@ export class NaiveModel {
       get: (key: string) => this.counters.get(key),
       put,
       moveHold,
-      revision: () => this.revision,
+      revision: () => this.#skipRemovals(),
     };
     this.limiter = new NaiveLimiter(counters, reachedInLimiter, (name) => this.reachedInEvents(name));
   }
 
-  applyPayload({ format, elapsed, time = 0, periods, resetTo, items }: Payload): Bare[] {
+  applyPayload({ format, elapsed, time = 0, periods, resetTo, items, trace }: TracedPayload): Bare[] {
     this.#resetTo = resetTo;
     this.#format = format;
     this.#periods = periods;
@@ -213,21 +221,37 @@ export class NaiveModel {
     this.limiter.hasLateTimers = (format ?? 1) >= 7;
     this.now += elapsed;
     this.time = Math.max(this.time, time);
-    this.#removeExpired();
+    this.#removals = trace?.removals;
+    if (trace === undefined) this.#removeExpired();
+    else this.#expireWithBudget(trace);
     this.limiter.removeExpired(this.time);
+    if (trace === undefined) this.limiter.runTimers();
+    const runTimers = (before: number): void => {
+      for (const timer of trace?.timers ?? [])
+        if (Math.min(timer.position, items.length) === before) this.limiter.runTimers(timer);
+    };
     drop(this.keys, (one) => this.now - one.at > this.#limits.windowMs);
     drop(this.sessions, (one) => this.now - one.usedAt > this.#limits.windowMs);
-    const outcomes = items.flatMap((item) => {
+    const outcomes = items.flatMap((item, position) => {
+      runTimers(position);
       if (item.kind === "command") return [bare(this.#command(item.command))];
       const one: Command = { operation: { kind: "add", key: item.key, by: item.by } };
       return Array.from({ length: item.count }, () => bare(this.#command(one)));
     });
+    for (const release of trace?.after ?? []) this.#release(release);
+    runTimers(items.length);
+    this.#skipRemovals();
     if (resetTo !== undefined && resetTo < this.time) {
       this.time = resetTo;
       this.#resets++;
       this.limiter.resetClock(resetTo);
     }
     return outcomes;
+  }
+
+  /** Whether the last entry had a budget. */
+  get hasBudget(): boolean {
+    return this.#removals !== undefined;
   }
 
   #reset(): Outcome {
@@ -357,14 +381,17 @@ export class NaiveModel {
       return { kind: "done", results: [result], replayed: false };
     }
     if (!isListed(operation)) return this.limiter.perform(operation, this.time);
-    const before = { counters: new Map(this.counters), revision: this.revision };
     this.#changedNow.clear();
+    // Only the refusal of a batch undoes such a release.
+    if (operation.kind !== "batch") this.#releaseOverdue(operation);
+    const before = { counters: new Map(this.counters), revision: this.revision };
     this.#holdChanges = [];
     const results: Changed[] = [];
     const refusals: Refusal[] = [];
     const events: { readonly id: string | undefined; readonly isDuplicate: boolean }[] = [];
     const lines: Line[] = [];
     for (const [position, change] of oneByOne(operation).entries()) {
+      this.#releaseOverdue(change);
       const isEvent = change.kind === "add" && change.event !== undefined;
       const hadId = change.kind === "add" && this.#hasId(this.#place(change)?.change.key ?? "", change.once);
       const result = isEvent ? this.#event(change) : this.#withHeld(this.#attempt(change));
@@ -916,6 +943,60 @@ export class NaiveModel {
     }
   }
 
+  /** Expired counters vanish at once. The budget decides only when holds are released, and which revisions the removals take. */
+  #expireWithBudget({ before, removals }: ExpiryTrace): void {
+    for (const [key, { expiry = Infinity }] of this.counters)
+      if (expiry <= this.time && this.counters.delete(key)) this.unremoved.add(key);
+    for (const { key } of removals.values())
+      assert(this.unremoved.delete(key), "model: only an expired counter is removed, and only once");
+    this.#reused.clear();
+    for (const [revision, { key, isReused }] of removals) if (isReused) this.#reused.set(key, revision);
+    assert(before.length > 0 || this.#firstHoldAt > this.time, "model: holds come first");
+    for (const release of before) this.#release(release);
+    this.#overdue = this.#holds.filter(({ at }) => at <= this.time);
+  }
+
+  /** An add releases an overdue hold with its ID, and then counts anew. */
+  #releaseOverdue(change: Change): void {
+    if (this.#overdue.length === 0 || change.kind !== "add" || change.once === undefined || change.strict)
+      return;
+    for (const { key } of change.event
+      ? this.#searched(change)
+      : [this.#place(change)?.change ?? { key: "" }]) {
+      const [counter, hold] = [this.counters.get(key), this.#hold(key, change.once)];
+      if (counter && hold && this.#overdue.includes(hold))
+        this.#write(key, { ...without(counter, hold), revision: this.#next(key) });
+      if (this.#hasId(key, change.once)) return;
+    }
+  }
+
+  get #holds(): readonly Hold[] {
+    return [...this.counters.values()].flatMap(({ holds = [] }) => holds);
+  }
+
+  get #firstHoldAt(): number {
+    return Math.min(...this.#holds.map(({ at }) => at));
+  }
+
+  #release({ key, row: released }: Release): void {
+    if (released === undefined) return;
+    const counter = defined(this.counters.get(key), "model: a released hold has a counter");
+    const { id = "", by } = released.hold ?? {};
+    const alike = counter.holds?.filter(({ at, hold }) => at === released.at && hold?.by === by) ?? [];
+    // The ID of an unnamed slot is a revision, which differs in a model that sees only some of the writes.
+    const slot = alike.find(({ hold }) => id.startsWith("~") && hold?.id.startsWith("~"));
+    const row = defined(alike.find(({ hold }) => hold?.id === id) ?? slot, "model: a released hold exists");
+    assert(row.at <= Math.min(this.time, this.#firstHoldAt), "model: the earliest expired hold is released");
+    this.revision = this.#skipRemovals() + 1;
+    this.counters.set(key, { ...without(counter, row), revision: this.revision });
+  }
+
+  /** Returns the latest revision. */
+  #skipRemovals(): number {
+    while (this.#removals?.has(this.revision + 1)) this.revision++;
+    return this.revision;
+  }
+
   #momentOf(expiry: Expiry): number {
     return "at" in expiry ? expiry.at : this.time + expiry.afterMs;
   }
@@ -938,9 +1019,11 @@ export class NaiveModel {
   #next(key: string): number {
     const known = this.#changedNow.get(key);
     if (known !== undefined) return known;
-    this.revision++;
-    this.#changedNow.set(key, this.revision);
-    return this.revision;
+    this.#skipRemovals();
+    const revision = this.#reused.get(key) ?? ++this.revision;
+    this.#reused.delete(key);
+    this.#changedNow.set(key, revision);
+    return revision;
   }
 }
 

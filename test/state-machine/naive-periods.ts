@@ -118,9 +118,9 @@ export class NaivePeriods {
   }
 
   /** A period is removed one period after the entry that finds its counter expired. */
-  sweep(now: number): void {
+  sweep(now: number, only?: string): void {
     for (const period of this.stored) {
-      if (period.sweepAt > now) continue;
+      if (period.sweepAt > now || period.key !== (only ?? period.key)) continue;
       const counter = this.#counter(period.key);
       const noticedAt = period.hasExpired ? period.expiry : now;
       period.hasExpired ||= counter === undefined;

@@ -59,11 +59,9 @@ export class PlanAudit {
     );
     this.#equal("each notice once", occasions, [...new Set(occasions)]);
     const expected = model.limiter.notices.map((notice, at) => ({ serial: at + 1, ...notice }));
-    this.#equal(
-      "the notices",
-      notices,
-      expected.filter(({ time }) => model.time < time + 30 * DAY_MS),
-    );
+    const isKept = ({ time }: { readonly time: number }): boolean => model.time < time + 30 * DAY_MS;
+    // An old notice is listed until a budget reaches it.
+    this.#equal("the notices", model.hasBudget ? notices.filter(isKept) : notices, expected.filter(isKept));
     return this.#problems;
   }
 

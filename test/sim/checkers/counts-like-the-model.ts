@@ -25,7 +25,7 @@ export function countsLikeTheModel(
         if (entry?.kind !== "command") continue;
         const found = reference.executionsAt(index).map(({ outcome }) => withoutExpiries(bare(outcome)));
         // The model removes all expired rows at once. `clockResetsHold` checks when a reset must wait for them.
-        const { resetTo, ...payload } = decodeValid(entry.data);
+        const { resetTo, ...payload } = { ...decodeValid(entry.data), trace: reference.traceAt(index) };
         const isReset = found.some((outcome) => outcome.kind === "done" && outcome.reset !== undefined);
         const expected = model.applyPayload(isReset ? { ...payload, resetTo } : payload);
         if (canonicalText(found) !== canonicalText(expected)) {

@@ -16,6 +16,7 @@ import {
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { changesQuotaHold } from "../../state-machine/credit-commands.ts";
+import type { ExpiryTrace, Release, TracedPayload } from "../../state-machine/expiry-trace.ts";
 import {
   BLOCK_CASES,
   isLimiterOperation,
@@ -74,6 +75,7 @@ interface CommittedEntry {
   readonly format: NonNullable<Payload["format"]>;
   readonly time: number | undefined;
   readonly resetTo: number | undefined;
+  readonly trace: ExpiryTrace | undefined;
   /** The executions of the limiter's operations. */
   readonly executions: readonly Execution[];
   /** The entry was committed by this virtual time, ms. */
@@ -104,6 +106,7 @@ export class LimitsHold {
   readonly #options: LimitsHoldOptions;
   readonly #entries: CommittedEntry[] = [];
   readonly #reads: { readonly call: LimitCall; readonly result: Applied }[] = [];
+  readonly #policies: Set<string> = new Set();
   #acknowledged = 0;
 
   constructor(options: LimitsHoldOptions) {
@@ -112,7 +115,7 @@ export class LimitsHold {
 
   /** Takes each committed entry with commands, in order. */
   applied(
-    { format = 4, time }: Payload,
+    { format = 4, time, items, trace }: TracedPayload,
     all: readonly Execution[],
     { index, term }: Pick<Applied, "index" | "term">,
   ): void {
@@ -121,8 +124,42 @@ export class LimitsHold {
     );
     if (executions.some(({ outcome }) => outcome.replayed && "encoded" in outcome))
       this.#options.count("changes of rules replayed");
+    for (const {
+      command: { operation },
+    } of executions)
+      if (operation.kind === "policy") this.#policies.add(operation.name);
     const seenMs = this.#options.virtualMs();
-    this.#entries.push({ index, term, format, time, resetTo: timeAfterReset(all), executions, seenMs });
+    this.#entries.push({
+      index,
+      term,
+      format,
+      time,
+      resetTo: timeAfterReset(all),
+      executions,
+      seenMs,
+      trace: trace && this.#narrow(trace, items, executions),
+    });
+  }
+
+  /** This model has only the commands and counters of policies, and ignores revisions. */
+  #narrow(
+    { before, after, timers }: ExpiryTrace,
+    items: Payload["items"],
+    executions: readonly Execution[],
+  ): ExpiryTrace {
+    const narrow = ({ key, row }: Release): Release => ({
+      key,
+      row: this.#policies.has(key.split(":")[0] ?? "") ? row : undefined,
+    });
+    const isKept = (item: Payload["items"][number]): boolean =>
+      item.kind === "command" &&
+      executions.some(({ command, outcome }) => command === item.command && wasPerformed(outcome));
+    return {
+      before: before.map(narrow),
+      after: after.map(narrow),
+      removals: new Map(),
+      timers: timers.map((one) => ({ ...one, position: items.slice(0, one.position).filter(isKept).length })),
+    };
   }
 
   acknowledge(index: number): void {
@@ -173,13 +210,13 @@ export class LimitsHold {
         reads.pop();
       }
     };
-    for (const { index, format, time, resetTo, executions } of this.#entries) {
+    for (const { index, format, time, resetTo, trace, executions } of this.#entries) {
       checkReadsBefore(index);
       const performed = executions.filter(({ outcome }) => wasPerformed(outcome));
       const items = performed.map(
         ({ command: { operation } }) => ({ kind: "command", command: { operation } }) as const,
       );
-      const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items });
+      const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items, trace });
       for (const [at, { outcome }] of performed.entries()) compare(`entry ${index}`, outcome, expected[at]);
     }
     checkReadsBefore(Number.POSITIVE_INFINITY);

@@ -5,7 +5,6 @@ import { assertNever } from "../../../src/base/index.ts";
 import type { Entry } from "../../../src/raft/index.ts";
 import {
   type Add,
-  applyPayload,
   type Command,
   type CounterRow,
   changesOf,
@@ -17,6 +16,7 @@ import {
   type Payload,
 } from "../../../src/state-machine/index.ts";
 import { decodeValid } from "../../state-machine/commands.ts";
+import { applyTraced, type ExpiryTrace, type TracedPayload } from "../../state-machine/expiry-trace.ts";
 import { MemoryTable } from "../../state-machine/memory-table.ts";
 import { isLimiterOperation } from "../../state-machine/naive-limiter.ts";
 import { isSmallChange } from "../../state-machine/naive-small.ts";
@@ -39,7 +39,7 @@ export interface Execution {
 }
 
 /** Called for each payload when it is first applied. */
-export type Watcher = (payload: Payload, executions: readonly Execution[], entry: Entry) => void;
+export type Watcher = (payload: TracedPayload, executions: readonly Execution[], entry: Entry) => void;
 
 export class Reference {
   readonly table: MemoryTable = new MemoryTable();
@@ -56,6 +56,7 @@ export class Reference {
   /** The holds of `SEATS` after each entry that has commands. */
   readonly #holds: { readonly index: number; readonly holds: readonly ExpiryRow[] }[] = [];
   readonly #executions: Map<number, readonly Execution[]> = new Map();
+  readonly #traces: Map<number, ExpiryTrace | undefined> = new Map();
   #logTime = 0;
 
   constructor(log: CommittedLog, limits: Limits, watchers: readonly Watcher[] = []) {
@@ -114,6 +115,11 @@ export class Reference {
     return this.#executions.get(index) ?? [];
   }
 
+  traceAt(index: number): ExpiryTrace | undefined {
+    this.digestAt(index);
+    return this.#traces.get(index);
+  }
+
   /** All executions, in order. */
   *executions(): Iterable<Execution> {
     for (let index = 1; index <= this.#log.last; index++) yield* this.executionsAt(index);
@@ -133,7 +139,8 @@ export class Reference {
     const payload = decodeValid(entry.data);
     this.#logTime += payload.elapsed;
     const { settingsChanged } = this.table.totals();
-    const outcomes = applyPayload(this.table, payload, this.#limits);
+    const { outcomes, trace } = applyTraced(this.table, payload, this.#limits);
+    this.#traces.set(entry.index, trace);
     if (this.table.totals().settingsChanged !== settingsChanged)
       this.#settings.push({ index: entry.index, settings: this.table.settings() });
     const executions = this.#executionsOf(entry, payload, outcomes);
@@ -145,7 +152,7 @@ export class Reference {
     ]))
       this.#look(key, entry.index);
     if (this.#rows.has(SEATS)) this.#holds.push({ index: entry.index, holds: this.table.holds(SEATS) });
-    for (const watch of this.#watchers) watch(payload, executions, entry);
+    for (const watch of this.#watchers) watch({ ...payload, trace }, executions, entry);
   }
 
   #look(key: string, index: number): void {

@@ -74,6 +74,8 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   upgradeMs: { upgradeMs: 0 },
   smallValues: { smallValues: 0 },
   cachedEntries: { cachedEntries: 0 },
+  rowMs: { rowMs: 0 },
+  massRows: { massRows: 0 },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },

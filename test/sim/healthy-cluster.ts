@@ -1,0 +1,109 @@
+/** Simulated nodes with the product's settings, on a fast network that loses nothing. */
+
+import { hash52, Prng } from "../../src/base/index.ts";
+import {
+  NODE_SETTINGS,
+  type NodeEvent,
+  type NodeReducer,
+  RAFT_SETTINGS,
+  TICK_MS,
+} from "../../src/node/index.ts";
+import { type NodeId, nodeId } from "../../src/raft/index.ts";
+import { LIMITS, type Limits } from "../../src/state-machine/index.ts";
+import { initialMeta } from "../raft/initial-meta.ts";
+import type { EventQueue } from "./event-queue.ts";
+import type { Observer } from "./observer.ts";
+import { INSTANT_WRITE_BACK } from "./profile.ts";
+import { type Perils, SimNode } from "./sim-node.ts";
+
+/** The relative variation of a sync's duration. */
+const SPREAD = 0.2;
+/** Maximum delay of a message between two machines in one place, ms. */
+const NETWORK_MS = 0.5;
+
+interface ClusterOptions {
+  readonly seed: number;
+  readonly size: number;
+  /** The mean duration of a sync, ms. */
+  readonly syncMs: number;
+  readonly queue: EventQueue;
+  readonly prng: Prng;
+  readonly observer: Observer;
+  /** Other versions of the core, by node id. */
+  readonly cores?: Readonly<Record<string, typeof NodeReducer>> | undefined;
+  /** Without this, the cluster has no time, and nothing expires. */
+  readonly sharesClocks?: boolean;
+  readonly limits?: Limits;
+  readonly rowMs?: (id: NodeId) => number;
+}
+
+/** The nodes are not started yet. */
+export function createHealthyCluster(options: ClusterOptions): readonly SimNode[] {
+  const { seed, size, syncMs, queue, prng, observer, limits = LIMITS } = options;
+  const ids = Array.from({ length: size }, (_, at) => nodeId(`n${at + 1}`));
+  const members = ids.map((id) => ({
+    id,
+    incarnation: id.slice(1).repeat(32),
+    peer: `${id}:1`,
+    api: `http://${id}`,
+  }));
+  const initial = initialMeta({ voters: ids, outgoing: [], learners: [], removed: [], members });
+  /** When the last message on each link arrives. Messages do not overtake each other. */
+  const arrivals = new Map<string, number>();
+  const send = (from: NodeId, to: NodeId, event: NodeEvent): void => {
+    const link = `${from} ${to}`;
+    const at = Math.max(queue.now + 0.05 + prng.real() * NETWORK_MS, arrivals.get(link) ?? 0);
+    arrivals.set(link, at);
+    queue.after(at - queue.now, () => nodes.find(({ id }) => id === to)?.feed(event));
+  };
+  const nodes: readonly SimNode[] = members.map(
+    ({ id, incarnation }) =>
+      new SimNode({
+        id,
+        incarnation,
+        initial,
+        raft: RAFT_SETTINGS,
+        node: NODE_SETTINGS,
+        limits,
+        queue,
+        prng: new Prng(hash52([seed, id])),
+        observer,
+        tickMs: TICK_MS,
+        syncMs: (1 - SPREAD) * syncMs,
+        diskMs: 0.5,
+        rowMs: () => options.rowMs?.(id) ?? 0,
+        segmentBytes: 1_000_000,
+        sqlite: false,
+        state: { ...INSTANT_WRITE_BACK, prng: new Prng(seed), count: nothing },
+        clockRate: 1,
+        perils: { ...NO_PERILS, stall: () => 2 * SPREAD * syncMs * prng.real() },
+        core: options.cores?.[id],
+        send: (_, message) => send(id, message.to, { kind: "receive", message }),
+        forward: nothing,
+        sendClock: (_, clockMs) => {
+          for (const to of options.sharesClocks ? ids : [])
+            if (to !== id) send(id, to, { kind: "clock", from: id, clockMs });
+        },
+        sendSlowDown: (_, to) => send(id, to, { kind: "slowDown" }),
+        sendDigest: nothing,
+        sendSnapshot: nothing,
+      }),
+  );
+  return nodes;
+}
+
+function nothing(): undefined {}
+
+const NO_PERILS: Omit<Perils, "stall"> = {
+  restoreMs: () => 0,
+  diesAfter: nothing,
+  onDeath: nothing,
+  diesRecovering: nothing,
+  onDeathInRecovery: nothing,
+  onRecovery: nothing,
+  onRefusal: nothing,
+  onFailure: nothing,
+  diesReceiving: nothing,
+  sendsSnapshot: nothing,
+  onTrouble: nothing,
+};

@@ -1,0 +1,186 @@
+/** Measures a healthy cluster while thousands of rows fall due together. Applies take time by the rows that they touch. */
+
+import { assert, defined, hash52, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
+import { TICK_MS } from "../../src/node/index.ts";
+import type { ReadResult, WriteResult } from "../../src/node/service/index.ts";
+import { type Command, LIMITS, type Totals } from "../../src/state-machine/index.ts";
+import { EventQueue } from "./event-queue.ts";
+import { createHealthyCluster } from "./healthy-cluster.ts";
+import { type MassKind, massCommand, massRules } from "./mass-deadlines.ts";
+import { all } from "./observer.ts";
+import type { SimNode } from "./sim-node.ts";
+import { Standing } from "./standing.ts";
+import { START_MS, underVirtualClocks } from "./wall-clock.ts";
+
+export interface Night {
+  readonly seed: number;
+  readonly due: Readonly<Partial<Record<MassKind, number>>>;
+  /** The time that the leader takes for a row, ms. */
+  readonly rowMs: number;
+  /** How many times longer one follower takes; 1 by default. */
+  readonly slowFactor?: number;
+  /** The mean time between two requests, ms. Without it, there is no traffic. */
+  readonly probeMs?: number | undefined;
+  readonly size?: number;
+  readonly clusterVersion?: number;
+  /** The leader dies during the backlog, or all nodes are down at the deadline. */
+  readonly fault?: "failover" | "restart" | undefined;
+}
+
+/** All times are virtual ms, and infinite for something that has failed or never happened. */
+export interface Morning {
+  /** Of each request to a leader that has stayed alive, sorted. */
+  readonly waitsMs: readonly number[];
+  /** From the deadline until the leader had no hold, and until no node had a due row. */
+  readonly holdsMs: number;
+  readonly drainMs: number;
+  /** The longest time between the first and the last apply of an entry. */
+  readonly lagMs: number;
+  /** The number of entries after the deadline. */
+  readonly entries: number;
+}
+
+/** No request to a healthy cluster may take this long. */
+export const WAIT_MS_MAX = 75;
+
+const FILL_MS = 3_000;
+const MIDNIGHT_MS = 5_000;
+const PATIENCE_MS = 20_000;
+/** The time between the deadline and a fault. */
+const FAULT_MS = 100;
+const PROBE: Command = { operation: { kind: "add", key: "probe", by: 1n } };
+
+export function simulateMidnight(night: Night): Morning {
+  return underVirtualClocks(() => new Midnight(night).run());
+}
+
+class Midnight {
+  readonly #night: Night;
+  readonly #prng: Prng;
+  readonly #queue = new EventQueue();
+  readonly #standing = new Standing();
+  readonly #nodes: readonly SimNode[];
+  readonly #firstApplies: Map<number, { readonly atMs: number; readonly digest: number }> = new Map();
+  readonly #probes: { readonly node: SimNode; readonly boot: number; waitMs: number }[] = [];
+  #slowNode: SimNode | undefined;
+  #phase: "filling" | "measuring" | "over" = "filling";
+  #lagMs = 0;
+
+  constructor(night: Night) {
+    const { seed, rowMs, slowFactor = 1, size = 3 } = night;
+    this.#night = night;
+    this.#prng = new Prng(hash52([seed, "midnight"]));
+    this.#nodes = createHealthyCluster({
+      seed,
+      size,
+      syncMs: 1,
+      queue: this.#queue,
+      prng: this.#prng,
+      observer: all([
+        this.#standing.observer,
+        { applied: (_, { index }, digest) => this.#applied(index, digest) },
+      ]),
+      sharesClocks: true,
+      // Only entries advance the log time, so the keys must have expired by the first entry after the deadline.
+      limits: { ...LIMITS, windowMs: MIDNIGHT_MS - FILL_MS - FAULT_MS },
+      rowMs: (id) => (this.#phase === "filling" ? 0 : rowMs * (id === this.#slowNode?.id ? slowFactor : 1)),
+    });
+  }
+
+  run(): Morning {
+    this.#start();
+    this.#queue.run(FILL_MS);
+    this.#fill();
+    this.#slowNode = this.#nodes.find((node) => node !== this.#standing.leader);
+    this.#phase = "measuring";
+    this.#planFault();
+    this.#probe();
+    this.#queue.run(MIDNIGHT_MS);
+    const holdsMs = this.#waitUntil(() => this.#totals.some(({ heldCounters }) => !heldCounters));
+    const drainMs = this.#waitUntil(() => this.#totals.length > 0 && this.#totals.every(isDrained));
+    this.#phase = "over";
+    const waitsMs = (): number[] =>
+      this.#probes.filter(({ node, boot }) => node.isUp && node.boot === boot).map(({ waitMs }) => waitMs);
+    this.#waitUntil(() => waitsMs().every(Number.isFinite));
+    const entries = [...this.#firstApplies.values()].filter(({ atMs }) => atMs >= MIDNIGHT_MS).length;
+    return { waitsMs: waitsMs().sort((a, b) => a - b), holdsMs, drainMs, lagMs: this.#lagMs, entries };
+  }
+
+  #start(): void {
+    const { clusterVersion: version = NEWEST_VERSION } = this.#night;
+    for (const node of this.#nodes)
+      this.#queue.after(this.#prng.real() * TICK_MS, () => {
+        node.start();
+        for (const { id: peer } of this.#nodes)
+          if (peer !== node.id) node.feed({ kind: "linked", peer, version });
+      });
+  }
+
+  #fill(): void {
+    const leader = defined(this.#standing.leader, "midnight: the cluster has a leader");
+    const commands: Command[] = massRules(MIDNIGHT_MS - FILL_MS).map((operation) => ({ operation }));
+    for (const [kind, rows] of Object.entries(this.#night.due))
+      for (let number = 0; number < rows; number++)
+        commands.push(massCommand(kind as MassKind, number, START_MS + MIDNIGHT_MS));
+    let done = 0;
+    const count = (answer: unknown): void => {
+      const result = answer as WriteResult;
+      if (result.kind === "applied" && result.outcome.kind === "done") done++;
+    };
+    for (const command of commands) leader.request((id) => ({ kind: "write", id, command }), count);
+    this.#queue.run(MIDNIGHT_MS - FAULT_MS);
+    assert(done === commands.length, "midnight: all rows are created before the deadline");
+  }
+
+  #planFault(): void {
+    const { fault } = this.#night;
+    if (fault === "failover") this.#queue.after(2 * FAULT_MS, () => this.#standing.leader?.crash(this.#prng));
+    if (fault !== "restart") return;
+    for (const node of this.#nodes) node.stop(0, this.#prng, () => undefined);
+    this.#queue.after(2 * FAULT_MS, () => this.#start());
+  }
+
+  /** A request does not wait for the previous response, so a stall delays many. */
+  #probe(): void {
+    const { probeMs } = this.#night;
+    if (probeMs === undefined || this.#phase === "over") return;
+    this.#queue.after(2 * probeMs * this.#prng.real(), () => this.#probe());
+    const [node, askedMs] = [this.#standing.leader, this.#queue.now];
+    if (node === undefined) return;
+    const probe = { node, boot: node.boot, waitMs: Number.POSITIVE_INFINITY };
+    this.#probes.push(probe);
+    node.request(
+      (id) =>
+        this.#prng.chance(0.7)
+          ? { kind: "write", id, command: PROBE }
+          : { kind: "read", id, query: { kind: "get", key: "probe" }, consistency: "linearizable" },
+      (result) => {
+        const { kind } = result as ReadResult | WriteResult;
+        if (kind === "applied" || kind === "answer") probe.waitMs = this.#queue.now - askedMs;
+      },
+    );
+  }
+
+  #applied(index: number, digest: number): void {
+    const first = this.#firstApplies.get(index) ?? { atMs: this.#queue.now, digest };
+    this.#firstApplies.set(index, first);
+    assert(digest === first.digest, "midnight: all nodes do the same work in an entry");
+    if (first.atMs >= MIDNIGHT_MS) this.#lagMs = Math.max(this.#lagMs, this.#queue.now - first.atMs);
+  }
+
+  /** Read from the disks of the running nodes, so that the product's idea of a backlog does not matter. */
+  get #totals(): readonly Totals[] {
+    return this.#nodes.filter(({ isUp }) => isUp).map(({ disk }) => disk.state.totals);
+  }
+
+  /** Returns the time since the deadline. */
+  #waitUntil(isDone: () => boolean): number {
+    if (!isDone()) this.#queue.run(MIDNIGHT_MS + PATIENCE_MS, isDone);
+    return isDone() ? this.#queue.now - MIDNIGHT_MS : Number.POSITIVE_INFINITY;
+  }
+}
+
+/** The IDs of a deleted counter have a row in `ends` until the last is removed. */
+function isDrained({ ends, limitStates, eventRows, rememberedKeys }: Totals): boolean {
+  return !ends && !limitStates && !eventRows && !rememberedKeys;
+}
