@@ -8,6 +8,7 @@ import { Cluster } from "./cluster.ts";
 import { ENDINGS_SCENARIO } from "./endings.ts";
 import { LINK_SCENARIOS, NAMESPACE_SCENARIO } from "./link-scenarios.ts";
 import { LocalCluster } from "./local-cluster.ts";
+import { MIDNIGHT_SCENARIO } from "./midnight.ts";
 import { MIXED_SCENARIO } from "./mixed.ts";
 import { type Act, type Scenario, served } from "./scenario.ts";
 import { SHARED_REQUESTS_SCENARIO } from "./shared-requests.ts";
@@ -83,6 +84,7 @@ export const SCENARIOS: readonly Scenario[] = [
   NAMESPACE_SCENARIO,
   CLOCK_SCENARIO,
   ENDINGS_SCENARIO,
+  MIDNIGHT_SCENARIO,
   ...BROKEN_MACHINES,
   {
     name: "rolling-restart",

@@ -34,6 +34,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "rolling-restart",
   "change-members",
   "back-up",
+  "midnight",
 );
 
 const MUTANT_SHARDS = 20;
