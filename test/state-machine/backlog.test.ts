@@ -239,3 +239,19 @@ describe("a scheduled change whose timer waits", () => {
     expect(pair.starved.rows()[0]?.until).toBe(from);
   });
 });
+
+it.each([
+  [1, 10],
+  [17, 2],
+])("stores changes to a plan of %i limits %i at a time", (count, stored) => {
+  const [replica, from] = [new Replica(), START_MS + DAY_MS];
+  const names = Array.from({ length: count }, (_, at) => `p${at}`);
+  replica.advanceTo(START_MS, 0);
+  for (const name of names) replica.send(putPolicy(name, { max: 1n, unit: "month" }));
+  const limits = Object.fromEntries(names.map((name) => [name, { max: 9n }]));
+  replica.send({ ...putPlan("pro", limits), policies: names });
+  for (let at = 0; at < 20; at++)
+    replica.send({ ...assign(`s${at}`, { next: { plan: "pro", from } }), policies: names });
+  replica.advanceTo(from, 800);
+  expect(replica.table.totals().limitStates).toBe(20 - stored);
+});

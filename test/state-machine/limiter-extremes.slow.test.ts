@@ -53,7 +53,12 @@ function applyTwice(table: MemoryTable, command: Command, head: Omit<Payload, "i
   expectEncodable(operation);
   const once: Item = { kind: "command", command };
   const items = [once, once];
-  const outcomes = applyPayload(table, decodePayload(encodePayload({ ...head, elapsed: 0, items })), LIMITS);
+  const budget = head.format === 7 ? 50 : undefined;
+  const outcomes = applyPayload(
+    table,
+    decodePayload(encodePayload({ ...head, budget, elapsed: 0, items })),
+    LIMITS,
+  );
   expect(unpackOutcomes(packOutcomes(outcomes), items)).toEqual(outcomes);
   const [first, second] = outcomes.map((one) => (one as { outcome: Outcome }).outcome);
   if (second?.replayed) expect(second).toEqual({ ...first, replayed: true });
@@ -125,7 +130,7 @@ it("never throws for any plan, grant, slot or label, and needs none of its cache
     history,
     fc.boolean(),
     fc.constantFrom(undefined, 1),
-    fc.constantFrom(5, 6),
+    fc.constantFrom(5, 6, 7),
     (steps, enforce, keepMs, format) => {
       const table = new MemoryTable();
       for (const operation of [

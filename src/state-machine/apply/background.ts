@@ -9,6 +9,7 @@ import { expireNotices } from "../credits/notices.ts";
 import { expireState } from "../limiter/cleanup.ts";
 import { LIMIT_STATES } from "../limiter/limit-state-rows.ts";
 import { PLAN_TIMER } from "../plans/assignments.ts";
+import { PLANS } from "../plans/plan-rows.ts";
 import { expireOutcomes } from "../retries/idempotency.ts";
 import { expireSessions, storeSessions } from "../retries/sessions.ts";
 import type { Limits } from "../types.ts";
@@ -23,7 +24,9 @@ const COSTS = {
   id: 10,
   limitState: 10,
   periodTimer: 60,
-  planTimer: 100,
+  planTimer: 60,
+  /** For each limit of the plans between which a subject moves. */
+  planLimit: 20,
   setRow: 10,
   outcome: 5,
   session: 20,
@@ -82,9 +85,8 @@ const WORK: readonly Work[] = [
       totals.limitStates ? workingSet.rows(LIMIT_STATES).first()?.at || totals.time : undefined,
     step(transaction, budget) {
       const row = defined(transaction.workingSet.rows(LIMIT_STATES).first(), "background: a state is due");
-      const setRows = expireState(transaction, row, Math.ceil(budget / COSTS.setRow));
-      if (row.key.startsWith(PERIOD_TIMER)) return COSTS.periodTimer;
-      return row.key.startsWith(PLAN_TIMER) ? COSTS.planTimer : COSTS.limitState + setRows * COSTS.setRow;
+      const cost = stateCost(transaction.workingSet, row.key);
+      return cost + expireState(transaction, row, Math.ceil(budget / COSTS.setRow)) * COSTS.setRow;
     },
     owed: ({ totals }) => (totals.limitStates ?? 0) * COSTS.periodTimer,
   },
@@ -128,6 +130,15 @@ const WORK: readonly Work[] = [
     owed: ({ totals }) => (totals.eventSerial ?? 0) * COSTS.event,
   },
 ];
+
+function stateCost(workingSet: WorkingSet, key: string): number {
+  if (key.startsWith(PERIOD_TIMER)) return COSTS.periodTimer;
+  if (!key.startsWith(PLAN_TIMER)) return COSTS.limitState;
+  const plans = workingSet.rows(PLANS);
+  const { plan, next } = plans.assignment(key.slice(PLAN_TIMER.length));
+  const limits = [plan, next?.plan].reduce((sum, name) => sum + (plans.plan(name)?.limits.size ?? 0), 0);
+  return COSTS.planTimer + limits * COSTS.planLimit;
+}
 
 /** The cluster time at which an outcome or a session has expired. Undefined until then, because only entries advance the log time. */
 function expiredAt({ totals, limits }: State, usedAt: number = NEVER): number | undefined {
