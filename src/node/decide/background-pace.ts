@@ -8,17 +8,17 @@ import type { Background } from "../../state-machine/index.ts";
 import type { PackedApplied } from "../../store/index.ts";
 
 /** How long the apply of a slice should take. */
-const SLICE_MS = 5;
+const SLICE_MS = 10;
 /** On a starved machine every apply is slow, and a slice without a minimum would shrink to nothing. */
-const SLICE_MIN = 1_500;
-const SLICE_MAX = 10_000;
+const SLICE_MIN = 4_000;
+const SLICE_MAX = 12_000;
 /** The budget of an entry without a slice. A hold that expires alone is thus released before the next command. */
 const BUDGET_MIN = 100;
 
 /** The size of a slice as a factor, and the rest after it: usually, and while a member or its flush is behind. */
 const USUAL = { size: 1, restMs: 5, slowRestMs: 90 } as const;
 /** Expired holds block stock and quotas, whereas other rows only take space. */
-const URGENT = { size: 3, restMs: 0, slowRestMs: 20 } as const;
+const URGENT = { size: 2, restMs: 0, slowRestMs: 20 } as const;
 
 /** A follower with an older apply asks the leader to slow down, and repeats that at this interval. */
 const BEHIND_MS = 40;

@@ -29,6 +29,7 @@ import { beginTransaction, refused, type Transaction } from "./transaction.ts";
 export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const transaction = beginTransaction(workingSet, payload, limits);
   const { budget, resetTo } = payload;
+  workingSet.expiryRows.sortBy(budget === undefined ? "hash" : "key");
   sumEarlierHolds(transaction);
   const runCommands = (): ItemOutcome[] => {
     const made = payload.items.map((item) => applyItem(transaction, item));

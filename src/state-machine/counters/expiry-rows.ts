@@ -27,7 +27,8 @@ export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
     PRIMARY KEY (key, member)
   ) STRICT, WITHOUT ROWID;
   CREATE INDEX ends_by_time ON ends (at, hash);`,
-  laterIndex: `CREATE INDEX IF NOT EXISTS holds_by_time ON ends (at) WHERE member > '${GENERATION}'`,
+  laterIndexes: `CREATE INDEX IF NOT EXISTS ends_by_time_and_key ON ends (at);
+  CREATE INDEX IF NOT EXISTS holds_by_time ON ends (at) WHERE member > '${GENERATION}'`,
   columns: ["key", "member", "amount", "at"],
   keyColumns: 2,
   hasBigints: true,
@@ -53,6 +54,7 @@ export const EXPIRIES: Table<ExpiryRow, ExpiryChanges, ExpiryRows> = {
 };
 
 const BY_TIME: Range<ExpiryRow> = { table: EXPIRIES, equal: [], order: ["at", "hash", "key", "member"] };
+const BY_TIME_AND_KEY: Range<ExpiryRow> = { ...BY_TIME, order: ["at", "key", "member"] };
 const BY_MEMBER: Range<ExpiryRow> = { table: EXPIRIES, equal: ["key"], order: ["member"] };
 const ALL_HOLDS: Range<ExpiryRow> = {
   table: EXPIRIES,
@@ -114,23 +116,21 @@ export class ExpiryRows {
       rank: expiryRowHash,
       compare: (a, b) => compareKeys(a.key, b.key) || compareKeys(expiryMember(a), expiryMember(b)),
       bytes: (row) => ROW_BYTES + row.key.length + 2 * expiryMember(row).length,
-      stored: (after) =>
-        stored.range(
-          BY_TIME,
-          after === undefined
-            ? [-1, 0, "", ""]
-            : [after.at, expiryRowHash(after), after.key, expiryMember(after)],
-        ),
+      stored: (after, isByHash) =>
+        isByHash
+          ? stored.range(
+              BY_TIME,
+              after === undefined
+                ? [-1, 0, "", ""]
+                : [after.at, expiryRowHash(after), after.key, expiryMember(after)],
+            )
+          : stored.range(BY_TIME_AND_KEY, timeAndKey(after)),
     };
     this.#rows = new TimedRows(table);
     this.#holds = new TimedRows({
       ...table,
       rank: () => 0,
-      stored: (after) =>
-        stored.range(
-          HOLDS_BY_TIME,
-          after === undefined ? [-1, "", ""] : [after.at, after.key, expiryMember(after)],
-        ),
+      stored: (after) => stored.range(HOLDS_BY_TIME, timeAndKey(after)),
     });
   }
 
@@ -234,7 +234,15 @@ export class ExpiryRows {
       this.#dirtyHolds.set(key, (this.#dirtyHolds.get(key) ?? new Set<string>()).add(hold.id));
   }
 
-  /** At most `limit` rows that are due by `time`, sorted by their time and then by `expiryRowHash`. */
+  /**
+   * Sets the order of rows with equal times. Entries without a budget need the order of the hashes, in which removing a million daily
+   * counters writes a page for each. Neighbouring keys share their pages.
+   */
+  sortBy(order: "hash" | "key"): void {
+    this.#rows.useRanks(order === "hash");
+  }
+
+  /** The first `limit` rows that are due by `time`. */
   upTo(time: number, limit: number): readonly ExpiryRow[] {
     return this.#rows.upTo(time, limit);
   }
@@ -276,6 +284,10 @@ export class ExpiryRows {
     if (change === undefined) return this.#stored.get(EXPIRIES, key, member);
     return change.isDeleted ? undefined : change.row;
   }
+}
+
+function timeAndKey(row: ExpiryRow | undefined): readonly [number, string, string] {
+  return row === undefined ? [-1, "", ""] : [row.at, row.key, expiryMember(row)];
 }
 
 function hasGenerations(stored: StoredRows, { ends, time }: Totals): boolean {

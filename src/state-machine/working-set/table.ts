@@ -19,8 +19,8 @@ export interface Table<
   readonly format: number;
   /** The SQL that creates the table and its indexes. SQLite stores this text. */
   readonly schema: string;
-  /** Creates an index unless it exists. An index needs no new format, because SQLite maintains it in older releases too. */
-  readonly laterIndex?: string;
+  /** Creates indexes unless they exist. An index needs no new format, because SQLite maintains it in older releases too. */
+  readonly laterIndexes?: string;
   /** The columns, starting with the primary key. Every table has one more column at the end, `hash`. */
   readonly columns: readonly string[];
   /** The number of columns in the primary key. */

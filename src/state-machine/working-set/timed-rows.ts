@@ -14,7 +14,7 @@ export interface TimedTable<Key, Row> {
   compare(a: Row, b: Row): number;
   bytes(row: Row): number;
   /** The next page of stored rows; empty at the end of the table. */
-  stored(after: Row | undefined): readonly Row[];
+  stored(after: Row | undefined, usesRanks: boolean): readonly Row[];
 }
 
 export interface TimedRow<Row> extends HeapNode {
@@ -28,7 +28,7 @@ export interface TimedRow<Row> extends HeapNode {
 interface Changes<Key, Row> {
   readonly byKey: Map<Key, TimedRow<Row>>;
   /** The rows of `byKey`, without deletions and without rows that have changed again since. */
-  readonly heap: Heap<TimedRow<Row>>;
+  heap: Heap<TimedRow<Row>>;
   bytes: number;
 }
 
@@ -47,7 +47,8 @@ const KEPT_ROWS_MAX = 16;
 export class TimedRows<Key, Row> {
   readonly #table: TimedTable<Key, Row>;
   readonly #isBefore = (a: TimedRow<Row>, b: TimedRow<Row>): boolean =>
-    (a.time - b.time || a.rank - b.rank || this.#table.compare(a.row, b.row)) < 0;
+    (a.time - b.time || (this.#usesRanks && a.rank - b.rank) || this.#table.compare(a.row, b.row)) < 0;
+  #usesRanks = true;
   #dirty = this.#noChanges();
   #flushing = this.#noChanges();
   #cursor: Cursor<Row> = { rows: [], lastRead: undefined, isAtEnd: false };
@@ -74,6 +75,18 @@ export class TimedRows<Key, Row> {
     return [this.#dirty, this.#flushing]
       .flatMap(({ heap }) => heap.leading((node) => node.time <= time))
       .map(({ row }) => row);
+  }
+
+  /** Sets whether ranks are part of the order. A change sorts all unflushed rows again. */
+  useRanks(usesRanks: boolean): void {
+    if (usesRanks === this.#usesRanks) return;
+    this.#usesRanks = usesRanks;
+    this.#cursor = { rows: [], lastRead: undefined, isAtEnd: false };
+    for (const changes of [this.#dirty, this.#flushing]) {
+      const nodes = changes.heap.leading(() => true);
+      changes.heap = new Heap(this.#isBefore);
+      for (const node of nodes) changes.heap.add(node);
+    }
   }
 
   put(row: Row): void {
@@ -173,7 +186,7 @@ export class TimedRows<Key, Row> {
         cursor.rows.pop();
       } else if (cursor.isAtEnd) return undefined;
       else {
-        const page = this.#table.stored(cursor.lastRead?.row);
+        const page = this.#table.stored(cursor.lastRead?.row, this.#usesRanks);
         cursor.rows = page.map((row) => this.#node(row, false)).reverse();
         cursor.lastRead = cursor.rows[0];
         cursor.isAtEnd = page.length === 0;

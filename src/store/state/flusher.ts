@@ -6,7 +6,14 @@ import type { Flush } from "../../state-machine/index.ts";
 import { syncNow } from "../disk.ts";
 import type { StateDigest } from "../types.ts";
 import { RowWriter } from "./row-writer.ts";
-import { BUSY_MS, lowestFormat, MetaWriter, raiseFormat, type StateMeta } from "./sqlite-schema.ts";
+import {
+  BUSY_MS,
+  dropEarlierIndex,
+  lowestFormat,
+  MetaWriter,
+  raiseFormat,
+  type StateMeta,
+} from "./sqlite-schema.ts";
 
 /** The changes since the last flush. */
 export interface StateFlush {
@@ -52,6 +59,7 @@ export class Flusher {
   flush({ rows, meta, digests }: StateFlush): void {
     this.#database.exec("BEGIN IMMEDIATE");
     raiseFormat(this.#database, lowestFormat(meta.position.configuration));
+    dropEarlierIndex(this.#database, meta.position.configuration);
     this.#rows.write(rows);
     for (const digest of digests) this.#meta.writeDigest(digest);
     this.#meta.write(meta);

@@ -2,6 +2,7 @@
 
 import Sqlite, { type Database, type Statement } from "better-sqlite3";
 import {
+  BUDGET_VERSION,
   digestAdd,
   digestRemove,
   type Hash52,
@@ -80,7 +81,12 @@ export function raiseFormat(database: Database, format: number): void {
 /** Creates the indexes that the file of an earlier release lacks. */
 export function addLaterIndexes(database: Database): void {
   for (const table of TABLES)
-    if (table.laterIndex !== undefined && hasTable(database, table)) database.exec(table.laterIndex);
+    if (table.laterIndexes !== undefined && hasTable(database, table)) database.exec(table.laterIndexes);
+}
+
+/** Only entries without a budget read expiries in the order of their hashes. SQLite sorts the rows if such an entry still follows. */
+export function dropEarlierIndex(database: Database, configuration: Configuration): void {
+  if (versionOf(configuration) >= BUDGET_VERSION) database.exec("DROP INDEX IF EXISTS ends_by_time");
 }
 
 /**
