@@ -7,7 +7,7 @@ import { type RowReader, selectRows } from "./sqlite-rows.ts";
 
 /** Only for a state that has holds. Each lookup finds the next counter with holds, so the counters before it need none. */
 export function withHeldAmounts(source: RowSource, database: Database, reader: RowReader): RowSource {
-  const select = selectRows(database, SUMS, "WHERE kind = 'holds' AND key >= ? ORDER BY key LIMIT 1");
+  const select = selectRows(database, SUMS, "WHERE kind = 'holds' AND key >= +? ORDER BY key LIMIT 1");
   let known: { readonly from: string; readonly key: string | undefined; readonly held: bigint } | undefined;
   const withHeld = (row: CounterRow): CounterRow => {
     const { key } = row;

@@ -13,7 +13,7 @@ export interface IdUsage {
 }
 
 const UNUSED: IdUsage = { hasHolds: false, hasOnceIds: false };
-const ANY_ID = "SELECT 1 FROM members m WHERE m.key = ?";
+const ANY_ID = "SELECT 1 FROM members m WHERE m.key = +?";
 const NOT_HELD = "NOT EXISTS (SELECT 1 FROM ends e WHERE e.key = m.key AND e.member = m.member)";
 
 /** Returns a function that looks up a counter by its key. The database must not change while the function is in use. */
@@ -36,7 +36,7 @@ function memberUsageReader(database: Database, reader: RowReader): (key: string)
     return (key) => ({ hasHolds: false, hasOnceIds: anyId.get(key) !== undefined });
   }
   const generation = selectRows(database, EXPIRIES, "WHERE key = ? AND member = ?");
-  const anyHold = database.prepare("SELECT 1 FROM ends WHERE key = ? AND member > ? LIMIT 1");
+  const anyHold = database.prepare("SELECT 1 FROM ends WHERE key = +? AND member > +? LIMIT 1");
   const anyOnceId = database.prepare(`${ANY_ID} AND ${NOT_HELD} LIMIT 1`);
   return (key) => {
     // The IDs of a deleted counter with the same key may still be stored. They are in the set of an older generation.

@@ -64,14 +64,17 @@ export function primaryKey({ columns, keyColumns }: Table): readonly string[] {
   return columns.slice(0, keyColumns);
 }
 
-/** The SQL conditions that each of the columns equals a parameter. */
+/**
+ * The SQL conditions that each of the columns equals a parameter. better-sqlite3 builds SQLite with STAT4, whose planner may read a
+ * bare parameter, and then compiles the statement again for each call. That takes six times as long as the lookup, and `+?` prevents it.
+ */
 export function equalTo(columns: readonly string[]): readonly string[] {
-  return columns.map((name) => `${name} = ?`);
+  return columns.map((name) => `${name} = +?`);
 }
 
 /** The SQL condition that a row sorts after the parameters. */
 export function sortsAfter(columns: readonly string[]): string {
-  return `(${columns.join(", ")}) > (${columns.map(() => "?").join(", ")})`;
+  return `(${columns.join(", ")}) > (${columns.map(() => "+?").join(", ")})`;
 }
 
 /**

@@ -28,7 +28,7 @@ import { VisibleCounters } from "./visible-counters.ts";
 
 const COUNTER_WITH_EXPIRY =
   "SELECT c.key, c.value, c.revision, c.hash, e.at, e.hash FROM counters c " +
-  "LEFT JOIN ends e ON e.key = c.key AND e.member = '' WHERE c.key = ?";
+  "LEFT JOIN ends e ON e.key = c.key AND e.member = '' WHERE c.key = +?";
 
 export class StoredState implements StoredRows {
   readonly #database: Database;
@@ -148,7 +148,7 @@ function selectByKey(database: Database, table: Table): RowQuery {
 
 function selectRange(database: Database, { table, equal, above, order, hasEnd }: Range<unknown>): RowQuery {
   const filter = above === undefined ? [] : [`${above[0]} > '${above[1]}'`];
-  const where = [...equalTo(equal), ...filter, sortsAfter(order), ...(hasEnd ? [`${order[0]} < ?`] : [])];
+  const where = [...equalTo(equal), ...filter, sortsAfter(order), ...(hasEnd ? [`${order[0]} < +?`] : [])];
   // With a bare parameter as its limit, SQLite would compile the statement again for each call.
   return selectRows(database, table, `WHERE ${where.join(" AND ")} ORDER BY ${order.join(", ")} LIMIT +?`);
 }

@@ -136,7 +136,7 @@ export class VisibleCounters {
     const read = (where: string): RowQuery =>
       this.#database.prepare<unknown[], Columns>(`${select} WHERE ${where}`).raw().safeIntegers();
     return {
-      one: read("c.key = ?"),
+      one: read("c.key = +?"),
       all: read(`(${filter} OR ${IS_SAMPLE}) AND c.key >= ? ORDER BY c.key`),
       range: read(`(${filter} OR ${IS_SAMPLE}) AND c.key >= ? AND c.key < CAST(? AS TEXT) ORDER BY c.key`),
     };
