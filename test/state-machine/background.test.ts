@@ -2,12 +2,15 @@ import { describe, expect, it } from "vitest";
 import {
   applyPayload,
   decodePayload,
+  EMPTY_TOTALS,
   encodePayload,
   findBackground,
   type Item,
   LIMITS,
+  WorkingSet,
 } from "../../src/state-machine/index.ts";
 import { add, item, keyed, OPEN, remove } from "./commands.ts";
+import { MemoryDisk } from "./memory-disk.ts";
 import { MemoryTable } from "./memory-table.ts";
 
 const MIDNIGHT = 1_000_000;
@@ -75,9 +78,9 @@ describe.each([
     expect(withBacklog(kind).drain(100)).toBe(entries);
   });
 
-  it("are removed faster than commands add them, even without a budget", () => {
+  it("are removed faster than commands add them, two for one, even without a budget", () => {
     const more = (entry: number) => times(10, (at) => KINDS[kind](`new${entry}:${at}`, 2 * MIDNIGHT));
-    expect(withBacklog(kind).drain(0, more)).toBeLessThanOrEqual(6);
+    expect(withBacklog(kind).drain(0, more)).toBeOneOf([5, 6]);
   });
 });
 
@@ -118,3 +121,18 @@ it("reports the next deadline before it passes", () => {
   state.apply(1, 0, [KINDS.holds("order", MIDNIGHT)]);
   expect(findBackground(state.table, LIMITS)).toEqual({ nextDue: MIDNIGHT, backlog: undefined });
 });
+
+it.each([0, 1, 2, 3])(
+  "removes counters in the order of their keys after an upgrade, %i steps into a flush",
+  (steps) => {
+    const disk = new MemoryDisk();
+    const table = new WorkingSet(disk, EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
+    const items = times(50, (at) => KINDS.counters(`k${99 - at}`, MIDNIGHT));
+    applyPayload(table, { format: 6, elapsed: 0, time: 1, items }, LIMITS);
+    const flush = steps > 0 ? table.beginFlush() : undefined;
+    if (flush && steps > 1) disk.write(flush);
+    if (steps > 2) table.endFlush();
+    applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, budget: 100, items: [] }, LIMITS);
+    expect(table.changes(50, 100).changes.map(({ key }) => key)).toEqual(["k50", "k51", "k52", "k53", "k54"]);
+  },
+);

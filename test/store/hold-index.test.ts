@@ -8,7 +8,7 @@ import { add, item } from "../state-machine/commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 it.each(["a new file", "the file of a release"])(
-  "finds the first hold of %s without passing counters",
+  "finds the first hold and the first expiry of %s through an index",
   (file) => {
     const directory = makeDirectory();
     onTestFinished(() => removeDirectory(directory));
@@ -24,7 +24,7 @@ it.each(["a new file", "the file of a release"])(
     const { totals } = state.apply([new LogMaker(1).commands(items)], false);
     state.close();
     if (file !== "a new file") {
-      new Sqlite(options.path).exec("DROP INDEX holds_by_time").close();
+      new Sqlite(options.path).exec("DROP INDEX holds_by_time; DROP INDEX ends_by_time_and_key").close();
       new StateDatabase(options).close();
     }
 
@@ -36,7 +36,12 @@ it.each(["a new file", "the file of a release"])(
     });
     const prepare = vi.spyOn(database, "prepare");
     expect(expiryRows.firstHold()).toMatchObject({ key: "seats", hold: { id: "order" } });
-    const plan = database.prepare(`EXPLAIN QUERY PLAN ${prepare.mock.lastCall?.[0]}`).all(0, "", "", 1);
-    expect(plan).toMatchObject([{ detail: expect.stringContaining("holds_by_time ((at,key,member)>") }]);
+    const plan = () => database.prepare(`EXPLAIN QUERY PLAN ${prepare.mock.lastCall?.[0]}`).all(0, "", "", 1);
+    expect(plan()).toMatchObject([{ detail: expect.stringContaining("holds_by_time ((at,key,member)>") }]);
+    expiryRows.sortBy("key");
+    expect(expiryRows.first()).toMatchObject({ key: "daily" });
+    expect(plan()).toMatchObject([
+      { detail: expect.stringContaining("ends_by_time_and_key ((at,key,member)>") },
+    ]);
   },
 );

@@ -8,10 +8,10 @@ import type { Background } from "../../state-machine/index.ts";
 import type { PackedApplied } from "../../store/index.ts";
 
 /** How long the apply of a slice should take. */
-const SLICE_MS = 10;
+const SLICE_MS = 8;
 /** On a starved machine every apply is slow, and a slice without a minimum would shrink to nothing. */
-const SLICE_MIN = 4_000;
-const SLICE_MAX = 12_000;
+const SLICE_MIN = 3_000;
+const SLICE_MAX = 10_000;
 /** The budget of an entry without a slice. A hold that expires alone is thus released before the next command. */
 const BUDGET_MIN = 100;
 

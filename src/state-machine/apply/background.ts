@@ -21,12 +21,12 @@ import type { Transaction } from "./transaction.ts";
 const COSTS = {
   hold: 50,
   counter: 20,
-  id: 10,
   limitState: 10,
   periodTimer: 60,
   planTimer: 60,
   /** For each limit of the plans between which a subject moves. */
   planLimit: 20,
+  /** A row of a set that goes as a whole: the IDs of a counter, or the overrides of a policy. */
   setRow: 10,
   outcome: 5,
   session: 20,
@@ -45,10 +45,12 @@ interface Work {
   readonly kind: BackgroundKind;
   /** The cluster time at which the next row is due. */
   dueAt(state: State): number | undefined;
-  /** Removes the next row, and returns its cost. A row that stands for a whole set uses up to `budget`. */
-  step(transaction: Transaction, budget: number): number;
-  /** A sum that grows by the cost of each row that a command adds. */
-  owed(transaction: Transaction): number;
+  /** The cost of the next row. */
+  cost(state: State): number;
+  /** Removes the next row. If it stands for a set, removes up to `setRows` rows of that set, and returns their number. */
+  step(transaction: Transaction, setRows: number): number | undefined;
+  /** A count that grows with each row that a command adds. */
+  rows(transaction: Transaction): number;
 }
 
 /** In order of priority. Holds come first, because an expired hold counts until it is released. */
@@ -59,45 +61,33 @@ const WORK: readonly Work[] = [
       totals.heldCounters && totals.nextEnd <= totals.time
         ? workingSet.expiryRows.firstHold()?.at
         : undefined,
-    step(transaction) {
-      expireRow(
-        transaction,
-        defined(transaction.workingSet.expiryRows.firstHold(), "background: a hold is due"),
-      );
-      return COSTS.hold;
-    },
-    owed: ({ totals }) => totals.ends * COSTS.hold,
+    cost: () => COSTS.hold,
+    step: (transaction) => void expireRow(transaction, due(transaction.workingSet.expiryRows.firstHold())),
+    rows: ({ writeSet }) => writeSet.holdsAdded,
   },
   {
     kind: "counters",
     dueAt: ({ totals }) => (totals.ends === 0 ? undefined : totals.nextEnd),
-    step(transaction) {
-      const row = defined(transaction.workingSet.expiryRows.first(), "background: an expiry is due");
-      expireRow(transaction, row);
-      return row.hold === undefined ? COSTS.counter : COSTS.hold;
-    },
-    owed: ({ totals, writeSet }) => totals.ends * COSTS.counter + writeSet.idsAdded * COSTS.id,
+    cost: () => COSTS.counter,
+    step: (transaction) => void expireRow(transaction, due(transaction.workingSet.expiryRows.first())),
+    rows: ({ totals, writeSet }) => totals.ends - writeSet.holdsAdded + writeSet.idsAdded,
   },
   {
     kind: "limiter",
     // The removal of a set has the time 0.
     dueAt: ({ workingSet, totals }) =>
       totals.limitStates ? workingSet.rows(LIMIT_STATES).first()?.at || totals.time : undefined,
-    step(transaction, budget) {
-      const row = defined(transaction.workingSet.rows(LIMIT_STATES).first(), "background: a state is due");
-      const cost = stateCost(transaction.workingSet, row.key);
-      return cost + expireState(transaction, row, Math.ceil(budget / COSTS.setRow)) * COSTS.setRow;
-    },
-    owed: ({ totals }) => (totals.limitStates ?? 0) * COSTS.periodTimer,
+    cost: ({ workingSet }) => stateCost(workingSet, due(workingSet.rows(LIMIT_STATES).first()).key),
+    step: (transaction, setRows) =>
+      expireState(transaction, due(transaction.workingSet.rows(LIMIT_STATES).first()), setRows),
+    rows: ({ totals }) => totals.limitStates ?? 0,
   },
   {
     kind: "retries",
     dueAt: (state) => expiredAt(state, state.workingSet.outcomeRows.oldest()?.at),
-    step(transaction) {
-      expireOutcomes(transaction, 1);
-      return COSTS.outcome;
-    },
-    owed: ({ totals }) => totals.rememberedKeys * COSTS.outcome,
+    cost: () => COSTS.outcome,
+    step: (transaction) => void expireOutcomes(transaction, 1),
+    rows: ({ totals }) => totals.rememberedKeys,
   },
   {
     kind: "sessions",
@@ -106,30 +96,31 @@ const WORK: readonly Work[] = [
       if (expiredAt(state, sessionRows.usedSince) === undefined) return undefined;
       return expiredAt(state, sessionRows.oldest()?.usedAt);
     },
-    step(transaction) {
-      expireSessions(transaction, 1);
-      return COSTS.session;
-    },
-    owed: ({ totals }) => totals.sessions * COSTS.session,
+    cost: () => COSTS.session,
+    step: (transaction) => void expireSessions(transaction, 1),
+    rows: ({ totals }) => totals.sessions,
   },
   {
     kind: "notices",
     dueAt: ({ totals }) => totals.noticeExpiry || undefined,
-    step(transaction) {
-      expireNotices(transaction, 1);
-      return COSTS.notice;
-    },
+    cost: () => COSTS.notice,
+    step: (transaction) => void expireNotices(transaction, 1),
     // `putNotice` limits the number of notices.
-    owed: () => 0,
+    rows: () => 0,
   },
   {
     kind: "events",
     dueAt: ({ totals }) => (totals.deadChains ? totals.time : undefined),
-    step: ({ workingSet, totals }, budget) =>
-      workingSet.eventLog.removeDead(totals, Math.ceil(budget / COSTS.event)) * COSTS.event,
-    owed: ({ totals }) => (totals.eventSerial ?? 0) * COSTS.event,
+    cost: () => COSTS.event,
+    // A counter's last event takes its subtotals along.
+    step: ({ workingSet, totals }) => workingSet.eventLog.removeDead(totals, 1) - 1,
+    rows: ({ totals }) => totals.eventSerial ?? 0,
   },
 ];
+
+function due<Row>(row: Row | undefined): Row {
+  return defined(row, "background: a row is due");
+}
 
 function stateCost(workingSet: WorkingSet, key: string): number {
   if (key.startsWith(PERIOD_TIMER)) return COSTS.periodTimer;
@@ -149,29 +140,31 @@ function expiredAt({ totals, limits }: State, usedAt: number = NEVER): number | 
 /** Spends the budget, runs the entry's commands, and then removes due rows in proportion to those that the commands have added. */
 export function withBackgroundWork<T>(transaction: Transaction, budget: number, runCommands: () => T): T {
   const left = WORK.reduce((rest, work) => spend(transaction, work, rest), budget);
-  const before = WORK.map((work) => ({ work, owed: work.owed(transaction) }));
-  transaction.writeSet.idsRemovable = Math.ceil(left / COSTS.id);
+  const before = WORK.map((work) => ({ work, rows: work.rows(transaction) }));
+  transaction.writeSet.idsRemovable = Math.ceil(left / COSTS.setRow);
   const result = runCommands();
   storeSessions(transaction);
-  const floors = before.map(({ work, owed }) => ({
-    work,
-    floor: FLOOR_FACTOR * (work.owed(transaction) - owed),
-  }));
-  for (const { work, floor } of floors) spend(transaction, work, floor);
+  const added = before.map(({ work, rows }) => ({ work, rows: work.rows(transaction) - rows }));
+  for (const { work, rows } of added) spend(transaction, work, FLOOR_FACTOR * rows, 1);
   return result;
 }
 
-/** Returns the rest of the budget. The last row may overdraw it, so that any budget makes progress. */
-function spend(transaction: Transaction, work: Work, budget: number): number {
+/**
+ * Returns the rest of the budget. The last row may overdraw it, so that any budget makes progress.
+ * @param flatCost - replaces the costs of all rows.
+ */
+function spend(transaction: Transaction, work: Work, budget: number, flatCost?: number): number {
   const { writeSet, totals } = transaction;
+  const setCost = flatCost ?? COSTS.setRow;
   let left = budget;
   while (left > 0 && (work.dueAt(transaction) ?? NEVER) <= totals.time) {
+    const setRows = Math.ceil(left / setCost);
+    left -= flatCost ?? work.cost(transaction);
     // Any step may load an expired counter, which takes its IDs along.
-    const ids = Math.ceil(left / COSTS.id);
-    writeSet.idsRemovable = ids;
-    left -= work.step(transaction, left);
+    writeSet.idsRemovable = setRows;
+    const removed = work.step(transaction, setRows) ?? 0;
     writeSet.finish();
-    left -= (ids - writeSet.idsRemovable) * COSTS.id;
+    left -= (removed + setRows - writeSet.idsRemovable) * setCost;
   }
   return left;
 }

@@ -29,7 +29,9 @@ export class WriteSet extends OpenCounters {
   readonly #journal: OpenCounter[] = [];
   /** How many more `once` IDs of deleted counters this log entry may remove. */
   idsRemovable: number;
+  /* The IDs without a hold that this entry has stored, and its new holds less those that it has ended. */
   idsAdded = 0;
+  holdsAdded = 0;
   #haveExpiriesChanged = false;
 
   /**
@@ -253,12 +255,13 @@ export class WriteSet extends OpenCounters {
     if (event !== storedEvent) this.#workingSet.eventRows.put(totals, set, name, state);
     if (isPresent && !isStored) {
       this.#workingSet.idRows.add(set, name);
-      this.idsAdded++;
       totals.digest = digestAdd(totals.digest, idRowHash(set, name));
     } else if (!isPresent && isStored) {
       this.#workingSet.idRows.delete(set, name);
       totals.digest = digestRemove(totals.digest, idRowHash(set, name));
     }
+    if (isPresent && hold === undefined && (!isStored || storedHold !== undefined)) this.idsAdded++;
+    this.holdsAdded += Number(hold !== undefined) - Number(storedHold !== undefined);
     if (hold !== storedHold)
       this.#replaceExpiry(storedHold, hold === undefined ? undefined : { ...hold, key: set });
   }
