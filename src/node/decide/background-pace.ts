@@ -10,8 +10,9 @@ import type { PackedApplied } from "../../store/index.ts";
 /** How long the apply of a slice should take. */
 const SLICE_MS = 8;
 /** On a starved machine every apply is slow, and a slice without a minimum would shrink to nothing. */
-const SLICE_MIN = 3_000;
+const SLICE_MIN = 2_500;
 const SLICE_MAX = 10_000;
+const SLICE_FIRST = 4_000;
 /** The budget of an entry without a slice. A hold that expires alone is thus released before the next command. */
 const BUDGET_MIN = 100;
 
@@ -26,7 +27,7 @@ const BEHIND_MS = 40;
 export class BackgroundPace {
   #backlog: Background["backlog"];
   #isFlushBehind = false;
-  #slice = SLICE_MAX / 2;
+  #slice = SLICE_FIRST;
   /** The index of the unapplied entry that has a slice. */
   #sliceIndex: number | undefined;
   #sliceEndedMs = Number.NEGATIVE_INFINITY;
