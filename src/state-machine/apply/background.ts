@@ -137,11 +137,12 @@ function expiredAt({ totals, limits }: State, usedAt: number = NEVER): number | 
   return overdueMs > 0 ? totals.time - overdueMs : undefined;
 }
 
-/** Spends the budget, runs the entry's commands, and then removes due rows in proportion to those that the commands have added. */
+/** Spends the budget, and runs the entry's commands. If the budget was too small, then removes due rows in proportion to the added rows. */
 export function withBackgroundWork<T>(transaction: Transaction, budget: number, runCommands: () => T): T {
   const left = WORK.reduce((rest, work) => spend(transaction, work, rest), budget);
-  const before = WORK.map((work) => ({ work, rows: work.rows(transaction) }));
   transaction.writeSet.idsRemovable = Math.ceil(left / COSTS.setRow);
+  if (left > 0) return runCommands();
+  const before = WORK.map((work) => ({ work, rows: work.rows(transaction) }));
   const result = runCommands();
   storeSessions(transaction);
   const added = before.map(({ work, rows }) => ({ work, rows: work.rows(transaction) - rows }));
