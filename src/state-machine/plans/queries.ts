@@ -34,7 +34,7 @@ export type PlanAnswer =
       /** If the subject has an anchor or a zone but no plan: the policies to which these fields belong. */
       readonly calendarOwners?: readonly string[];
       /** With `since`: about how many events a change from that time can read. */
-      readonly events: number;
+      readonly events: number | undefined;
       readonly time: number;
     }
   | { readonly kind: "planChange"; readonly outcome: Outcome };
@@ -84,8 +84,8 @@ function countEvents(
   { subject, since }: Query<"plans">,
   plans: readonly Plan[],
   time: number,
-): number {
-  if (subject === undefined || since === undefined) return 0;
+): number | undefined {
+  if (subject === undefined || since === undefined) return undefined;
   const owners = listPolicies(...plans.map(({ limits }) => limits)).flatMap((name) => {
     const policy = workingSet.rows(RULES).policy(name);
     return policy?.settings.unit === undefined ? [] : { policy, subject };

@@ -62,7 +62,7 @@ export interface DescribedChange {
 export interface PreparedChange {
   readonly operation: PutPlan | Assign;
   /** About how many events the state machine can read for the change. */
-  readonly events?: number;
+  readonly events?: number | undefined;
 }
 
 interface PlanChange {
