@@ -88,6 +88,9 @@ function words(value: unknown): string {
     if (["inMs", "periods", "proposal", "running", "required"].includes(name)) return undefined;
     if (part instanceof Object && "address" in part)
       return { ...part, subject: part.address, address: undefined };
+    // A replay has the fields of a result in the order in which they are stored.
+    if (part instanceof Object && "revision" in part)
+      return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)));
     return typeof part === "bigint" ? `${part}n` : part;
   });
 }
