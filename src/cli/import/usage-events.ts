@@ -26,7 +26,7 @@ export interface ImportedEvent extends Item {
   readonly content: string;
 }
 
-type EventColumns = Readonly<
+export type EventColumns = Readonly<
   Record<"subject" | "time" | "value" | "ID" | "label" | "type" | "traits", readonly Column[]>
 >;
 

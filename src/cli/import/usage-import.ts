@@ -14,6 +14,7 @@ import { readRecords } from "./records.ts";
 import type { Run } from "./steps.ts";
 import {
   deriveId,
+  type EventColumns,
   findEventColumns,
   findPossibleIds,
   type ImportedEvent,
@@ -41,7 +42,7 @@ export async function importUsage(run: Run): Promise<number> {
     (["subject", "time"] as const).every((role) => cells.some((cell) => fitsRole(cell, role, values))),
   );
   const all = findEventColumns(records.columns, values);
-  const { type, traits, ...columns } = all;
+  const { type, traits: _, ...columns } = all;
   const scale = BigInt(values.scale ?? 1);
   const { mark = chosenMark(values), assumed } =
     values.decimalMark === undefined
@@ -60,6 +61,7 @@ export async function importUsage(run: Run): Promise<number> {
     scale,
     order: values.dateOrder ?? (await findDateOrder(records, columns.time)),
   };
+  const possibleIds = values.idColumn === undefined ? await findPossibleIds(records, all) : [];
   const earliest = new Map<string, number>();
   let [first, last, hasZones] = [Number.POSITIVE_INFINITY, 0, true];
   const events = new RecordImport<ImportedEvent>(run, records, {
@@ -78,13 +80,7 @@ export async function importUsage(run: Run): Promise<number> {
     batchRows: BATCH_ROWS,
     describe: () => [
       ...(assumed === undefined ? [] : [describeAssumption(assumed, mark)]),
-      ...(columns.ID.length === 0
-        ? [
-            `IDs are made from ${listNames([columns.subject, columns.time, columns.value, traits].flat())}, ${DERIVED_IDS}`,
-          ]
-        : columns.ID[0]?.isRowNumber
-          ? [ROW_NUMBERS]
-          : []),
+      ...describeIds(all, possibleIds),
       ...(hasZones
         ? []
         : [`Dates and times without a zone are read in ${zone}. If that is wrong, use --zone.`]),
@@ -101,8 +97,7 @@ export async function importUsage(run: Run): Promise<number> {
     [first, last, hasZones] = [Math.min(first, at), Math.max(last, at), hasZones && hasZone];
   });
   const probe = createProbe(client, policy);
-  const possibleIds = values.idColumn === undefined ? await findPossibleIds(records, all) : [];
-  if (possibleIds.length > 0) await refuseUnclearIds(probe, events, possibleIds, columns.ID.length > 0);
+  if (possibleIds.length > 0) await refuseUnclearIds(probe, events, possibleIds);
   if (!hasZones) await refuseOtherZone(probe, events);
   await rejectLate(probe, events, [...earliest]);
   return events.finish();
@@ -115,6 +110,17 @@ async function readQuota(client: RaftallyClient, policy: string) {
     settings === undefined ? `There is no policy ${quote(policy)}.` : `The policy ${policy} has no periods.`,
     "a policy that was created with --per, as in raftally policy set NAME --max 100000 --per month",
   );
+}
+
+function describeIds(columns: EventColumns, possibleIds: readonly Column[]): readonly string[] {
+  const { subject, time, value, traits, ID } = columns;
+  if (ID.length > 0) return ID[0]?.isRowNumber ? [ROW_NUMBERS] : [];
+  const source = `IDs are made from ${listNames([subject, time, value, traits].flat())}`;
+  if (possibleIds.length === 0) return [`${source}, ${DERIVED_IDS}`];
+  return [
+    `${source}, and equal rows are numbered. A changed row counts again.`,
+    `Warning: the events' IDs could be in ${listNames(possibleIds)}. Use ${suggest("--id-column", possibleIds)} only for rows that are not imported yet, or they count twice. To rerun this import, add --id-column none.`,
+  ];
 }
 
 /** Warns about subjects that differ only in case, spaces or invisible characters. */
@@ -142,15 +148,11 @@ function createProbe(client: RaftallyClient, policy: string) {
 }
 type Probe = ReturnType<typeof createProbe>;
 
-/**
- * Stops at a row that equals an event with a derived ID, because only the user knows whether both are the same event. Also
- * stops if the possible IDs are not used.
- */
+/** Stops at a row that equals an event with a derived ID, because only the user knows whether both are the same event. */
 async function refuseUnclearIds(
   probe: Probe,
   events: RecordImport<ImportedEvent>,
   possibleIds: readonly Column[],
-  areUsed: boolean,
 ): Promise<void> {
   const isRecorded = async ({ subject, at, by, event }: ImportedEvent): Promise<boolean> => {
     const found = await probe(subject, at, { cost: by, event });
@@ -165,11 +167,6 @@ async function refuseUnclearIds(
     );
   };
   for await (const batch of events.batches()) await Promise.all(batch.map(compare));
-  if (!areUsed)
-    throw new ImportError(
-      `The events' IDs could be in ${listNames(possibleIds)}.`,
-      `${suggest("--id-column", possibleIds)}, or --id-column none to make IDs from the rows`,
-    );
 }
 
 /**

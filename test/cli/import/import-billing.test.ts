@@ -223,15 +223,34 @@ describe("--usage", () => {
       ["line_id", "a"],
       ["receiptNumber", "17"],
       ["txn", "0b9c7a52-6f1e-4c1d-9a55-3f1f0d6e2b7a"],
-    ])("asks about %s, even if a row is repeated", async (column, id) => {
-      expect((await usage(part(column, id, id))).error).toContain(`--id-column ${column}`);
-      expect(await counters()).toEqual({});
-      await usage(part(column, id, id), `--id-column ${column}`);
-      expect(await counters()).toEqual({ [JANUARY]: 6 });
+    ])("warns about %s, and stops only before it would skip a row", async (column, id) => {
+      const first = await usage(part(column, id, id));
+      expect(first).toMatchObject({ exitCode: 0, error: expect.stringContaining(`--id-column ${column}`) });
+      expect((await usage(`${part(column)}${id}1,ada,2030-01-06,1`)).exitCode).toBe(0);
+      const equal = part(column, `${id}2`, `${id}2`);
+      expect((await usage(equal)).exitCode).toBe(1);
+      expect(await counters()).toEqual({ [JANUARY]: 13 });
+      await usage(equal, `--id-column ${column}`);
+      expect(await counters()).toEqual({ [JANUARY]: 19 });
     });
 
-    it("does not ask about a column that repeats in different events", async () => {
-      await usage(`project_id,${PLAIN}p,ada,2030-01-05,1\np,ada,2030-01-06,2`);
+    it.each([
+      ["2030-01-06", "0"],
+      ["2030-01-06", "-2"],
+      ["2030-01-06", "9223372036854775807"],
+      ["2099-01-06", "1"],
+    ])("imports a row of %s with %s as it does without that column", async (date, by) => {
+      const rows = (name: string): string =>
+        `${part("invoice_id")}a,${name},2030-01-05T00:00:00Z,6\nb,${name},${date}T00:00:00Z,${by}`;
+      for (const name of ["ada", "bob"]) await usage(`${PLAIN}${name},2030-01-04,1`);
+      const { exitCode, out } = await usage(rows("bob"), "--skip-bad-rows --id-column none");
+      expect(exitCode).toBe(0);
+      expect(await usage(rows("ada"), "--skip-bad-rows")).toMatchObject({ exitCode, out });
+    });
+
+    it("does not warn about a column that repeats in different events", async () => {
+      const { error } = await usage(`project_id,${PLAIN}p,ada,2030-01-05,1\np,ada,2030-01-06,2`);
+      expect(error).not.toContain("--id-column project_id");
       expect(await counters()).toEqual({ [JANUARY]: 3 });
     });
 
