@@ -67,6 +67,20 @@ function dropUnusedMethods(): Plugin {
   };
 }
 
+/** A browser has no dispatcher, so the client always falls back to `fetch` there. */
+function dropNodeTransport(): Plugin {
+  return {
+    name: "drop-node-transport",
+    apply: "build",
+    load: {
+      filter: { id: /client\/connection\/dispatcher\.ts$/ },
+      handler: () => `import { fetchTransport } from "./transport.ts";
+        export const dispatchTransport = (_, fetchFn) => fetchTransport(fetchFn);
+        export const globalTransport = () => fetchTransport((input, init) => fetch(input, init));`,
+    },
+  };
+}
+
 const DIST = join(import.meta.dirname, "dist");
 const PLACE = join(DIST, "dashboard");
 const BESIDE = join(DIST, `.dashboard-${process.pid}`);
@@ -112,7 +126,7 @@ const config: UserConfig = {
   // Relative URLs also work under a sub-path of a proxy.
   base: "./",
   publicDir: false,
-  plugins: [dropUnusedRenderers(), dropUnusedMethods(), compress(), putInPlace()],
+  plugins: [dropUnusedRenderers(), dropUnusedMethods(), dropNodeTransport(), compress(), putInPlace()],
   // Otherwise NODE_ENV decides, and a development build contains the absolute paths of the sources.
   oxc: { jsx: { development: false } },
   build: {

@@ -3,6 +3,7 @@
  * `fetch` goes into web streams and other objects that the client does not need.
  */
 
+import { decompress } from "./decompress.ts";
 import {
   type Abort,
   fetchTransport,
@@ -69,8 +70,9 @@ export function dispatchTransport(
       const { method, path, body } = request;
       const slash = base.indexOf("/", "https://".length);
       const origin = slash < 0 ? base : base.slice(0, slash);
+      const accepted = base.startsWith("https:") ? "br, gzip, deflate" : "gzip, deflate";
       // Some firewalls refuse a request without a user agent.
-      const headers = { "user-agent": "node", ...request.headers };
+      const headers = { "user-agent": "node", "accept-encoding": accepted, ...request.headers };
       const options = {
         origin,
         path: base.slice(origin.length) + path,
@@ -150,15 +152,33 @@ class Handler {
   onHeaders(status: number, fields: readonly Bytes[]): boolean {
     const head = { status, headers: new RawHeaders(fields) };
     this.#head = head;
-    if (!isStream(this.#request, head)) return true;
+    const encoding = status < 200 ? null : head.headers.get("content-encoding");
+    if (encoding === null && !isStream(this.#request, head)) return true;
     const body = new ReadableStream<Uint8Array>({
       start: (controller) => {
         this.#stream = controller;
       },
       cancel: () => this.stop(),
     });
-    this.#resolve({ ...head, body });
+    if (encoding === null) this.#resolve({ ...head, body });
+    else void this.#resolveDecoded(head, decompress(body, encoding));
     return true;
+  }
+
+  async #resolveDecoded(
+    head: Omit<Reply, "body">,
+    decoded: Promise<ReadableStream<Uint8Array>>,
+  ): Promise<void> {
+    try {
+      const body = await decoded;
+      this.#resolve({
+        ...head,
+        body: isStream(this.#request, head) ? body : await new Response(body).text(),
+      });
+    } catch (error) {
+      this.#reject(error);
+      this.stop();
+    }
   }
 
   onData(chunk: Bytes): boolean {
@@ -176,8 +196,8 @@ class Handler {
   /** Programs find the error code in the same place as after `fetch`. */
   onError(cause: unknown): void {
     const error = this.#stopped ?? new TypeError("fetch failed", { cause });
-    this.#stream?.error(error);
-    this.#reject(error);
+    if (this.#stream === undefined) this.#reject(error);
+    else this.#stream.error(error);
   }
 }
 

@@ -1,0 +1,89 @@
+/** Responses that a proxy has compressed. `fetch` is the reference. */
+
+import * as zlib from "node:zlib";
+import { expect, it } from "vitest";
+import { ERRORS } from "../../src/base/index.ts";
+import { globalTransport } from "../../src/client/connection/dispatcher.ts";
+import { Abort, fetchTransport, type HttpRequest } from "../../src/client/connection/transport.ts";
+import { RaftallyClient } from "../../src/client/index.ts";
+import { type Answer, fakeNode } from "./fake-node.ts";
+
+const REQUEST: HttpRequest = { method: "POST", path: "/v1/calls", headers: {}, body: "{}" };
+const TEXT = "€".repeat(50_000);
+const GZIP = zlib.gzipSync(TEXT);
+
+function encoded(coding: string, bytes: Buffer, status = 200): Answer {
+  return (_, response) => {
+    response.writeHead(status, { "Content-Encoding": coding });
+    response.write(bytes.subarray(0, 1), () => response.end(bytes.subarray(1)));
+  };
+}
+
+it.each([
+  ["gzip", "gzip", GZIP, TEXT],
+  ["an alias", "X-GZip", GZIP, TEXT],
+  ["gzip without its trailer", "gzip", GZIP.subarray(0, -8), TEXT],
+  ["padded gzip", "gzip", Buffer.concat([GZIP, Buffer.alloc(4)]), TEXT],
+  ["deflate", "deflate", zlib.deflateSync(TEXT), TEXT],
+  ["raw deflate", "deflate", zlib.deflateRawSync(TEXT), TEXT],
+  ["Brotli", "br", zlib.brotliCompressSync(TEXT), TEXT],
+  ["zstd", "zstd", zlib.zstdCompressSync(TEXT), TEXT],
+  ["two codings", "gzip, br", zlib.brotliCompressSync(GZIP), TEXT],
+  ["an unknown coding", "gzip, other", Buffer.from("plain"), "plain"],
+  ["an empty body", "gzip", Buffer.alloc(0), ""],
+])("reads %s as fetch does", async (_, coding, bytes, text) => {
+  const node = await fakeNode(encoded(coding, bytes));
+  for (const transport of [fetchTransport(fetch), globalTransport()])
+    expect((await transport(node.url, REQUEST, new Abort())).body).toBe(text);
+  const [reference, own] = node.asked.map(({ headers }) => headers);
+  expect(own).not.toHaveProperty("sec-fetch-mode");
+  expect(own?.["accept-encoding"]).toBe(reference?.["accept-encoding"]);
+});
+
+it("returns a compressed result and a compressed refusal without a retry", async () => {
+  const result = { key: "k", value: 5, revision: 3, changed: true, index: 7, term: 2 };
+  const refusal = { ...ERRORS.EVENT_CONFLICT, code: "EVENT_CONFLICT", detail: "no" };
+  const node = await fakeNode(
+    encoded("gzip", zlib.gzipSync(JSON.stringify(result))),
+    encoded("gzip", zlib.gzipSync(JSON.stringify(refusal)), refusal.status),
+  );
+  const client = new RaftallyClient({ urls: [node.url], discoverMs: 0 });
+  expect(await client.increment("k")).toMatchObject({ value: 5n });
+  await expect(client.increment("k")).rejects.toMatchObject({ code: "EVENT_CONFLICT" });
+  expect(node.asked).toHaveLength(2);
+});
+
+/** Starts a node whose response never ends. */
+async function unfinished(coding: string, bytes: Buffer) {
+  let isClosed = false;
+  const node = await fakeNode((_, response) => {
+    response.on("close", () => {
+      isClosed = true;
+    });
+    response.writeHead(200, { "Content-Encoding": coding }).write(bytes);
+  });
+  return { ...node, isClosed: () => isClosed };
+}
+
+it.each(["cancel", "abort", "disconnect"])("decodes a stream as it arrives, until its %s", async (end) => {
+  const node = await unfinished("gzip", zlib.gzipSync("first", { finishFlush: zlib.constants.Z_SYNC_FLUSH }));
+  const abort = new Abort();
+  const { body } = await globalTransport()(node.url, { ...REQUEST, isShared: true }, abort);
+  const reader = (body as ReadableStream<Uint8Array>).getReader();
+  expect(String((await reader.read()).value)).toBe("first");
+  if (end === "cancel") await reader.cancel();
+  else {
+    await (end === "abort" ? abort.abort() : node.close());
+    await expect(reader.read()).rejects.toMatchObject({ name: end === "abort" ? "AbortError" : "TypeError" });
+  }
+  await expect.poll(node.isClosed).toBe(true);
+});
+
+it.each([
+  ["a damaged body", "gzip", { code: "Z_DATA_ERROR" }],
+  ["too many codings", "br,br,br,br,br,br", { name: "TypeError" }],
+])("fails at %s, and closes the connection", async (_, coding, error) => {
+  const node = await unfinished(coding, Buffer.from("plain"));
+  await expect(globalTransport()(node.url, REQUEST, new Abort())).rejects.toMatchObject(error);
+  await expect.poll(node.isClosed).toBe(true);
+});
