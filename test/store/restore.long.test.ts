@@ -142,16 +142,43 @@ describe("a restore", { timeout: 120_000 }, () => {
     });
   });
 
+  it("continues revisions and session IDs at the current time", async () => {
+    const { file } = await oldBackup(directory.path, 4);
+    const clock = vi.spyOn(Date, "now").mockReturnValue(1.8e12);
+    onTestFinished(() => clock.mockRestore());
+    expect(await restoreBackup(options(file))).toMatchObject({
+      newRevision: 1.8e15,
+      backup: { revision: 4 },
+    });
+    expect(await opened(data)).toMatchObject({ revision: 1.8e15, sessionsOpened: 1.8e14 });
+  });
+
   it.each([
-    ["the time in microseconds", 1_800_000_000_000, 1_800_000_000_000_000],
-    ["the stored revision plus 2^32, if the clock is lower", 1_000, 4 + 2 ** 32],
-    ["a safe integer, if the clock is centuries ahead", 2e13, 2 ** 52],
-  ])("continues at %s", async (_, now, newRevision) => {
+    ["too low", 1_000, { revision: 4 + 2 ** 32, sessionsOpened: 2 ** 32 }],
+    ["centuries ahead", 2e13, { revision: 2 ** 52, sessionsOpened: Math.floor(2 ** 52 / 10) }],
+  ])("continues two restores at different numbers if the clock is %s", async (_, now, lowest) => {
     const { file } = await oldBackup(directory.path, 4);
     const clock = vi.spyOn(Date, "now").mockReturnValue(now);
     onTestFinished(() => clock.mockRestore());
-    expect(await restoreBackup(options(file))).toMatchObject({ newRevision, backup: { revision: 4 } });
-    expect((await opened(data)).revision).toBe(newRevision);
+    const other = join(directory.path, "other");
+    for (const path of [data, other]) await restoreBackup(options(file, { directory: path }));
+    const [first, second] = [await opened(data), await opened(other)];
+    for (const serial of ["revision", "sessionsOpened"] as const) {
+      expect(Math.abs(first[serial] - second[serial])).toBeGreaterThan(1_000);
+      expect(first[serial]).toBeGreaterThanOrEqual(lowest[serial]);
+      expect(first[serial]).toBeLessThan(lowest[serial] + 2 ** 40);
+    }
+  });
+
+  it.each([1, 150])("leaves no trace of %i omitted settings in any file", async (count) => {
+    const names = (prefix: string) => Array.from({ length: count }, (_, at) => `${prefix}:${1e15 + at}`);
+    const kept = [...names("token"), ...names("zone")];
+    const { file } = await oldBackup(directory.path, 4, { settings: [...names("omitted"), ...kept] });
+    expect(readFileSync(file).includes("omitted:")).toBe(true);
+    await restoreBackup(options(file, { withoutSettings: ["omitted:"] }));
+    const files = Object.keys(contentsOf(data));
+    expect(files.filter((name) => readFileSync(join(data, name)).includes("omitted:"))).toEqual([]);
+    expect((await opened(data)).settings).toEqual(kept);
   });
 
   it("sets the cluster time back on request, and first removes all counters that had expired", async () => {

@@ -4,6 +4,7 @@
  * voter.
  */
 
+import { randomInt } from "node:crypto";
 import { join } from "node:path";
 import type { Database } from "better-sqlite3";
 import { assert } from "../../base/index.ts";
@@ -27,24 +28,24 @@ import type { Identity } from "../types.ts";
 import { STATE_FILE } from "./directory.ts";
 import { openStore } from "./open.ts";
 
-/**
- * A recovered or restored cluster advances its next session id by this amount. The old cluster may have opened more
- * sessions after its state was copied. Their ids must not be reused, so that clients that still send them are refused.
- */
-const SESSION_IDS_SKIPPED: number = 2 ** 32;
-
-/** A recovered or restored cluster advances its revision by at least this amount. */
-const REVISIONS_SKIPPED: number = 2 ** 32;
-/** A clock beyond the year 2112 counts as this many microseconds, which leaves 2^52 safe integers for revisions. */
-const REVISION_CLOCK_MAX: number = 2 ** 52;
+/** A recovered or restored cluster advances its revision and its session IDs by at least this amount. */
+const SERIALS_SKIPPED_MIN: number = 2 ** 32;
+const RANDOM_SKIP_MAX: number = 2 ** 40;
+/** A clock beyond the year 2112 counts as this many microseconds, which leaves 2^52 safe integers. */
+const CLOCK_US_MAX: number = 2 ** 52;
+/** Session IDs follow a slower clock than revisions, because the header Raftally-Session allows only 15 digits. */
+const SESSION_TICK_US = 10;
 
 /**
- * Returns the revision at which a new cluster continues. Clients may hold ETags and watch positions that the old cluster
- * issued after its state was copied. The clock, in microseconds, also passes the revisions of an earlier restore of the
- * same backup, because no cluster makes a million changes a second for long.
+ * Returns the revision or session ID at which a new cluster continues. Clients may hold ETags, watch positions and sessions
+ * that the old cluster issued after its state was copied. The clock also passes the numbers of an earlier restore of the
+ * same backup, because no cluster issues a number every `tickUs` for long. If the clock is wrong, or the old cluster was
+ * itself restored recently, a random distance keeps two restores apart instead.
  */
-function continuedRevision(stored: number): number {
-  return Math.max(stored + REVISIONS_SKIPPED, Math.min(Date.now() * 1_000, REVISION_CLOCK_MAX));
+function continuedSerial(stored: number, tickUs: number): number {
+  const ticks = (Date.now() * 1_000) / tickUs;
+  const serial = Math.max(stored + SERIALS_SKIPPED_MIN, Math.min(ticks, Math.floor(CLOCK_US_MAX / tickUs)));
+  return serial === ticks ? serial : serial + randomInt(RANDOM_SKIP_MAX);
 }
 
 /** The identity of the only node of a new, already formed cluster. */
@@ -141,8 +142,8 @@ async function verify(
 function relabel(path: string, clusterId: string, position: SnapshotMeta): void {
   withStateDatabase(path, (database) => {
     const { totals } = readMeta(database);
-    const sessionsOpened = totals.sessionsOpened + SESSION_IDS_SKIPPED;
-    const revision = continuedRevision(totals.revision);
+    const sessionsOpened = continuedSerial(totals.sessionsOpened, SESSION_TICK_US);
+    const revision = continuedSerial(totals.revision, 1);
     new MetaWriter(database).write({ clusterId, position, totals: { ...totals, sessionsOpened, revision } });
   });
 }

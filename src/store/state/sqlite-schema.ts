@@ -106,7 +106,7 @@ export function countExpired(database: Database, time: number): number {
 }
 
 /**
- * Removes the settings whose names start with one of `prefixes`. Call this only on a state.db that no node uses yet, because
+ * Erases the settings whose names start with one of `prefixes`. Call this only on a state.db that no node uses yet, because
  * replicas must stay identical.
  * @returns the names of all settings before the removal.
  */
@@ -121,8 +121,17 @@ export function removeSettings(database: Database, prefixes: readonly string[]):
     const settings = totals.settings - gone.length;
     const settingsChanged = totals.settingsChanged + gone.length;
     const remove = database.prepare("DELETE FROM settings WHERE name = ?");
+    database.pragma("secure_delete = ON");
+    database.pragma("temp_store = MEMORY");
     database.transaction(() => {
       for (const { name } of gone) remove.run(name);
+      // Page splits leave copies of rows in unused space, which SQLite overwrites only when it clears the whole page.
+      database.exec(`
+        CREATE TEMP TABLE kept AS SELECT * FROM settings;
+        DELETE FROM settings;
+        INSERT INTO settings SELECT * FROM kept;
+        DROP TABLE kept;
+      `);
       new MetaWriter(database).write({ ...meta, totals: { ...totals, digest, settings, settingsChanged } });
     })();
   }
