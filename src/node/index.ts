@@ -17,6 +17,7 @@ export {
   isInUse,
   LOST_ADVICE,
   loadIdentity,
+  NewerBackupError,
   previewRecovery,
   type Recovery,
   type RecoveryPreview,

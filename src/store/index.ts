@@ -43,7 +43,7 @@ export { shrinkDirectory } from "./directory/shrink.ts";
 export { skipEntry } from "./directory/skip.ts";
 export { blameEntry, describeFailure, EntryFailure, type EntryName, withEntries } from "./entry-failure.ts";
 export { LOST_ADVICE, NoRoom, StorageFailure } from "./errors.ts";
-export { countersIn, readBackup } from "./snapshots/backup-read.ts";
+export { countersIn, NewerBackupError, readBackup } from "./snapshots/backup-read.ts";
 export { writeBackup } from "./snapshots/backup-write.ts";
 export { type RunningTask, readTask } from "./state/state-task.ts";
 export type {

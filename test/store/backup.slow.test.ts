@@ -131,7 +131,7 @@ describe("a backup", { timeout: 180_000 }, () => {
     const sha256 = createHash("sha256").update(inside).digest("hex");
     const header = withHeader((json) => json.replace(backup.manifest.sha256, sha256));
     const content = sealed(Buffer.concat([header.subarray(0, length), inside, header.subarray(-40)]));
-    expect((await refusal(content)).message).toBeMessage("backup state newer");
+    expect((await refusal(content)).message).toBeMessage("backup state newer", "1.2.3");
   });
 
   it("is read from a file that gzip has made, and refused where that is broken", async () => {

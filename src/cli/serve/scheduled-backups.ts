@@ -9,10 +9,11 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { TIMER_MS_MAX } from "../../base/index.ts";
 import { BadResponse, NodeClient } from "../../client/index.ts";
-import { restoreBackup } from "../../node/index.ts";
+import { NewerBackupError, restoreBackup } from "../../node/index.ts";
 import { nodeId } from "../../node/service/index.ts";
 import {
   type BACKUP_OPTIONS,
+  type CheckedBackup,
   commandFailure,
   copyState,
   EXIT,
@@ -165,7 +166,7 @@ async function backupNow(
   const part = `${file}.part`;
   try {
     const source = await copyState(parsed, part, { terminal, stop });
-    const { backup } = await testRestore(part, folder);
+    const backup = await testRestore(part, folder);
     publishFile(part, file);
     onSaved();
     printManifest(backup, file, { json, terminal });
@@ -180,11 +181,11 @@ async function backupNow(
 }
 
 /** Verifies that the backup can be restored, by restoring it to a temporary directory. */
-async function testRestore(part: string, folder: string): ReturnType<typeof restoreBackup> {
+async function testRestore(part: string, folder: string): Promise<CheckedBackup> {
   let scratch: string | undefined;
   try {
     scratch = mkdtempSync(join(folder, ".raftally-trial-"));
-    return await restoreBackup({
+    const { backup } = await restoreBackup({
       file: part,
       directory: join(scratch, "node"),
       clusterId: `trial-${process.pid}`,
@@ -192,7 +193,9 @@ async function testRestore(part: string, folder: string): ReturnType<typeof rest
       peer: "127.0.0.1:4100",
       api: "http://127.0.0.1:4000",
     });
+    return { ...backup, verified: true };
   } catch (error) {
+    if (error instanceof NewerBackupError) return { ...error.manifest, verified: false };
     const refusal = explainBackupError(error);
     const isDiskError = error instanceof Error && (error.name === "StorageFailure" || "code" in error);
     if (refusal !== undefined || !isDiskError) throw refusal ?? error;

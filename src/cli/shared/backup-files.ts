@@ -34,13 +34,24 @@ export async function recordBackup(
   }
 }
 
+/** A backup whose checksums match. */
+export interface CheckedBackup extends BackupManifest {
+  /** False if the state has a newer format, so that its rows could not be read. */
+  readonly verified: boolean;
+}
+
 export function printManifest(
-  manifest: BackupManifest,
+  manifest: CheckedBackup,
   file: string,
   { json, terminal }: { readonly json: boolean; readonly terminal: Terminal },
 ): void {
   if (json) terminal.out(printExact(manifestJson(manifest, file)));
   else for (const line of formatManifest(manifest, file)) terminal.out(line);
+  if (manifest.verified) return;
+  terminal.error(
+    "Warning: the backup's checksums match, but its content has a newer format and was not verified. " +
+      `Upgrade this command to Raftally ${printable(manifest.createdBy)} or later, which a restore needs too.`,
+  );
 }
 
 interface CopyOptions {
@@ -73,18 +84,18 @@ export async function copyState(
   return source;
 }
 
-function formatManifest(manifest: BackupManifest, file: string): readonly string[] {
-  const { clusterId, meta, counters, revision, digest } = manifest;
+function formatManifest(manifest: CheckedBackup, file: string): readonly string[] {
+  const { clusterId, meta, counters, revision, digest, verified } = manifest;
   return [
     `${file}: cluster ${clusterId}, index ${meta.index} of term ${meta.term}`,
-    `${counters.toLocaleString("en")} counters, revision ${revision}, digest ${digest}, verified`,
+    `${counters.toLocaleString("en")} counters, revision ${revision}, digest ${digest}, ${verified ? "verified" : "checksums only"}`,
   ];
 }
 
-function manifestJson(manifest: BackupManifest, file: string): Json {
-  const { clusterId, meta, counters, revision, digest, bytes, sha256, createdBy } = manifest;
+function manifestJson(manifest: CheckedBackup, file: string): Json {
+  const { clusterId, meta, counters, revision, digest, bytes, sha256, createdBy, verified } = manifest;
   const { index, term } = meta;
-  return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy };
+  return { file, clusterId, index, term, counters, revision, digest, bytes, sha256, createdBy, verified };
 }
 
 /** The initial timeout of a health probe. It doubles after a timeout, because the nodes may just be busy. */
@@ -149,7 +160,9 @@ async function download(node: NodeClient, part: string, signal: AbortSignal): Pr
 /** Converts the error of an unreadable backup to a CommandFailure. Returns undefined for any other error. */
 export function explainBackupError(error: unknown): CommandFailure | undefined {
   if (!(error instanceof Error && error.name === "BackupError")) return undefined;
-  return commandFailure("The backup cannot be read.", error.message, "another backup file");
+  const isNewer = "code" in error && error.code === "newerFormat";
+  const advice = isNewer ? "upgrade the raftally command" : "another backup file";
+  return commandFailure("The backup cannot be read.", error.message, advice);
 }
 
 /** Uses a hard link, which never overwrites a file, or a rename on file systems without hard links. */

@@ -4,6 +4,7 @@
  */
 
 export {
+  type CheckedBackup,
   copyState,
   explainBackupError,
   fileExistsError,

@@ -5,12 +5,14 @@
 
 import { existsSync, rmSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { type BackupManifest, readBackup } from "../../node/index.ts";
+import { NewerBackupError, readBackup } from "../../node/index.ts";
 import {
+  type CheckedBackup,
   type ClientValues,
   commandFailure,
   copyState,
   EXIT,
+  explainBackupError,
   explainingErrors,
   fileExistsError,
   type Parsed,
@@ -56,11 +58,13 @@ export async function backup(parsed: Parsed<ClientValues>, terminal: Terminal): 
   });
 }
 
-async function verify(part: string, scratch: string): Promise<BackupManifest> {
+async function verify(part: string, scratch: string): Promise<CheckedBackup> {
   try {
-    return await readBackup(part, scratch);
+    return { ...(await readBackup(part, scratch)), verified: true };
   } catch (error) {
+    if (error instanceof NewerBackupError) return { ...error.manifest, verified: false };
     if (!(error instanceof Error && error.name === "BackupError")) throw error;
+    if ("code" in error && error.code === "newerFormat") throw explainBackupError(error);
     throw commandFailure(
       "The downloaded backup is incomplete or corrupted, and was deleted.",
       error.message,

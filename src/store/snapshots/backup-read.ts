@@ -29,6 +29,17 @@ import {
 } from "./backup-format.ts";
 import { findMismatch } from "./snapshot-job.ts";
 
+/** A backup's length and checksums are correct, but this version cannot read the state in it. */
+export class NewerBackupError extends BackupError {
+  readonly manifest: BackupManifest;
+
+  constructor(path: string, manifest: BackupManifest, cause: unknown) {
+    const message = `${path} holds a state of a newer format; use Raftally ${manifest.createdBy} or later.`;
+    super("newerFormat", message, cause);
+    this.manifest = manifest;
+  }
+}
+
 /**
  * Verifies a backup's length, its checksums, and the digest of its rows. The backup is unpacked into a temporary folder
  * next to the file or, failing that, in the system's temporary directory.
@@ -139,13 +150,11 @@ export async function extractBackup(
  * Throws if the unpacked state.db has a newer format, which would otherwise be reported as damage. Call this after the
  * backup's checksums have been verified.
  */
-function refuseNewerState(path: string, target: string, { clusterId }: BackupManifest): void {
+function refuseNewerState(path: string, target: string, manifest: BackupManifest): void {
   try {
-    readTotals(target, clusterId);
+    readTotals(target, manifest.clusterId);
   } catch (cause) {
-    if (!(cause instanceof NewerFormatError)) return;
-    const message = `${path} holds a state of a newer format; use the version of Raftally that wrote it, or a newer one.`;
-    throw new BackupError("newerFormat", message, cause);
+    if (cause instanceof NewerFormatError) throw new NewerBackupError(path, manifest, cause);
   }
 }
 
