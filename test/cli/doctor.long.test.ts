@@ -386,6 +386,21 @@ describe("raftally doctor, asking a cluster", { timeout: 180_000 }, () => {
     for (const section of report.sections) expect(ENTRIES).toContain(section);
   });
 
+  it.each([
+    [[1, 1, 1], []],
+    [[1, 1, -5], []],
+    [[-2, -2, -5], ["backup-overdue"]],
+  ])("reports for a backup that the nodes expect in %j hours: %j", async (hours, codes) => {
+    const nodes = WELL.map((node, at) => ({
+      ...node,
+      metrics: `raftally_backup_due_timestamp_seconds ${Date.now() / 1_000 + (hours[at] ?? 0) * 3_600}\n`,
+    }));
+    const report = await doctor(await cluster(nodes));
+    expect(report).toMatchObject({ codes, exitCode: codes.length });
+    for (const code of codes) expect(report.what(code)).toMatch(/ 2(?:\.0)? ?h/);
+    for (const section of report.sections) expect(ENTRIES).toContain(section);
+  });
+
   it("ignores the backlog of a node without a leader", async () => {
     const metrics = 'raftally_backlog_kind_age_seconds{kind="holds"} 5000\n';
     const report = await doctor(await cluster(with_("n3", { metrics, status: { leader: undefined } })));

@@ -2,6 +2,7 @@
 
 import { compareDigests, countOf, isLoopback, judgeHealth, type ObservedNode } from "../../base/index.ts";
 import { backlogFindings } from "./backlog.ts";
+import { backupFindings } from "./backups.ts";
 import { clusterTimeFindings } from "./cluster-time.ts";
 import { diskSpaceFinding, type Finding, freePagesFinding, listed, syncFinding } from "./finding.ts";
 import { idempotencyFindings } from "./idempotency.ts";
@@ -49,6 +50,7 @@ export function judgeCluster(polls: readonly NodePoll[], urls: readonly string[]
     ...own.flatMap(disks),
     ...own.flatMap(memoryFindings),
     ...backlogFindings(own),
+    ...backupFindings(own),
     ...own.flatMap(certificates),
     ...own.flatMap(redisFindings),
     ...defaultSecret(own),

@@ -50,6 +50,8 @@ export interface NodePoll {
   readonly certificateMs: number | undefined;
   /** Missing if the metrics could not be read. */
   readonly hasBackupSchedule?: boolean;
+  /** The time until the next scheduled backup is due, by the local clock. Negative if the backup is overdue. */
+  readonly backupDueInMs?: number;
   /** Missing if the node has no memory limit. */
   readonly memory?: { readonly usedBytes: number; readonly limitBytes: number };
   /** The tokens that have recently sent the most new idempotency keys to the node. */
@@ -285,6 +287,7 @@ type Measured = Pick<
   | "memory"
   | "recentKeys"
   | "hasBackupSchedule"
+  | "backupDueInMs"
   | "backlogSeconds"
 >;
 const UNMEASURED: Measured = { diskSpace: undefined, certificateMs: undefined };
@@ -300,6 +303,7 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   const [reserveBytes, level] = [value("disk_reserve_bytes"), value("disk_level")];
   const reserve = Number.isNaN(reserveBytes + level) ? {} : { reserveBytes, level };
   const expirySeconds = value("certificate_expiry_timestamp_seconds");
+  const backupDueInMs = value("backup_due_timestamp_seconds") * 1_000 - Date.now();
   const keyCounts = metrics.matchAll(/^raftally_idempotency_keys_recent\{token="([^"]*)"\} (\d+)$/gm);
   const ages = metrics.matchAll(/^raftally_backlog_kind_age_seconds\{kind="(\w+)"\} ([\d.]+)$/gm);
   const [usedBytes, limitBytes] = [value("resident_memory_bytes", "process"), value("memory_limit_bytes")];
@@ -307,7 +311,8 @@ async function fetchMetrics(client: NodeClient, timeoutMs: number): Promise<Meas
   return {
     ...(!Number.isNaN(statePages.usedBytes + statePages.freeBytes) && { statePages }),
     ...(!Number.isNaN(usedBytes + limitBytes) && { memory: { usedBytes, limitBytes } }),
-    hasBackupSchedule: !Number.isNaN(value("backup_due_timestamp_seconds")),
+    hasBackupSchedule: !Number.isNaN(backupDueInMs),
+    ...(!Number.isNaN(backupDueInMs) && { backupDueInMs }),
     backlogSeconds: new Map(Array.from(ages, ([, kind = "", seconds]) => [kind, Number(seconds)])),
     recentKeys: new Map(Array.from(keyCounts, ([, token = "", keys]) => [token, Number(keys)])),
     diskSpace:
