@@ -13,6 +13,7 @@ import {
   FORMATS,
   optional,
   path,
+  SERVE_OPTIONS,
   SHARED,
   text,
   toggle,
@@ -113,6 +114,16 @@ export const USAGE_OPTIONS = {
   ...CLIENT_OPTIONS,
 };
 
+/** The options of `raftally serve` that `restore` and `recover` repeat in the command that they print. */
+export const SECURITY_OPTIONS = {
+  tlsCert: SERVE_OPTIONS.tlsCert,
+  tlsKey: SERVE_OPTIONS.tlsKey,
+  tlsCa: SERVE_OPTIONS.tlsCa,
+  tlsOnly: SERVE_OPTIONS.tlsOnly,
+  secretFile: SERVE_OPTIONS.secretFile,
+  nextSecretFile: SERVE_OPTIONS.nextSecretFile,
+};
+
 export const RESTORE_OPTIONS = {
   data: SHARED.data,
   id: SHARED.id,
@@ -121,6 +132,7 @@ export const RESTORE_OPTIONS = {
   listenPeer: SHARED.listenPeer,
   advertise: SHARED.advertise,
   advertisePeer: SHARED.advertisePeer,
+  ...SECURITY_OPTIONS,
   withoutTokens: toggle(
     "without-tokens",
     "Do not restore API tokens. Create new ones with raftally token create.",
@@ -139,6 +151,7 @@ export const RESTORE_OPTIONS = {
 export const RECOVER_OPTIONS = {
   data: SHARED.data,
   clusterId: SHARED.clusterId,
+  ...SECURITY_OPTIONS,
   yesLoseData: toggle(
     "yes-lose-data",
     "Do not ask for confirmation. Acknowledged writes may be lost, as described above.",

@@ -82,7 +82,9 @@ async function runCommand(
   const terminal = (command.isLongRunning ? given.nonBlocking?.() : undefined) ?? given;
   const warnings = [...strayVariables(environment), emptyVariables(parsed, environment) ?? []].flat();
   for (const warning of warnings) terminal.error(`raftally: warning: ${warning}`);
-  if (!command.isLongRunning && typeof tlsCa === "string") trustOnly(await readAuthorities(tlsCa));
+  // A node loads the file itself, and `restore` and `recover` only print its name.
+  const isClient = !command.isLongRunning && !("tlsCert" in command.options);
+  if (isClient && typeof tlsCa === "string") trustOnly(await readAuthorities(tlsCa));
   return await command.run(withCredentials(parsed), terminal, adapt);
 }
 

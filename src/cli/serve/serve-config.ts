@@ -195,10 +195,8 @@ function initialMembers(id: string, values: ServeValues): readonly MemberAddress
   });
 }
 
-/** The address options of `raftally serve`. `raftally restore` has them too, except for --tls-only. */
-type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "advertisePeer"> & {
-  readonly tlsOnly?: boolean;
-};
+/** The address options of `raftally serve` and `raftally restore`. */
+type AddressValues = Pick<ServeValues, "listen" | "listenPeer" | "advertise" | "advertisePeer" | "tlsOnly">;
 
 /** Derives this node's member entry from its listen and advertise addresses. */
 function ownAddress(id: string, values: AddressValues, command?: string): MemberAddress {

@@ -122,7 +122,9 @@ const restoreCommand = command({
       "cluster ID that has never been used. Nodes of the old cluster cannot join it. Start the restored " +
       "node, then add new nodes with raftally serve --join.",
     "API tokens that were revoked after the backup become valid again. Use --without-tokens to restore no " +
-      "tokens.",
+      "tokens. Webhooks sign with the secrets in the backup, even if you have rotated them since.",
+    "Run the command with the node's settings. It repeats the addresses, the TLS options and the secret files " +
+      "in the start command that it prints.",
     "The new cluster continues at a higher revision than the old one has issued. Counters keep their values and " +
       "revisions, so raise the counters that issue sequence numbers before clients use them.",
   ],

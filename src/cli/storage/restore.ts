@@ -19,13 +19,14 @@ import {
 import { describeClockReset, nodeId, WEBHOOK_SETTING, WEBHOOK_SETTINGS } from "../../node/service/index.ts";
 import { TOKEN_SETTING } from "../../state-machine/index.ts";
 import { clockResetLines } from "../cluster/clock-reset.ts";
-import type { RECOVER_OPTIONS, RESTORE_OPTIONS } from "../lazy-options.ts";
+import { type RECOVER_OPTIONS, type RESTORE_OPTIONS, SECURITY_OPTIONS } from "../lazy-options.ts";
 import { reachableOwnAddress } from "../serve/index.ts";
 import {
   address,
   EXIT,
   type ParsedBy,
   StartRefusal,
+  shellWord,
   type Terminal,
   UsageError,
   wrap,
@@ -125,8 +126,8 @@ function webhookLines(
   if (withoutWebhooks) return [`webhooks in the backup not restored: ${names}`];
   return wrap(
     `Webhooks restored: ${names}. They send again every notice and period that they had not delivered by ` +
-      `${new Date(restored.time).toISOString()}. A period keeps its webhook-id, but lacks the usage since then. For a ` +
-      "rehearsal, restore with --without-webhooks.",
+      `${new Date(restored.time).toISOString()}. A period keeps its webhook-id, but lacks the usage since then. ` +
+      "Signing secrets that were rotated since the backup are in use again. For a rehearsal, restore with --without-webhooks.",
     0,
   );
 }
@@ -154,6 +155,7 @@ function formatRestored(
   const { identity, backup, digest, ended } = restored;
   const { clusterId, id } = identity;
   const counters = restored.counters.toLocaleString("en");
+  const sole = findSoleMember(identity, data);
   const relation = digest === backup.digest ? "as in" : "from";
   return [
     `${data}: cluster ${clusterId}, whose only member is ${id}`,
@@ -167,7 +169,9 @@ function formatRestored(
     revisionLine(restored.newRevision),
     ...clockLines(restored),
     "",
-    ...startLines(findSoleMember(identity, data), flagsFromArguments(parsed)),
+    ...serviceLines(sole),
+    ...startLines(sole, flagsFromArguments(parsed), securityFlags(parsed.values)),
+    ...plainHttpWarning(backup.meta.configuration.members, parsed.values),
     "Then add the other nodes: run raftally serve with --join-as voter and --join with this node's peer " +
       "address.",
   ];
@@ -206,7 +210,7 @@ export async function recover(parsed: ParsedBy<typeof RECOVER_OPTIONS>, terminal
     },
   );
   if (json) terminal.out(printExact(recoveryJson(recovery, directory)));
-  else for (const line of formatRecovery(recovery, directory)) terminal.out(line);
+  else for (const line of formatRecovery(recovery, directory, parsed.values)) terminal.out(line);
   return EXIT.done;
 }
 
@@ -272,7 +276,7 @@ function recoveryJson(recovery: Recovery, data: string): Json {
   };
 }
 
-function formatRecovery(recovery: Recovery, data: string): readonly string[] {
+function formatRecovery(recovery: Recovery, data: string, security: SecurityValues): readonly string[] {
   const { identity, previous, base, knownCommitted, unconfirmed, wasVoter, counters, revision, digest } =
     recovery;
   const { clusterId, id } = identity;
@@ -289,7 +293,9 @@ function formatRecovery(recovery: Recovery, data: string): readonly string[] {
     ...(recovery.newRevision === undefined ? [] : [revisionLine(recovery.newRevision)]),
     `can never join: ${gone === "" ? `any remaining node of cluster ${previous.clusterId}` : gone}`,
     "",
-    ...startLines(sole, flagsFromAddresses(sole.self)),
+    ...serviceLines(sole),
+    ...startLines(sole, flagsFromAddresses(sole.self), securityFlags(security)),
+    ...plainHttpWarning([sole.self], security),
     ...wrap(
       "Then take a backup, and add other nodes with empty data directories and new IDs: run raftally serve " +
         "with --join-as voter and --join with this node's peer address.",
@@ -314,7 +320,11 @@ const DEFAULT_LISTEN = "127.0.0.1:4000";
 const DEFAULT_LISTEN_PEER = "127.0.0.1:4100";
 
 /** The printed command never has `--new-cluster`, because the directory already holds the node. */
-export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): readonly string[] {
+export function startLines(
+  sole: SoleMember,
+  { flags, missing }: AddressFlags,
+  security: readonly string[] = [],
+): readonly string[] {
   const { data, clusterId, self } = sole;
   const whole = [
     "raftally serve",
@@ -322,6 +332,7 @@ export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): 
     `--id ${self.id}`,
     `--cluster-id ${clusterId}`,
     ...flags,
+    ...security,
   ];
   const line = `Start it:  ${whole.join(" ")}`;
   if (missing.length === 0) return [line];
@@ -330,6 +341,34 @@ export function startLines(sole: SoleMember, { flags, missing }: AddressFlags): 
     "a host name or a proxy, so its local address is unknown. Use 0.0.0.0 with the port to listen on all " +
     "IPv4 interfaces.";
   return [line, ...wrap(note, 0)];
+}
+
+function serviceLines({ clusterId, self }: SoleMember): readonly string[] {
+  return [
+    `For a service, set RAFTALLY_ID=${self.id} and RAFTALLY_CLUSTER_ID=${clusterId} in /etc/raftally.env,`,
+    "delete RAFTALLY_MEMBERS and RAFTALLY_JOIN, keep all other settings, and start the service.",
+    "Otherwise use this command. Every node needs its other settings too, such as TLS and the secret.",
+  ];
+}
+
+type SecurityValues = ParsedBy<typeof SECURITY_OPTIONS>["values"];
+
+/** Includes the values of variables, because the printed command may run in another shell. */
+function securityFlags(values: SecurityValues): readonly string[] {
+  return Object.entries(SECURITY_OPTIONS).flatMap(([name, { flag }]) => {
+    const value = values[name as keyof typeof SECURITY_OPTIONS];
+    if (typeof value === "string") return `--${flag} ${shellWord(value)}`;
+    return value ? `--${flag}` : [];
+  });
+}
+
+function plainHttpWarning(old: readonly MemberAddress[], { tlsCert }: SecurityValues): readonly string[] {
+  if (tlsCert !== undefined || !old.some(({ api }) => api.startsWith("https:"))) return [];
+  return wrap(
+    "Warning: the old cluster used HTTPS, but this command accepts tokens over plain HTTP. Unless a proxy " +
+      "terminates TLS, add --tls-cert, --tls-key, --tls-ca and --tls-only.",
+    0,
+  );
 }
 
 const ADDRESS_OPTIONS = [

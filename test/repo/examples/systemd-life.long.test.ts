@@ -4,13 +4,14 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { freePortRange, PEER_PORT_OFFSET, type Running } from "../../../chaos/index.ts";
 import { run, start } from "../../cli/processes.ts";
+import { contentsOf } from "../../store/backup-source.ts";
 import { Authority } from "../../support/certificates.ts";
 import { blocksOf, ROOT } from "../docs/blocks.ts";
 import { expectRotation } from "./rotation.ts";
@@ -38,6 +39,8 @@ function home(machine: number): string {
 function localize(text: string, machine: number): string {
   return text
     .replaceAll("/etc/raftally", join(home(machine), "etc"))
+    .replaceAll("/var/lib/raftally", join(home(machine), "data"))
+    .replaceAll("-o raftally", `-o ${userInfo().uid}`)
     .replaceAll("-g raftally", `-g ${userInfo().gid}`)
     .replace(/10\.0\.0\.(\d):(4[01]00)/g, (_, host: string, documented: string) => {
       return `127.0.0.1:${port + Number(host) - 1 + (documented === "4100" ? PEER_PORT_OFFSET : 0)}`;
@@ -48,8 +51,24 @@ function url(machine: number): string {
   return localize(`http://10.0.0.${machine}:4000`, machine);
 }
 
-function shell(script: string, machine: number): void {
-  execFileSync("sh", ["-e", "-c", localize(script, machine)], { cwd: home(machine) });
+const PRELUDE = `umask 022
+systemctl() { :; }
+raftally() { "${process.execPath}" "${join(ROOT, "bin/raftally.js")}" "$@"; }
+`;
+
+function shell(script: string, machine: number): string {
+  return execFileSync("sh", ["-e", "-c", PRELUDE + localize(script, machine)], {
+    cwd: home(machine),
+    encoding: "utf8",
+  });
+}
+
+function settingsFile(machine: number): string {
+  return localize("/etc/raftally.env", machine);
+}
+
+function readSettings(machine: number): Record<string, string> {
+  return parseEnv(readFileSync(settingsFile(machine), "utf8")) as Record<string, string>;
 }
 
 /** Installs the secret with the commands of a page, and starts a node with the given contents of raftally.env. */
@@ -61,7 +80,12 @@ async function install(machine: number, page: string, settings: string): Promise
   const { cert, key } = AUTHORITY.issue();
   for (const [name, text] of Object.entries({ "n1.pem": cert, "n1.key": key, "ca.pem": AUTHORITY.cert }))
     writeFileSync(join(home(machine), "etc", name), text);
-  const variables = parseEnv(localize(settings, machine)) as Record<string, string>;
+  writeFileSync(settingsFile(machine), localize(settings, machine));
+  return await startService(machine);
+}
+
+async function startService(machine: number): Promise<Running> {
+  const variables = readSettings(machine);
   const env = { ...variables, RAFTALLY_DATA: join(home(machine), "data"), RAFTALLY_LISTEN_REDIS: "off" };
   const node = start(["serve"], { env });
   await node.until(/"msg":"ready"/);
@@ -131,4 +155,63 @@ it("starts with TLS, tokens and scheduled backups, without a restart", { timeout
   const isScheduled = async () =>
     /^Asked 3 nodes(?![\s\S]*No backups)/.test((await run(["doctor"], { env })).out);
   await expect.poll(isScheduled, { timeout: PATIENT_MS }).toBe(true);
+});
+
+function findBlock(page: string, excerpt: string): string {
+  const found = blocksOf(`docs/operations/${page}.md`).filter(({ text }) => text.includes(excerpt));
+  expect(found).not.toEqual([]);
+  return found[0]?.text ?? "";
+}
+
+function editSettings(machine: number, changes: string): void {
+  const kept = readFileSync(settingsFile(machine), "utf8").replace(/^RAFTALLY_MEMBERS=.*$/gm, "");
+  writeFileSync(settingsFile(machine), `${kept}\n${localize(changes, machine)}\n`);
+}
+
+it("restores a TLS-only cluster to three nodes with the same protection", {
+  timeout: 2 * PATIENT_MS,
+}, async () => {
+  const old = await installCluster(findBlock("install", "RAFTALLY_TLS_ONLY"));
+  // The doctor's exit code depends on the speed of the disk.
+  shell(findBlock("install", "shop.token").replace("raftally doctor", ""), 1);
+  const tokenFile = join(home(1), "shop.token");
+  expect(statSync(tokenFile).mode & 0o777).toBe(0o600);
+  const token = readFileSync(tokenFile, "utf8").trim();
+  const urls = INITIAL.map((machine) => url(machine).replace("http:", "https:"));
+  const env = { ...readSettings(1), RAFTALLY_URL: urls[0] ?? "" };
+  const operator = async (line: string) => (await run([...line.split(" "), "--timeout", "1m"], { env })).out;
+  const secret = /whsec_([\w+/]+)/.exec(await operator(`webhook add ${url(REPLACEMENT)}`))?.[1] ?? "";
+  await operator("incr visits");
+  const backup = join(home(1), "counts-2026-11-21.backup");
+  await Promise.all([operator(`backup ${backup}`), operator("incr meanwhile")]);
+  expect(readFileSync(backup).includes(secret)).toBe(true);
+
+  for (const node of old) node.child.kill("SIGKILL");
+  await Promise.all(old.map(({ ended }) => ended));
+  for (const machine of INITIAL) shell(findBlock("backups", "systemctl stop"), machine);
+  editSettings(1, findBlock("backups", "RAFTALLY_ID=r1"));
+  const printed = shell(findBlock("backups", "set -a"), 1);
+  const security =
+    "--tls-cert /etc/raftally/n1.pem --tls-key /etc/raftally/n1.key --tls-ca /etc/raftally/ca.pem --tls-only " +
+    "--secret-file /etc/raftally/secret";
+  expect(printed).toContain(localize(security, 1));
+  expect(printed).not.toMatch(/^Warning/m);
+  for (const machine of [2, 3])
+    editSettings(machine, findBlock("backups", "RAFTALLY_ID=r2").replace("r2", `r${machine}`));
+  await Promise.all(INITIAL.map(startService));
+
+  const voters = async () => (await operator("member list")).match(/^r\d(?= +voter.*https:)/gm)?.sort();
+  await expect.poll(voters, { timeout: PATIENT_MS }).toEqual(["r1", "r2", "r3"]);
+  expect(await operator(`incr visits --token ${token}`)).toBe("2\n");
+  for (const [at, machine] of INITIAL.entries()) {
+    const headers = { Authorization: `Bearer ${token}` };
+    const plain = await fetch(`${url(machine)}/v1/counters/visits`, { headers, redirect: "manual" });
+    expect(plain.headers.get("Location")).toBe(`${urls[at]}/v1/counters/visits`);
+  }
+
+  const trial = join(directory, "trial");
+  const rehearsal = `raftally restore ${backup} --data ${trial} --id t1 --cluster-id trial --without-webhooks`;
+  expect(shell(rehearsal, 1)).toMatch(/^Warning[\s\S]*--tls-only/m);
+  const files = Object.keys(contentsOf(trial));
+  expect(files.filter((name) => readFileSync(join(trial, name)).includes(secret))).toEqual([]);
 });
