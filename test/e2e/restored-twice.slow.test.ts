@@ -20,7 +20,8 @@ it("counts every increment of a client that used an earlier restore", { timeout:
     await running.until(/"event":"leader"/);
     return running;
   };
-  const connect = () => new RaftallyClient({ urls: [`http://${api}`], timeoutMs: 60_000 });
+  const connect = () =>
+    new RaftallyClient({ urls: [`http://${api}`], timeoutMs: 60_000, exactlyOnce: "sessions" });
   const [early, late] = [connect(), connect()];
 
   const first = await restore("first");
