@@ -10,7 +10,7 @@
  * | 5 | 0.4.0 | forwarded writes carry the version of the access rules; nodes report their disk level; clock resets; forwarded scripts carry their random seed and their caller; policies and limit checks; periods for set, expire and delete; a hold that sets its counter's expiry; events, usage and closed periods; sums of holds; anchors for weeks and years; Redis strings and hashes |
  * | 6 | 0.5.0 | stored periods and the history of limits; patches and results of policy changes; `newPeriod` and `ifClosed`; the times of calls in sliding windows; raised rates of buckets; holds and missing TTLs in fixed windows; refunds ignore holds; policies for IP addresses; plans, grants, slots, labels and notices |
  * | 7 | 0.6.0 | a batch is refused if it gives one `once` ID of a counter two amounts; an event's ID is searched in both neighbouring periods; `asOf`, and the allowance of late usage; anchors on a boundary, in `next` and of gained quotas; the permission `customers`; `blockFor`; seats; `maxOverage` and `notifyBelow`; every settlement of a hold spends grants; claims follow allowances and closing; a limit on the grants that a refund revives; chains have the subtotals of their first labels; the log grows to a quarter of a large snapshot; fragments of a period share its allowance; webhooks |
- * | 8 | 0.7.0 | entries carry the budget of their background work |
+ * | 8 | 0.7.0 | entries carry the budget of their background work; compare-and-set of settings |
  */
 
 import { defined } from "./assert.ts";
@@ -61,6 +61,8 @@ export const WITHOUT_HOLDS_VERSION = 6;
 export const SUBSCRIPTIONS_VERSION = 7;
 /** The first cluster version in which entries carry the budget of their background work. */
 export const BUDGET_VERSION = 8;
+/** The first cluster version in which the change of a setting can depend on its value. */
+export const COMPARED_SETTINGS_VERSION = 8;
 export const NEWEST_VERSION = 8;
 
 /** The formats that the nodes of a cluster version write. */

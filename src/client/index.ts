@@ -228,6 +228,7 @@ export type {
   Webhook,
   WebhookHeaders,
   WebhookMessage,
+  WebhookRemoved,
   WebhookSecret,
 } from "./webhooks/types.ts";
 export { InvalidWebhook, verifyWebhook } from "./webhooks/verify.ts";

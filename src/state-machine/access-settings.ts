@@ -16,8 +16,8 @@ export const TOKEN_SETTING = "token:";
  */
 export const ACCESS_SETTING = "access";
 
-/** The MessagePack type bytes of arrays with 2 to 4 elements. */
-const SHORT_ARRAY = { min: 0x92, max: 0x94 } as const;
+/** The MessagePack type bytes of arrays with 2 to 5 elements. */
+const SHORT_ARRAY = { min: 0x92, max: 0x95 } as const;
 
 /** Whether the payload of a log entry may take a permission away. Creating a token does not. */
 export function mayRestrictAccess(payload: Uint8Array): boolean {

@@ -3,16 +3,32 @@
 import { Webhook } from "standardwebhooks";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { WebhookSender } from "../../src/api/index.ts";
+import { defined } from "../../src/base/index.ts";
 import { InvalidWebhook, verifyWebhook } from "../../src/client/index.ts";
-import { PARKED_MAX, WEBHOOKS_MAX } from "../../src/node/service/index.ts";
+import {
+  Delivery,
+  findLagMs,
+  PARKED_MAX,
+  parseWebhooks,
+  readUndelivered,
+  type StoredWebhook,
+  WEBHOOKS_MAX,
+} from "../../src/node/service/index.ts";
 import { raftally } from "../cli/terminal.ts";
-import { memoryCluster } from "../client/memory-cluster.ts";
+import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
 import { until as untilFound } from "../support/until.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
 import { OPERATOR } from "./kit.ts";
 
 const until = (look: () => boolean | Promise<boolean>) => untilFound(look, String(look));
 const at = (day: string): string => `2030-${day}T00:00:00.000Z`;
+
+async function readStored({ service }: MemoryCluster): Promise<StoredWebhook> {
+  const read = await service.read({ kind: "settings" }, "stale");
+  const [stored] =
+    read.kind === "answer" && read.answer.kind === "settings" ? parseWebhooks(read.answer.settings) : [];
+  return defined(stored, "test: there is a webhook");
+}
 
 async function start(policy: object = {}, tickMs = 2) {
   const cluster = memoryCluster();
@@ -89,7 +105,11 @@ it("sends only what ends after the start, and warns of what it leaves out", asyn
   await pass("04-02");
   await use("april", 1);
   const { warnings } = await client.webhooks.add("http://127.0.0.1:1/", { name: "unused" });
-  expect(warnings?.map(({ code }) => code)).toEqual(["PERIODS_NEVER_CLOSE", "PERIODS_STILL_OPEN"]);
+  expect(warnings?.map(({ code }) => code)).toEqual([
+    "PERIODS_NEVER_CLOSE",
+    "PERIODS_STILL_OPEN",
+    "SECRET_EXPOSED",
+  ]);
   await client.webhooks.remove("unused");
   const [now, earlier] = [await add(), await add({ name: "earlier", from: at("03-01") })];
   await pass("05-05");
@@ -328,6 +348,8 @@ it("lets only the operator register a valid URL under a new name, from cluster v
   expect(await code(client.webhooks.rotate("none"))).toBe("WEBHOOK_NOT_FOUND");
   for (let count = 1; count < WEBHOOKS_MAX; count++) await client.webhooks.add(url, { name: `w${count}` });
   expect(await code(client.webhooks.add(url, { name: "more" }))).toBe("SETTINGS_LIMIT");
+  service.about = { clusterVersion: 7 };
+  expect(await code(client.webhooks.update("default", url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
   service.about = { clusterVersion: 6 };
   expect(await code(client.webhooks.add(url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
 });
@@ -350,6 +372,152 @@ it("adds, lists, rotates and removes a webhook on the command line", async () =>
   expect([(await run("webhook remove shop")).exitCode, (await run("webhook remove shop")).exitCode]).toEqual([
     0, 1,
   ]);
+});
+
+it.for(["update", "retry"])("sends parked and waiting messages at once after %s", async (command) => {
+  const { client, add, use, pass, status } = await start({}, 100);
+  const [first, second] = [await add(), await Receiver.start()];
+  second.secret = first.secret;
+  first.respond = ({ data }, response) => {
+    if (data["subject"] === "c") response.setHeader("retry-after", "3600");
+    return data["subject"] === "a" ? 200 : data["subject"] === "c" ? 503 : 404;
+  };
+  for (const subject of ["a", "b1", "b2", "c", "d"]) await use(subject, 1);
+  await pass("04-05");
+  await until(async () => (await status())?.parked === 2 && (await status())?.lastError === "HTTP 503");
+  if (command === "retry") first.respond = () => 200;
+  await (command === "retry"
+    ? client.webhooks.retry("default")
+    : client.webhooks.update("default", second.url));
+  await until(() => first.accepted.length + second.accepted.length >= 5);
+  expect([...first.accepted, ...second.accepted].map(({ data }) => data["subject"])).toEqual([
+    "a",
+    "b1",
+    "b2",
+    "c",
+    "d",
+  ]);
+});
+
+it("reports what a removed webhook had not delivered, and the start that brings it back", async () => {
+  const { client, cluster, add, use, pass, status, restart } = await start();
+  (await add()).respond = ({ data }) => (data["subject"] === "parked" ? 500 : 200);
+  for (const subject of ["parked", "sent"]) await use(subject, 1);
+  await pass("04-05");
+  await until(async () => (await readStored(cluster)).progress.closedFrom >= Date.parse(at("04-05")));
+  expect(await status()).toMatchObject({ parked: 1 });
+  const from = "2030-03-31T23:59:59.999Z";
+  await restart(async () => {
+    await use("waiting", 1);
+    await pass("05-05");
+    await use("open", 90);
+    const steps = readUndelivered(await readStored(cluster), () => true);
+    let step = steps.next();
+    while (step.done !== true)
+      step = steps.next(await cluster.service.read(step.value.query, step.value.consistency));
+    expect(step.value).toMatchObject({ periods: 1, complete: false, from: Date.parse(from) });
+    const clock = vi.spyOn(performance, "now").mockReturnValue(performance.now());
+    const { undelivered } = await client.webhooks.remove("default").finally(() => clock.mockRestore());
+    expect(undelivered).toEqual({ notices: 1, periods: 2, complete: true, from });
+  });
+  const receiver = await add({ from });
+  await until(
+    () =>
+      receiver.fields("period.closed", "subject").length === 3 &&
+      receiver.fields("notice", "subject").length === 1,
+  );
+  expect(receiver.fields("period.closed", "subject").sort()).toEqual(["parked", "sent", "waiting"]);
+});
+
+it.for([7, 8])("rotates once if the response is lost, at cluster version %i", async (clusterVersion) => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  service.about = { clusterVersion };
+  const old = await client.webhooks.add((await Receiver.start()).url);
+  const write = vi.spyOn(service, "write");
+  cluster.intercept = async (_, send) => {
+    cluster.intercept = undefined;
+    await send();
+    return new Response("", { status: 502 });
+  };
+  const { secret } = await client.webhooks.rotate("default");
+  expect((await readStored(cluster)).webhook).toMatchObject({ secret, previous: { secret: old.secret } });
+  expect(write.mock.calls.map(([{ operation }]) => "ifValue" in operation)).toEqual([clusterVersion === 8]);
+  expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
+});
+
+it("neither undoes an update nor revives a webhook with a racing rotation", async () => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  const { url } = await client.webhooks.add((await Receiver.start()).url);
+  const write = service.write.bind(service);
+  const rotateAround = (other: () => Promise<unknown>) => {
+    vi.spyOn(service, "write").mockImplementationOnce((...args) => other().then(() => write(...args)));
+    return client.webhooks.rotate("default");
+  };
+  const { secret } = await rotateAround(() => client.webhooks.update("default", `${url}/new`));
+  expect((await readStored(cluster)).webhook).toMatchObject({ secret, url: `${url}/new` });
+  await expect(rotateAround(() => client.webhooks.remove("default"))).rejects.toMatchObject({
+    code: "WEBHOOK_NOT_FOUND",
+  });
+  expect(await client.webhooks.list()).toEqual([]);
+});
+
+it("sends the password of a URL only to the receiver", async () => {
+  const { client, use, status } = await start();
+  const [{ webhooks }, receiver] = [client, await Receiver.start()];
+  const [url, hidden] = [
+    receiver.url.replace("//", "//shop:sesame@"),
+    receiver.url.replace("//", "//shop:***@"),
+  ];
+  const added = await webhooks.add(url);
+  receiver.secret = added.secret;
+  const others = await Promise.all([
+    status(),
+    webhooks.update("default", url),
+    webhooks.retry("default"),
+    webhooks.rotate("default"),
+  ]);
+  for (const result of [added, ...others]) expect(result?.url).toBe(hidden);
+  await expect(webhooks.update("default", hidden)).rejects.toMatchObject({ code: "INVALID_BODY" });
+  await use("a", 90);
+  await until(() => receiver.accepted.length > 0);
+  expect(receiver.accepted[0]?.headers.authorization).toBe(`Basic ${btoa("shop:sesame")}`);
+});
+
+it("warns of an exposed secret only while anonymous clients may download a backup", async () => {
+  const { client } = memoryCluster();
+  await client.setAccess({ read: [""] });
+  expect((await client.webhooks.add((await Receiver.start()).url)).warnings).toBeUndefined();
+  await client.setAccess({ operate: [""] });
+  expect((await client.webhooks.rotate("default")).warnings).toMatchObject([{ code: "SECRET_EXPOSED" }]);
+});
+
+it.for([0, 5_000])("pauses at most 30 s after a pass of %i ms, and counts its age as lag", async (scanMs) => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" });
+  await client.webhooks.add((await Receiver.start()).url);
+  const [clock, end] = [() => service.time, service.time + 200_000];
+  const steps = new Delivery((await readStored(cluster)).webhook, {
+    tickMs: 1_000,
+    monotonic: clock,
+    wallClock: clock,
+  }).run();
+  let lagMs = 0;
+  for (let step = steps.next().value; step && service.time < end; ) {
+    let result: unknown;
+    if (step.kind === "wait") service.time += step.ms;
+    if (step.kind === "write") result = await service.write(step.command);
+    if (step.kind === "read") result = await service.read(step.query, step.consistency);
+    if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
+    lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time));
+    step = steps.next(result as never).value;
+  }
+  // Two passes, the pause between them, and the wait until the position is stored.
+  expect(lagMs).toBeLessThanOrEqual(scanMs && 2 * scanMs + 40_000);
+  expect(lagMs).toBeGreaterThanOrEqual(scanMs && 30_000);
+  expect(findLagMs(await readStored(cluster), service.time + 100_000)).toBeGreaterThanOrEqual(100_000);
 });
 
 it("verifies what the reference library signs, and nothing else", async () => {

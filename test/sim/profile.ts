@@ -129,6 +129,8 @@ export interface Profile {
   readonly rowMs: number;
   /** The number of rows that fall due together, a few times in a run (mass-deadlines.ts). */
   readonly massRows: number;
+  /** The number of operators who change a webhook at once (webhook-operators.ts). */
+  readonly webhookOperators: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -208,6 +210,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     cachedEntries: 0,
     rowMs: 0,
     massRows: 0,
+    webhookOperators: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -319,6 +322,12 @@ export function withDrawnUnloading(prng: Prng, profile: Profile, seed: number): 
 export function withDrawnBacklogs(prng: Prng, profile: Profile, seed: number): Profile {
   if (seed <= HUNTING_SEEDS || profile.length !== "short" || !prng.chance(0.2)) return profile;
   return { ...profile, rowMs: prng.pick([0.02, 0.1]), massRows: prng.pick([60, 240]) };
+}
+
+/** On some of the later short runs, operators race to change a webhook. */
+export function withDrawnWebhookOperators(prng: Prng, profile: Profile, seed: number): Profile {
+  if (seed <= HUNTING_SEEDS || profile.length !== "short" || !prng.chance(0.2)) return profile;
+  return { ...profile, webhookOperators: prng.between(2, 3) };
 }
 
 /** An entry has about this size, so that sometimes the number of entries is the limit, and sometimes their bytes. */

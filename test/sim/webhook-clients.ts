@@ -19,6 +19,7 @@ import type { Notice } from "../../src/state-machine/index.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { LimitClients } from "./limit-clients.ts";
+import type { Profile } from "./profile.ts";
 import type { Roster } from "./roster.ts";
 import type { SimNode } from "./sim-node.ts";
 import { Violation } from "./violation.ts";
@@ -26,12 +27,15 @@ import { START_MS } from "./wall-clock.ts";
 
 const WEBHOOK: Webhook = { id: "1", name: "sim", url: "", from: START_MS - 400 * 86_400_000, secret: "" };
 const TICK_MS = 20;
+/** The pace of 0.6.0. Runs with webhook operators have the default pace. */
+const SLOW_PACE = { idleSaveTicks: 600, pauseTicksMax: 3_600 };
 /** A node that has not responded for this long is taken to have lost the request. */
 const LOST_MS = 2_000;
 
 interface WebhookOptions {
   readonly queue: EventQueue;
   readonly prng: Prng;
+  readonly profile: Profile;
   readonly roster: Roster;
   readonly coverage: Pick<Coverage, "count">;
   readonly limiters: LimitClients;
@@ -88,9 +92,10 @@ export class WebhookClients {
 
   /** A deposed leader continues until one of its reads or writes fails. */
   #deliver(node: SimNode): void {
-    const { queue, prng } = this.#options;
+    const { queue, prng, profile } = this.#options;
+    const pace = profile.webhookOperators > 0 ? undefined : SLOW_PACE;
     const [{ boot }, run, clock] = [node, { atMs: queue.now }, () => queue.now];
-    const steps = new Delivery(WEBHOOK, { tickMs: TICK_MS, monotonic: clock, wallClock: clock }).run();
+    const steps = new Delivery(WEBHOOK, { tickMs: TICK_MS, pace, monotonic: clock, wallClock: clock }).run();
     this.#running.set(node, run);
     const advance = (result?: unknown): void => {
       if (this.#isStopped || this.#running.get(node) !== run) return;
@@ -131,7 +136,7 @@ export class WebhookClients {
   }
 
   ended(settings: ReadonlyMap<string, string>, listClosed: ListClosed, notices: readonly Notice[]): void {
-    const [stored] = parseWebhooks(settings);
+    const stored = parseWebhooks(settings).find(({ webhook }) => webhook.id === WEBHOOK.id);
     if (stored === undefined) return;
     const parked = new Set([...stored.parked.values()].map(nameMessage));
     const require = (name: string, isRight: (message: Message) => boolean): void => {

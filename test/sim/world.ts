@@ -42,6 +42,7 @@ import {
   withDrawnScripts,
   withDrawnSmallValues,
   withDrawnUnloading,
+  withDrawnWebhookOperators,
 } from "./profile.ts";
 import { RequestConnections } from "./request-connections.ts";
 import { Revocations } from "./revocations.ts";
@@ -54,6 +55,7 @@ import { Views } from "./views.ts";
 import { Violation } from "./violation.ts";
 import { START_MS, underVirtualClocks } from "./wall-clock.ts";
 import { WebhookClients } from "./webhook-clients.ts";
+import { startWebhookOperators } from "./webhook-operators.ts";
 import { Workload } from "./workload.ts";
 
 /** Once all faults are gone, the cluster must elect, serve and converge within this virtual time, ms. */
@@ -220,7 +222,8 @@ export class World {
     const small = withDrawnSmallValues(this.#stream("small values"), limiters, this.#seed);
     const unloading = withDrawnUnloading(this.#stream("unloading"), small, this.#seed);
     const backlogs = withDrawnBacklogs(this.#stream("backlogs"), unloading, this.#seed);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), backlogs, this.#seed), ...profile };
+    const hooks = withDrawnWebhookOperators(this.#stream("webhook changes"), backlogs, this.#seed);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), hooks, this.#seed), ...profile };
     const raft = { ...whole.raft, ...logCache(whole.cachedEntries) };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, raft, node: { ...drawn.node, ...whole.node } };
@@ -374,13 +377,13 @@ export class World {
       roster: this.#roster,
       faults: this.#faults,
     });
+    const shared = { queue: this.#queue, profile: this.profile, standing: this.#standing };
     startMassDeadlines({
-      queue: this.#queue,
+      ...shared,
       prng: this.#stream("mass deadlines"),
-      profile: this.profile,
-      standing: this.#standing,
       clusterTime: () => this.#clusterTime,
     });
+    startWebhookOperators({ ...shared, prng: this.#stream("webhook operators") });
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
     this.#revocations.stop();

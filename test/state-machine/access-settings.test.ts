@@ -17,6 +17,7 @@ it.each([
   [true, setting("token:shop", undefined)],
   [true, setting(`token:${"x".repeat(64)}`, "replaced")],
   [true, setting("access", "{}")],
+  [true, setting("access", "{}", { ifValue: "1" })],
   [true, { kind: "setting", name: "access", value: "{}", ifAbsent: true } as const],
   [false, { kind: "setting", name: "token:shop", value: "{}", ifAbsent: true } as const],
   [false, setting("backup", "{}")],

@@ -76,7 +76,7 @@ export function batch(...changes: Change[]): Operation {
 export function setting(
   name: string,
   value: string | undefined,
-  rest: Pick<SetSetting, "ifAbsent"> = {},
+  rest: Pick<SetSetting, "ifAbsent" | "ifValue"> = {},
 ): SetSetting {
   return { kind: "setting", name, value, ...rest };
 }

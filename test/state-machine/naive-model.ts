@@ -616,7 +616,8 @@ export class NaiveModel {
     return { kind: "done", results: [], parts, time: this.time, replayed: false };
   }
 
-  #set({ name, value, ifAbsent }: SetSetting): Outcome {
+  #set({ name, value, ifAbsent, ifValue }: SetSetting): Outcome {
+    if (ifValue !== undefined && this.settings.get(name) !== ifValue) return refusal("REVISION_MISMATCH");
     if (ifAbsent === true && this.settings.has(name)) return refusal("REVISION_MISMATCH");
     if (value !== undefined && (name.length > 255 || value.length > 4_096)) return refusal("SETTINGS_LIMIT");
     if (this.settings.get(name) !== value) this.settingsChanged++;

@@ -48,6 +48,27 @@ describe("a setting", () => {
     expect(table.settings().get("a")).toBe("1");
   });
 
+  it("is changed or removed only if it has the expected value", () => {
+    const values = [undefined, "", "1", "2"];
+    for (const before of values)
+      for (const value of values)
+        for (const ifValue of ["", "1"]) {
+          const table = new MemoryTable();
+          apply(table, setting("a", before));
+          const outcome = apply(table, setting("a", value, { ifValue }));
+          expect([outcome, table.settings().get("a")]).toMatchObject(
+            before === ifValue ? [DONE, value] : [{ code: "REVISION_MISMATCH" }, before],
+          );
+        }
+  });
+
+  it.each(["", "é"])("carries the expected value %j in the log, from cluster version 8", (ifValue) => {
+    const operation = setting("a", undefined, { ifValue });
+    const items = [item(operation)];
+    expect(decodePayload(encodePayload({ format: 7, elapsed: 0, time: 1, items })).items).toEqual(items);
+    expect(requiredVersion(operation)).toBe(8);
+  });
+
   it("is set once for all attempts with one idempotency key, which belong to one value", () => {
     const table = new MemoryTable();
     const once = keyed("k");

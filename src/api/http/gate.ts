@@ -84,6 +84,7 @@ const REQUEST_HEADERS = [
   "Last-Event-ID",
   "Prefer",
   "Raftally-Retry",
+  "Raftally-Rotation",
   "Raftally-Session",
   "X-Request-Id",
 ].join(", ");

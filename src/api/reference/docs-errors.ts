@@ -128,7 +128,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   WEBHOOK_EXISTS: explain(
     "A webhook with this name already exists.",
     "Choose another name. If you have lost the existing webhook's secret, rotate it.",
-    "a webhook named default already exists; remove it first, or choose another name",
+    "a webhook named default already exists; update its URL, or choose another name",
   ),
   WEBHOOK_NOT_FOUND: explain(
     "No webhook has this name.",

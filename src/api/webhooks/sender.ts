@@ -18,9 +18,10 @@ import { postMessage, wallClock } from "./post.ts";
 const TICK_MS = 1_000;
 
 interface Running {
-  /** The latest registration, whose secret may have been rotated. */
+  /** The latest registration, whose secret or URL may have changed. */
   webhook: Webhook;
-  readonly stop: AbortController;
+  /** Ends the current `Delivery`. While the webhook is in `#running`, a new one continues from the stored position. */
+  stop: AbortController;
 }
 
 export class WebhookSender {
@@ -96,24 +97,26 @@ export class WebhookSender {
     }
     for (const webhook of webhooks) {
       const known = this.#running.get(webhook.id);
+      if (known?.webhook.retries !== webhook.retries) known?.stop.abort();
       if (known !== undefined) known.webhook = webhook;
       else void this.#run({ webhook, stop: new AbortController() });
     }
   }
 
   async #run(running: Running): Promise<void> {
-    const { signal } = running.stop;
     const options = { tickMs: this.#tickMs, monotonic: () => performance.now(), wallClock };
     this.#running.set(running.webhook.id, running);
-    while (!signal.aborted) {
+    while (this.#running.get(running.webhook.id) === running) {
+      running.stop = new AbortController();
+      const { signal } = running.stop;
       try {
         const steps = new Delivery(running.webhook, options).run();
         for (let next = steps.next(); next.done !== true; ) {
           const result = await this.#perform(next.value, running);
-          if (signal.aborted) return;
+          if (signal.aborted) break;
           next = result === undefined ? steps.next() : steps.next(result);
         }
-        return;
+        if (!signal.aborted) return;
       } catch (error) {
         if (!(error instanceof Interrupted)) this.#onError(error);
         await this.#perform({ kind: "wait", ms: this.#tickMs }, running);

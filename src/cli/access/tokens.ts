@@ -370,8 +370,24 @@ function setAccess(parsed: Parsed<ClientValues>, terminal: Terminal, wanted: Any
     terminal.out(
       parsed.values.json ? printExact({ anyone: anyoneJson(anyone) }) : formatAnonymousAccess(anyone),
     );
+    if (anyone !== "everything") await warnOfWebhookSecrets(parsed.values, terminal);
     return EXIT.done;
   });
+}
+
+async function warnOfWebhookSecrets(values: ClientValues, terminal: Terminal): Promise<void> {
+  const webhooks = await createClient(values)
+    .webhooks.list()
+    .catch((error: unknown) => {
+      // The access rule has changed, even if the node is too old to have webhooks.
+      if (error instanceof RaftallyError) return [];
+      throw error;
+    });
+  if (webhooks.length === 0) return;
+  terminal.error(
+    "warning: While access was open, anyone could download a backup with the secrets and URLs of the webhooks. Rotate each secret from that time twice:",
+  );
+  for (const { name } of webhooks) terminal.error(`  raftally webhook rotate ${name}`);
 }
 
 /** Keeps all fields of the token. */

@@ -218,7 +218,8 @@ const ADVICE: Readonly<Record<string, string>> = {
     "raftally policy show NAME shows the settings; a new policy over existing counters needs --adopt",
   TOKEN_EXISTS: "another name, or revoke the existing token first with raftally token revoke",
   TOKEN_NOT_FOUND: "raftally token list shows the existing tokens",
-  WEBHOOK_EXISTS: "another --name, or raftally webhook rotate for a new secret",
+  WEBHOOK_EXISTS:
+    "another --name, raftally webhook update for a new URL, or raftally webhook rotate for a new secret",
   WEBHOOK_NOT_FOUND: "raftally webhook list shows the webhooks",
   MEMBER_NOT_FOUND: SEE_MEMBERS,
   ID_USED: "another --id for the new node, because a cluster never reuses a node ID",

@@ -1,7 +1,7 @@
 /** `raftally webhook`: the URLs to which the leader posts notices and closed periods. */
 
-import { formatTimeSpan } from "../../base/index.ts";
-import { printExact, type WebhookSecret } from "../../client/index.ts";
+import { countOf, formatTimeSpan } from "../../base/index.ts";
+import { printExact, type Webhook, type WebhookRemoved, type WebhookSecret } from "../../client/index.ts";
 import {
   CLIENT_OPTIONS,
   type Command,
@@ -30,7 +30,7 @@ export const WEBHOOK_GROUP: CommandGroup = {
 };
 
 const OPTIONS = { data: SHARED.data, ...CLIENT_OPTIONS };
-/** A change of a webhook cannot be retried safely, so these commands wait longer for the response. */
+/** Adding or removing a webhook cannot be retried safely, so these commands wait longer for the response. */
 const DEFAULTS = { timeout: "30s" } as const;
 
 function printSecret(result: WebhookSecret, json: boolean, note: string, terminal: Terminal): number {
@@ -87,7 +87,9 @@ const list = command({
   name: "webhook list",
   aliases: ["webhook ls"],
   summary: "list the webhooks with their lag and last error",
-  about: ["The lag is the age of the oldest message that is being sent or is parked for a later retry."],
+  about: [
+    "The lag is the age of the oldest message that is being sent or is parked, or of the last complete search for closed periods.",
+  ],
   positionals: [],
   unflagged: ["url"],
   options: OPTIONS,
@@ -136,11 +138,75 @@ const rotate = command({
   },
 });
 
+function formatRetry({ name, url, parked }: Webhook): string {
+  return `${name} now sends ${parked > 0 ? `${countOf(parked, "parked message")} ` : ""}to ${printable(url)}`;
+}
+
+const update = command({
+  name: "webhook update",
+  summary: "change the URL of a webhook",
+  about: ["The webhook keeps its position and its secret, and sends its parked messages to the new URL."],
+  positionals: ["NAME", "RECEIVER_URL"],
+  options: OPTIONS,
+  defaults: DEFAULTS,
+  examples: [
+    {
+      description: "correct the URL",
+      line: "raftally webhook update default http://127.0.0.1:8081/raftally",
+    },
+  ],
+  exits: WRITE_EXITS,
+  async run(parsed, terminal) {
+    const [name = "", url = ""] = parsed.positionals;
+    return explainingErrors(parsed, terminal, `update the webhook ${name}`, async () => {
+      const webhook = await createClient(parsed.values).webhooks.update(name, url);
+      terminal.out(parsed.values.json ? printExact(webhook) : formatRetry(webhook));
+      return EXIT.done;
+    });
+  },
+});
+
+const retry = command({
+  name: "webhook retry",
+  summary: "send the parked messages of a webhook now",
+  about: ["Does not wait for the receiver. raftally webhook list shows the result."],
+  positionals: ["NAME"],
+  options: OPTIONS,
+  defaults: DEFAULTS,
+  examples: [
+    { description: "continue after you have fixed the receiver", line: "raftally webhook retry default" },
+  ],
+  exits: WRITE_EXITS,
+  async run(parsed, terminal) {
+    const [name = ""] = parsed.positionals;
+    return explainingErrors(parsed, terminal, `retry the webhook ${name}`, async () => {
+      const webhook = await createClient(parsed.values).webhooks.retry(name);
+      terminal.out(parsed.values.json ? printExact(webhook) : formatRetry(webhook));
+      return EXIT.done;
+    });
+  },
+});
+
+function printRemoval({ removed, undelivered }: WebhookRemoved, terminal: Terminal): void {
+  terminal.out(`${removed} was removed.`);
+  if (undelivered === undefined) return;
+  const { notices, periods, complete, from } = undelivered;
+  terminal.error(
+    `Undelivered: ${complete ? "" : "at least "}${countOf(notices, "notice")} and ${countOf(periods, "closed period")}.`,
+  );
+  terminal.error(
+    `To continue without a loss: raftally webhook add RECEIVER_URL --name ${removed} --from ${from}`,
+  );
+}
+
 const remove = command({
   name: "webhook remove",
   aliases: ["webhook rm", "webhook delete"],
   summary: "remove a webhook",
-  about: ["Its pending and parked messages are not delivered."],
+  about: [
+    "Prints how many messages were undelivered, and the --from with which a new webhook gets them.",
+    "To change only the URL, use raftally webhook update.",
+  ],
   positionals: ["NAME"],
   options: OPTIONS,
   defaults: DEFAULTS,
@@ -149,11 +215,12 @@ const remove = command({
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
     return explainingErrors(parsed, terminal, `remove the webhook ${name}`, async () => {
-      await createClient(parsed.values).webhooks.remove(name);
-      terminal.out(parsed.values.json ? printExact({ removed: name }) : `${name} was removed.`);
+      const result = await createClient(parsed.values).webhooks.remove(name);
+      if (parsed.values.json) terminal.out(printExact(result));
+      else printRemoval(result, terminal);
       return EXIT.done;
     });
   },
 });
 
-export const WEBHOOK_COMMANDS: readonly Command[] = [add, list, rotate, remove];
+export const WEBHOOK_COMMANDS: readonly Command[] = [add, list, update, retry, rotate, remove];

@@ -114,7 +114,7 @@ export const BatchResult: Readers<BatchResult> = {
 };
 
 export interface Warning {
-  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE` or `PERIODS_STILL_OPEN` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
+  /** `FIELD_DROPPED`, `EXPIRES_TOO_SOON`, `SCHEDULED_CHANGE_CANCELLED`, `OUTDATED_CHANGE` or `NEW_PERIOD_IGNORED` for a change of a rule, `PERIODS_EXPIRED` or `PERIODS_NEVER_CLOSE` for usage, `PERIODS_NEVER_CLOSE`, `PERIODS_STILL_OPEN` or `SECRET_EXPOSED` for a webhook, `OTHER_PERIOD` for a history, and `REPEATED_ID` for a batch */
   readonly code: string;
   readonly detail: string;
 }
@@ -1142,12 +1142,13 @@ export const Notices: Readers<Notices> = {
 
 export interface Webhook {
   readonly name: string;
+  /** A password is shown as `***` */
   readonly url: string;
   /** The webhook gets the notices from this time on, and the periods that end after it */
   readonly from: string;
   /** `behind`: a message is being retried. `paused`: too many messages are parked */
   readonly state: "active" | "behind" | "paused";
-  /** The age of the oldest message that is being sent or is parked; 0 if there is none */
+  /** The age of the oldest message that is being sent or is parked, or of the last complete search for closed periods if that is 15 s or more; otherwise 0 */
   readonly lagMs: number;
   /** The number of messages that wait for a later retry */
   readonly parked: number;
@@ -1175,6 +1176,7 @@ export const Webhooks: Readers<Webhooks> = {
 
 export interface WebhookSecret {
   readonly name: string;
+  /** A password is shown as `***` */
   readonly url: string;
   /** The webhook gets the notices from this time on, and the periods that end after it */
   readonly from: string;
@@ -1189,6 +1191,32 @@ export const WebhookSecret: Readers<WebhookSecret> = {
   from: string,
   secret: string,
   warnings: optional(list(object(Warning))),
+};
+
+export interface Undelivered {
+  /** The number of notices that were waiting or parked */
+  readonly notices: number;
+  /** The number of closed periods that were waiting or parked */
+  readonly periods: number;
+  /** False if counting took too long, so that there may be more */
+  readonly complete: boolean;
+  /** A new webhook with this `from` gets these messages and all later ones, and may repeat others */
+  readonly from: string;
+}
+export const Undelivered: Readers<Undelivered> = {
+  notices: number,
+  periods: number,
+  complete: boolean,
+  from: string,
+};
+
+export interface WebhookRemoved {
+  readonly removed: string;
+  readonly undelivered?: Undelivered;
+}
+export const WebhookRemoved: Readers<WebhookRemoved> = {
+  removed: string,
+  undelivered: optional(object(Undelivered)),
 };
 
 export interface ClosedPeriod {

@@ -11,6 +11,7 @@ export interface AddWebhookOptions extends CallOptions {
 }
 
 export type Webhook = wire.Webhook;
+export type WebhookRemoved = wire.WebhookRemoved;
 export type WebhookSecret = wire.WebhookSecret;
 export type ClosedPeriod = wire.ClosedPeriod;
 

@@ -2,6 +2,8 @@
 
 import { CHANGE_ATTEMPT_MS } from "../admin/operations.ts";
 import type { Caller } from "../connection/call.ts";
+import { randomId } from "../connection/random-id.ts";
+import type { HttpRequest } from "../connection/transport.ts";
 import { OPTIONS } from "../encoding/arguments.ts";
 import { callLimits, formatTime } from "../encoding/checks.ts";
 import { printExact } from "../encoding/json.ts";
@@ -9,7 +11,7 @@ import type { Readers } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { decoder, pathSegment } from "../limiter/policies.ts";
 import type { CallOptions } from "../types.ts";
-import type { AddWebhookOptions, Webhook, WebhookSecret } from "./types.ts";
+import type { AddWebhookOptions, Webhook, WebhookRemoved, WebhookSecret } from "./types.ts";
 
 const PATH = "/v1/webhooks";
 const HEADERS = { accept: "application/json", "content-type": "application/json" };
@@ -45,23 +47,53 @@ export class Webhooks {
    */
   async rotate(name: string, options: CallOptions = {}): Promise<WebhookSecret> {
     OPTIONS.call.check(options);
-    return this.#change({ method: "POST", path: `${webhookPath(name)}/rotate` }, options, wire.WebhookSecret);
+    const headers = { ...HEADERS, "raftally-rotation": randomId() };
+    return this.#change(
+      { method: "POST", path: `${webhookPath(name)}/rotate`, headers },
+      options,
+      wire.WebhookSecret,
+    );
   }
 
-  /** @throws {Refused} WEBHOOK_NOT_FOUND. */
-  async remove(name: string, options: CallOptions = {}): Promise<void> {
+  /**
+   * Changes the URL. The webhook keeps its position and its secret, and retries its parked messages.
+   * @throws {Refused} WEBHOOK_NOT_FOUND.
+   */
+  async update(name: string, url: string, options: CallOptions = {}): Promise<Webhook> {
     OPTIONS.call.check(options);
-    await this.#change({ method: "DELETE", path: webhookPath(name) }, options, {});
+    return this.#change(
+      { method: "PATCH", path: webhookPath(name), body: printExact({ url }) },
+      options,
+      wire.Webhook,
+    );
+  }
+
+  /**
+   * Makes the leader send the parked messages now, and does not wait for their delivery.
+   * @throws {Refused} WEBHOOK_NOT_FOUND.
+   */
+  async retry(name: string, options: CallOptions = {}): Promise<Webhook> {
+    OPTIONS.call.check(options);
+    return this.#change({ method: "POST", path: `${webhookPath(name)}/retry` }, options, wire.Webhook);
+  }
+
+  /**
+   * Reports what was undelivered, unless the node runs 0.6.0.
+   * @throws {Refused} WEBHOOK_NOT_FOUND.
+   */
+  async remove(name: string, options: CallOptions = {}): Promise<WebhookRemoved> {
+    OPTIONS.call.check(options);
+    return this.#change({ method: "DELETE", path: webhookPath(name) }, options, wire.WebhookRemoved);
   }
 
   #change<T>(
-    request: { readonly method: "POST" | "DELETE"; readonly path: string; readonly body?: string },
+    request: Pick<HttpRequest, "method" | "path"> & Partial<HttpRequest>,
     options: CallOptions,
     readers: Readers<T>,
   ): Promise<T> {
     return this.#caller().run({
       ...callLimits(options),
-      request: { ...request, headers: HEADERS },
+      request: { headers: HEADERS, ...request },
       effect: { kind: "change" },
       attemptTimeoutMs: CHANGE_ATTEMPT_MS,
       decode: decoder(readers),

@@ -7,7 +7,7 @@ import { USAGE_SCHEMAS, warnings } from "./usage.ts";
 
 const registration = {
   name: z.string(),
-  url: z.string(),
+  url: z.string().describe("A password is shown as `***`"),
   from: z.iso
     .datetime()
     .describe("The webhook gets the notices from this time on, and the periods that end after it"),
@@ -18,10 +18,21 @@ const webhook = z.object({
   state: z
     .enum(["active", "behind", "paused"])
     .describe("`behind`: a message is being retried. `paused`: too many messages are parked"),
-  lagMs: whole.describe("The age of the oldest message that is being sent or is parked; 0 if there is none"),
+  lagMs: whole.describe(
+    "The age of the oldest message that is being sent or is parked, or of the last complete search for closed periods if that is 15 s or more; otherwise 0",
+  ),
   parked: whole.describe("The number of messages that wait for a later retry"),
   lastError: z.string().describe("The latest failure, such as `HTTP 500` or `ECONNREFUSED`").optional(),
   lastErrorAt: z.iso.datetime().optional(),
+});
+
+const undelivered = z.object({
+  notices: whole.describe("The number of notices that were waiting or parked"),
+  periods: whole.describe("The number of closed periods that were waiting or parked"),
+  complete: z.boolean().describe("False if counting took too long, so that there may be more"),
+  from: z.iso
+    .datetime()
+    .describe("A new webhook with this `from` gets these messages and all later ones, and may repeat others"),
 });
 
 const closedPeriod = USAGE_SCHEMAS.UsageRow.extend({ policy: z.string() });
@@ -40,7 +51,8 @@ export const WEBHOOK_SCHEMAS = {
   Webhook: webhook,
   Webhooks: z.object({ webhooks: z.array(webhook) }),
   WebhookSecret: z.object({ ...registration, secret: z.string().describe("The signing secret"), warnings }),
-  WebhookRemoved: z.object({ removed: z.string() }),
+  Undelivered: undelivered,
+  WebhookRemoved: z.object({ removed: z.string(), undelivered: undelivered.optional() }),
   ClosedPeriod: closedPeriod,
   Gap: gap,
   NoticeMessage: message("notice", "When the notice was stored", GRANT_SCHEMAS.Notice),

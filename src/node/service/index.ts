@@ -106,6 +106,7 @@ export type {
 } from "./types.ts";
 export { FORWARDED_METHODS, isAccessChanged } from "./types.ts";
 export { checkClusterVersion, withUpgradeGate } from "./upgrade-gate.ts";
+export { replaceWebhook, withRetry, withRotation } from "./webhooks/changes.ts";
 export { Delivery, type DeliveryStep, type PostFailure } from "./webhooks/delivery.ts";
 export { Interrupted, type Message } from "./webhooks/messages.ts";
 export {
@@ -119,4 +120,5 @@ export {
   WEBHOOKS_MAX,
   type Webhook,
 } from "./webhooks/settings.ts";
+export { readUndelivered } from "./webhooks/undelivered.ts";
 export { createWriters } from "./writers.ts";

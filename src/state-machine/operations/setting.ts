@@ -1,6 +1,6 @@
-/** Changes a cluster setting: `[13, name, value?, ifAbsent?]`. */
+/** Changes a cluster setting: `[13, name, value?, ifAbsent?, ifValue?]`. */
 
-import { digestAdd, digestRemove, TIMED_VERSION } from "../../base/index.ts";
+import { COMPARED_SETTINGS_VERSION, digestAdd, digestRemove, TIMED_VERSION } from "../../base/index.ts";
 import { done, refused, type Transaction } from "../apply/transaction.ts";
 import type { Wire } from "../encoding/wire.ts";
 import * as wire from "../encoding/wire.ts";
@@ -20,6 +20,8 @@ export interface SetSetting {
   readonly value: string | undefined;
   /** The change is refused with REVISION_MISMATCH if a setting with this name exists. */
   readonly ifAbsent?: true;
+  /** The change is refused with REVISION_MISMATCH unless the setting exists and has this value. */
+  readonly ifValue?: string;
 }
 
 export const SETTING_TAG = 13;
@@ -31,27 +33,40 @@ const SETTING_VALUE_MAX = 4_096;
 
 export const SETTING: Definition<SetSetting> = {
   tags: [SETTING_TAG],
-  version: () => TIMED_VERSION,
-  bytes: ({ name, value = "" }) => utf8Bytes(name) + utf8Bytes(value),
-  textProblem: ({ name, value = "" }) =>
-    hasLoneSurrogate(name) || hasLoneSurrogate(value) ? "a setting must be valid Unicode" : undefined,
+  version: ({ ifValue }) => (ifValue === undefined ? TIMED_VERSION : COMPARED_SETTINGS_VERSION),
+  bytes: ({ name, value = "", ifValue = "" }) => utf8Bytes(name) + utf8Bytes(value) + utf8Bytes(ifValue),
+  textProblem: ({ name, value = "", ifValue = "" }) =>
+    [name, value, ifValue].some(hasLoneSurrogate) ? "a setting must be valid Unicode" : undefined,
   ...tupleCodec(encodeSetting, decodeSetting),
-  fingerprint({ name, value, ifAbsent }) {
+  fingerprint({ name, value, ifAbsent, ifValue }) {
     const text = value === undefined ? ["gone"] : ["text", value];
-    return ["setting", name, ...text, ifAbsent === true ? "new" : "any"];
+    const condition = ifValue === undefined ? [] : ["if", ifValue];
+    return ["setting", name, ...text, ...condition, ifAbsent === true ? "new" : "any"];
   },
   ...NO_KEYS,
   needs: () => [{ permission: "operate", start: undefined }],
   apply: applySetting,
 };
 
-function encodeSetting({ name, value, ifAbsent }: SetSetting): Wire[] {
-  return [SETTING_TAG, wire.wireString(name), value && wire.wireString(value), ifAbsent];
+function encodeSetting({ name, value, ifAbsent, ifValue }: SetSetting): Wire[] {
+  return [
+    SETTING_TAG,
+    wire.wireString(name),
+    value && wire.wireString(value),
+    ifAbsent,
+    ifValue && wire.wireString(ifValue),
+  ];
 }
 
-function decodeSetting([, name, value, ifAbsent]: readonly unknown[]): SetSetting {
+function decodeSetting([, name, value, ifAbsent, expected]: readonly unknown[]): SetSetting {
   const setting = { name: wire.decodeString(name), value: wire.decodeOptional(value, wire.decodeString) };
-  return { kind: "setting", ...setting, ...(ifAbsent === true ? { ifAbsent } : {}) };
+  const ifValue = wire.decodeOptional(expected, wire.decodeString);
+  return {
+    kind: "setting",
+    ...setting,
+    ...(ifAbsent === true ? { ifAbsent } : {}),
+    ...(ifValue !== undefined && { ifValue }),
+  };
 }
 
 export function settingTooLong(name: string, value: string): string | undefined {
@@ -65,10 +80,13 @@ export function settingTooLong(name: string, value: string): string | undefined 
 }
 
 function applySetting({ workingSet, totals }: Transaction, operation: SetSetting): Outcome {
-  const { name, value, ifAbsent } = operation;
+  const { name, value, ifAbsent, ifValue } = operation;
   const before = workingSet.settingRows.get(name);
   if (ifAbsent === true && before !== undefined) {
     return refused({ code: "REVISION_MISMATCH", detail: "There is a setting of this name." });
+  }
+  if (ifValue !== undefined && before !== ifValue) {
+    return refused({ code: "REVISION_MISMATCH", detail: "The setting has changed." });
   }
   if (before === value) return done([]);
   if (value !== undefined) {

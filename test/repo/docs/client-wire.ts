@@ -67,6 +67,8 @@ const DECODED = {
   Webhook: RESPONSES.Webhook,
   Webhooks: RESPONSES.Webhooks,
   WebhookSecret: RESPONSES.WebhookSecret,
+  Undelivered: RESPONSES.Undelivered,
+  WebhookRemoved: RESPONSES.WebhookRemoved,
   ClosedPeriod: RESPONSES.ClosedPeriod,
   Gap: RESPONSES.Gap,
   NoticeMessage: RESPONSES.NoticeMessage,

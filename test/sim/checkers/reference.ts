@@ -227,7 +227,7 @@ export function textOf({ operation, idempotency: once, tenant }: Command): strin
       case "resetClock":
         return "reset";
       case "setting":
-        return `setting ${change.name} ${change.value} ${change.ifAbsent}`;
+        return `setting ${change.name} ${change.value} ${change.ifAbsent}${change.ifValue === undefined ? "" : ` if ${change.ifValue}`}`;
       default:
         return assertNever(change);
     }

@@ -76,6 +76,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   cachedEntries: { cachedEntries: 0 },
   rowMs: { rowMs: 0 },
   massRows: { massRows: 0 },
+  webhookOperators: { webhookOperators: 0 },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },

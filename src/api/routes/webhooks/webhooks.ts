@@ -1,15 +1,15 @@
 import { z } from "zod";
-import { SUBSCRIPTIONS_VERSION, TOKEN_NAME } from "../../../base/index.ts";
+import { COMPARED_SETTINGS_VERSION, SUBSCRIPTIONS_VERSION, TOKEN_NAME } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import {
   findLagMs,
-  type NodeService,
   PARKED_MAX,
-  parseWebhooks,
   type StoredWebhook,
   WEBHOOK_SETTING,
   WEBHOOKS_MAX,
   type Webhook,
+  withRetry,
+  withRotation,
 } from "../../../node/service/index.ts";
 import type { Call } from "../../http/call.ts";
 import { ProblemError, problemResponse } from "../../http/problem.ts";
@@ -18,7 +18,7 @@ import { jsonBody, noBody } from "../../request/body.ts";
 import { checkedString } from "../../request/fields.ts";
 import { NOT_IDEMPOTENT } from "../../request/parameters.ts";
 import { periodOptions } from "../../request/period.ts";
-import { type PathInput, type RouteServices, route } from "../../route.ts";
+import { type Input, type PathInput, type RouteServices, route } from "../../route.ts";
 import { requireClusterVersion } from "../../steps/cluster-version.ts";
 import { LINEARIZABLE, READ_ERRORS, readState } from "../../steps/read.ts";
 import { formatTimestamp } from "../../steps/response-bodies.ts";
@@ -26,13 +26,17 @@ import { createSecret, wallClock } from "../../webhooks/post.ts";
 import { changeSetting } from "../change-setting.ts";
 import { jsonContent } from "../content.ts";
 import { uncached } from "../respond.ts";
-import { findWarnings } from "./warnings.ts";
+import { changeWebhook, describeUndelivered, readWebhooks } from "./registrations.ts";
+import { findExposure, findWarnings } from "./warnings.ts";
 
 const URL_LENGTH_MAX = 2_000;
 /** After a rotation, the previous secret also signs for a day. */
 const OVERLAP_MS = 86_400_000;
+const HIDDEN_PASSWORD = "***";
+const ROTATION_ID = /^[\w-]{1,64}$/;
 const OPERATOR = '-H "Authorization: Bearer $OPERATOR"';
 const HOOK = { name: "default", url: "https://shop.example/raftally", from: "2026-12-24T08:00:00.000Z" };
+const ACTIVE = { ...HOOK, state: "active", lagMs: 0, parked: 0 } as const;
 const SECRET = `whsec_${"A".repeat(43)}=`;
 
 const NAME: PathInput<string> = {
@@ -49,6 +53,29 @@ const NAME: PathInput<string> = {
   parse: (call) => pathOf(call.target).split("/")[3] ?? "",
 };
 
+/** Nodes of 0.6.0 ignore this header, but would refuse an `Idempotency-Key`. */
+const ROTATION: Input<string | undefined> = {
+  parameters: [
+    {
+      name: "Raftally-Rotation",
+      in: "header",
+      schema: z.string().regex(ROTATION_ID),
+      example: "2026-12-24",
+      description:
+        "A unique ID of this rotation. A retry with the same ID returns the current secret, and does not rotate again.",
+    },
+  ],
+  parse(call) {
+    NOT_IDEMPOTENT.parse(call);
+    const id = call.header("raftally-rotation");
+    if (id === undefined || ROTATION_ID.test(id)) return id;
+    throw new ProblemError(
+      "INVALID_HEADER",
+      "Raftally-Rotation must have 1 to 64 letters, digits, underscores or hyphens",
+    );
+  },
+};
+
 function urlProblem(text: string): string | undefined {
   const url = URL.parse(text);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") return "must be an http: or https: URL";
@@ -60,14 +87,11 @@ function urlProblem(text: string): string | undefined {
   return url.href.length > URL_LENGTH_MAX ? `must have at most ${URL_LENGTH_MAX} characters` : undefined;
 }
 
-async function readWebhooks(service: NodeService): Promise<StoredWebhook[]> {
-  return parseWebhooks((await readState(service, { kind: "settings" }, LINEARIZABLE)).answer.settings);
-}
-
-async function requireWebhook(service: NodeService, name: string): Promise<Webhook> {
-  const found = (await readWebhooks(service)).find(({ webhook }) => webhook.name === name);
-  if (found !== undefined) return found.webhook;
-  throw new ProblemError("WEBHOOK_NOT_FOUND", `there is no webhook named ${name.slice(0, 64)}`);
+function hidePassword(text: string): string {
+  const url = URL.parse(text);
+  if (!url?.password) return text;
+  url.password = HIDDEN_PASSWORD;
+  return url.href;
 }
 
 function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webhook"> {
@@ -76,7 +100,7 @@ function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webh
   const isFailing = lastError !== undefined && (pendingSince !== undefined || parked.size > 0);
   return {
     name: webhook.name,
-    url: webhook.url,
+    url: hidePassword(webhook.url),
     from: formatTimestamp(from),
     state: parked.size >= PARKED_MAX ? "paused" : isFailing ? "behind" : "active",
     lagMs: findLagMs(stored, now),
@@ -86,21 +110,27 @@ function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webh
   };
 }
 
-function storeWebhook(call: Call, webhook: Webhook, extra: object, node: RouteServices): Promise<Response> {
-  const { name, url, from, secret, previous } = webhook;
-  const isNew = previous === undefined;
-  const operation = {
-    kind: "setting",
-    name: WEBHOOK_SETTING + name,
-    value: JSON.stringify(webhook),
-  } as const;
-  const body = JSON.stringify({ name, url, from: formatTimestamp(from), secret, ...extra });
-  const detail = `a webhook named ${name} already exists; remove it first, or choose another name`;
+function describeSecret(
+  { name, url, from, secret }: Webhook,
+  warnings: ResponseBody<"Warning">[],
+): ResponseBody<"WebhookSecret"> {
+  return {
+    name,
+    url: hidePassword(url),
+    from: formatTimestamp(from),
+    secret,
+    ...(warnings.length > 0 && { warnings }),
+  };
+}
+
+function createWebhook(call: Call, webhook: Webhook, body: object, node: RouteServices): Promise<Response> {
+  const { name } = webhook;
+  const detail = `a webhook named ${name} already exists; update its URL, or choose another name`;
   return changeSetting(
     call,
-    isNew ? { ...operation, ifAbsent: true } : operation,
+    { kind: "setting", name: WEBHOOK_SETTING + name, value: JSON.stringify(webhook), ifAbsent: true },
     {
-      done: () => uncached(call, body),
+      done: () => uncached(call, JSON.stringify(body)),
       refused: ({ code }) =>
         code === "REVISION_MISMATCH"
           ? problemResponse("WEBHOOK_EXISTS", { detail }, call.requestId())
@@ -118,12 +148,12 @@ const listWebhooks = route({
   tag: "Metering",
   summary: "List the webhooks, with their lag and last error",
   description: "Returns the state of each webhook as the leader has last stored it, but never a secret.",
-  help: 'for operators; POST {"url":"https://…"}, DELETE /v1/webhooks/{name}, POST /v1/webhooks/{name}/rotate',
+  help: 'for operators; POST {"url":"https://…"}, PATCH or DELETE /v1/webhooks/{name},\nPOST /v1/webhooks/{name}/rotate, POST /v1/webhooks/{name}/retry',
   responses: {
     200: {
       description: "The webhooks, by name.",
       content: jsonContent("Webhooks", {
-        one: { webhooks: [{ ...HOOK, state: "active", lagMs: 0, parked: 0 }] },
+        one: { webhooks: [ACTIVE] },
       }),
     },
   },
@@ -190,7 +220,7 @@ const addWebhook = route({
     // A cluster has no time before its first entry that needs one.
     const from = given ?? (time || Date.now());
     const addedAt = given === undefined ? appliedTime : undefined;
-    const warnings = await findWarnings(service, from, appliedTime);
+    const warnings = [...(await findWarnings(service, from, appliedTime)), ...(await findExposure(service))];
     const webhook = {
       id: crypto.randomUUID(),
       name,
@@ -199,7 +229,7 @@ const addWebhook = route({
       addedAt,
       secret: createSecret(),
     };
-    return storeWebhook(call, webhook, warnings.length > 0 ? { warnings } : {}, node);
+    return createWebhook(call, webhook, describeSecret(webhook, warnings), node);
   },
 });
 
@@ -214,7 +244,7 @@ const rotateSecret = route({
     "For 24 hours, each message also has a signature with the previous secret. A second rotation retires that secret at once.",
   help: false,
   param: NAME,
-  headers: NOT_IDEMPOTENT,
+  headers: ROTATION,
   body: noBody("rotating a secret"),
   responses: {
     200: {
@@ -224,10 +254,81 @@ const rotateSecret = route({
   },
   errors: ["WEBHOOK_NOT_FOUND", "READ_TIMEOUT", "UPGRADE_PENDING"],
   curl: { options: `-X POST ${OPERATOR}`, target: "/v1/webhooks/default/rotate" },
+  async handle({ call, param: name, headers: id }, node) {
+    const warnings = await findExposure(node.service);
+    return changeWebhook(call, name, node, ({ webhook }) => {
+      const next = withRotation(webhook, { id, secret: createSecret(), until: wallClock() + OVERLAP_MS });
+      return { next, body: describeSecret(next, warnings) };
+    });
+  },
+});
+
+const updateWebhook = route({
+  method: "PATCH",
+  path: "/v1/webhooks/:name",
+  permission: "operator",
+  id: "updateWebhook",
+  tag: "Metering",
+  summary: "Change the URL of a webhook",
+  description:
+    "The webhook keeps its position and its secret, and sends its parked and waiting messages to the new URL at once.",
+  help: false,
+  param: NAME,
+  headers: NOT_IDEMPOTENT,
+  body: jsonBody({
+    name: "WebhookUpdateBody",
+    schema: z.strictObject({
+      url: checkedString(
+        (text) =>
+          URL.parse(text)?.password === HIDDEN_PASSWORD
+            ? `must have the real password instead of ${HIDDEN_PASSWORD}`
+            : urlProblem(text),
+        "INVALID_BODY",
+      ).meta({ description: "The receiver's new http: or https: URL" }),
+    }),
+    missing: 'an update needs a body such as {"url":"https://shop.example/raftally"}',
+    examples: { one: { url: "http://127.0.0.1:8081/raftally" } },
+  }),
+  responses: {
+    200: { description: "The changed webhook.", content: jsonContent("Webhook", { one: ACTIVE }) },
+  },
+  errors: ["WEBHOOK_NOT_FOUND", "READ_TIMEOUT", "SETTINGS_LIMIT", "UPGRADE_PENDING"],
+  curl: {
+    options: `-X PATCH ${OPERATOR} --json '{"url":"http://127.0.0.1:8081/raftally"}'`,
+    target: "/v1/webhooks/default",
+  },
+  async handle({ call, param: name, body: { url } }, node) {
+    await requireClusterVersion(node.service, COMPARED_SETTINGS_VERSION, "updating a webhook");
+    return changeWebhook(call, name, node, (stored) => {
+      const next = withRetry({ ...stored.webhook, url: new URL(url).href });
+      return { next, body: describeWebhook({ ...stored, webhook: next }, Date.now()) };
+    });
+  },
+});
+
+const retryWebhook = route({
+  method: "POST",
+  path: "/v1/webhooks/:name/retry",
+  permission: "operator",
+  id: "retryWebhook",
+  tag: "Metering",
+  summary: "Send the parked messages of a webhook now",
+  description: "The response does not wait for the receiver. A message that fails again stays parked.",
+  help: false,
+  param: NAME,
+  headers: NOT_IDEMPOTENT,
+  body: noBody("retrying a webhook"),
+  responses: {
+    200: { description: "The webhook before the retry.", content: jsonContent("Webhook", { one: ACTIVE }) },
+  },
+  errors: ["WEBHOOK_NOT_FOUND", "READ_TIMEOUT", "UPGRADE_PENDING"],
+  curl: { options: `-X POST ${OPERATOR}`, target: "/v1/webhooks/default/retry" },
   async handle({ call, param: name }, node) {
-    const webhook = await requireWebhook(node.service, name);
-    const previous = { secret: webhook.secret, until: wallClock() + OVERLAP_MS };
-    return storeWebhook(call, { ...webhook, secret: createSecret(), previous }, {}, node);
+    await requireClusterVersion(node.service, COMPARED_SETTINGS_VERSION, "retrying a webhook");
+    return changeWebhook(call, name, node, (stored) => ({
+      next: withRetry(stored.webhook),
+      body: describeWebhook(stored, Date.now()),
+    }));
   },
 });
 
@@ -239,7 +340,7 @@ const removeWebhook = route({
   tag: "Metering",
   summary: "Remove a webhook",
   description:
-    "Its pending and parked messages are not delivered. The polling routes still have their content.",
+    "Its waiting and parked messages are not delivered. The response counts them, and has the `from` with which a new webhook gets them.",
   help: false,
   param: NAME,
   headers: NOT_IDEMPOTENT,
@@ -247,21 +348,26 @@ const removeWebhook = route({
   responses: {
     200: {
       description: "The webhook is removed.",
-      content: jsonContent("WebhookRemoved", { one: { removed: "default" } }),
+      content: jsonContent("WebhookRemoved", {
+        one: { removed: "default", undelivered: { notices: 0, periods: 2, complete: true, from: HOOK.from } },
+      }),
     },
   },
   errors: ["WEBHOOK_NOT_FOUND", "READ_TIMEOUT", "UPGRADE_PENDING"],
   curl: { options: `-X DELETE ${OPERATOR}`, target: "/v1/webhooks/default" },
-  async handle({ call, param: name }, node) {
-    await requireWebhook(node.service, name);
-    const operation = { kind: "setting", name: WEBHOOK_SETTING + name, value: undefined } as const;
-    return changeSetting(
-      call,
-      operation,
-      { done: () => uncached(call, JSON.stringify({ removed: name })) },
-      node,
-    );
+  handle({ call, param: name }, node) {
+    return changeWebhook(call, name, node, async (stored) => ({
+      next: undefined,
+      body: { removed: name, undelivered: await describeUndelivered(node.service, stored) },
+    }));
   },
 });
 
-export const WEBHOOK_ROUTES = [listWebhooks, addWebhook, rotateSecret, removeWebhook];
+export const WEBHOOK_ROUTES = [
+  listWebhooks,
+  addWebhook,
+  rotateSecret,
+  updateWebhook,
+  retryWebhook,
+  removeWebhook,
+];

@@ -265,7 +265,7 @@ function nameRange({ policy, unit, selection }: UsageRequest): {
 }
 
 /** The earliest end of a period that closes at `time` or later. */
-function firstEndClosingAt({ closings }: Policy, time: number): number {
+export function firstEndClosingAt({ closings }: Policy, time: number): number {
   let [low, high] = [0, time];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);

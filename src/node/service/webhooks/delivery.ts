@@ -10,6 +10,7 @@ import {
   Interrupted,
   type Message,
   noticeMessage,
+  PAGE_NOTICES,
   periodMessage,
   readAgain,
   readAnswer,
@@ -42,9 +43,18 @@ export interface PostFailure {
 
 type Steps<Result = void> = Generator<DeliveryStep, Result, ReadResult | WriteResult>;
 
+interface Pace {
+  /** A position that has passed no message is stored this often, because the lag includes its age. */
+  readonly idleSaveTicks: number;
+  /** The longest pause between two passes. */
+  readonly pauseTicksMax: number;
+}
+
 export interface DeliveryOptions {
   /** The shortest wait, ms. All other waits are multiples of it. */
   readonly tickMs: number;
+  /** The simulator varies the pace. */
+  readonly pace?: Pace | undefined;
   /** Both clocks are in ms. */
   monotonic(): number;
   wallClock(): number;
@@ -52,11 +62,9 @@ export interface DeliveryOptions {
 
 /** With ticks of a second, the longest wait is an hour. */
 const WAIT_TICKS_MAX = 3_600;
-/** A position that has passed no message is stored this seldom. */
-const IDLE_SAVE_TICKS = 600;
+const PACE: Pace = { idleSaveTicks: 10, pauseTicksMax: 30 };
 /** A pass reads the recent counters of all subjects, so the next pass waits this many times as long as its reads took. */
 const PASS_PAUSE_FACTOR = 50;
-const PAGE_NOTICES = 100;
 /** A message is parked after this many refusals, or after this many failures that suggest an outage. */
 const ATTEMPTS_MAX = { refused: 3, unavailable: 10 } as const;
 const UNAVAILABLE: ReadonlySet<number | undefined> = new Set([undefined, 408, 429, 502, 503, 504]);
@@ -70,12 +78,15 @@ interface Parked {
 export class Delivery {
   readonly #webhook: Webhook;
   readonly #options: DeliveryOptions;
+  readonly #pace: Pace;
   readonly #parked = new Map<number, Parked>();
   #progress: Progress = { closedFrom: 0 };
   #saved = { text: "", atMs: 0 };
   #hasUnsavedMessages = false;
   /** The policies of the running pass, in the order of their keys. */
   #policies: readonly Policy[] | undefined;
+  /** The wall clock at the start of the running pass, or 0 if an earlier delivery has begun it. */
+  #passBeganAt = 0;
   #passMs = 0;
   #nextPassMs = 0;
   #lastGap = "";
@@ -83,6 +94,7 @@ export class Delivery {
   constructor(webhook: Webhook, options: DeliveryOptions) {
     this.#webhook = webhook;
     this.#options = options;
+    this.#pace = options.pace ?? PACE;
   }
 
   /**
@@ -106,13 +118,14 @@ export class Delivery {
         this.#advance({ from: now });
         yield* this.#save();
       }
+      if (this.#progress.retries !== this.#webhook.retries) yield* this.#retryAll(now);
       const isBusy = [
         yield* this.#retryParked(now),
         yield* this.#sendNotices(now),
         yield* this.#sendPeriods(),
       ];
       if (isBusy.includes(true)) continue;
-      if (this.#hasUnsavedMessages || this.#ticksSinceSave >= IDLE_SAVE_TICKS) yield* this.#save();
+      if (this.#hasUnsavedMessages || this.#ticksSinceSave >= this.#pace.idleSaveTicks) yield* this.#save();
       yield { kind: "wait", ms: this.#options.tickMs };
     }
   }
@@ -129,11 +142,23 @@ export class Delivery {
     return (this.#options.monotonic() - this.#saved.atMs) / this.#options.tickMs;
   }
 
-  /** Like the next two methods, returns whether more may be due at once. */
+  /** Precedes the waiting messages, whose attempts can take minutes. */
+  *#retryAll(now: number): Steps {
+    for (const [slot, parked] of [...this.#parked]) yield* this.#resend(slot, parked, now);
+    this.#advance({ retries: this.#webhook.retries });
+    yield* this.#save();
+  }
+
+  /** Like `#sendNotices` and `#sendPeriods`, returns whether more may be due at once. */
   *#retryParked(now: number): Steps<boolean> {
     const nowMs = this.#options.monotonic();
     const [slot, parked] = [...this.#parked].find(([, { dueMs }]) => dueMs <= nowMs) ?? [];
     if (parked === undefined || slot === undefined) return false;
+    yield* this.#resend(slot, parked, now);
+    return true;
+  }
+
+  *#resend(slot: number, parked: Parked, now: number): Steps {
     // A period that a clock reset has reopened is sent when it closes again.
     const isReopened = parked.key.kind === "period" && parked.key.time > now;
     const failure = isReopened ? undefined : yield* this.#post(yield* readAgain(parked.key));
@@ -142,12 +167,11 @@ export class Delivery {
       this.#parked.delete(slot);
       // The receiver may have been fixed.
       for (const other of this.#parked.values()) other.dueMs = 0;
-      return true;
+      return;
     }
     parked.dueMs = this.#options.monotonic() + this.#backOffMs(++parked.attempts);
     yield* this.#save();
     if (failure.retryAfterMs !== undefined) yield* this.#wait(1, failure);
-    return true;
   }
 
   *#sendNotices(now: number): Steps<boolean> {
@@ -212,6 +236,7 @@ export class Delivery {
       return [];
     }
     const { closedFrom, pass } = this.#progress;
+    if (pass === undefined) this.#passBeganAt = this.#options.wallClock();
     if (pass === undefined && closedFrom < appliedTime)
       this.#advance({ pass: { closedTo: appliedTime, after: "" } });
     return policies.sort((a, b) => (lastKey(a) < lastKey(b) ? -1 : 1));
@@ -222,9 +247,15 @@ export class Delivery {
     // The message that an earlier leader was sending may have expired.
     this.#hasUnsavedMessages ||= pendingSince !== undefined;
     this.#advance({ closedFrom: pass?.closedTo ?? closedFrom, pass: undefined, pendingSince: undefined });
-    const pauseMs = Math.min(PASS_PAUSE_FACTOR * this.#passMs, WAIT_TICKS_MAX * this.#options.tickMs);
+    this.#advance({
+      passedAt: this.#passBeganAt > this.#progress.closedFrom ? this.#passBeganAt : undefined,
+    });
+    const pauseMs = Math.min(
+      PASS_PAUSE_FACTOR * this.#passMs,
+      this.#pace.pauseTicksMax * this.#options.tickMs,
+    );
     this.#nextPassMs = this.#options.monotonic() + pauseMs;
-    [this.#policies, this.#passMs] = [undefined, 0];
+    [this.#policies, this.#passMs, this.#passBeganAt] = [undefined, 0, 0];
     return false;
   }
 

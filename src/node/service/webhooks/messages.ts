@@ -23,6 +23,7 @@ export class Interrupted extends Error {
 
 /** As in a page of `GET /v1/usage` with labels. */
 const PAGE_ROWS = 50;
+export const PAGE_NOTICES = 100;
 
 /** @throws {Interrupted} */
 export function* readAnswer<Kind extends Query["kind"]>(

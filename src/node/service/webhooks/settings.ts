@@ -13,6 +13,9 @@ const STATE_SETTING = "webhook-state:";
 export const WEBHOOKS_MAX = 8;
 export const PARKED_MAX = 32;
 
+/** The leader stores an idle position only every 10 s, so a younger pass is no sign of lag. */
+const PASS_LAG_MS_MIN = 15_000;
+
 export interface Webhook {
   readonly id: string;
   readonly name: string;
@@ -24,6 +27,10 @@ export interface Webhook {
   readonly secret: string;
   /** The secret before the latest rotation, which also signs until the wall clock reaches `until`. */
   readonly previous?: { readonly secret: string; readonly until: number } | undefined;
+  /** The IDs of the latest rotations. */
+  readonly rotations?: readonly string[];
+  /** How often an operator has asked to send the parked messages at once. */
+  readonly retries?: number;
 }
 
 /** Identifies a message, and finds its content again. */
@@ -41,6 +48,10 @@ export interface Progress {
   readonly closedFrom: number;
   /** A pass over all policies for the periods that closed before `closedTo`, which has reached the key `after`. */
   readonly pass?: { readonly closedTo: number; readonly after: string } | undefined;
+  /** The wall clock at the start of the last complete pass, if later than `closedFrom`, which stands still with an idle log. */
+  readonly passedAt?: number | undefined;
+  /** The webhook's `retries` that have been carried out. */
+  readonly retries?: number | undefined;
   /** The serial of the latest clock reset that `closedFrom` allows for. */
   readonly reset?: number | undefined;
   /** The time of the message that is being sent. */
@@ -52,6 +63,8 @@ export interface Progress {
 
 export interface StoredWebhook {
   readonly webhook: Webhook;
+  /** The registration as it is stored. */
+  readonly text: string;
   readonly progress: Progress;
   /** By their slots, which are the numbers below `PARKED_MAX`. */
   readonly parked: ReadonlyMap<number, MessageKey>;
@@ -68,8 +81,9 @@ export function parseWebhooks(settings: ReadonlyMap<string, string>): StoredWebh
     JSON.parse(settings.get(name) ?? "null") ?? undefined;
   const names = [...settings.keys()].filter((name) => name.startsWith(WEBHOOK_SETTING)).sort();
   return names
-    .flatMap((name) => parse<Webhook>(name) ?? [])
-    .map((webhook) => {
+    .flatMap((name) => settings.get(name) ?? [])
+    .map((text) => {
+      const webhook: Webhook = JSON.parse(text);
       const parked = new Map<number, MessageKey>();
       for (let slot = 0; slot < PARKED_MAX; slot++) {
         const key = parse<MessageKey>(stateSetting(webhook, slot));
@@ -77,6 +91,7 @@ export function parseWebhooks(settings: ReadonlyMap<string, string>): StoredWebh
       }
       return {
         webhook,
+        text,
         parked,
         progress: parse<Progress>(stateSetting(webhook)) ?? { closedFrom: webhook.from },
       };
@@ -91,7 +106,9 @@ export function listOrphans(settings: ReadonlyMap<string, string>): string[] {
   );
 }
 
-/** The age of the oldest message that is being sent or is parked, ms. */
+/** The age of the oldest message that is being sent or is parked, or of the last complete pass if that is older, ms. */
 export function findLagMs({ progress, parked }: StoredWebhook, now: number): number {
-  return now - Math.min(now, progress.pendingSince ?? now, ...[...parked.values()].map(({ time }) => time));
+  const passAgeMs = now - Math.max(progress.closedFrom, progress.passedAt ?? 0);
+  const oldest = Math.min(progress.pendingSince ?? now, ...[...parked.values()].map(({ time }) => time));
+  return Math.max(now - oldest, passAgeMs < PASS_LAG_MS_MIN ? 0 : passAgeMs);
 }

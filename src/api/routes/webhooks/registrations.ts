@@ -1,0 +1,83 @@
+/** Reads and changes the stored webhooks. */
+
+import { COMPARED_SETTINGS_VERSION } from "../../../base/index.ts";
+import type { ResponseBody } from "../../../node/schemas/index.ts";
+import {
+  Interrupted,
+  type NodeService,
+  parseWebhooks,
+  readUndelivered,
+  replaceWebhook,
+  type StoredWebhook,
+  type Webhook,
+} from "../../../node/service/index.ts";
+import type { Call } from "../../http/call.ts";
+import { ProblemError } from "../../http/problem.ts";
+import type { RouteServices } from "../../route.ts";
+import { LINEARIZABLE, readState } from "../../steps/read.ts";
+import { formatTimestamp } from "../../steps/response-bodies.ts";
+import type { RefusedOutcome } from "../../steps/write.ts";
+import { changeSetting } from "../change-setting.ts";
+import { uncached } from "../respond.ts";
+
+/** A removal counts the undelivered messages for about this long. */
+const COUNT_MS_MAX = 1_000;
+
+interface WebhookChange {
+  /** Undefined removes the webhook. */
+  readonly next: Webhook | undefined;
+  readonly body: object;
+}
+
+export async function readWebhooks(service: NodeService): Promise<StoredWebhook[]> {
+  return parseWebhooks((await readState(service, { kind: "settings" }, LINEARIZABLE)).answer.settings);
+}
+
+/**
+ * Calls `decide` again whenever another request has changed the webhook first.
+ * @throws {ProblemError} WEBHOOK_NOT_FOUND, or the error with which the node refuses a read.
+ */
+export async function changeWebhook(
+  call: Call,
+  name: string,
+  node: RouteServices,
+  decide: (stored: StoredWebhook) => WebhookChange | Promise<WebhookChange>,
+): Promise<Response> {
+  for (;;) {
+    const stored = (await readWebhooks(node.service)).find(({ webhook }) => webhook.name === name);
+    if (stored === undefined)
+      throw new ProblemError("WEBHOOK_NOT_FOUND", `there is no webhook named ${name.slice(0, 64)}`);
+    const { next, body } = await decide(stored);
+    const done = (): Response => uncached(call, JSON.stringify(body));
+    if (next === stored.webhook) return done();
+    const compares = (await node.service.status()).clusterVersion >= COMPARED_SETTINGS_VERSION;
+    let isOutdated = false;
+    const refused = ({ code }: RefusedOutcome): undefined => {
+      isOutdated = code === "REVISION_MISMATCH";
+    };
+    const response = await changeSetting(
+      call,
+      replaceWebhook(stored, next, compares),
+      { done, refused },
+      node,
+    );
+    if (!isOutdated) return response;
+  }
+}
+
+/** @throws {ProblemError} READ_TIMEOUT. */
+export async function describeUndelivered(
+  service: NodeService,
+  stored: StoredWebhook,
+): Promise<ResponseBody<"Undelivered">> {
+  const deadlineMs = performance.now() + COUNT_MS_MAX;
+  const steps = readUndelivered(stored, () => performance.now() > deadlineMs);
+  try {
+    let step = steps.next();
+    while (step.done !== true)
+      step = steps.next(await service.read(step.value.query, step.value.consistency));
+    return { ...step.value, from: formatTimestamp(step.value.from) };
+  } catch (error) {
+    throw error instanceof Interrupted ? new ProblemError("READ_TIMEOUT", error.message) : error;
+  }
+}
