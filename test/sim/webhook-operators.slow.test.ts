@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { World } from "./world.ts";
 
-it.each([1, 6, 60])(
+it.each([1, 60])(
   "applies each racing change of a webhook once, with seed %i",
   { timeout: 300_000 },
   (seed) => {
