@@ -59,6 +59,8 @@ export const PLANS_VERSION = 6;
 export const WITHOUT_HOLDS_VERSION = 6;
 /** The first cluster version with `asOf`, `maxOverage`, `notifyBelow`, `blockFor`, seats and the permission `customers`. */
 export const SUBSCRIPTIONS_VERSION = 7;
+/** The first cluster version in which a marked retry finds an attempt that counted in another default tenant. */
+export const DEFAULT_TENANTS_VERSION = 8;
 /** The first cluster version in which entries carry the budget of their background work. */
 export const BUDGET_VERSION = 8;
 /** The first cluster version in which the change of a setting can depend on its value. */

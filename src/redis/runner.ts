@@ -12,13 +12,14 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import {
+  DEFAULT_TENANTS_VERSION,
   defined,
   LEADER_WAIT_MS,
   SCRIPTS_VERSION,
   SMALL_VALUES_VERSION,
   TENANTS_VERSION,
 } from "../base/index.ts";
-import { type Need, needsOfOperation, needsOfQuery } from "../node/access/index.ts";
+import { type Caller, type Need, needsOfOperation, needsOfQuery } from "../node/access/index.ts";
 import {
   type AccessVersion,
   type CallerTurns,
@@ -40,7 +41,9 @@ import {
   type CounterRow,
   commandProblem,
   commandVersion,
+  INCREMENT_TENANT,
   isPlain,
+  LIMIT_TENANT,
   type ListedOperation,
   type Outcome,
   outcomeOf,
@@ -287,7 +290,9 @@ export class Runner {
   /** Runs commands that have idempotency keys. The commands share a log entry, but each has its own outcome. */
   async #runIdempotent(plans: readonly OperationPlan[]): Promise<readonly string[]> {
     const { caller } = this.#identity;
-    const commands = plans.map((plan) => withTenant(toListCommand(plan), caller?.tenant));
+    const isRetry =
+      this.#service.cluster.view.clusterVersion >= DEFAULT_TENANTS_VERSION && isUntrusted(caller);
+    const commands = plans.map((plan) => withTenant(toListCommand(plan, isRetry), caller?.tenant));
     const outcomes = await this.#submit(commands);
     const replies: string[] = [];
     for (const [at, plan] of plans.entries()) {
@@ -607,10 +612,19 @@ function toAddCommand({ operations }: OperationPlan): Command {
  * The command for a plan that has an idempotency key. The operation is always a `list`, because older releases use
  * that form, and a retry must be identical whichever node receives it.
  */
-function toListCommand({ operations, idempotency }: OperationPlan): Command {
+/**
+ * A Redis client cannot mark a retry, so all commands of these callers get the mark. With the mark, an application's
+ * first attempt would be skipped if an untrusted client had sent the same command.
+ */
+function isUntrusted(caller: Caller | undefined): boolean {
+  return caller?.token === undefined || caller.tenant === INCREMENT_TENANT || caller.tenant === LIMIT_TENANT;
+}
+
+function toListCommand({ operations, idempotency }: OperationPlan, isRetry: boolean): Command {
+  const token = defined(idempotency, "resp: all commands of the batch have an idempotency key");
   return {
     operation: { kind: "list", operations },
-    idempotency: defined(idempotency, "resp: all commands of the batch have an idempotency key"),
+    idempotency: isRetry ? { ...token, isRetry } : token,
   };
 }
 

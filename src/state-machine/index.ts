@@ -195,7 +195,7 @@ export {
   type StateQuery,
 } from "./queries.ts";
 export { isRemembered } from "./retries/idempotency.ts";
-export { tenantProblem, withTenant } from "./retries/tenants.ts";
+export { INCREMENT_TENANT, LIMIT_TENANT, tenantProblem, withTenant } from "./retries/tenants.ts";
 export {
   type Changed,
   type CounterRow,

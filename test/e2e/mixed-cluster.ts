@@ -59,8 +59,12 @@ export async function makeLeader(cluster: Cluster, id: string): Promise<void> {
   }, `${id} leads`);
 }
 
-export async function untilVersion(cluster: Cluster, version: number): Promise<void> {
-  for (const id of NODES) {
+export async function untilVersion(
+  cluster: Cluster,
+  version: number,
+  nodes: readonly string[] = NODES,
+): Promise<void> {
+  for (const id of nodes) {
     const reached = async (): Promise<boolean> =>
       (await statusOf(cluster, id)).configuration.version === version;
     await until(reached, `${id} has cluster version ${version}`);

@@ -17,14 +17,19 @@ async function setting(service: MemoryService, name: string, value: object | und
   await service.write({ operation: { kind: "setting", name, value: text } });
 }
 
-async function closed(): Promise<{ service: MemoryService; connect: (password?: string) => Redis }> {
+async function closed(): Promise<{
+  service: MemoryService;
+  access: Authenticator;
+  connect: (password?: string) => Redis;
+}> {
   const service = new MemoryService();
   await setting(service, "access", { may: { count: ["views:"] } });
   await setting(service, "token:shop", {
     hash: hashOfToken("the-token"),
     may: { count: ["stock:"], read: ["stock:"] },
   });
-  const server = await serveMemory({ service, access: new Authenticator(service, []) });
+  const access = new Authenticator(service, []);
+  const server = await serveMemory({ service, access });
   ends.push(() => server.close(0));
   const connect = (password?: string): Redis => {
     const client = new Redis({
@@ -36,7 +41,7 @@ async function closed(): Promise<{ service: MemoryService; connect: (password?: 
     ends.push(() => client.disconnect());
     return client;
   };
-  return { service, connect };
+  return { service, access, connect };
 }
 
 it("does what the token has the right to, command by command", async () => {
@@ -132,4 +137,23 @@ it("keeps the IDMP identifiers of tenants apart, and counts them for each token"
     [1, 1],
   ]);
   expect(Object.fromEntries(access.idempotencyKeys.recent())).toEqual({ "acme-1": 1, globex: 1, plain: 1 });
+});
+
+it.for([undefined, "page"])("counts IDMP once while access changes, with the token %s", async (token) => {
+  const { service, access, connect } = await closed();
+  const views = { increment: ["views:"] };
+  await setting(service, "token:page", { hash: hashOfToken("page"), may: views });
+  const client = connect(token);
+  for (const rule of [undefined, { may: views }, { may: { count: ["views:"] } }]) {
+    await setting(service, "access", rule);
+    access.renew();
+    expect(await client.call("INCREX", "views:a", "IDMP", "shop", "17")).toEqual([1, 1]);
+  }
+});
+
+it("does not skip an application's IDMP command that an untrusted client has sent first", async () => {
+  const { service, connect } = await closed();
+  await setting(service, "access", { may: { increment: ["views:"] } });
+  await connect().call("INCREX", "views:a", "IDMP", "shop", "17");
+  expect(await connect("the-token").call("INCREX", "views:a", "IDMP", "shop", "17")).toEqual([2, 1]);
 });

@@ -115,7 +115,8 @@ export function checkersOf(watched: Watched): readonly Partial<Observer>[] {
     // If outcomes are forgotten within seconds, a late retry is applied again.
     ...(profile.limits.windowMs === LIMITS.windowMs ? [historyIsLinearizable()] : []),
     ...(seed % MODEL_EVERY === 0 ||
-    profile.billing + profile.smallValues + profile.resetEveryMs + profile.massRows > 0
+    profile.billing + profile.smallValues + profile.resetEveryMs + profile.massRows + profile.accessEveryMs >
+      0
       ? [countsLikeTheModel(log, reference, profile.limits, (name) => coverage.count(name))]
       : []),
     counting(coverage, standing),

@@ -131,6 +131,8 @@ export interface Profile {
   readonly massRows: number;
   /** The number of operators who change a webhook at once (webhook-operators.ts). */
   readonly webhookOperators: number;
+  /** Mean ms between two changes of access that separate the attempts of a write (access-changes.ts); 0 for never. */
+  readonly accessEveryMs: number;
   readonly limits: Limits;
   readonly raft: RaftSettings;
   readonly node: NodeSettings;
@@ -211,6 +213,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     rowMs: 0,
     massRows: 0,
     webhookOperators: 0,
+    accessEveryMs: 0,
     retireMs: isCalm ? prng.pick(RETIRE_CALM_MS) : 0,
     segmentBytes: prng.pick([700, 4_000, 60_000, 1_000_000]),
     snapshotFails: swarm.has("transfer") ? 0.3 : 0,
@@ -328,6 +331,12 @@ export function withDrawnBacklogs(prng: Prng, profile: Profile, seed: number): P
 export function withDrawnWebhookOperators(prng: Prng, profile: Profile, seed: number): Profile {
   if (seed <= HUNTING_SEEDS || profile.length !== "short" || !prng.chance(0.2)) return profile;
   return { ...profile, webhookOperators: prng.between(2, 3) };
+}
+
+/** On some of the later short runs, access changes between the attempts of a write. */
+export function withDrawnAccessChanges(prng: Prng, profile: Profile, seed: number): Profile {
+  if (seed <= HUNTING_SEEDS || profile.length !== "short" || !prng.chance(0.2)) return profile;
+  return { ...profile, accessEveryMs: prng.pick([100, 400]) };
 }
 
 /** An entry has about this size, so that sometimes the number of entries is the limit, and sometimes their bytes. */

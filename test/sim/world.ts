@@ -2,6 +2,7 @@
 
 import { hash52, LIMITER_VERSION, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
 import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
+import { startAccessChanges } from "./access-changes.ts";
 import { Announcer } from "./announcer.ts";
 import { Billing } from "./billing.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
@@ -32,6 +33,7 @@ import {
   onDrawnDisks,
   type Profile,
   type RunLength,
+  withDrawnAccessChanges,
   withDrawnBacklogs,
   withDrawnBilling,
   withDrawnCache,
@@ -223,7 +225,8 @@ export class World {
     const unloading = withDrawnUnloading(this.#stream("unloading"), small, this.#seed);
     const backlogs = withDrawnBacklogs(this.#stream("backlogs"), unloading, this.#seed);
     const hooks = withDrawnWebhookOperators(this.#stream("webhook changes"), backlogs, this.#seed);
-    const whole = { ...withDrawnBilling(this.#stream("billing"), hooks, this.#seed), ...profile };
+    const access = withDrawnAccessChanges(this.#stream("access"), hooks, this.#seed);
+    const whole = { ...withDrawnBilling(this.#stream("billing"), access, this.#seed), ...profile };
     const raft = { ...whole.raft, ...logCache(whole.cachedEntries) };
     // A case of the corpus lacks the settings that came later.
     return { ...whole, raft, node: { ...drawn.node, ...whole.node } };
@@ -384,6 +387,7 @@ export class World {
       clusterTime: () => this.#clusterTime,
     });
     startWebhookOperators({ ...shared, prng: this.#stream("webhook operators") });
+    startAccessChanges({ ...shared, prng: this.#stream("access changes") });
     this.#queue.run(this.profile.faultyMs);
     this.#pipelines.stop();
     this.#revocations.stop();

@@ -11,11 +11,13 @@ import {
   type Change,
   type Changed,
   type Command,
+  changesOf,
   type Expiry,
   type ExpiryRow,
   type Item,
   type ItemOutcome,
   isListed,
+  isRefusal,
   type Limits,
   type List,
   type Operation,
@@ -108,6 +110,18 @@ interface Line {
 
 type Tenant = string | undefined;
 type Refusal = Extract<Outcome, { kind: "refused" }>;
+
+const DEFAULT_TENANTS: readonly Tenant[] = [undefined, "increment-only", "limit-only"];
+
+function crossesTenants(tenant: Tenant, operation: Operation): boolean {
+  if (tenant !== undefined) return DEFAULT_TENANTS.includes(tenant) && operation.kind !== "openSession";
+  return operation.kind === "limit" || changesOf(operation).some(({ kind }) => kind === "add");
+}
+
+function isCounted(outcome: Outcome): boolean {
+  if (outcome.kind === "refused" || outcome.verdicts?.some(isRefusal)) return false;
+  return outcome.parts === undefined || outcome.parts.some(({ kind }) => kind === "done");
+}
 
 interface Memory {
   readonly operation: string;
@@ -299,6 +313,12 @@ export class NaiveModel {
   #keyed(key: string, text: string, operation: Operation, isFinal: boolean): Outcome {
     const tenant = this.#tenant;
     const uses = this.keys.filter((one) => one.key === key);
+    const counted = uses.filter(({ memory }) => memory.operation === text && isCounted(memory.outcome));
+    if (isFinal && (this.#format ?? 1) >= 7 && crossesTenants(tenant, operation))
+      for (const other of [tenant, ...DEFAULT_TENANTS]) {
+        const earlier = counted.find((one) => one.tenant === other);
+        if (earlier !== undefined) return this.#again(earlier.memory);
+      }
     const known = uses.find((one) => one.tenant === tenant);
     this.#note("idempotency keys that another tenant had used", known === undefined && uses.length > 0);
     this.#note(

@@ -2,7 +2,8 @@
 
 import { getRequestListener } from "@hono/node-server";
 import fc from "fast-check";
-import { afterAll, expect, TestRunner } from "vitest";
+import { afterAll, beforeEach, expect, TestRunner } from "vitest";
+import { unknownKeys } from "../../src/client/connection/unknown-keys.ts";
 import { cases, SEED } from "./cases.ts";
 import { cpuSeconds } from "./cpu-time.ts";
 import { endFile } from "./file-end.ts";
@@ -21,3 +22,6 @@ afterAll(async () => {
   await endFile();
   Object.assign(file.meta, { cpuSeconds: cpuSeconds() - cpuBefore });
 });
+
+// All clients of a process share these keys, and tests reuse them.
+beforeEach(() => unknownKeys.clear());

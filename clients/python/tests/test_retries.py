@@ -61,6 +61,19 @@ def test_an_unknown_outcome_can_be_repeated(node: Node, name: str) -> None:
     assert "Raftally-Retry" in script.requests[-1].headers
 
 
+def test_counts_once_after_its_token_is_replaced(node: Node, name: str) -> None:
+    headers = {"Authorization": f"Bearer {node.token}"}
+    body = {"name": name, "may": {"increment": [name]}}
+    token = httpx.post(f"{node.url}/v1/tokens", json=body, headers=headers, timeout=60).json()["token"]
+    script = Script(lose_response, respond(401, code="TOKEN_REQUIRED", outcome="not-applied"))
+    old = Client(node.url, token=token, transport=script, timeout=60, attempt_timeout=30)
+    for _ in range(2):
+        with pytest.raises(OutcomeUnknown):
+            old.increment(name, idempotency_key=name)
+    result = node.client.increment(name, idempotency_key=name)
+    assert result["value"] == 1
+
+
 @pytest.mark.parametrize(
     ("faults", "error", "code"),
     [

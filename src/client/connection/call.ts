@@ -28,6 +28,7 @@ import { isCrossOrigin } from "./runtime.ts";
 import { Sharing } from "./sharing.ts";
 import { sleep } from "./sleep.ts";
 import { CannotSend, type HttpRequest } from "./transport.ts";
+import { addUnknownKey, unknownKeys } from "./unknown-keys.ts";
 
 export interface CallerOptions extends DiscoveryOptions {
   readonly urls: readonly string[];
@@ -82,8 +83,6 @@ const LAST_ATTEMPT_MS_MIN = 100;
  * idempotency key after ten minutes, so a later retry could be applied twice.
  */
 const KEY_MS_MAX = 540_000;
-
-const UNKNOWN_KEYS_MAX = 10_000;
 
 type NextStep<T> =
   | { readonly kind: "done"; readonly value: T; readonly base: string }
@@ -161,8 +160,6 @@ export class Caller {
   readonly #options: CallerOptions;
   readonly #nodes: Nodes;
   readonly #discovery: Discovery;
-  /** The idempotency keys of the latest calls that ended with an unknown outcome. A program may repeat such a call. */
-  readonly #unknownKeys = new Set<string>();
   readonly #sharing = new Map<string, Sharing>();
 
   constructor(options: CallerOptions) {
@@ -179,7 +176,7 @@ export class Caller {
    */
   async run<T>(call: CallSpec<T>): Promise<T> {
     const key = call.effect.kind === "once" ? call.effect.idempotencyKey : undefined;
-    const isRepeat = call.isRepeat === true || (key !== undefined && this.#unknownKeys.has(key));
+    const isRepeat = call.isRepeat === true || (key !== undefined && unknownKeys.has(key));
     let nowMs = performance.now();
     const progress = newProgress(nowMs, call.timeoutMs ?? this.#options.timeoutMs);
     // The steps of a successful attempt are not `async`, because each promise costs CPU time.
@@ -211,7 +208,7 @@ export class Caller {
         record(progress, base, verdict);
         this.#noteResponse(base, verdict);
         if (verdict.kind === "done") return verdict.value;
-        if (verdict.kind === "refused") throw refusal(call, progress, verdict);
+        if (verdict.kind === "refused") throw refusal(call, progress, verdict, isRepeat);
         round.retryable ||= verdict.kind === "redirect" || verdict.retryable;
         if (verdict.kind === "redirect") {
           await this.#follow(call, progress, round, {
@@ -226,9 +223,7 @@ export class Caller {
         round.retryAfterMs = Math.max(round.retryAfterMs, verdict.retryAfterMs);
       }
     } catch (error) {
-      const keys = this.#unknownKeys;
-      if (key !== undefined && error instanceof OutcomeUnknown) keys.add(key);
-      if (keys.size > UNKNOWN_KEYS_MAX) keys.delete(keys.values().next().value ?? "");
+      if (key !== undefined && error instanceof OutcomeUnknown) addUnknownKey(key);
       throw error;
     }
   }
@@ -502,9 +497,12 @@ function refusal<T>(
   call: CallSpec<T>,
   progress: CallProgress,
   verdict: Extract<NextStep<T>, { kind: "refused" }>,
+  isRepeat: boolean,
 ): RaftallyError {
   const { code, detail, position, limit, prefixes, expired } = verdict;
-  if (call.effect.kind !== "none" && progress.unknownSinceMs !== undefined && !findError(code)?.byState) {
+  const hasLostAccess = isRepeat && isKeyed(call) && (code === "TOKEN_REQUIRED" || code === "NOT_ALLOWED");
+  const mayHaveCounted = progress.unknownSinceMs !== undefined || hasLostAccess;
+  if (call.effect.kind !== "none" && mayHaveCounted && !findError(code)?.byState) {
     const why = `an earlier attempt may have counted before this one was refused: ${detail}`;
     return unknown(call, why, progress);
   }

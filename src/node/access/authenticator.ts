@@ -6,7 +6,8 @@
  * Revocations rely on `Caller.accessVersion` and on `confirm`.
  */
 
-import { assert, type RateLimit } from "../../base/index.ts";
+import { assert, DEFAULT_TENANTS_VERSION, FIRST_VERSION, type RateLimit } from "../../base/index.ts";
+import { INCREMENT_TENANT, LIMIT_TENANT } from "../../state-machine/index.ts";
 import type { AccessVersion, NodeRefusal, NodeService } from "../service/index.ts";
 import { IdempotencyKeyCounts } from "./idempotency-key-counts.ts";
 import { COUNT_ANY_KEY, EVERYTHING, PERMISSIONS, type Permissions, unmet } from "./permissions.ts";
@@ -82,7 +83,9 @@ export class Authenticator {
   #list: AccessList = { anyone: undefined, tokens: new Map() };
   /** The log index at which `#list` was read. */
   #version = 0;
-  #anonymous: Caller = makeCaller({}, this.#list, this.#version);
+  /** The cluster version for which the default tenants in `#verified` were derived. */
+  #clusterVersion: number = FIRST_VERSION;
+  #anonymous: Caller = makeCaller({}, this.#list, this.#version, this.#clusterVersion);
   /** The cache of verified tokens, keyed by the token's text. */
   #verified: Map<string, VerifiedToken> = new Map();
   /** The number of settings changes that the node had applied (`settingsChanged`) when the token list was read. */
@@ -218,6 +221,11 @@ export class Authenticator {
   /** Looks the token up in the cache. Returns undefined if it is unknown or has expired. */
   #lookUp(token: string | undefined): Caller | undefined {
     if (token === undefined) return this.#anonymous;
+    const { clusterVersion } = this.#service.cluster.view;
+    if (clusterVersion !== this.#clusterVersion) {
+      this.#clusterVersion = clusterVersion;
+      this.#verified.clear();
+    }
     const found = this.#verified.get(token) ?? this.#verify(token);
     if (found === undefined) return undefined;
     const { caller, lastUse } = found;
@@ -245,7 +253,9 @@ export class Authenticator {
     // A derived token cannot be revoked, but with the version its writes can share bundles with those of other callers.
     if (derived !== undefined) return { ...derived, accessVersion: this.#version };
     const token = this.#list.tokens.get(hash);
-    return token === undefined ? undefined : makeCaller(token, this.#list, this.#version);
+    return token === undefined
+      ? undefined
+      : makeCaller(token, this.#list, this.#version, this.#clusterVersion);
   }
 
   /** Handles a token that is not in the cache, by querying the cluster if access control is on. */
@@ -306,7 +316,7 @@ export class Authenticator {
     if (result.index >= this.#version) {
       this.#list = accessOf(result.answer.settings);
       this.#version = result.index;
-      this.#anonymous = makeCaller({}, this.#list, this.#version);
+      this.#anonymous = makeCaller({}, this.#list, this.#version, this.#clusterVersion);
       this.#verified = new Map();
     }
     if (consistency === "linearizable") this.#completeMs = Math.max(this.#completeMs, beganMs);
@@ -368,30 +378,25 @@ interface Holder {
   readonly rateLimit?: RateLimit | undefined;
 }
 
-/**
- * The default tenant of clients that may only increment. These clients are untrusted, and must not be able to occupy or
- * replay the idempotency keys of applications.
- */
-export const INCREMENT_TENANT = "increment-only";
-
-/** The same for clients that may only check limits. These can open sessions, and must not reach those of applications. */
-export const LIMIT_TENANT = "limit-only";
-
 /** Builds a caller who has the permissions of the token plus the permissions of anonymous clients. */
-function makeCaller(
+export function makeCaller(
   { name, may = {}, expiresMs = Number.POSITIVE_INFINITY, tenant, rateLimit }: Holder,
   { anyone }: AccessList,
   accessVersion: number,
+  clusterVersion: number,
 ): Caller {
   const permissions = anyone === undefined ? EVERYTHING : mergePermissions(may, anyone);
-  const { increment = [], limit = [] } = name === undefined ? permissions : may;
+  const own = name === undefined ? permissions : may;
+  // Older nodes also consider inherited permissions, and a retry must have the same tenant at every node.
+  const deciding = clusterVersion < DEFAULT_TENANTS_VERSION ? permissions : own;
+  const { increment = [], limit = [] } = own;
   const restricted = increment.length > 0 ? INCREMENT_TENANT : limit.length > 0 ? LIMIT_TENANT : undefined;
   return {
     permissions,
     token: name,
     isOperator: (may.operate ?? []).length > 0,
     expiresMs,
-    tenant: tenant ?? (unmet(permissions, [COUNT_ANY_KEY]) === undefined ? undefined : restricted),
+    tenant: tenant ?? (unmet(deciding, [COUNT_ANY_KEY]) === undefined ? undefined : restricted),
     rateLimit,
     accessVersion,
   };

@@ -1,7 +1,8 @@
 /** Decides which clients share one turn in the queues of writes, scripts and scans. */
 
 import { networkOf } from "../../base/index.ts";
-import { type Caller, INCREMENT_TENANT, LIMIT_TENANT } from "./authenticator.ts";
+import { INCREMENT_TENANT, LIMIT_TENANT } from "../../state-machine/index.ts";
+import type { Caller } from "./authenticator.ts";
 
 /**
  * Names a client for a `FairQueue`: by its tenant, else by its token, else by its address. The default tenants of

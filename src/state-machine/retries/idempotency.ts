@@ -20,7 +20,7 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import { outcomeRowHash } from "./outcome-rows.ts";
 import { sessionBytes, sessionResponse } from "./session-responses.ts";
 import { liveSession } from "./sessions.ts";
-import { storedKey } from "./tenants.ts";
+import { earlierTenants, storedKey } from "./tenants.ts";
 
 interface Attempt<Kind = IdempotencyToken["kind"]> {
   readonly token: IdempotencyToken & { readonly kind: Kind };
@@ -36,6 +36,8 @@ export function performKeyed(transaction: Transaction, request: Attempt<"key">):
   const { token, tenant, operation } = request;
   const key = storedKey(token.key, tenant);
   const fingerprint = fingerprintOf(operation);
+  const counted = findCounted(transaction, request, fingerprint);
+  if (counted !== undefined) return counted;
   const known = remembered(transaction, key);
   if (known !== undefined) {
     const outcome = replay(transaction, { known, fingerprint, operation });
@@ -55,6 +57,31 @@ export function performKeyed(transaction: Transaction, request: Attempt<"key">):
   if (isRemembered(outcome, operation, token))
     remember(transaction, { key, fingerprint, outcome: encode(transaction, request, outcome) });
   return outcome;
+}
+
+/**
+ * Finds the attempt of a marked retry that has counted, even before a change of access. Refusals and other requests
+ * under the same key are ignored, because an untrusted client may have planted them.
+ */
+function findCounted(
+  transaction: Transaction,
+  request: Attempt<"key">,
+  fingerprint: Hash52,
+): Outcome | undefined {
+  const { token, operation } = request;
+  if (!token.isRetry || transaction.format < 7) return undefined;
+  for (const tenant of earlierTenants(request.tenant, operation)) {
+    const known = transaction.workingSet.outcomeRows.get(storedKey(token.key, tenant));
+    if (known === undefined || isExpired(transaction, known)) continue;
+    const earlier = replay(transaction, { known, fingerprint, operation });
+    if (hasCounted(earlier)) return earlier;
+  }
+  return undefined;
+}
+
+function hasCounted(outcome: Outcome): boolean {
+  if (outcome.kind !== "done") return false;
+  return outcome.parts?.some(hasCounted) ?? !outcome.verdicts?.some(isRefusal);
 }
 
 function encode({ totals }: Transaction, { token, operation }: Attempt, outcome: Outcome): Uint8Array {

@@ -1,6 +1,33 @@
 /** Tenants: groups of clients whose idempotency keys and sessions are private. */
 
 import type { Command } from "../commands.ts";
+import { distinctChanges, type Operation } from "../operations/all.ts";
+
+/**
+ * The default tenant of clients that may only increment. These clients are untrusted, and must not be able to occupy the
+ * idempotency keys of applications.
+ */
+export const INCREMENT_TENANT = "increment-only";
+
+/** The same for clients that may only check limits. These can open sessions, and must not reach those of applications. */
+export const LIMIT_TENANT = "limit-only";
+
+/** A change of access can move a client between these tenants. Applications have no tenant by default. */
+const DEFAULT_TENANTS: readonly (string | undefined)[] = [undefined, INCREMENT_TENANT, LIMIT_TENANT];
+
+/**
+ * The tenants in which an earlier attempt may have counted before a change of access, starting with `tenant` itself.
+ * Empty if the request is confined to its tenant.
+ */
+export function earlierTenants(tenant: string | undefined, operation: Operation): (string | undefined)[] {
+  if (!DEFAULT_TENANTS.includes(tenant) || operation.kind === "openSession") return [];
+  // A fingerprint can be forged, so an application accepts a restricted client's outcome only for checks and adds. That
+  // includes large adds, which a restricted token may send while access control is off.
+  const isCounting =
+    operation.kind === "limit" || distinctChanges(operation).some(({ kind }) => kind === "add");
+  if (tenant === undefined && !isCounting) return [];
+  return [tenant, ...DEFAULT_TENANTS.filter((other) => other !== tenant)];
+}
 
 /**
  * Separates the tenant from the idempotency key in a stored key. Neither may contain this character, so a stored key

@@ -16,6 +16,9 @@ interface Told {
   readonly until: number;
 }
 
+/** A key with this prefix names one write, whose attempts have different default tenants. */
+export const MOVING_KEY_PREFIX = "moving-";
+
 const FOREVER = Number.POSITIVE_INFINITY;
 
 export function exactlyOnce(limits: Limits): Watcher {
@@ -79,7 +82,9 @@ function isPastWindow(once: NonNullable<Command["idempotency"]>, age: number, li
 
 export function nameOf(once: NonNullable<Command["idempotency"]>, tenant: string | undefined): string {
   if (once.kind === "session") return `number ${once.seq} of session ${once.session}`;
-  return tenant === undefined ? `key ${once.key}` : `key ${once.key} of ${tenant}`;
+  return tenant === undefined || once.key.startsWith(MOVING_KEY_PREFIX)
+    ? `key ${once.key}`
+    : `key ${once.key} of ${tenant}`;
 }
 
 /** Without how long a refusal holds and the resolved periods, which each attempt has anew, and the required ranges, which no replay has. */

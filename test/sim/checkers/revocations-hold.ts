@@ -46,7 +46,8 @@ export function revocationsHold(
         event.kind === "write" || (event.kind === "read" && event.consistency === "linearizable");
       if (!isGuarded || (event.accessVersion ?? latest) >= latest) return;
       outdated.add(attempt);
-      if (event.kind === "write") outdatedWrites.add(guardedNumber(event.command));
+      const number = event.kind === "write" ? guardedNumber(event.command) : undefined;
+      if (number !== undefined) outdatedWrites.add(number);
     },
     answered(node, attempt, { result }) {
       const event = attempt?.event;

@@ -77,6 +77,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   rowMs: { rowMs: 0 },
   massRows: { massRows: 0 },
   webhookOperators: { webhookOperators: 0 },
+  accessEveryMs: { accessEveryMs: 0 },
   limits: { limits: LIMITS },
   raft: { raft: RAFT_SETTINGS },
   node: { node: NODE_SETTINGS },

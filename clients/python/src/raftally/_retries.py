@@ -18,6 +18,10 @@ LAST_ATTEMPT_SECONDS_MIN = 0.1
 KEY_SECONDS_MAX = 540
 UNKNOWN_KEYS_MAX = 10_000
 NEVER_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+ACCESS_DENIED = ("TOKEN_REQUIRED", "NOT_ALLOWED")
+
+# Shared by all clients, because a program may repeat a call through a new client that has another token.
+_unknown_keys: deque[str | None] = deque(maxlen=UNKNOWN_KEYS_MAX)
 
 
 @dataclass
@@ -88,16 +92,15 @@ class Caller:
     def __init__(self, urls: Sequence[str]) -> None:
         self._urls = urls
         self._preferred = 0
-        self._unknown_keys: deque[str | None] = deque(maxlen=UNKNOWN_KEYS_MAX)
 
     def run(self, call: Call) -> Steps[Any]:
-        if call.idempotency_key is not None and call.idempotency_key in self._unknown_keys:
+        if call.idempotency_key is not None and call.idempotency_key in _unknown_keys:
             call.headers["Raftally-Retry"] = "true"
         try:
             return (yield from self._try_nodes(call))
         except (OutcomeUnknown, GeneratorExit):
             # The program may repeat a call that has failed or was cancelled.
-            self._unknown_keys.append(call.idempotency_key)
+            _unknown_keys.append(call.idempotency_key)
             raise
 
     def _try_nodes(self, call: Call) -> Steps[Any]:
@@ -121,7 +124,8 @@ class Caller:
                     self._preferred = node
                     return result
                 if result.problem and not result.may_have_counted and not result.is_retryable:
-                    if is_unknown and result.code not in FINAL:
+                    has_lost_access = "Raftally-Retry" in call.headers and result.code in ACCESS_DENIED
+                    if has_lost_access or (is_unknown and result.code not in FINAL):
                         detail = f"an earlier attempt may have counted before this refusal: {result.detail}"
                         raise OutcomeUnknown(detail, call.idempotency_key)
                     raise Refused(result.code, result.detail, result.problem)

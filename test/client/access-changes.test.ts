@@ -1,0 +1,124 @@
+/** Access changes after an attempt has counted, and before its retry. */
+
+import { randomUUID } from "node:crypto";
+import { describe, expect, it } from "vitest";
+import { OutcomeUnknown } from "../../src/client/index.ts";
+import type { Anyone } from "../../src/client/types.ts";
+import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
+
+const ALL = [""];
+const RULES: readonly Anyone[] = ["everything", { increment: ALL }, { count: ALL }];
+const CHANGES = RULES.flatMap((from) => RULES.filter((to) => to !== from).map((to) => ({ from, to })));
+const CHECK = { policy: "api", subject: "acme" };
+
+/** Loses the response to the next write, after `change` has run. */
+function loseResponse(cluster: MemoryCluster, change: () => unknown): void {
+  cluster.intercept = async (line, send) => {
+    const response = await send();
+    if (!/^POST .*(?:limit|increment)$/.test(line)) return response;
+    cluster.intercept = undefined;
+    await change();
+    throw new TypeError("lost");
+  };
+}
+
+async function start(anyone: Anyone, max = 5) {
+  const cluster = memoryCluster();
+  const { client } = cluster;
+  await client.policies.put("api", { max, window: "1h" });
+  const gateway = (await client.createToken("gateway", { limit: ALL })).token;
+  const app = (await client.createToken("app", { limit: ALL, count: ALL })).token;
+  await client.setAccess(anyone);
+  const connect: MemoryCluster["connect"] = (options) =>
+    cluster.connect({ shareRequests: false, ...options });
+  return { cluster, client, connect, gateway, app };
+}
+
+describe.for(CHANGES)("from $from to $to", ({ from, to }) => {
+  it.for(["keys", "sessions"] as const)("a token's check counts once with %s", async (exactlyOnce) => {
+    const { cluster, client, connect, gateway } = await start(from);
+    loseResponse(cluster, () => client.setAccess(to));
+    expect(await connect({ token: gateway, exactlyOnce }).limit(CHECK)).toMatchObject({
+      used: 1n,
+      allowed: true,
+    });
+  });
+
+  it("an anonymous increment counts once", async () => {
+    const { cluster, client, connect } = await start(from);
+    loseResponse(cluster, () => client.setAccess(to));
+    expect(await connect().increment("views")).toMatchObject({ value: 1n, replayed: true });
+  });
+});
+
+describe("after a token is replaced", () => {
+  it("replays a check that a read would refuse", async () => {
+    const { cluster, client, connect, gateway, app } = await start({}, 1);
+    const tokens = [gateway];
+    loseResponse(cluster, async () => {
+      await client.revokeToken("gateway");
+      expect(await client.limit(CHECK)).toMatchObject({ allowed: false });
+    });
+    const caller = connect({ token: () => tokens.pop() ?? app, exactlyOnce: "keys" });
+    expect(await caller.limit(CHECK)).toMatchObject({ allowed: true, used: 1n });
+  });
+
+  it("ends a write in a session as unknown, and continues in a new session", async () => {
+    const { cluster, client, connect, gateway, app } = await start({});
+    const tokens = [gateway];
+    loseResponse(cluster, () => client.revokeToken("gateway"));
+    const caller = connect({ token: () => tokens.pop() ?? app });
+    await expect(caller.limit(CHECK)).rejects.toThrow(OutcomeUnknown);
+    expect(await caller.limit(CHECK)).toMatchObject({ used: 2n });
+  });
+
+  it("keeps an outcome unknown until a new client repeats the call", async () => {
+    const { cluster, client, connect, gateway, app } = await start("everything");
+    const [old, options] = [connect({ token: gateway }), { idempotencyKey: randomUUID() }];
+    loseResponse(cluster, () => client.setAccess({}));
+    await expect(old.increment("views", { by: 500 }, options)).rejects.toThrow(OutcomeUnknown);
+    await expect(old.increment("views", { by: 500 }, options)).rejects.toThrow(OutcomeUnknown);
+    expect(await connect({ token: app }).increment("views", { by: 500 }, options)).toMatchObject({
+      value: 500n,
+    });
+  });
+});
+
+it("ignores a refused check that a gateway has planted", async () => {
+  const { cluster, client, gateway, app } = await start({}, 1);
+  const retry = async (token: string): Promise<unknown> => {
+    const headers = {
+      Authorization: `Bearer ${token}`,
+      "Content-Type": "application/json",
+      "Idempotency-Key": "k",
+      "Raftally-Retry": "true",
+    };
+    return (
+      await cluster.fetch("http://localhost/v1/limit", {
+        method: "POST",
+        headers,
+        body: JSON.stringify(CHECK),
+      })
+    ).json();
+  };
+  await client.limit(CHECK);
+  expect(await retry(gateway)).toMatchObject({ allowed: false });
+  cluster.service.time += 7_200_000;
+  expect(await retry(app)).toMatchObject({ allowed: true });
+});
+
+it("keeps the tenants of 0.6.0 until the upgrade, and counts a retry across it once", async () => {
+  const { cluster, connect, gateway } = await start("everything");
+  const setVersion = (clusterVersion: number): void => {
+    cluster.service.logVersion = clusterVersion;
+    cluster.service.about = { clusterVersion };
+  };
+  setVersion(7);
+  const caller = connect({ token: gateway });
+  const options = { idempotencyKey: randomUUID() };
+  await connect().increment("shared", {}, options);
+  expect(await caller.increment("shared", {}, options)).toMatchObject({ replayed: true });
+  loseResponse(cluster, () => setVersion(8));
+  expect(await caller.increment("views")).toMatchObject({ value: 1n, replayed: true });
+  expect(await caller.increment("shared", {}, options)).toMatchObject({ replayed: false });
+});

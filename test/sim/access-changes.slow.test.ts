@@ -1,0 +1,11 @@
+import { expect, it } from "vitest";
+import { World } from "./world.ts";
+
+it.each([1, 2, 3, 4])(
+  "counts once while access changes between attempts, with seed %i",
+  { timeout: 300_000 },
+  (seed) => {
+    const world = new World(seed, { length: "short", profile: { accessEveryMs: 100, upgradeMs: 0 } });
+    expect(() => world.run()).not.toThrow();
+  },
+);
