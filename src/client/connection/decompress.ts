@@ -3,8 +3,6 @@
  * Node.js 20 also Brotli.
  */
 
-/** A variable, so that bundlers leave the module out of browser builds. */
-const ZLIB: string = "node:zlib";
 /** The limit of `fetch`. Each decoder allocates its own buffers. */
 const CODINGS_MAX = 5;
 /** `Z_SYNC_FLUSH` and `BROTLI_OPERATION_FLUSH`, which accept a body without its trailer. */
@@ -22,12 +20,17 @@ type Zlib = Readonly<Record<`create${"Gunzip" | "Inflate" | "InflateRaw" | "Brot
 };
 type CreateDecoder = (firstByte: number) => Decoder;
 
+/** Unlike an import, this is invisible to the bundlers of browser builds. */
+const runtime = (globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } }).process;
+/** False before Node.js 20.16. */
+export const CAN_DECOMPRESS: boolean = runtime?.getBuiltinModule !== undefined;
+
 /** Returns the body unchanged if `contentEncoding` has an unknown coding. */
-export async function decompress(
+export function decompress(
   body: ReadableStream<Uint8Array>,
   contentEncoding: string,
-): Promise<ReadableStream<Uint8Array>> {
-  const zlib = (await import(/* @vite-ignore */ /* webpackIgnore: true */ ZLIB)) as Zlib;
+): ReadableStream<Uint8Array> {
+  const zlib = runtime?.getBuiltinModule?.("node:zlib") as Zlib;
   const codings = contentEncoding.toLowerCase().split(",");
   if (codings.length > CODINGS_MAX) throw new TypeError("the response has too many content encodings");
   const decoders = codings.flatMap((coding) => findDecoder(zlib, coding.trim()) ?? []);

@@ -3,7 +3,7 @@
  * `fetch` goes into web streams and other objects that the client does not need.
  */
 
-import { decompress } from "./decompress.ts";
+import { CAN_DECOMPRESS, decompress } from "./decompress.ts";
 import {
   type Abort,
   fetchTransport,
@@ -64,7 +64,7 @@ export function dispatchTransport(
 ): Transport {
   const fallback = fetchTransport(fetchFn);
   return (base, request, abort) => {
-    const dispatcher = request.streamed ? undefined : findDispatcher();
+    const dispatcher = request.streamed || !CAN_DECOMPRESS ? undefined : findDispatcher();
     if (dispatcher === undefined) return fallback(base, request, abort);
     return new Promise((resolve, reject) => {
       const { method, path, body } = request;
@@ -161,16 +161,17 @@ class Handler {
       cancel: () => this.stop(),
     });
     if (encoding === null) this.#resolve({ ...head, body });
-    else void this.#resolveDecoded(head, decompress(body, encoding));
+    else void this.#resolveDecoded(head, body, encoding);
     return true;
   }
 
   async #resolveDecoded(
     head: Omit<Reply, "body">,
-    decoded: Promise<ReadableStream<Uint8Array>>,
+    encoded: ReadableStream<Uint8Array>,
+    encoding: string,
   ): Promise<void> {
     try {
-      const body = await decoded;
+      const body = decompress(encoded, encoding);
       this.#resolve({
         ...head,
         body: isStream(this.#request, head) ? body : await new Response(body).text(),
