@@ -417,7 +417,9 @@ it("reports what a removed webhook had not delivered, and the start that brings 
       step = steps.next(await cluster.service.read(step.value.query, step.value.consistency));
     expect(step.value).toMatchObject({ periods: 1, complete: false, from: Date.parse(from) });
     const clock = vi.spyOn(performance, "now").mockReturnValue(performance.now());
-    const { undelivered } = await client.webhooks.remove("default").finally(() => clock.mockRestore());
+    const { undelivered } = await client.webhooks
+      .removeWithReport("default")
+      .finally(() => clock.mockRestore());
     expect(undelivered).toEqual({ notices: 1, periods: 2, complete: true, from });
   });
   const receiver = await add({ from });

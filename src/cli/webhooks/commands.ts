@@ -215,7 +215,7 @@ const remove = command({
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
     return explainingErrors(parsed, terminal, `remove the webhook ${name}`, async () => {
-      const result = await createClient(parsed.values).webhooks.remove(name);
+      const result = await createClient(parsed.values).webhooks.removeWithReport(name);
       if (parsed.values.json) terminal.out(printExact(result));
       else printRemoval(result, terminal);
       return EXIT.done;

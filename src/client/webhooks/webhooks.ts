@@ -77,11 +77,13 @@ export class Webhooks {
     return this.#change({ method: "POST", path: `${webhookPath(name)}/retry` }, options, wire.Webhook);
   }
 
-  /**
-   * Reports what was undelivered, unless the node runs 0.6.0.
-   * @throws {Refused} WEBHOOK_NOT_FOUND.
-   */
-  async remove(name: string, options: CallOptions = {}): Promise<WebhookRemoved> {
+  /** @throws {Refused} WEBHOOK_NOT_FOUND. */
+  async remove(name: string, options: CallOptions = {}): Promise<void> {
+    await this.removeWithReport(name, options);
+  }
+
+  /** Like {@link remove}, and reports what was undelivered, unless the node runs 0.6.0. */
+  async removeWithReport(name: string, options: CallOptions = {}): Promise<WebhookRemoved> {
     OPTIONS.call.check(options);
     return this.#change({ method: "DELETE", path: webhookPath(name) }, options, wire.WebhookRemoved);
   }
