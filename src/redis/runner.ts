@@ -609,10 +609,6 @@ function toAddCommand({ operations }: OperationPlan): Command {
 }
 
 /**
- * The command for a plan that has an idempotency key. The operation is always a `list`, because older releases use
- * that form, and a retry must be identical whichever node receives it.
- */
-/**
  * A Redis client cannot mark a retry, so all commands of these callers get the mark. With the mark, an application's
  * first attempt would be skipped if an untrusted client had sent the same command.
  */
@@ -620,6 +616,10 @@ function isUntrusted(caller: Caller | undefined): boolean {
   return caller?.token === undefined || caller.tenant === INCREMENT_TENANT || caller.tenant === LIMIT_TENANT;
 }
 
+/**
+ * The command for a plan that has an idempotency key. The operation is always a `list`, because older releases use
+ * that form, and a retry must be identical whichever node receives it.
+ */
 function toListCommand({ operations, idempotency }: OperationPlan, isRetry: boolean): Command {
   const token = defined(idempotency, "resp: all commands of the batch have an idempotency key");
   return {

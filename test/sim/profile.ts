@@ -436,7 +436,7 @@ function drawLinks(
 
 type Timed = Exclude<
   Extract<keyof Profile, `${string}EveryMs`>,
-  keyof typeof NO_FORWARDING | "revokeEveryMs" | "resetEveryMs"
+  keyof typeof NO_FORWARDING | "revokeEveryMs" | "resetEveryMs" | "accessEveryMs"
 >;
 
 /** The feature, and the bounds of the mean interval, ms. */
