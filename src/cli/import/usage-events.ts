@@ -24,6 +24,8 @@ export interface ImportedEvent extends Item {
   readonly traits: string;
   /** The identity that the row would have without an ID. */
   readonly content: string;
+  /** The valid IDs in the columns of `unusedIds`. */
+  readonly otherIds: readonly { readonly column: Column; readonly event: string }[];
 }
 
 export type EventColumns = Readonly<
@@ -85,12 +87,14 @@ interface EventOptions {
   readonly order: DateOrder | undefined;
   readonly mark: DecimalMark | undefined;
   readonly scale: bigint;
+  /** The ignored columns that an earlier import may have used as IDs. */
+  readonly unusedIds: readonly Column[];
 }
 
 export function parseEvent(
   row: RecordRow,
   columns: EventColumns,
-  { zone, order, mark, scale }: EventOptions,
+  { zone, order, mark, scale, unusedIds }: EventOptions,
 ): ImportedEvent | Invalid {
   const subject = readCell(row, columns.subject, ":") ?? "";
   const id = columns.ID.length === 0 ? undefined : (readCell(row, columns.ID) ?? "");
@@ -126,6 +130,10 @@ export function parseEvent(
     hasZone,
     label,
     traits,
+    otherIds: unusedIds.flatMap((column) => {
+      const event = readCell(row, [column]);
+      return event === undefined || nameProblem("ID", event) !== undefined ? [] : { column, event };
+    }),
   };
 }
 

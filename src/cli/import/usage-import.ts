@@ -55,13 +55,9 @@ export async function importUsage(run: Run): Promise<number> {
   const [client, policy = ""] = [await reached(values), values.usage];
   const settings = await readQuota(client, policy);
   const zone = values.zone ?? findNamedZone(columns.time) ?? settings.zone ?? "UTC";
-  const options = {
-    zone,
-    mark,
-    scale,
-    order: values.dateOrder ?? (await findDateOrder(records, columns.time)),
-  };
+  const order = values.dateOrder ?? (await findDateOrder(records, columns.time));
   const possibleIds = values.idColumn === undefined ? await findPossibleIds(records, all) : [];
+  const options = { zone, mark, scale, order, unusedIds: columns.ID.length === 0 ? possibleIds : [] };
   const earliest = new Map<string, number>();
   let [first, last, hasZones] = [Number.POSITIVE_INFINITY, 0, true];
   const events = new RecordImport<ImportedEvent>(run, records, {
@@ -148,7 +144,7 @@ function createProbe(client: RaftallyClient, policy: string) {
 }
 type Probe = ReturnType<typeof createProbe>;
 
-/** Stops at a row that equals an event with a derived ID, because only the user knows whether both are the same event. */
+/** Stops at a row that is recorded under a derived or an ignored ID, because only the user knows whether it is the same event. */
 async function refuseUnclearIds(
   probe: Probe,
   events: RecordImport<ImportedEvent>,
@@ -159,6 +155,12 @@ async function refuseUnclearIds(
     return found instanceof Refused ? found.code === "EVENT_CONFLICT" : found.duplicate === true;
   };
   const compare = async (item: ImportedEvent): Promise<void> => {
+    for (const { column, event } of item.otherIds)
+      if (await isRecorded({ ...item, event }))
+        throw new ImportError(
+          `The cluster already has the event ${quote(event)} of ${quote(item.subject)}, and this file has that ID in ${listNames([column])}.`,
+          `${suggest("--id-column", [column])} to skip the recorded events, or --id-column none if that column has no event IDs`,
+        );
     const derived = deriveId(item, 1);
     if (!(await isRecorded(derived)) || (item.event !== derived.event && (await isRecorded(item)))) return;
     throw new ImportError(

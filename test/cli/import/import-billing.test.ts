@@ -248,6 +248,17 @@ describe("--usage", () => {
       expect(await usage(rows("ada"), "--skip-bad-rows")).toMatchObject({ exitCode, out });
     });
 
+    it("counts nothing again if a rerun lacks the --id-column of the first import", async () => {
+      const [head, old] = [`line_id,invoice_id,${PLAIN}`, "x,a,ada,2030-01-05,6"];
+      await usage(head + old, "--id-column invoice_id");
+      const longer = `${head}${"y".repeat(2_000)},b,ada,2030-01-06,1\n${old}`;
+      const error = expect.stringContaining("--id-column invoice_id");
+      expect(await usage(longer)).toMatchObject({ exitCode: 1, error });
+      expect(await counters()).toEqual({ [JANUARY]: 6 });
+      await usage(longer, "--id-column invoice_id");
+      expect(await counters()).toEqual({ [JANUARY]: 7 });
+    });
+
     it("does not warn about a column that repeats in different events", async () => {
       const { error } = await usage(`project_id,${PLAIN}p,ada,2030-01-05,1\np,ada,2030-01-06,2`);
       expect(error).not.toContain("--id-column project_id");
