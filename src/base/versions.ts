@@ -65,6 +65,8 @@ export const DEFAULT_TENANTS_VERSION = 8;
 export const BUDGET_VERSION = 8;
 /** The first cluster version in which the change of a setting can depend on its value. */
 export const COMPARED_SETTINGS_VERSION = 8;
+/** The first cluster version whose leaders store an idle webhook's position every 10 s instead of every 600 s. */
+export const PASS_LAG_VERSION = 8;
 export const NEWEST_VERSION = 8;
 
 /** The formats that the nodes of a cluster version write. */

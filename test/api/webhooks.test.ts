@@ -482,6 +482,7 @@ it("sends the password of a URL only to the receiver", async () => {
   ]);
   for (const result of [added, ...others]) expect(result?.url).toBe(hidden);
   await expect(webhooks.update("default", hidden)).rejects.toMatchObject({ code: "INVALID_BODY" });
+  await expect(webhooks.add(hidden, { name: "copy" })).rejects.toMatchObject({ code: "INVALID_BODY" });
   await use("a", 90);
   await until(() => receiver.accepted.length > 0);
   expect(receiver.accepted[0]?.headers.authorization).toBe(`Basic ${btoa("shop:sesame")}`);
@@ -513,13 +514,22 @@ it.for([0, 5_000])("pauses at most 30 s after a pass of %i ms, and counts its ag
     if (step.kind === "write") result = await service.write(step.command);
     if (step.kind === "read") result = await service.read(step.query, step.consistency);
     if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
-    lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time));
+    lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time, 8));
     step = steps.next(result as never).value;
   }
   // Two passes, the pause between them, and the wait until the position is stored.
   expect(lagMs).toBeLessThanOrEqual(scanMs && 2 * scanMs + 40_000);
   expect(lagMs).toBeGreaterThanOrEqual(scanMs && 30_000);
-  expect(findLagMs(await readStored(cluster), service.time + 100_000)).toBeGreaterThanOrEqual(100_000);
+  expect(findLagMs(await readStored(cluster), service.time + 100_000, 8)).toBeGreaterThanOrEqual(100_000);
+});
+
+it("counts the age of a pass as lag only from cluster version 8", async () => {
+  const { client, service } = memoryCluster();
+  await client.webhooks.add((await Receiver.start()).url, { from: new Date(Date.now() - 500_000) });
+  expect((await client.webhooks.list())[0]?.lagMs).toBeGreaterThan(0);
+  const status = await service.status();
+  vi.spyOn(service, "status").mockResolvedValue({ ...status, clusterVersion: 7 });
+  expect(await client.webhooks.list()).toMatchObject([{ lagMs: 0 }]);
 });
 
 it("verifies what the reference library signs, and nothing else", async () => {

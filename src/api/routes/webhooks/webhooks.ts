@@ -79,6 +79,7 @@ const ROTATION: Input<string | undefined> = {
 function urlProblem(text: string): string | undefined {
   const url = URL.parse(text);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") return "must be an http: or https: URL";
+  if (url.password === HIDDEN_PASSWORD) return `must have the real password instead of ${HIDDEN_PASSWORD}`;
   try {
     decodeURIComponent(`${url.username}:${url.password}`);
   } catch {
@@ -94,7 +95,7 @@ function hidePassword(text: string): string {
   return url.href;
 }
 
-function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webhook"> {
+function describeWebhook(stored: StoredWebhook, clusterVersion: number): ResponseBody<"Webhook"> {
   const { webhook, progress, parked } = stored;
   const { lastError, pendingSince, from = webhook.from } = progress;
   const isFailing = lastError !== undefined && (pendingSince !== undefined || parked.size > 0);
@@ -103,7 +104,7 @@ function describeWebhook(stored: StoredWebhook, now: number): ResponseBody<"Webh
     url: hidePassword(webhook.url),
     from: formatTimestamp(from),
     state: parked.size >= PARKED_MAX ? "paused" : isFailing ? "behind" : "active",
-    lagMs: findLagMs(stored, now),
+    lagMs: findLagMs(stored, Date.now(), clusterVersion),
     parked: parked.size,
     lastError: lastError?.reason,
     lastErrorAt: lastError && formatTimestamp(lastError.time),
@@ -160,7 +161,8 @@ const listWebhooks = route({
   errors: READ_ERRORS,
   curl: { options: OPERATOR, target: "/v1/webhooks" },
   async handle({ call }, { service }) {
-    const webhooks = (await readWebhooks(service)).map((stored) => describeWebhook(stored, Date.now()));
+    const { clusterVersion } = await service.status();
+    const webhooks = (await readWebhooks(service)).map((stored) => describeWebhook(stored, clusterVersion));
     return uncached(call, JSON.stringify({ webhooks }));
   },
 });
@@ -278,13 +280,9 @@ const updateWebhook = route({
   body: jsonBody({
     name: "WebhookUpdateBody",
     schema: z.strictObject({
-      url: checkedString(
-        (text) =>
-          URL.parse(text)?.password === HIDDEN_PASSWORD
-            ? `must have the real password instead of ${HIDDEN_PASSWORD}`
-            : urlProblem(text),
-        "INVALID_BODY",
-      ).meta({ description: "The receiver's new http: or https: URL" }),
+      url: checkedString(urlProblem, "INVALID_BODY").meta({
+        description: "The receiver's new http: or https: URL",
+      }),
     }),
     missing: 'an update needs a body such as {"url":"https://shop.example/raftally"}',
     examples: { one: { url: "http://127.0.0.1:8081/raftally" } },
@@ -299,9 +297,10 @@ const updateWebhook = route({
   },
   async handle({ call, param: name, body: { url } }, node) {
     await requireClusterVersion(node.service, COMPARED_SETTINGS_VERSION, "updating a webhook");
+    const { clusterVersion } = await node.service.status();
     return changeWebhook(call, name, node, (stored) => {
       const next = withRetry({ ...stored.webhook, url: new URL(url).href });
-      return { next, body: describeWebhook({ ...stored, webhook: next }, Date.now()) };
+      return { next, body: describeWebhook({ ...stored, webhook: next }, clusterVersion) };
     });
   },
 });
@@ -325,9 +324,10 @@ const retryWebhook = route({
   curl: { options: `-X POST ${OPERATOR}`, target: "/v1/webhooks/default/retry" },
   async handle({ call, param: name }, node) {
     await requireClusterVersion(node.service, COMPARED_SETTINGS_VERSION, "retrying a webhook");
+    const { clusterVersion } = await node.service.status();
     return changeWebhook(call, name, node, (stored) => ({
       next: withRetry(stored.webhook),
-      body: describeWebhook(stored, Date.now()),
+      body: describeWebhook(stored, clusterVersion),
     }));
   },
 });
