@@ -1,7 +1,7 @@
 /** Access changes after an attempt has counted, and before its retry. */
 
 import { randomUUID } from "node:crypto";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { OutcomeUnknown } from "../../src/client/index.ts";
 import type { Anyone } from "../../src/client/types.ts";
 import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
@@ -48,6 +48,32 @@ describe.for(CHANGES)("from $from to $to", ({ from, to }) => {
     const { cluster, client, connect } = await start(from);
     loseResponse(cluster, () => client.setAccess(to));
     expect(await connect().increment("views")).toMatchObject({ value: 1n, replayed: true });
+  });
+});
+
+describe("a cross-origin retry whose probe fails", () => {
+  async function retryIncrement(version: string | undefined, anyone: Anyone): Promise<unknown[]> {
+    const { cluster, client, connect } = await start("everything");
+    vi.stubGlobal("location", { origin: "http://page.localhost" });
+    onTestFinished(() => void vi.unstubAllGlobals());
+    loseResponse(cluster, async () => {
+      await client.setAccess(anyone);
+      cluster.intercept = async (line, send) => {
+        if (line.endsWith("/increment")) return await send();
+        if (line === "GET /openapi.json" && version) return Response.json({ info: { version } });
+        throw new TypeError("Failed to fetch");
+      };
+    });
+    const { value } = await connect().increment("views");
+    return [value, cluster.sent.at(-1)?.headers.get("raftally-retry")];
+  }
+
+  it.for([undefined, "0.5.0", "0.10.0"])("is marked if the node's version is %s", async (version) => {
+    expect(await retryIncrement(version, { increment: ALL })).toEqual([1n, "true"]);
+  });
+
+  it("is not marked for a node of 0.4.0", async () => {
+    expect(await retryIncrement("0.4.0", "everything")).toEqual([1n, null]);
   });
 });
 

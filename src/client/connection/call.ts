@@ -305,12 +305,12 @@ export class Caller {
 
   /** The CORS policy of nodes before release 0.5 would block a request with `Raftally-Retry`. */
   async #mayMarkRetry(base: string, call: CallSpec<unknown>, timeoutMs: number): Promise<boolean> {
-    let isAllowed = !isCrossOrigin(base);
+    let isOld = false;
     const probe = async (): Promise<void> => {
-      isAllowed = await this.#findSharing(base).hasRoute();
+      isOld = await this.#findSharing(base).isKnownOld();
     };
-    if (!isAllowed) await sleep(timeoutMs / 2, call.signal, probe());
-    return isAllowed;
+    if (isCrossOrigin(base)) await sleep(timeoutMs / 2, call.signal, probe());
+    return !isOld;
   }
 
   #findSharing(base: string): Sharing {

@@ -23,6 +23,9 @@ const REPROBE_MS = { failed: 1_000, rejected: 60_000 };
 /** A request ID that a node has generated. Its first part is random, and the same in all IDs of one thread. */
 const GENERATED_ID = /^([0-9a-f]{8})-[0-9a-z]{1,11}$/;
 
+/** Unlike the status, this document shows the node's version to a client without permissions. */
+const OPENAPI: HttpRequest = { method: "GET", path: "/openapi.json", headers: {} };
+
 type ProbeOptions = Pick<AttemptOptions, "transport" | "timeoutMs">;
 
 export class Sharing {
@@ -35,6 +38,7 @@ export class Sharing {
   readonly #confirmedPaths = new Set<string>();
   #probe: Promise<void> | undefined;
   #probeAtMs = 0;
+  #versionProbe: Promise<AttemptResult> | undefined;
   /** The attempts in flight that were sent without the route. They do not count against `IN_FLIGHT_MAX`. */
   #unshared = 0;
   /** The requests in flight, without those that have proved to be slow. */
@@ -60,8 +64,22 @@ export class Sharing {
     });
   }
 
+  /**
+   * Whether the node reports a release before 0.5. A failed probe proves nothing, because a browser reports the preflight
+   * of an unknown route as a network error.
+   */
+  async isKnownOld(): Promise<boolean> {
+    if (await this.#findRoute()) return false;
+    this.#versionProbe ??= attempt(this.#base, OPENAPI, { ...this.#options, signal: undefined });
+    const result = await this.#versionProbe;
+    this.#versionProbe = undefined;
+    if (result.kind !== "response") return false;
+    const { info } = (result.json ?? {}) as { readonly info?: { readonly version?: unknown } };
+    return /^0\.[1-4]\./.test(String(info?.version));
+  }
+
   /** Probes the node if a probe is due. Nodes have the route from release 0.5 on. */
-  async hasRoute(): Promise<boolean> {
+  async #findRoute(): Promise<boolean> {
     if (!this.#hasRoute) await this.#probeIfDue();
     return this.#hasRoute;
   }
@@ -73,7 +91,7 @@ export class Sharing {
     const isNode = result.kind === "response" && result.headers.get("x-request-id") !== null;
     if (request.shareable === "always" && this.#probedThread && findThread(result) === this.#probedThread)
       this.#confirmedPaths.add(request.path);
-    if (--this.#unshared > 0 && isNode) void this.hasRoute();
+    if (--this.#unshared > 0 && isNode) void this.#findRoute();
     return result;
   }
 
