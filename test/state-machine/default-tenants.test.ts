@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { Prng } from "../../src/base/index.ts";
 import {
   type Command,
@@ -8,6 +8,7 @@ import {
   type Operation,
   withTenant,
 } from "../../src/state-machine/index.ts";
+import { fingerprintOf } from "../../src/state-machine/operations/all.ts";
 import { applyBoth } from "./apply-both.ts";
 import { add, asRetry, batch, command, keyed, OPEN, SMALL, set, WIDE } from "./commands.ts";
 import { MemoryTable } from "./memory-table.ts";
@@ -20,8 +21,8 @@ const CAPPED = add("a", 1n, { max: 1n });
 const LIST: Operation = { kind: "list", operations: [CAPPED] };
 
 /** Returns a function that applies a command, and compares its outcome with the naive model's. */
-function start(limits: Limits = WIDE) {
-  const [table, model] = [new MemoryTable(), new NaiveModel(limits)];
+function start(limits: Limits = WIDE, table = new MemoryTable()) {
+  const model = new NaiveModel(limits);
   return (tenant: string | undefined, request: Command, format: 6 | 7 = 7, elapsed = 0) => {
     const items = [{ kind: "command", command: withTenant(request, tenant) }] as const;
     const { outcomes, expected } = applyBoth(table, model, { format, elapsed, items }, limits);
@@ -62,6 +63,16 @@ describe.for(MOVES)("a retry that moves from $from to $to", ({ from, to }) => {
     send(from, command(add("b"), keyed("k")));
     expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
   });
+});
+
+it.for([INCREMENT_TENANT, LIMIT_TENANT])("ignores a colliding fingerprint of %s", (tenant) => {
+  const [table, fingerprint] = [new MemoryTable(), fingerprintOf(FIRST.operation)];
+  const send = start(WIDE, table);
+  const addRow = table.outcomeRows.add.bind(table.outcomeRows);
+  vi.spyOn(table.outcomeRows, "add").mockImplementationOnce((row) => addRow({ ...row, fingerprint }));
+  send(tenant, command(add("b"), keyed("k")));
+  expect(table.outcome(`${tenant}\nk`)).toMatchObject({ fingerprint });
+  expect(send(undefined, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
 });
 
 it("agrees with the naive model on the retries of default and named tenants", () => {

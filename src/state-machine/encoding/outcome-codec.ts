@@ -7,6 +7,7 @@
  *               [format, 2, [outcome ...], time]                       list
  *               [format, 3, [verdict ...], [[key, value, revision, expiry?] ...], time]   limit check
  *               [format, 4, operation kind, bytes]                     a result that its operation has encoded
+ *               [format, 5, fingerprint input, outcome]                an outcome with its exact request
  *     hold      the index of a result, the held amount, and the hold's expiry
  *     extra     [index, held?, applied?, event?, small?]               no `applied` for a saturating add, no `small` for a read
  *
@@ -20,7 +21,7 @@ import type { Change } from "../counters/operations/changes.ts";
 import type { Read } from "../counters/operations/list.ts";
 import { decodeEventResult, encodeEventResult } from "../events/event-result.ts";
 import { decodeVerdict, encodeVerdict } from "../limiter/codec.ts";
-import { changesOf, type Operation } from "../operations/all.ts";
+import { changesOf, fingerprintInput, type Operation } from "../operations/all.ts";
 import { encodeAmount } from "../operations/fields.ts";
 import { hasPer } from "../periods/period-choice.ts";
 import type { Changed, Outcome, RefusalCode, SmallValue } from "../types.ts";
@@ -35,6 +36,7 @@ const REFUSED = 1;
 const DONE_LIST = 2;
 const DONE_LIMITS = 3;
 const DONE_ENCODED = 4;
+const WITH_REQUEST = 5;
 
 /** The stored number of each refusal code. Never reuse a number. */
 const CODE_NUMBERS: Readonly<Record<RefusalCode, number>> = {
@@ -86,6 +88,15 @@ export function encodeOutcome(outcome: Outcome, operation: Operation, validity?:
   scratch.clear();
   writeOutcome(scratch, outcome, operation, validity);
   return operation.kind === "limit" ? scratch.takeShared(SLAB_BYTES) : scratch.take();
+}
+
+/** Like {@link encodeOutcome}, but no other operation can decode the result, even one with the same fingerprint. */
+export function encodeWithRequest(outcome: Outcome, operation: Operation): Uint8Array {
+  scratch.clear();
+  writeHead(scratch, WITH_REQUEST, 4);
+  scratch.string(fingerprintInput(operation));
+  writeOutcome(scratch, outcome, operation);
+  return scratch.takeShared(SLAB_BYTES);
 }
 
 export function isFinal(refusal: Uint8Array): boolean {
@@ -238,6 +249,10 @@ function decodeOutcomeFields(fields: readonly unknown[], operation: Operation, t
   const [format, kind, first, second, third, fourth, fifth, sixth, seventh] = fields;
   if (format !== OUTCOME_FORMAT)
     throw new MalformedBytes("a remembered outcome has a format that is not known");
+  if (kind === WITH_REQUEST) {
+    if (wire.decodeString(first) !== fingerprintInput(operation)) throw new OutcomeMismatch();
+    return decodeOutcomeFields(wire.decodeArray(second), operation, time);
+  }
   if (kind === DONE_LIST && operation.kind === "list") {
     const written = wire.decodeArray(first);
     if (written.length !== operation.operations.length) throw new OutcomeMismatch();

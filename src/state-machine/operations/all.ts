@@ -72,6 +72,11 @@ export function fingerprintOf(operation: Operation): Hash52 {
   return hash52(definitionOf(operation).fingerprint(operation));
 }
 
+/** The input of the fingerprint, which differs even for operations whose fingerprints collide. */
+export function fingerprintInput(operation: Operation): string {
+  return JSON.stringify(definitionOf(operation).fingerprint(operation));
+}
+
 export function perform(transaction: Transaction, operation: Operation, tenant: string | undefined): Outcome {
   const outcome = definitionOf(operation).apply(transaction, operation, tenant);
   if (transaction.writeSet.holdChanges.length > 0) payHoldChanges(transaction);

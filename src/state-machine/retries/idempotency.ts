@@ -9,6 +9,7 @@ import type { Command, IdempotencyToken } from "../commands.ts";
 import {
   decodeOutcome,
   encodeOutcome,
+  encodeWithRequest,
   isBeforeReset,
   isFinal,
   OutcomeMismatch,
@@ -20,7 +21,7 @@ import type { WorkingSet } from "../working-set/working-set.ts";
 import { outcomeRowHash } from "./outcome-rows.ts";
 import { sessionBytes, sessionResponse } from "./session-responses.ts";
 import { liveSession } from "./sessions.ts";
-import { earlierTenants, storedKey } from "./tenants.ts";
+import { earlierTenants, isRestrictedTenant, storedKey } from "./tenants.ts";
 
 interface Attempt<Kind = IdempotencyToken["kind"]> {
   readonly token: IdempotencyToken & { readonly kind: Kind };
@@ -84,7 +85,11 @@ function hasCounted(outcome: Outcome): boolean {
   return outcome.parts?.some(hasCounted) ?? !outcome.verdicts?.some(isRefusal);
 }
 
-function encode({ totals }: Transaction, { token, operation }: Attempt, outcome: Outcome): Uint8Array {
+function encode({ totals, format }: Transaction, request: Attempt, outcome: Outcome): Uint8Array {
+  const { token, tenant, operation } = request;
+  // Other tenants replay this outcome, and an untrusted client can forge a fingerprint.
+  if (format >= 7 && token.kind === "key" && isRestrictedTenant(tenant) && hasCounted(outcome))
+    return encodeWithRequest(outcome, operation);
   return encodeOutcome(outcome, operation, token.isRetry ? "final" : totals.clockResets);
 }
 

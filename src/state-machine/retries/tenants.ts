@@ -12,6 +12,10 @@ export const INCREMENT_TENANT = "increment-only";
 /** The same for clients that may only check limits. These can open sessions, and must not reach those of applications. */
 export const LIMIT_TENANT = "limit-only";
 
+export function isRestrictedTenant(tenant: string | undefined): boolean {
+  return tenant === INCREMENT_TENANT || tenant === LIMIT_TENANT;
+}
+
 /** A change of access can move a client between these tenants. Applications have no tenant by default. */
 const DEFAULT_TENANTS: readonly (string | undefined)[] = [undefined, INCREMENT_TENANT, LIMIT_TENANT];
 
@@ -21,8 +25,8 @@ const DEFAULT_TENANTS: readonly (string | undefined)[] = [undefined, INCREMENT_T
  */
 export function earlierTenants(tenant: string | undefined, operation: Operation): (string | undefined)[] {
   if (!DEFAULT_TENANTS.includes(tenant) || operation.kind === "openSession") return [];
-  // A fingerprint can be forged, so an application accepts a restricted client's outcome only for checks and adds. That
-  // includes large adds, which a restricted token may send while access control is off.
+  // An application accepts a restricted client's outcome only for checks and adds. That includes large adds,
+  // which a restricted token may send while access control is off.
   const isCounting =
     operation.kind === "limit" || distinctChanges(operation).some(({ kind }) => kind === "add");
   if (tenant === undefined && !isCounting) return [];
