@@ -154,9 +154,11 @@ describe("raftally token revoke, access require and access open", () => {
       "count views:*",
     );
     expect(await run("access open")).toBeMessage("access open");
-    expect(asked.map(({ body }) => body)).toEqual([
+    expect(asked.map(({ body, method, path }) => body || `${method} ${path}`)).toEqual([
       '{"anyone":{}}',
+      "GET /v1/webhooks",
       '{"anyone":{"count":["views:"]}}',
+      "GET /v1/webhooks",
       '{"anyone":"everything"}',
     ]);
   });

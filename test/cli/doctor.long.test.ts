@@ -64,7 +64,7 @@ async function cluster(plan: readonly Planned[], configuration: Extra = {}): Pro
         "GET /v1/tokens": json(200, JSON.stringify({ tokens: [], anyone: own.anyone ?? {} })),
         "GET /readyz": (_asked, response) => void response.end(own.readyz ?? "[+]all ok\n"),
         "GET /metrics": (_asked, response) =>
-          void response.end(own.metrics ?? "raftally_backup_due_timestamp_seconds 1\n"),
+          void response.end(own.metrics ?? "raftally_backup_due_timestamp_seconds 9999999999\n"),
       }),
     );
     nodes.push(node);
