@@ -20,6 +20,7 @@ interface Run {
   /** The longest wait for a backlog. */
   readonly timeoutMs: number;
   readonly setProbe: (state: "continue" | "pause") => Promise<void>;
+  readonly awaitDisk: () => Promise<void>;
 }
 
 /** The times are Unix ms by this process's clock, and infinite after a timeout. */
@@ -68,6 +69,7 @@ async function restart(run: Run): Promise<Timeline> {
     await sleep(BEFORE_MS);
     await setProbe("pause");
     await Promise.all(cluster.nodes.map(({ id }) => cluster.terminate(id)));
+    await run.awaitDisk();
     clock.set(DEADLINE + 60_000);
     started = Date.now();
     await cluster.startAll();

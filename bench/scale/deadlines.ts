@@ -14,6 +14,7 @@ import { checkOut, findCommit, installMissingPackages } from "../contenders/inst
 import { CASES, type Case, type Timeline } from "../deadlines/cases.ts";
 import type { NodeClock } from "../deadlines/clock.ts";
 import { prepare, type Setup, withCluster } from "../deadlines/data-sets.ts";
+import { waitForIdleDisk } from "../deadlines/idle-disk.ts";
 import { type CheckResult, Checks, formatLatencies } from "../events/checks.ts";
 import { numberText } from "../report/format.ts";
 
@@ -51,6 +52,8 @@ async function measure({ fill, run }: Case, cluster: Cluster, clock: NodeClock):
   const leaderUrl = cluster.node(await cluster.leader()).url;
   const readTerm = async (): Promise<number> => Math.max(...(await cluster.views()).map(({ term }) => term));
   await fill?.(leaderUrl, Number(values.scale));
+  const awaitDisk = async (): Promise<void> => (values["no-probe"] ? undefined : waitForIdleDisk(root));
+  await awaitDisk();
   const probe = values["no-probe"] ? undefined : new Checks(cluster.urls, undefined, PROBE);
   try {
     await probe?.collect();
@@ -66,6 +69,7 @@ async function measure({ fill, run }: Case, cluster: Cluster, clock: NodeClock):
       clock,
       leaderUrl,
       setProbe,
+      awaitDisk,
       timeoutMs: 1_000 * Number(values.seconds),
     });
     if (probe !== undefined) await sleep(1_000 * Number(values.tail));
