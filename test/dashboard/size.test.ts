@@ -15,9 +15,13 @@ describe("the built page", () => {
     names = readdirSync(assets).filter((name) => !/\.(?:br|gz)$/.test(name));
   }, 180_000);
 
-  it("is less than 150 kB, script and styles together, even where a browser knows only gzip", () => {
-    const total = names.reduce((sum, name) => sum + readFileSync(join(assets, `${name}.gz`)).length, 0);
-    expect(names.length).toBeGreaterThanOrEqual(3);
+  it("needs less than 150 kB for the first view, even where a browser knows only gzip", () => {
+    // The HTML preloads every script that its own script imports statically.
+    const html = readFileSync(join(PAGE, "index.html"), "utf8");
+    const first = names.filter((name) => html.includes(name));
+    const total = first.reduce((sum, name) => sum + readFileSync(join(assets, `${name}.gz`)).length, 0);
+    expect(first.length).toBeGreaterThanOrEqual(3);
+    expect(names.filter((name) => !first.includes(name))).toEqual([expect.stringMatching(/^deferred-/)]);
     expect(total).toBeGreaterThan(10_000);
     expect(total).toBeLessThan(COMPRESSED_BYTES_MAX);
   });

@@ -2,12 +2,6 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import { saveInTab } from "../live/tab-storage.ts";
-import { ClusterPage } from "../views/cluster.tsx";
-import { CounterPage } from "../views/counter.tsx";
-import { CountersPage } from "../views/counters.tsx";
-import { LimitsPage } from "../views/limits.tsx";
-import { OperationsPage } from "../views/operations.tsx";
-import { SubjectsPage } from "../views/subjects.tsx";
 import { Footer } from "./footer.tsx";
 import { Header } from "./header.tsx";
 import { usePermissions } from "./permissions.ts";
@@ -15,6 +9,7 @@ import type { Route } from "./route.ts";
 import { navigate, useRoute } from "./router.tsx";
 import { useAccess, useCluster } from "./services.ts";
 import { SignIn } from "./sign-in.tsx";
+import { View } from "./view.tsx";
 
 export function App(): VNode {
   const route = useRoute();
@@ -82,15 +77,6 @@ function SignButton({ label, onClick }: { readonly label: string; readonly onCli
       {label}
     </button>
   );
-}
-
-function View({ route }: { readonly route: Route }): VNode {
-  if (route.view === "counter")
-    return <CounterPage key={route.key} counterKey={route.key} query={route.query} />;
-  if (route.view === "counters") return <CountersPage query={route.query} />;
-  if (route.view === "limits") return <LimitsPage query={route.query} />;
-  if (route.view === "subjects") return <SubjectsPage query={route.query} />;
-  return route.view === "operations" ? <OperationsPage /> : <ClusterPage />;
 }
 
 const TITLES = { counters: "Counters", operations: "Operations", limits: "Limits" } as const;

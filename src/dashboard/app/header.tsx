@@ -1,12 +1,13 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { hasWorkingUrl } from "../model/view.ts";
+import { respondingBase } from "../model/view.ts";
 import { currentTheme, onThemeChange, toggleTheme } from "../theme.ts";
 import { usePermissions } from "./permissions.ts";
 import type { Route } from "./route.ts";
 import { Link, navigate } from "./router.tsx";
 import { useCluster } from "./services.ts";
 import { ShortcutsButton, useShortcuts } from "./shortcuts.tsx";
+import { loadViews } from "./view.tsx";
 
 /** @param children - the button that signs in or out, if there is one. */
 export function Header({
@@ -83,23 +84,21 @@ function Navigation({ route }: { readonly route: Route }): VNode {
 function useSearchShortcut(route: Route): void {
   const readsCounters = (usePermissions()?.prefixes("read").length ?? 0) > 0;
   const wantsFocus = useRef(false);
-  const run = (): void => {
+  const search = async (): Promise<void> => {
+    await loadViews();
     wantsFocus.current = true;
     navigate("/counters");
   };
   const isEnabled = readsCounters && route.view !== "counters";
-  useShortcuts(isEnabled ? [{ key: "/", description: "search counters", run }] : []);
+  useShortcuts(isEnabled ? [{ key: "/", description: "search counters", run: () => void search() }] : []);
   useLayoutEffect(() => {
     if (wantsFocus.current) document.querySelector<HTMLElement>("main search input")?.focus();
     wantsFocus.current = false;
   }, [route]);
 }
 
-/** Links to a node that responds, because the node that served the page may be down. */
 function DocsLink(): VNode {
-  const base = useCluster(({ home, nodes }) =>
-    home.responds ? "." : (nodes.find((node) => node.fresh && hasWorkingUrl(node))?.url ?? "."),
-  );
+  const base = useCluster(respondingBase);
   return (
     <a class="button quiet small" id="api" href={`${base}/docs`}>
       Docs

@@ -17,7 +17,7 @@ export function navigate(address: string, { replace = false }: { readonly replac
   dispatchEvent(new PopStateEvent("popstate"));
 }
 
-function currentAddress(): string {
+export function currentAddress(): string {
   return location.pathname.slice(location.pathname.lastIndexOf("/")) + location.search;
 }
 

@@ -103,6 +103,11 @@ export function hasWorkingUrl({ route }: ViewedNode): boolean {
   return route === "advertised" || route === "other";
 }
 
+/** The base of links that load a page. It names another node while the node that served this page is down. */
+export function respondingBase({ home, nodes }: ClusterView): string {
+  return home.responds ? "." : (nodes.find((node) => node.fresh && hasWorkingUrl(node))?.url ?? ".");
+}
+
 /**
  * Returns the ID of the node at the page's origin, if the page sees the rest of the cluster only through that node. The
  * page then cannot distinguish a node that is down from a node that is cut off from that node.
