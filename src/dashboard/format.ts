@@ -27,6 +27,10 @@ export function formatCompact(value: number): string {
   return (Math.abs(value) < 1e15 ? COMPACT : SCIENTIFIC).format(value);
 }
 
+export function formatRole(role: string): string {
+  return role === "preCandidate" ? "asks for votes" : role;
+}
+
 /** Formats an age: "just now", "4 s ago". */
 export function formatAgo(ms: number): string {
   return ms < 1_000 ? "just now" : `${formatTimeSpan(ms)} ago`;

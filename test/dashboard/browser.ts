@@ -12,6 +12,8 @@ export interface PageOptions {
   readonly reducedMotion?: boolean;
 }
 
+export const LAPTOP = { width: 1_366, height: 768 } as const;
+
 /** A page with all messages on its console and all violations of its security policy. */
 export interface Watched {
   readonly page: Page;

@@ -1,7 +1,7 @@
 /** What the chaos panel offers, and how it asks for it. */
 
 import { describe, expect, it } from "vitest";
-import { cutForSelection, nodeChoices, stateText } from "../../src/dashboard/chaos/choices.ts";
+import { cutForSelection, nodeChoices, repairs, stateText } from "../../src/dashboard/chaos/choices.ts";
 import {
   describeAction,
   type LocalNode,
@@ -89,5 +89,20 @@ describe("deedText", () => {
     const apart = { ...links, groups: [["n1"], ["n2"], ["n3"]] };
     expect(describeAction(apart, { node: undefined })).toBe("Cut every link between n1, n2 and n3");
     expect(describeAction({ ...links, groups: [] }, { node: undefined })).toBe("Healed every link");
+  });
+});
+
+describe("repairs", () => {
+  it("has nothing to do without a fault", () => {
+    expect(repairs({ ...WHOLE, nodes: [node("running"), node("starting"), node("gone")] })).toEqual([]);
+  });
+
+  it("heals a one-way cut, starts a stopped node and resumes a paused node", () => {
+    const nodes = [node("stopped"), node("paused", { id: "n3" })];
+    expect(repairs({ nodes, links: { cut: [], oneWay: [["n1", "n2"]] } })).toEqual([
+      { kind: "links", groups: [], oneWay: false },
+      { kind: "node", id: "n2", verb: "start" },
+      { kind: "node", id: "n3", verb: "resume" },
+    ]);
   });
 });

@@ -66,7 +66,7 @@ it("loses no count and doubles none while its leader is killed from it", {
   for (let click = 0; click < 5; click++) await one.click();
   // Watched from before the kill: the node is back after ten seconds, and the clicks may take longer than that.
   const succeeded = verdict(page, new RegExp(`2 of 3 nodes, (?!${leader})\\w+ leads term`), 60_000);
-  await page.locator("#chaos button", { hasText: `Kill the leader (${leader})` }).click();
+  await page.getByRole("button", { name: "Kill the leader" }).click();
   await Promise.all([
     succeeded,
     (async () => {

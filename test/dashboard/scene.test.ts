@@ -33,7 +33,7 @@ describe("sceneOf", () => {
     });
     expect(buildScene(view).nodes.map(({ appearance, role }) => `${appearance}: ${role}`)).toEqual([
       "leader: leader",
-      "candidate: pre-candidate",
+      "candidate: asks for votes",
       "candidate: candidate",
       "learner: learner",
       "joining: joining",

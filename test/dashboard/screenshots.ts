@@ -1,12 +1,11 @@
 /**
  * Takes the pictures in docs/images from a real cluster: `npm run screenshots`. Needs Chromium and takes two minutes.
- * The arguments `light`, `killed`, `others`, `chart`, `subject` and `no-quorum` select some of them, because on a busy machine not all
- * succeed at once.
+ * The arguments `light`, `killed`, `chart` and `subject` select one of them.
  *
  * Tests never write these files, so they change only on purpose.
  */
 
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -17,18 +16,13 @@ import { startTestNode } from "../../src/testing/index.ts";
 import { buildPage } from "../support/bundle.ts";
 import { launch } from "../support/chromium.ts";
 import { CUSTOMER_NOW, createCustomer } from "../support/customer.ts";
-import { open, type PageOptions, verdict } from "./browser.ts";
-import { Film } from "./film.ts";
+import { LAPTOP, open, verdict } from "./browser.ts";
 import { npmStart } from "./stage.ts";
 
 const IMAGES = fileURLToPath(new URL("../../docs/images", import.meta.url));
 const WELL = /3 of 3 nodes, \w+ leads term \d+, can lose 1 more/;
 /** The duration of the load before the first picture, ms. The charts need some data. */
 const LOAD_MS = 45_000;
-const NODE_STATES_HEIGHT = 1_120;
-const KILLS_MAX = 8;
-
-const PANELS = ["counter", "topology", "chaos", "promises", "log", "charts", "nodes", "events"];
 
 const cluster = await npmStart();
 const browser = await launch();
@@ -36,20 +30,16 @@ try {
   mkdirSync(IMAGES, { recursive: true });
   await buildPage();
   await fill(cluster);
-  const { page } = await open(browser, cluster.home, { width: 1_280, height: NODE_STATES_HEIGHT });
+  const { page } = await open(browser, cluster.home, LAPTOP);
   await verdict(page, WELL);
   const [only] = process.argv.slice(2);
   const wants = (part: string): boolean => only === undefined || only === part;
   await load(page, wants("light") ? LOAD_MS : 5_000);
-  if (wants("light")) {
-    await takeWhole(page, "dashboard-light");
-    for (const panel of PANELS) await takePanel(page, panel);
-  }
+  if (wants("light")) await takeWhole(page, "dashboard-light");
   if (wants("killed")) await killTheLeader(page);
-  if (wants("others")) await takeOthers(browser);
+  await page.close();
   if (wants("chart")) await takeChart(browser);
   if (wants("subject")) await takeSubject(browser);
-  if (wants("no-quorum")) await loseTheMajority(page);
 } finally {
   await browser.close();
   await cluster.stop();
@@ -101,51 +91,20 @@ async function takeWhole(page: Page, name: string): Promise<void> {
   if (size !== null) await page.setViewportSize(size);
 }
 
-async function takePanel(page: Page, panel: string): Promise<void> {
-  const card = page.locator(`#${panel}-card`);
-  await card.scrollIntoViewIfNeeded();
-  await sleep(1_500);
-  await card.screenshot({ path: join(IMAGES, `panel-${panel}.png`) });
-}
-
-/**
- * Takes pictures before, during and after an election, while clicks are counted. If the election ends too quickly,
- * tries again.
- */
+/** Takes the first screen while the killed leader is down. A few clicks keep both terms in the visible log. */
 async function killTheLeader(page: Page): Promise<void> {
-  await page.evaluate(() => window.scrollTo(0, 0));
-  for (let attempt = 0; attempt < KILLS_MAX; attempt++) {
-    await page.getByRole("switch", { name: /hammer/i }).click();
-    await sleep(4_000);
-    await take(page, "leader-killed-1-before");
-    const film = await Film.start(page);
-    await page.locator("#chaos button", { hasText: "Kill the leader" }).click();
-    await verdict(page, /2 of 3 nodes, \w+ leads term/);
-    const frame = await film.stop();
-    await sleep(2_000);
-    await page.getByRole("switch", { name: /hammer/i }).click();
-    await take(page, "leader-killed-3-after");
-    await cluster.heal();
-    await verdict(page, WELL);
-    if (frame === undefined) continue;
-    writeFileSync(join(IMAGES, "leader-killed-2-during.png"), frame);
-    return;
+  await page.getByRole("button", { name: "Kill the leader" }).click();
+  await page.keyboard.press("i");
+  await verdict(page, /2 of 3 nodes, \w+ leads term/);
+  for (let click = 0; click < 6; click++) {
+    await page.keyboard.press("i");
+    await sleep(200);
   }
-  throw new Error("no picture shows the moment without a leader");
-}
-
-async function takeOthers(chromium: Browser): Promise<void> {
-  const others: readonly { readonly name: string; readonly options: PageOptions }[] = [
-    { name: "dashboard-dark", options: { scheme: "dark", width: 1_280, height: NODE_STATES_HEIGHT } },
-    { name: "dashboard-narrow", options: { width: 320, height: 700 } },
-  ];
-  for (const { name, options } of others) {
-    const { page, context } = await open(chromium, cluster.home, options);
-    await verdict(page, WELL);
-    await load(page, 8_000);
-    await takeWhole(page, name);
-    await context.close();
-  }
+  await page.locator(".verdict-icon").click();
+  await sleep(1_000);
+  await take(page, "leader-killed-2-during");
+  await cluster.heal();
+  await verdict(page, WELL);
 }
 
 /** Counts 30 days of invented sign-ups, which grow slowly and dip at weekends, and takes the picture of their chart. */
@@ -179,15 +138,4 @@ async function takeSubject(chromium: Browser): Promise<void> {
   } finally {
     await node.stop();
   }
-}
-
-async function loseTheMajority(page: Page): Promise<void> {
-  const leader = await cluster.leader();
-  const { nodes } = await cluster.control("GET", "/v1/local");
-  for (const { id } of nodes.filter((node) => node.id !== leader)) {
-    await cluster.control("POST", `/v1/local/nodes/${id}/kill`);
-  }
-  await verdict(page, /No majority/);
-  await sleep(2_000);
-  await take(page, "no-quorum");
 }

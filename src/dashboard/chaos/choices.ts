@@ -1,6 +1,6 @@
 /** Computes the fault buttons and the status text for each node of a local cluster. It does not use the DOM. */
 
-import type { Cut, LocalNode, LocalState, NodeVerb } from "./control.ts";
+import type { ChaosAction, Cut, LocalNode, LocalState, NodeVerb } from "./control.ts";
 
 export interface Choice {
   readonly verb: NodeVerb;
@@ -59,4 +59,16 @@ export function cutForSelection(
   const groups = [present.filter((id) => checked.has(id)), present.filter((id) => !checked.has(id))];
   if (groups.some((group) => group.length === 0)) return undefined;
   return { groups: direction === "deaf" ? groups.toReversed() : groups, oneWay: direction !== "both" };
+}
+
+/** The actions that undo every fault. */
+export function repairs({ nodes, links: { cut, oneWay = [] } }: LocalState): readonly ChaosAction[] {
+  const starts = nodes
+    .filter(({ state }) => state === "stopped" || state === "paused")
+    .map(
+      ({ id, state }): ChaosAction => ({ kind: "node", id, verb: state === "paused" ? "resume" : "start" }),
+    );
+  return cut.length + oneWay.length === 0
+    ? starts
+    : [{ kind: "links", groups: [], oneWay: false }, ...starts];
 }

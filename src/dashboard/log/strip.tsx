@@ -8,7 +8,7 @@ const RUN_HEIGHT = 17;
 /** A term that spans fewer columns than this gets a short label, such as "7" instead of "term 7". */
 const RUN_LABEL_COLUMNS = 4;
 /** The number of colours that successive terms cycle through. */
-const TINTS = 6;
+const TINTS = 4;
 
 interface StripProps {
   readonly lane: Lane;
@@ -104,11 +104,12 @@ function SnapshotFlag({ x, height }: { readonly x: number; readonly height: numb
   return <path class="log-snapshot" d={`M${x},${height} V0 h-8 l2.5,3.5 l-2.5,3.5 h8`} />;
 }
 
-const LEGEND: readonly (Pick<LogCell, "state" | "kind"> & { readonly text: string })[] = [
+const LEGEND: readonly (Pick<LogCell, "state" | "kind"> & { text: string; conflict?: true })[] = [
   { state: "appended", kind: "command", text: "appended" },
   { state: "stable", kind: "command", text: "on disk" },
   { state: "committed", kind: "command", text: "committed" },
   { state: "applied", kind: "command", text: "applied" },
+  { state: "stable", kind: "command", text: "to be overwritten", conflict: true },
   { state: "stable", kind: "noop", text: "a term begins" },
   { state: "stable", kind: "configuration", text: "membership change" },
 ];
@@ -117,10 +118,10 @@ const LEGEND_STEP = 18;
 export function Legend(): VNode {
   return (
     <ul class="log-legend">
-      {LEGEND.map(({ state, kind, text }) => (
+      {LEGEND.map(({ state, kind, text, conflict = false }) => (
         <li key={text}>
           <svg width={LEGEND_STEP} height={CELL_HEIGHT} aria-hidden="true">
-            <Cell cell={{ index: 0, column: 0, term: 0, kind, state, conflict: false }} step={LEGEND_STEP} />
+            <Cell cell={{ index: 0, column: 0, term: 0, kind, state, conflict }} step={LEGEND_STEP} />
           </svg>
           {text}
         </li>

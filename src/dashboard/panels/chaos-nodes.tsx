@@ -1,21 +1,24 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { NodeDot } from "../app/node-dot.tsx";
+import { useCluster } from "../app/services.ts";
 import { nodeChoices, stateText } from "../chaos/choices.ts";
-import type { LocalState, NodeVerb } from "../chaos/control.ts";
+import type { NodeVerb } from "../chaos/control.ts";
+import type { Chaos } from "../chaos/use-chaos.ts";
 import { ActionButton } from "./action-button.tsx";
 
 interface ChaosNodesProps {
-  readonly local: LocalState;
-  readonly leader: string | undefined;
-  /** Includes the IDs of the nodes for which an action is in progress. */
-  readonly busy: readonly string[];
-  readonly onAction: (id: string, verb: NodeVerb) => void;
+  readonly chaos: Chaos;
+  /** The ID of the only node to list. */
+  readonly only?: string;
 }
 
-export function ChaosNodes({ local, leader, busy, onAction }: ChaosNodesProps): VNode {
+export function ChaosNodes({ chaos: { local, busy, perform }, only }: ChaosNodesProps): VNode | null {
   const [toWipe, setToWipe] = useState<string>();
-  const nodes = local.nodes.filter(({ state }) => state !== "gone");
+  const leader = useCluster((view) => view.leader?.id);
+  if (local === undefined) return null;
+  const onAction = (id: string, verb: NodeVerb): void => perform({ kind: "node", id, verb });
+  const nodes = local.nodes.filter(({ id, state }) => state !== "gone" && id === (only ?? id));
   return (
     <>
       <ul class="chaos-nodes">

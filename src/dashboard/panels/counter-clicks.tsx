@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { useServices } from "../app/services.ts";
+import { useCluster, useServices } from "../app/services.ts";
 import { formatDuration, formatInteger } from "../format.ts";
 import { HAMMERS } from "../live/demo.ts";
 import type { ClickResult, ClickTotals, Writer } from "../live/writer.ts";
@@ -33,6 +33,7 @@ export function CounterClicks({ isHammering }: { readonly isHammering: boolean }
   const { store, writer } = useServices();
   const source = useMemo(() => recordClicks(store, writer), [store, writer]);
   const { bars, newestBar, last, waiting, leaderless, totals } = useSampled(source);
+  const lost = useCluster(({ promises }) => (promises.perNode.length === 0 ? undefined : promises.lost));
   // "Hammer" always has writes in progress, so they are not worth a mention.
   const pending =
     waiting > (isHammering ? HAMMERS : 0) && last?.tone !== "bad"
@@ -58,7 +59,7 @@ export function CounterClicks({ isHammering }: { readonly isHammering: boolean }
       <p class="counter-result" data-tone={last?.tone}>
         {[last?.text, pending].filter((part) => part !== undefined).join(" · ")}
       </p>
-      <p class="counter-mine faint">{formatTotals(totals)}</p>
+      <p class="counter-mine">{formatTotals(totals, lost)}</p>
     </>
   );
 }
@@ -102,14 +103,18 @@ function describeResult(result: ClickResult): Clicks["last"] {
   const text = `+${by} → ${formatInteger(value)} · in ${formatDuration(ms)}${node === undefined ? "" : ` by ${node}`}`;
   if (retries === 0) return { tone: "good", text };
   const times = retries === 1 ? "once" : retries === 2 ? "twice" : `${retries} times`;
-  return { tone: "warn", text: `${text} · retried ${times}, counted once` };
+  return { tone: "busy", text: `${text} · retried ${times}, counted once` };
 }
 
-function formatTotals({ counted, retried, replayed, unknown }: ClickTotals): string {
+function formatTotals(
+  { counted, retried, replayed, unknown }: ClickTotals,
+  lost: number | undefined,
+): string {
   if (counted + unknown === 0) return "Each click counts exactly once, even if it has to be retried.";
   return [
     `${formatInteger(counted)} counted from this page`,
-    ...(retried === 0 ? [] : [`${formatInteger(retried)} retried, each counted once`]),
+    ...(lost === undefined ? [] : [`${formatInteger(lost)} lost`]),
+    ...(retried === 0 ? [] : [`${formatInteger(retried)}\u00a0retried, each counted once`]),
     ...(replayed === 0 ? [] : [`${formatInteger(replayed)} recognised as already counted`]),
     ...(unknown === 0 ? [] : [`${formatInteger(unknown)} with unknown outcome`]),
   ].join(" · ");

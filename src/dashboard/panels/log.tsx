@@ -21,6 +21,10 @@ export function LogPanel(): VNode {
     <Card name="log" title="The log">
       <div id="log" class="log" ref={root}>
         <LaneList width={width} />
+        <p class="small faint">
+          An entry is <b>committed</b> once the leader has it on the disks of a <b>majority</b>, more than
+          half of the nodes. Each election starts a <b>term</b>, which has at most one leader.
+        </p>
         <Legend />
       </div>
     </Card>

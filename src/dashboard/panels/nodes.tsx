@@ -4,8 +4,8 @@ import { Card } from "../app/card.tsx";
 import { NodeDot } from "../app/node-dot.tsx";
 import { isSameJson } from "../app/same-json.ts";
 import { useCluster } from "../app/services.ts";
-import { formatDuration, formatInteger } from "../format.ts";
-import type { ViewedNode } from "../model/view.ts";
+import { formatDuration, formatInteger, formatRole } from "../format.ts";
+import { SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
 
 /** A clock skew below this many ms is not shown. */
 const CLOCK_SKEW_MIN_MS = 2_000;
@@ -26,6 +26,7 @@ const COLUMNS: readonly NodeColumn[] = [
   { title: "Role", text: describeRole },
   {
     title: "Term",
+    hint: "the number of the latest election that it knows of",
     number: true,
     text: whileFresh(({ statusSnapshot }) => formatInteger(statusSnapshot?.status.term ?? 0)),
   },
@@ -48,11 +49,7 @@ const COLUMNS: readonly NodeColumn[] = [
     title: "Last contact",
     hint: "time since it heard from a leader",
     number: true,
-    text: whileFresh(({ statusSnapshot }) =>
-      statusSnapshot?.status.role === "leader"
-        ? "leads"
-        : formatDuration(statusSnapshot?.election?.elapsedMs),
-    ),
+    text: whileFresh(describeContact),
   },
   {
     title: "Answered",
@@ -75,18 +72,29 @@ const COLUMNS: readonly NodeColumn[] = [
   { title: "Version", text: ({ statusSnapshot }) => statusSnapshot?.status.version ?? "–" },
 ];
 
-const ROLES: Readonly<Record<string, string>> = {
-  leader: "leader",
-  follower: "follower",
-  candidate: "candidate",
-  preCandidate: "asks for votes",
-  learner: "learner",
+/** The text for a failed readiness check, by the check's name. */
+const FAILURES: Readonly<Record<string, string>> = {
+  started: "starting",
+  leader: "no leader",
+  applied: "behind",
+  catchup: "cannot catch up",
+  disk: "disk stalled",
+  state: "data differs",
+  serving: "shutting down",
 };
+
+/** The election timer measures the last contact only while a leader is known, and only in whole ticks. */
+function describeContact({ report, statusSnapshot }: ViewedNode): string {
+  if (report?.role === "leader") return "leads";
+  if (report?.leader === undefined) return "no leader";
+  const ms = statusSnapshot?.election?.elapsedMs;
+  return ms !== undefined && ms < SNAPSHOT_INTERVAL_MS ? "now" : formatDuration(ms);
+}
 
 function describeRole({ fresh, statusSnapshot, membership }: ViewedNode): string {
   if (!fresh) return "no answer";
   if (statusSnapshot?.status.state !== "running") return statusSnapshot?.status.state ?? "–";
-  const role = ROLES[statusSnapshot.status.role] ?? statusSnapshot.status.role;
+  const role = formatRole(statusSnapshot.status.role);
   return membership === "joining" || membership === "leaving" ? `${role}, ${membership}` : role;
 }
 
@@ -162,7 +170,9 @@ interface NodeRow extends Pick<ViewedNode, "id" | "fresh" | "leads"> {
 
 function buildRow(node: ViewedNode): NodeRow {
   const { id, fresh, leads, statusSnapshot } = node;
-  const failed = (statusSnapshot?.checks ?? []).filter(({ ok }) => !ok).map(({ name }) => name);
+  const failed = (statusSnapshot?.checks ?? [])
+    .filter(({ ok }) => !ok)
+    .map(({ name }) => FAILURES[name] ?? name);
   const state = failed.length === 0 ? "ready" : `not ready: ${failed.join(", ")}`;
   // Any URL other than the advertised one may lead to another node, so the link then names the node.
   const isDirect = node.route === "advertised" || node.route === "none";

@@ -64,25 +64,26 @@ function Tile({ title, check }: TileProps): VNode {
   );
 }
 
-function checkLostCounts({ promises, nodes }: ClusterView): Finding {
+function checkLostCounts({ promises }: ClusterView): Finding {
   const { perNode, acknowledged, lost } = promises;
   if (perNode.length === 0) return NO_DATA;
-  const wrong = perNode.filter(({ settled, applied }) => settled > applied);
-  const evidence = (
-    wrong.length > 0 ? wrong : perNode.filter((totals) => nodes.some(({ id }) => id === totals.id))
-  )
+  const shortfalls = perNode
+    .filter(({ settled, applied }) => settled > applied)
     .map(
       ({ id, settled, applied }) =>
-        `${id}: ${formatInteger(settled)} ${settled > applied ? ">" : "≤"} ${formatInteger(applied)}`,
-    )
-    .join(" · ");
+        `${id} acknowledged ${formatInteger(settled)}, but applied only ${formatInteger(applied)}`,
+    );
+  const summary =
+    lost > 0
+      ? "The leader has applied fewer changes than the nodes acknowledged"
+      : "A change counts as lost if it is not applied 3 s after its acknowledgement";
   const caption =
     lost > 0 ? `acknowledged changes were not applied` : `acknowledged, and all of them applied: 0 lost`;
   return {
     tone: lost > 0 ? "bad" : "good",
     figure: formatInteger(lost > 0 ? lost : acknowledged),
     caption,
-    evidence: `Acknowledged more than 3 s ago ≤ applied, since each node started – ${evidence}`,
+    evidence: shortfalls.join(" · ") || summary,
   };
 }
 

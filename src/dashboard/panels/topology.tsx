@@ -13,13 +13,18 @@ import { NodeFigure } from "../topology/node-figure.tsx";
 import { buildScene } from "../topology/scene.ts";
 import { useTraffic } from "../topology/traffic.ts";
 
-export function TopologyPanel(): VNode {
+interface TopologyProps {
+  /** Offers the faults of a node. Without it, the nodes are not buttons. */
+  readonly onSelect?: ((id: string) => void) | undefined;
+}
+
+export function TopologyPanel({ onSelect }: TopologyProps): VNode {
   const root = useRef<HTMLDivElement>(null);
   const width = useWidth(root);
   return (
     <Card name="topology" title="The cluster, live" span={7}>
       <div id="topology" class="topology" ref={root}>
-        <Picture availableWidth={width} />
+        <Picture availableWidth={width} onSelect={onSelect} />
         <Legend />
         <details class="topology-details">
           <summary>The picture in words</summary>
@@ -34,7 +39,7 @@ export function TopologyPanel(): VNode {
  * The message dots are drawn on a canvas behind the SVG, because an animation inside an SVG repaints the whole SVG in
  * every frame.
  */
-function Picture({ availableWidth }: { readonly availableWidth: number }): VNode {
+function Picture({ availableWidth, onSelect }: TopologyProps & { readonly availableWidth: number }): VNode {
   const scene = useCluster(buildScene, isSameJson);
   const diagram = { scene, layout: layOut(scene.nodes.length, availableWidth) };
   const { width, height, radius } = diagram.layout;
@@ -67,6 +72,7 @@ function Picture({ availableWidth }: { readonly availableWidth: number }): VNode
               node={node}
               position={findPosition(diagram, node.id)}
               radius={radius}
+              onSelect={onSelect}
               onEnter={() => setActiveId(node.id)}
               onLeave={() => setActiveId((id) => (id === node.id ? undefined : id))}
             />
@@ -74,7 +80,8 @@ function Picture({ availableWidth }: { readonly availableWidth: number }): VNode
         </svg>
       </div>
       <p class="topology-told" data-told={active !== undefined || undefined}>
-        {active?.description ?? "Point at a node, or move to it with Tab, to see its status."}
+        {active?.description ??
+          `Point at a node to see its status${onSelect ? ", or click it to break it" : ""}.`}
       </p>
     </>
   );
@@ -122,7 +129,7 @@ function Legend(): VNode {
         <svg viewBox="-7 -7 14 14" width={14} height={14} aria-hidden="true">
           <path class="topology-ring-sign" d="M0,-5 A5,5 0 1 1 -5,0" />
         </svg>
-        time left before it stands for election
+        election timer
       </li>
     </ul>
   );

@@ -101,7 +101,7 @@ function QuorumMeter(): VNode {
           </span>
         ))}
       </div>
-      <p class="quorum-needed">{count < 2 ? "" : `${needed} needed`}</p>
+      <p class="quorum-needed">{count < 2 ? "" : `a majority is ${needed} of ${count}`}</p>
     </div>
   );
 }

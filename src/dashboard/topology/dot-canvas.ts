@@ -22,7 +22,7 @@ export const MARKERS: Readonly<Record<MessageCategory, Marker>> = {
   append: { shape: circle(5.5), colour: "--vermillion" },
   heartbeat: { shape: circle(2.5), colour: "--ink-faint" },
   response: { shape: `${circle(4)} ${circle(2)}`, colour: "--green" },
-  vote: { shape: "M0,-6 L6,0 L0,6 L-6,0 Z", colour: "--orange" },
+  vote: { shape: "M0,-6 L6,0 L0,6 L-6,0 Z", colour: "--violet" },
   read: { shape: "M0,-5.5 L5.5,5.5 L-5.5,5.5 Z", colour: "--blue" },
   snapshot: { shape: "M-5,-5 H5 V5 H-5 Z", colour: "--purple" },
 };

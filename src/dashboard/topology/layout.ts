@@ -56,7 +56,7 @@ export function layOut(count: number, available: number): Layout {
 function heightOf(count: number, width: number): number {
   if (count <= 2) return 190;
   if (width < NARROW) return Math.min(460, 300 + 30 * Math.max(0, count - 3));
-  return count > 5 ? 480 : 380;
+  return count > 5 ? 480 : count > 3 ? 380 : 350;
 }
 
 /**

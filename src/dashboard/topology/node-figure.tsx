@@ -7,17 +7,24 @@ interface NodeFigureProps {
   readonly node: SceneNode;
   readonly position: NodePosition;
   readonly radius: number;
+  readonly onSelect?: ((id: string) => void) | undefined;
   readonly onEnter: () => void;
   readonly onLeave: () => void;
 }
 
-export function NodeFigure({ node, position, radius, onEnter, onLeave }: NodeFigureProps): VNode {
+export function NodeFigure({ node, position, radius, onSelect, onEnter, onLeave }: NodeFigureProps): VNode {
   const { id, appearance, timer } = node;
   const reach = radius + RING_GAP;
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key !== "Enter" && event.key !== " ") return;
+    event.preventDefault();
+    onSelect?.(id);
+  };
   return (
     <g
       class="topology-node"
       role="img"
+      {...(onSelect && { role: "button", onClick: () => onSelect(id), onKeyDown })}
       tabindex={0}
       transform={`translate(${position.x.toFixed(1)} ${position.y.toFixed(1)})`}
       aria-label={node.description}

@@ -1,4 +1,4 @@
-import { formatInteger, formatList } from "../format.ts";
+import { formatInteger, formatList, formatRole } from "../format.ts";
 import { type ClusterView, SNAPSHOT_INTERVAL_MS, type ViewedNode } from "../model/view.ts";
 import { nodeLabels } from "./labels.ts";
 
@@ -109,9 +109,8 @@ function roleText(node: ViewedNode, appearance: Appearance): string {
     case "formerLeader":
       return "old leader";
     case "candidate":
-      return status?.role === "preCandidate" ? "pre-candidate" : "candidate";
     case "follower":
-      return status?.role ?? appearance;
+      return formatRole(status?.role ?? appearance);
     case "joining":
       return status?.state ?? "joining";
     case "down":

@@ -1,9 +1,13 @@
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { useAccess, useCluster } from "../app/services.ts";
+import type { ControlAddress } from "../chaos/control.ts";
+import { useChaos } from "../chaos/use-chaos.ts";
 import { ChaosPanel } from "../panels/chaos.tsx";
 import { ChartsPanel } from "../panels/charts.tsx";
 import { CounterPanel } from "../panels/counter.tsx";
 import { EventsPanel } from "../panels/events.tsx";
+import { FaultsPanel, NodeFaults } from "../panels/faults.tsx";
 import { FindingsPanel } from "../panels/findings.tsx";
 import { LogPanel } from "../panels/log.tsx";
 import { NodesPanel } from "../panels/nodes.tsx";
@@ -23,20 +27,30 @@ export function ClusterPage(): VNode {
   return (
     <>
       <VerdictPanel />
-      {control !== undefined ? <Demo /> : (caller !== undefined || isOverdue) && <Production />}
+      {control !== undefined ? (
+        <Demo control={control} />
+      ) : (
+        (caller !== undefined || isOverdue) && <Production />
+      )}
     </>
   );
 }
 
 /** The view of a cluster that was started with `--chaos`. */
-function Demo(): VNode {
+function Demo({ control }: { readonly control: ControlAddress }): VNode {
+  const chaos = useChaos(control);
+  const [selected, select] = useState<string>();
   return (
     <>
-      <CounterPanel />
-      <TopologyPanel />
-      <ChaosPanel />
+      <div class="demo">
+        <CounterPanel />
+        <FaultsPanel chaos={chaos} />
+        <TopologyPanel onSelect={select} />
+        <LogPanel />
+      </div>
+      {selected !== undefined && <NodeFaults chaos={chaos} id={selected} onClose={() => select(undefined)} />}
       <PromisesPanel />
-      <LogPanel />
+      <ChaosPanel chaos={chaos} />
       <ChartsPanel />
       <NodesPanel />
       <EventsPanel />
