@@ -68,6 +68,7 @@ export { Prng } from "./prng.ts";
 export { countOf, formatBytes } from "./quantities.ts";
 export { isRateLimit, RATE_REQUESTS_MAX, RATE_SECONDS_MAX, type RateLimit } from "./rate-limit.ts";
 export { rateLimitHeaders } from "./rate-limit-headers.ts";
+export { findLimitKind, findRefusalCause, formatRefusal, type RefusalCause } from "./refusal-cause.ts";
 export { suggest } from "./suggest.ts";
 export { TABLE_HEAD, tableRow, textCell } from "./table.ts";
 export { encodingOf, parseJson } from "./text-file.ts";

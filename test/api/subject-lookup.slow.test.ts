@@ -156,3 +156,32 @@ it("prints the running period and the 12 before it", async () => {
     days.slice(0, 13).map((at) => at.toISOString().slice(0, 10)),
   );
 });
+
+const SPEND = "limit P S --cost 90";
+const GRANT = "grant add P S order 100";
+
+it.each([
+  ["fixed", "rate", "--max 100 --window 1h", [SPEND]],
+  ["bucket", "rate", "--max 100 --window 30d --algorithm bucket", [SPEND]],
+  ["quota", "allowance", "--max 100 --per month", [SPEND]],
+  ["prepaid", "credit", "--max 0 --per month", [GRANT, SPEND]],
+  ["unpaid", "credit", "--max 0 --per month", []],
+  ["topped-up", "credit", "--max 5 --per month", [GRANT, SPEND]],
+  ["capped", "overage", "--max 50 --per month --max-overage 40", [SPEND]],
+  ["reserved", "holds", "--max 0 --per month", [GRANT, `${SPEND} --event e --hold 1h`]],
+  ["small-hold", "allowance", "--max 100 --per month", [SPEND, "limit P S --event e --hold 1h"]],
+  ["slots", "concurrency", "--max 100 --algorithm concurrent", [`${SPEND} --event e --hold 1h`]],
+  ["login", "blocked", "--max 100 --window 1h --block-for 1h", [SPEND]],
+  ["tiny", "tooLarge", "--max 19 --per month", []],
+  ["off", "disabled", "--max 0 --window 1h", []],
+  ["suspended", "disabled", "--max 5 --per month", [GRANT, "policy override P S --max 0"]],
+])("explains a refusal of the policy %s with the cause %s", async (name, cause, rule, steps) => {
+  const runNamed = (line: string) => run(line.replace(/\b[PS]\b/g, name));
+  for (const line of [`policy set P ${rule}`, ...steps])
+    expect(await runNamed(line)).toMatchObject({ exitCode: 0 });
+  expect((await runNamed("limit P S --cost 20")).error).toBeMessage(`limit explains ${name}`, "20");
+  await expect.poll(() => client.subjects.refusals(name)).toMatchObject({ refusals: [{ cause }] });
+  const { out } = await runNamed("subject S");
+  expect(/^Refused by.*/m.exec(out)?.[0]).toBeMessage(`subject explains ${name}`, "20");
+  if (name === "prepaid") expect(out).toMatch(/^prepaid +0 .* 10 +- +true$/m);
+});

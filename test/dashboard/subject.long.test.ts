@@ -47,7 +47,12 @@ it("shows why acme was blocked six minutes ago, and what is on its invoice", SLO
   await page.waitForURL(/search=CM/);
   await page.getByRole("link", { name: "acme" }).click();
   await expectRows(page, "Refusals", [
-    [expect.stringMatching(/^2030-03-21 09:3[01]/), "tokens", "3,000", "2,400", "50,000", "10"],
+    [
+      expect.stringMatching(/^2030-03-21 09:3[01]/),
+      "tokens",
+      expect.stringMatching(/3,000.* 2,400 .*credit/),
+      "10",
+    ],
   ]);
   await expectTexts(
     page,
@@ -91,6 +96,21 @@ it("shows why acme was blocked six minutes ago, and what is on its invoice", SLO
   expect(complaints.filter((text) => /^(?:exception|policy)/.test(text))).toEqual([]);
 });
 
+it("promises a prepaid customer no reset, and shows no limit of 0", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node, client } = await startCustomer();
+  await client.policies.put("images", { max: 0, per: "month" });
+  await client.grants.put("images", "ada", "order-8", { amount: 100 });
+  for (const cost of [90, 20]) await client.limit({ policy: "images", subject: "ada", cost });
+  const { page } = await stage.open(`${node.url}/subjects?name=ada`);
+  await expectRows(page, "Refusals", [[ANY, "images", expect.stringMatching(/20.* 10 of credit/), "1"]]);
+  await expectRows(page, "Periods of images", [["2030-03", "running", "90", "90", "0", ANY]]);
+  const card = page.locator(".limits-subject", { hasText: "images" });
+  expect(await card.innerText()).not.toMatch(/resets|month/);
+  await client.policies.update("images", { maxOverage: 5 });
+  await card.getByText("overage resets").waitFor();
+});
+
 it("changes the plan, grants once, and shows a token only its prefixes", SLOW, async (context) => {
   await stage.begin(context);
   const { node, client } = await startCustomer();
@@ -124,7 +144,7 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
   await page.reload();
   await signIn(token);
   await expectTexts(page, ".limits-subject h3 a", ["jobs"]);
-  await expectRows(page, "Refusals", [[ANY, "jobs", "4", "3", "5", "1"]]);
+  await expectRows(page, "Refusals", [[ANY, "jobs", expect.stringMatching(/4.* 5 .* 3 /), "1"]]);
   expect(await page.locator("#subject-overview button").count()).toBe(0);
 });
 
@@ -296,7 +316,7 @@ it("lists the refusals of the upgraded nodes under an older leader", SLOW, async
   await expectRows(
     page,
     "Refusals",
-    ["2", "1"].map((cost) => [ANY, "api", cost, "0", "0", "1"]),
+    ["2", "1"].map((cost) => [ANY, "api", expect.stringContaining(cost), "1"]),
   );
   await page.locator("#subject-refusals-card .notice", { hasText: "n3" }).waitFor();
   const { out, error } = await raftally(["subject", "acme"], { RAFTALLY_URL: url });

@@ -3,8 +3,14 @@
  * refusals in that policy, and a flood from many subjects takes its room from the policy that has the most.
  */
 
-import type { LoggedRefusal, RefusalQuery, ThreadRefusals } from "../../node/service/index.ts";
-import { availableAmount, subjectMatcher, type Verdict } from "../../state-machine/index.ts";
+import { findLimitKind, findRefusalCause, type RefusalCause } from "../../base/index.ts";
+import type { LoggedRefusal, NodeService, RefusalQuery, ThreadRefusals } from "../../node/service/index.ts";
+import {
+  availableAmount,
+  type SubjectRules,
+  subjectMatcher,
+  type Verdict,
+} from "../../state-machine/index.ts";
 
 /** A subject counts once for each policy that has refused it. */
 export const LOGGED_SUBJECTS_MAX = 2_000;
@@ -21,11 +27,29 @@ interface SubjectLog {
   readonly refusals: LoggedRefusal[];
   /** The time of the latest refusal that was dropped. */
   since: number;
+  /** The cause of the latest refusal, before `resolveBalances`. */
+  cause?: RefusalCause;
+}
+
+function findCause(cost: bigint, available: bigint, verdict: Verdict): RefusalCause {
+  const { capacity: limit, held = 0n, extra = 0n, counter, windowMs } = verdict;
+  const kind = findLimitKind(counter, windowMs);
+  const hasBalance = kind === "allowance" && (limit === 0n || extra > 0n);
+  const isBlocked = verdict.blockedUntil !== undefined;
+  return findRefusalCause({ kind, cost, limit, held, available, hasBalance, isBlocked });
+}
+
+function findBalanceCause({ policy, override, planned }: SubjectRules): RefusalCause {
+  const own = override?.settings;
+  if (own?.max === 0n) return "disabled";
+  return (own?.maxOverage ?? planned?.maxOverage ?? policy?.settings.maxOverage) ? "overage" : "credit";
 }
 
 export class RefusalLog {
   /** In each policy, the subject with the oldest latest entry comes first. */
   readonly #policies: Map<string, Map<string, SubjectLog>> = new Map();
+  readonly #unresolved: { policy: string; subject: string; refusal: LoggedRefusal }[] = [];
+  #isResolving = false;
   #size = 0;
   #since = Date.now();
 
@@ -39,16 +63,38 @@ export class RefusalLog {
     const log = this.#policies.get(policy)?.get(subject) ?? this.#create(subject);
     const last = log.refusals.at(-1);
     const isEqual = last?.cost === cost && last.limit === limit && last.remaining === remaining;
-    if (isEqual && at - last.firstAt < MERGE_MS) {
+    const cause = findCause(amount, available, verdict);
+    if (isEqual && log.cause === cause && at - last.firstAt < MERGE_MS) {
       last.at = at;
       last.calls++;
       return;
     }
-    if (log.refusals.push({ firstAt: at, at, calls: 1, cost, limit, remaining }) > SUBJECT_REFUSALS_MAX)
-      log.since = log.refusals.shift()?.at ?? at;
+    const refusal = { firstAt: at, at, calls: 1, cost, limit, remaining, cause };
+    log.cause = cause;
+    if (cause === "balance" && this.#unresolved.length < LOGGED_SUBJECTS_MAX)
+      this.#unresolved.push({ policy, subject: log.subject, refusal });
+    if (log.refusals.push(refusal) > SUBJECT_REFUSALS_MAX) log.since = log.refusals.shift()?.at ?? at;
     const logs = this.#policies.get(policy) ?? new Map();
     logs.delete(subject);
     this.#policies.set(policy, logs.set(log.subject, log));
+  }
+
+  /** Replaces the cause `balance` in new entries. One read runs at a time, and no response waits for it. */
+  resolveBalances(service: NodeService): void {
+    if (this.#isResolving || this.#unresolved.length === 0) return;
+    this.#isResolving = true;
+    const entries = this.#unresolved.splice(0);
+    const subjects = entries.map(({ policy, subject }) => ({ policy, subject }));
+    const finish = (rules: readonly SubjectRules[]): void => {
+      for (const [at, { refusal }] of entries.entries())
+        if (rules[at]?.policy) refusal.cause = findBalanceCause(rules[at]);
+      this.#isResolving = false;
+      this.resolveBalances(service);
+    };
+    service.read({ kind: "rules", subjects }, "linearizable").then(
+      (read) => finish(read.kind === "answer" && read.answer.kind === "rules" ? read.answer.rules : []),
+      () => finish([]),
+    );
   }
 
   find({ prefixes, wanted }: RefusalQuery): ThreadRefusals {

@@ -105,6 +105,7 @@ export function finishCheck(
   const { verdicts, time, replayed } = checked;
   if (!isDryRun && !replayed && operation.resets !== true && operation.change === undefined)
     node.metrics.limits.count(result.limits ?? operation.limits, verdicts);
+  node.metrics.limits.refusals.resolveBalances(node.service);
   if (!verdicts.some(waitsForHolds)) return checked;
   const shortened = verdicts.map((verdict, position) =>
     withHoldExpiries(node.service, verdict, operation.limits[position]?.cost ?? 0n, { index, time }),

@@ -1,6 +1,6 @@
 /** `raftally limit`: checks a policy or a rule. */
 
-import { formatExactDuration } from "../../base/index.ts";
+import { findLimitKind, findRefusalCause, formatExactDuration, formatRefusal } from "../../base/index.ts";
 import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
 import { EVENT_OPTION, noteEvent } from "../counters/changes.ts";
 import { PERIOD_OPTIONS } from "../counters/period-options.ts";
@@ -80,6 +80,7 @@ export const limitCommand = command({
       terminal.out(
         json ? printExact({ ...result, slot: result.slot && { ...result.slot } }) : formatResult(result),
       );
+      if (!json && !result.allowed) terminal.error(explainResult(result, parsed));
       if (!json) noteEvent(terminal, result);
       if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
       return result.allowed ? EXIT.done : EXIT.limited;
@@ -106,15 +107,31 @@ function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof 
   );
 }
 
+function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<typeof OPTIONS>): string {
+  const [{ limit, used, held = 0n, remaining }, { cost, window }] = [result, parsed.values];
+  const kind = window === undefined ? findLimitKind(result.key, result.windowMs) : "rate";
+  const room = limit - used - held;
+  const hasBalance =
+    kind === "allowance" && parsed.positionals.length > 1 && (limit === 0n || remaining > room);
+  const [available, isBlocked] = [remaining || room, result.blockedUntil !== undefined];
+  const cause = findRefusalCause({ kind, cost, limit, held, available, hasBalance, isBlocked });
+  return formatRefusal({ cost, limit, remaining, cause });
+}
+
+/** A limit of 0 has no allowance to renew. */
+export function formatReset({ limit, resetAt }: Pick<LimitResult, "limit" | "resetAt">): string {
+  return resetAt === undefined ? "" : `, ${limit > 0n ? "resets" : "period ends"} at ${resetAt}`;
+}
+
 function formatResult(result: Omit<LimitResult, "position">): string {
-  const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
+  const { allowed, exceeded, remaining, limit, retryAfterMs } = result;
   const exceedsLimit = remaining > 0n && remaining > limit - result.used - (result.held ?? 0n);
   const amount = exceedsLimit || limit === 0n ? `${remaining} left` : `${remaining} of ${limit} left`;
   const left = `${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
   if (exceeded)
     return `allowed, because the limit is not enforced: ${result.used}${limit > 0n ? ` of ${limit}` : ""} used`;
   if (result.released) return `released: ${left}`;
-  if (allowed) return `allowed: ${left}${resetAt === undefined ? "" : `, resets at ${resetAt}`}`;
+  if (allowed) return `allowed: ${left}${formatReset(result)}`;
   const reason = result.blockedUntil === undefined ? left : `blocked until ${result.blockedUntil}`;
   if (retryAfterMs === Infinity) return `refused: ${reason}, and waiting does not help`;
   return `refused: ${reason}, retry in ${formatExactDuration(Math.ceil(retryAfterMs / 1_000) * 1_000)}`;

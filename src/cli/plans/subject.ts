@@ -1,5 +1,6 @@
 /** `raftally subject`: prints what the dashboard's page of a subject shows. */
 
+import { formatRefusal } from "../../base/index.ts";
 import {
   type Json,
   printExact,
@@ -68,6 +69,8 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     const { refusals, since, missing } = await client.subjects.refusals(name);
     const printRefusals = (): void => {
       print(`Refusals since ${since}:`, refusals, "at", "policy", "cost", "remaining", "limit", "calls");
+      const reasons = new Set(refusals.map((one) => `Refused by ${one.policy}: ${formatRefusal(one)}`));
+      if (reasons.size > 0) for (const line of ["", ...reasons]) terminal.out(line);
       if (missing.length > 0) terminal.error(`Warning: the refusals of ${missing.join(", ")} are missing.`);
     };
     const subject = await client.subjects.get(name).catch((error: unknown) => {
@@ -85,7 +88,12 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
       );
       return EXIT.done;
     }
-    const limits = subject.limits.map((one) => ({ ...one, per: one.per ?? one.window, held: one.held ?? 0 }));
+    const limits = subject.limits.map((one) => ({
+      ...one,
+      per: one.per ?? one.window,
+      held: one.held ?? 0,
+      resetAt: one.limit > 0n || one.maxOverage ? one.resetAt : undefined,
+    }));
     terminal.out(formatAssignment(subject));
     const usage = ["used", "held", "remaining", "resetAt"] as const;
     print("Limits:", limits, "policy", "limit", "per", "source", ...usage, "enforce");

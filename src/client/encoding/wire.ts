@@ -1523,6 +1523,8 @@ export interface RefusedCall {
   readonly limit: bigint;
   /** How much was left at that time, including grants */
   readonly remaining: bigint;
+  /** What had too little left: `rate`, `allowance`, `concurrency`, `credit` or `overage` (`maxOverage`). Otherwise `holds` (the cost would fit without them), `blocked` (`blockFor`), `tooLarge` (the cost exceeds the whole limit) or `disabled` (a `max` of 0 that credit cannot extend). `balance` replaces `credit`, `overage` or `disabled` if the node could not read the subject's rules. Absent if a node before 0.7.0 answered. Later releases may add causes */
+  readonly cause?: string;
 }
 export const RefusedCall: Readers<RefusedCall> = {
   policy: string,
@@ -1531,6 +1533,7 @@ export const RefusedCall: Readers<RefusedCall> = {
   cost: int64,
   limit: int64,
   remaining: int64,
+  cause: optional(string),
 };
 
 export interface SubjectRefusals {

@@ -24,10 +24,12 @@ export function StatementCard({ counter: { key, revision } }: { readonly counter
     <Card name="one-statement" title="Statement" actions={count && <p>{count}</p>}>
       {error !== undefined && <p class="one-error">{error}</p>}
       {data && (
-        <Figures figures={{ Recorded: data.recorded, Held: data.held, Unexplained: data.unexplained }} />
+        <Figures
+          figures={{ "From events": data.recorded, Held: data.held, "Without an event": data.unexplained }}
+        />
       )}
       {data && data.unexplained !== 0n && (
-        <p class="small faint">The unexplained part comes from sets, and from increments without an event.</p>
+        <p class="small faint">Sets, and increments without an event ID, count but are not listed.</p>
       )}
       <Table
         label="Events, newest first"

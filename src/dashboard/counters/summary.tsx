@@ -124,7 +124,8 @@ function Scope(props: SummaryProps & { readonly shownKey: string }): VNode | nul
 function Limit({ policy, subject, limit, remaining, enforce }: Quota): VNode {
   return (
     <Link class="one-limit" href={limitsAddress(policy, subject)}>
-      limit {formatInteger(limit)}, {formatInteger(remaining)} left{!enforce && ", not enforced"}
+      {limit > 0n && `limit ${formatInteger(limit)}, `}
+      {formatInteger(remaining)} left{!enforce && ", not enforced"}
     </Link>
   );
 }

@@ -60,6 +60,7 @@ export function Usage(usage: UsageProps): VNode {
   const left = `${formatInteger(remaining)} left`;
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   const parts = splitUsage(usage);
+  const renews = usage.windowMs !== undefined && usage.limit + (usage.maxOverage ?? 0n) > 0n;
   const describe = ({ name, size, ...part }: Part): string => {
     if (name === "overage" && !usage.maxOverage) return `${formatInteger(size)} overage`;
     if (size === 0n) return `${formatInteger(part.used)} used`;
@@ -79,8 +80,11 @@ export function Usage(usage: UsageProps): VNode {
           </span>
         ))}
         {held !== 0n && <span>{formatInteger(held)} held</span>}
-        {used + held > 0n && usage.windowMs !== undefined && typeof resetAfterMs === "number" && (
-          <span>resets in {formatTimeSpan(resetAfterMs)}</span>
+        {used + held > 0n && renews && typeof resetAfterMs === "number" && (
+          <span>
+            {parts.some(({ name }) => name === "credit") && (usage.limit > 0n ? "allowance " : "overage ")}
+            resets in {formatTimeSpan(resetAfterMs)}
+          </span>
         )}
         {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}
         {fromPlan !== undefined && <span class="tag">plan</span>}

@@ -73,12 +73,14 @@ export function Overview({ name, data, error, outcome, onDone, onSettled }: Over
 
 /** `source` replaces the tags for a plan and an override, which need not have set the limit. */
 function Limit({ policy, source, per, window, fromPlan, override, ...usage }: SubjectLimit): VNode {
+  const isPrepaid = per && usage.enforce && usage.limit === 0n && !usage.maxOverage && source !== "override";
+  const span = (per ?? window) ? `per ${per ?? window}` : "at once";
   return (
     <div class="limits-subject">
       <h3>
         <Link href={limitsAddress(policy, usage.subject)}>{policy}</Link>{" "}
         <span class="faint small">
-          {(per ?? window) ? `per ${per ?? window}` : "at once"}, set by the {source}
+          {isPrepaid ? "credit only" : span}, set by the {source}
         </span>
       </h3>
       <Usage {...usage} />

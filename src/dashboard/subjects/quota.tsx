@@ -22,6 +22,12 @@ import { readStatementLines } from "./statement-csv.ts";
 /** The numbers of past periods that the card offers. The largest fits one page. */
 const RANGES = [12, 60, 600];
 
+const ALLOWANCE_COLUMNS = {
+  Limit: ({ limit, carried }: UsageRow) =>
+    formatInteger(limit) + (carried ? ` (${formatInteger(carried)} used in another row)` : ""),
+  Included: ({ included }: UsageRow) => formatInteger(included),
+};
+
 type QuotaProps = { readonly limit: SubjectLimit };
 
 export function QuotaCard({ limit, ...callbacks }: Omit<VoidProps, "grant" | "onClose">): VNode {
@@ -115,9 +121,7 @@ function Periods({ limit: current }: QuotaProps): VNode {
           ),
           State: describeState,
           Used: ({ used }) => <strong>{formatInteger(used)}</strong>,
-          Limit: ({ limit, carried }) =>
-            formatInteger(limit) + (carried ? ` (${formatInteger(carried)} used in another row)` : ""),
-          Included: ({ included }) => formatInteger(included),
+          ...(rows.some(({ limit, included, carried }) => limit || included || carried) && ALLOWANCE_COLUMNS),
           "From credit": ({ granted }) => formatInteger(granted),
           Overage: ({ overage }) => formatInteger(overage),
           Statement: ({ key }) => (

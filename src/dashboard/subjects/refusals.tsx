@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { formatRefusal } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
@@ -37,9 +38,7 @@ export function RefusalsCard({ subject }: { readonly subject: string }): VNode {
         columns={{
           Time: ({ at }) => formatTimestamp(at),
           Policy: ({ policy }) => policy,
-          Cost: ({ cost }) => <strong class="limits-refused">{formatInteger(cost)}</strong>,
-          "Left then": ({ remaining }) => formatInteger(remaining),
-          "Limit then": ({ limit }) => formatInteger(limit),
+          Reason: (refusal) => formatRefusal(refusal, formatInteger),
           Calls: ({ calls }) => formatInteger(calls),
         }}
       />

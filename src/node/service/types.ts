@@ -375,7 +375,7 @@ export interface RefusalQuery {
 
 /** Equal calls that a policy has refused. Amounts are decimal, and times are ms since 1970 by the node's clock. */
 export type LoggedRefusal = Record<"firstAt" | "at" | "calls", number> &
-  Record<"cost" | "limit" | "remaining", string>;
+  Record<"cost" | "limit" | "remaining", string> & { cause?: string };
 
 /** A front-end thread has all of a subject's refusals that are later than both values of `since`. */
 export interface ThreadRefusals {

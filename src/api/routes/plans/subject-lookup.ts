@@ -147,7 +147,11 @@ export const listRefusals = route({
     200: {
       description: "The refusals.",
       content: jsonContent("SubjectRefusals", {
-        one: { refusals: [EXAMPLE], since: "2026-12-01T09:30:00.000Z", missing: [] },
+        one: {
+          refusals: [{ ...EXAMPLE, cause: "allowance" }],
+          since: "2026-12-01T09:30:00.000Z",
+          missing: [],
+        },
       }),
     },
   },
@@ -167,10 +171,12 @@ export const listRefusals = route({
       .flatMap(({ policy, refusals }) => refusals.map((one) => ({ policy, ...one })))
       .sort((a, b) => b.at - a.at);
     const since = Math.max(all[REFUSALS_MAX]?.at ?? 0, ...[...threads, ...own].map((part) => part.since));
-    const refusals = all.slice(0, REFUSALS_MAX).map(({ policy, at, calls, cost, limit, remaining }) => {
-      const amounts = { cost: BigInt(cost), limit: BigInt(limit), remaining: BigInt(remaining) };
-      return { policy, at: formatTimestamp(at), calls, ...amounts };
-    });
+    const refusals = all
+      .slice(0, REFUSALS_MAX)
+      .map(({ policy, at, calls, cost, limit, remaining, cause }) => {
+        const amounts = { cost: BigInt(cost), limit: BigInt(limit), remaining: BigInt(remaining) };
+        return { policy, at: formatTimestamp(at), calls, ...amounts, cause };
+      });
     const body = { refusals, since: formatTimestamp(since || Date.now()), missing };
     return uncached(call, exactJson(body satisfies ResponseBody<"SubjectRefusals">));
   },
