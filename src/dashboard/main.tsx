@@ -19,15 +19,17 @@ import { Access } from "./live/access.ts";
 import { listen } from "./live/connection.ts";
 import { Recorder } from "./live/recorder.ts";
 import { rankUrls, Writer } from "./live/writer.ts";
+import { ElectionRecord } from "./replay/record.ts";
 import type { ClusterStore } from "./store.ts";
 import { startTheme } from "./theme.ts";
 
 startTheme();
 const access = new Access(() => rankUrls(store.get(), "leader"));
-const store: ClusterStore = listen(homeUrl(), access);
-const writer = new Writer(store, access);
+const elections = new ElectionRecord();
+const store: ClusterStore = listen(homeUrl(), access, elections);
+const writer = new Writer(store, access, () => elections.addClick());
 render(
-  <ServicesContext.Provider value={{ store, access, writer, recorder: new Recorder(store) }}>
+  <ServicesContext.Provider value={{ store, access, writer, elections, recorder: new Recorder(store) }}>
     <App />
   </ServicesContext.Provider>,
   document.body,

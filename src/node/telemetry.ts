@@ -129,6 +129,8 @@ export class Telemetry implements TelemetrySource {
   #leaderLostMs: number | undefined;
   /** The votes that this node received in `term`, including its own. */
   #ballot: { readonly term: number; readonly from: Set<NodeId> } = { term: 0, from: new Set() };
+  /** The last term in which this node committed as the leader. */
+  #committedTerm = 0;
   #writing: PendingLogWrite[] = [];
 
   constructor(self: NodeId, view: NodeView) {
@@ -270,7 +272,7 @@ export class Telemetry implements TelemetrySource {
 
   // Methods through which the node reports what happens.
 
-  #emit(update: StreamEvent): void {
+  #emit(update: StreamEvent, election: ClusterEvent["election"]): void {
     this.#seq += 1;
     const event: ClusterEvent = {
       seq: this.#seq,
@@ -278,6 +280,7 @@ export class Telemetry implements TelemetrySource {
       node: this.#self,
       term: this.#term,
       ...update,
+      election,
     };
     this.#events.push(event);
     if (this.#events.length > EVENTS_KEPT) this.#events.shift();
@@ -290,15 +293,21 @@ export class Telemetry implements TelemetrySource {
       const nowMs = performance.now();
       this.#applies.committed(event.index, nowMs);
       for (const ms of this.#commits.committed(event.index, nowMs)) this.#recordDuration("commit", ms);
+      if (event.byLeader && event.term > this.#committedTerm) {
+        this.#committedTerm = event.term;
+        this.report({ kind: "firstCommit", index: event.index, term: event.term });
+      }
       return;
     }
     const reporting = findReporting(event);
     if (reporting === undefined) return;
     const isReportable = this.#filter.accepts(event, performance.now());
-    const streamed = isReportable ? reporting.stream?.(event, this.#context(event)) : undefined;
+    const context = isReportable ? this.#context(event) : undefined;
+    const streamed = context && reporting.stream?.(event, context);
+    const step = context && reporting.election?.(event, context);
     this.#updateState(event);
     if (reporting.count !== undefined) this.#counts[reporting.count] += 1;
-    if (streamed !== undefined) this.#emit(streamed);
+    if (streamed !== undefined) this.#emit(streamed, context && step && { ...step, voters: context.voters });
     if (STATUS_CHANGES.has(event.kind)) this.#notifyChanged();
     const notice = isReportable ? reporting.log?.(event) : undefined;
     if (notice !== undefined) this.#log?.(notice);
@@ -311,17 +320,25 @@ export class Telemetry implements TelemetrySource {
       role: this.#role,
       term: this.#term,
       votes: event.kind === "role" && event.term === this.#ballot.term ? this.#ballot.from.size : 1,
-      voters: new Set([...voters, ...outgoing]).size,
+      voters: [...new Set([...voters, ...outgoing])],
       everLinked: this.#everLinked,
     };
   }
 
   received(from: NodeId, packet: Packet): void {
-    if (packet.kind !== "raft" || packet.message.kind !== "voteResponse") return;
-    const { granted, term } = packet.message;
-    if (!granted) return;
+    if (packet.kind !== "raft") return;
+    const { message } = packet;
+    if (message.kind === "voteResponse" && message.granted) this.#countVote(from, message.term);
+    if (message.kind !== "preVoteResponse" || !message.granted) return;
+    if (this.#role === "preCandidate" && message.term === this.#term + 1)
+      this.report({ kind: "preVote", peer: from, term: message.term });
+  }
+
+  #countVote(from: NodeId, term: number): void {
     if (this.#ballot.term < term) this.#ballot = { term, from: new Set([this.#self]) };
-    if (this.#ballot.term === term) this.#ballot.from.add(from);
+    if (this.#ballot.term !== term || this.#ballot.from.has(from)) return;
+    this.#ballot.from.add(from);
+    this.report({ kind: "vote", peer: from, term });
   }
 
   sent({ to, kind }: Message): void {

@@ -9,7 +9,7 @@ const SITUATION: EventContext = {
   role: "follower",
   term: 6,
   votes: 2,
-  voters: 3,
+  voters: ["n1", "n2", "n3"].map(nodeId),
   everLinked: new Set(),
 };
 

@@ -2143,6 +2143,15 @@ export interface ClusterEvent {
   readonly peer?: string;
   /** A human-readable description of the event */
   readonly text: string;
+  /** Present if the event is a step of an election */
+  readonly election?: {
+    /** The term that the election is for. A pre-vote precedes that term */
+    readonly term: number;
+    /** What the node did: loseQuorum, resign, preCampaign, campaign, takeOver, win, commit or follow. With preVote and vote, the node received a grant from `peer` */
+    readonly step: string;
+    /** The members that may vote */
+    readonly voters: readonly string[];
+  };
 }
 export const ClusterEvent: Readers<ClusterEvent> = {
   seq: number,
@@ -2152,6 +2161,13 @@ export const ClusterEvent: Readers<ClusterEvent> = {
   term: number,
   peer: optional(string),
   text: string,
+  election: optional(
+    object({
+      term: number,
+      step: string,
+      voters: list(string),
+    }),
+  ),
 };
 
 export interface NodePicture {

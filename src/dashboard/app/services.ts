@@ -6,12 +6,14 @@ import type { Access, AccessView } from "../live/access.ts";
 import type { Recorder } from "../live/recorder.ts";
 import type { Writer } from "../live/writer.ts";
 import type { ClusterView } from "../model/view.ts";
+import type { ElectionRecord } from "../replay/record.ts";
 import type { ClusterStore } from "../store.ts";
 
 export interface Services {
   readonly store: ClusterStore;
   readonly access: Access;
   readonly writer: Writer;
+  readonly elections: ElectionRecord;
   readonly recorder: Recorder;
 }
 

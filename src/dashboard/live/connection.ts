@@ -8,6 +8,7 @@ import { sleep } from "../../client/doctor/index.ts";
 import { type ClusterEvent, type ClusterStreamEvent, RaftallyClient, Refused } from "../../client/index.ts";
 import { ClusterModel } from "../model/cluster.ts";
 import { type ClusterView, SNAPSHOT_INTERVAL_MS, soleRelay } from "../model/view.ts";
+import type { ElectionRecord } from "../replay/record.ts";
 import { type ClusterStore, ViewStore } from "../store.ts";
 import { onHiddenChange } from "../visibility.ts";
 import { type Access, isDenied } from "./access.ts";
@@ -32,6 +33,7 @@ const REBALANCE_MS = 3_000;
 
 interface StreamParts {
   readonly model: ClusterModel;
+  readonly elections: ElectionRecord;
   readonly access: Access;
   readonly changed: () => void;
   readonly allMembers: boolean;
@@ -41,6 +43,7 @@ interface StreamParts {
 class NodeStream {
   readonly #url: string;
   readonly #model: ClusterModel;
+  readonly #elections: ElectionRecord;
   readonly #changed: () => void;
   readonly #access: Access;
   readonly #closed = new AbortController();
@@ -52,10 +55,11 @@ class NodeStream {
    */
   #unverified: ClusterEvent[] | undefined = [];
 
-  constructor(url: string, { model, access, changed, allMembers }: StreamParts) {
+  constructor(url: string, { model, elections, access, changed, allMembers }: StreamParts) {
     this.#allMembers = allMembers;
     this.#url = url;
     this.#model = model;
+    this.#elections = elections;
     this.#access = access;
     this.#changed = changed;
     this.#model.setLinkState(url, "connecting", Date.now());
@@ -120,13 +124,21 @@ class NodeStream {
     this.#lastEventAtMs = Date.now();
     if (event.kind === "picture") {
       const isOwnCluster = this.#model.addSnapshot(this.#url, event.picture, Date.now());
-      if (isOwnCluster) for (const held of this.#unverified ?? []) this.#model.addEvent(held, Date.now());
+      if (isOwnCluster) {
+        this.#elections.setCluster(event.picture.status.clusterId);
+        for (const held of this.#unverified ?? []) this.#addEvent(held);
+      }
       this.#unverified = isOwnCluster ? undefined : [];
     } else if (event.kind === "event") {
-      if (this.#unverified === undefined) this.#model.addEvent(event.event, Date.now());
+      if (this.#unverified === undefined) this.#addEvent(event.event);
       else this.#unverified.push(event.event);
     }
     this.#changed();
+  }
+
+  #addEvent(event: ClusterEvent): void {
+    this.#model.addEvent(event, Date.now());
+    this.#elections.addEvent(event);
   }
 
   #onDisconnect(): void {
@@ -165,7 +177,7 @@ function mayFindBetterNode({ nodes, health }: ClusterView): boolean {
  * Opens the event streams, and returns the store that they update.
  * @param homeUrl - the base URL that served the page.
  */
-export function listen(homeUrl: string, access: Access): ClusterStore {
+export function listen(homeUrl: string, access: Access, elections: ElectionRecord): ClusterStore {
   const model = new ClusterModel(homeUrl, Date.now());
   const store = new ViewStore(model.view(Date.now()));
   const streams = new Map<string, NodeStream>();
@@ -176,6 +188,7 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
     syncStreams();
     if (paused) model.resetWait(Date.now());
     store.set(model.view(Date.now()));
+    elections.observe(store.get());
   };
   // A new stream begins with hundreds of past events, so calls of `update` are batched.
   const changed = (): void => {
@@ -191,7 +204,10 @@ export function listen(homeUrl: string, access: Access): ClusterStore {
     }
     for (const url of wanted)
       if (!streams.has(url))
-        streams.set(url, new NodeStream(url, { model, access, changed, allMembers: url === homeUrl }));
+        streams.set(
+          url,
+          new NodeStream(url, { model, elections, access, changed, allMembers: url === homeUrl }),
+        );
   };
   setInterval(changed, REFRESH_MS);
   setInterval(() => {

@@ -12,6 +12,7 @@ export type ClickResult =
       readonly by: bigint;
       readonly value: bigint;
       readonly revision: number;
+      readonly term: number;
       readonly ms: number;
       /** The number of attempts after the first. */
       readonly retries: number;
@@ -55,6 +56,9 @@ interface Attempts {
   responderUrl: string | undefined;
 }
 
+/** Called when a click is sent. The returned function is called with the click's result. */
+type SendListener = () => (result: ClickResult) => void;
+
 export class Writer {
   readonly #store: ClusterStore;
   readonly access: Access;
@@ -76,8 +80,10 @@ export class Writer {
     sameRevision: 0,
   };
   #waiting = 0;
+  readonly #onSend: SendListener | undefined;
 
-  constructor(store: ClusterStore, access: Access) {
+  constructor(store: ClusterStore, access: Access, onSend?: SendListener) {
+    this.#onSend = onSend;
     this.#store = store;
     this.access = access;
   }
@@ -119,6 +125,7 @@ export class Writer {
     this.#waiting += 1;
     this.#totals = { ...this.#totals, sent: this.#totals.sent + 1 };
     const startMs = performance.now();
+    const finish = this.#onSend?.();
     let result: ClickResult;
     try {
       const done = await this.#incrementWithRetries(key, by, idempotencyKey);
@@ -129,6 +136,7 @@ export class Writer {
     }
     this.#attempts.delete(idempotencyKey);
     this.#waiting -= 1;
+    finish?.(result);
     for (const listener of this.#listeners) listener(result);
     return result;
   }
@@ -176,8 +184,8 @@ export class Writer {
     };
     const { nodes } = this.#store.get();
     const node = nodes.find(({ url, route }) => route === "advertised" && url === attempts.responderUrl)?.id;
-    const { value, revision } = done;
-    return { kind: "counted", key, by, value, revision, ms, retries, replayed: done.replayed, node };
+    const { value, revision, term } = done;
+    return { kind: "counted", key, by, value, revision, term, ms, retries, replayed: done.replayed, node };
   }
 
   #recordFailure(error: unknown, key: string): ClickResult {

@@ -2,8 +2,10 @@ import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";
 import { isSameJson } from "../app/same-json.ts";
-import { useCluster } from "../app/services.ts";
+import { useCluster, useServices } from "../app/services.ts";
 import { useWidth } from "../app/width.ts";
+import { Player, type Replay } from "../replay/player.tsx";
+import { buildSteps } from "../replay/steps.ts";
 import { findPosition } from "../topology/diagram.ts";
 import { MARKERS } from "../topology/dot-canvas.ts";
 import { layOut } from "../topology/layout.ts";
@@ -21,15 +23,34 @@ interface TopologyProps {
 export function TopologyPanel({ onSelect }: TopologyProps): VNode {
   const root = useRef<HTMLDivElement>(null);
   const width = useWidth(root);
+  const { store, elections } = useServices();
+  const hasElection = useCluster(() => elections.hasElection);
+  const [replay, setReplay] = useState<Replay>();
+  const button = useRef<HTMLButtonElement>(null);
+  const toggle = (): void => {
+    const { nodes, configuration } = store.get();
+    const election = replay === undefined ? elections.latest() : undefined;
+    const steps = election && buildSteps(election, configuration?.voters ?? []);
+    setReplay(steps && { steps, members: nodes.map(({ id }) => id) });
+    button.current?.focus();
+  };
+  const actions = (hasElection || replay) && (
+    <button class="button primary small replay-button" type="button" ref={button} onClick={toggle}>
+      {replay ? "Return to live" : "Replay the election"}
+    </button>
+  );
   return (
-    <Card name="topology" title="The cluster, live" span={7}>
-      <div id="topology" class="topology" ref={root}>
-        <Picture availableWidth={width} onSelect={onSelect} />
-        <Legend />
-        <details class="topology-details">
-          <summary>The picture in words</summary>
-          <Descriptions />
-        </details>
+    <Card name="topology" title={replay ? "Replay" : "The cluster, live"} span={7} actions={actions}>
+      <div class="replay-stack">
+        {replay && <Player {...replay} width={width} onClose={toggle} />}
+        <div id="topology" class="topology" ref={root}>
+          <Picture availableWidth={width} onSelect={onSelect} />
+          <Legend />
+          <details class="topology-details">
+            <summary>The picture in words</summary>
+            <Descriptions />
+          </details>
+        </div>
       </div>
     </Card>
   );

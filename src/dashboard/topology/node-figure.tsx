@@ -8,8 +8,8 @@ interface NodeFigureProps {
   readonly position: NodePosition;
   readonly radius: number;
   readonly onSelect?: ((id: string) => void) | undefined;
-  readonly onEnter: () => void;
-  readonly onLeave: () => void;
+  readonly onEnter?: () => void;
+  readonly onLeave?: () => void;
 }
 
 export function NodeFigure({ node, position, radius, onSelect, onEnter, onLeave }: NodeFigureProps): VNode {

@@ -55,6 +55,19 @@ const clusterEvent = z.object({
   term: whole,
   peer: nodeId.meta({ description: "The other node that the event concerns, if any" }).optional(),
   text: z.string().meta({ description: "A human-readable description of the event" }),
+  election: z
+    .object({
+      term: whole.describe("The term that the election is for. A pre-vote precedes that term"),
+      step: z
+        .string()
+        .describe(
+          "What the node did: loseQuorum, resign, preCampaign, campaign, takeOver, win, commit or follow. " +
+            "With preVote and vote, the node received a grant from `peer`",
+        ),
+      voters: z.array(nodeId).describe("The members that may vote"),
+    })
+    .describe("Present if the event is a step of an election")
+    .optional(),
 });
 const clusterResync = z.object({ reason: z.string().describe("Why the stream could not resume") });
 

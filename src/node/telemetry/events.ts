@@ -15,6 +15,9 @@ export type TelemetryEvent =
   | NodeTrace
   | { readonly kind: "started"; readonly last: number; readonly committed: number }
   | { readonly kind: "stopping" }
+  | { readonly kind: "preVote"; readonly peer: NodeId; readonly term: number }
+  | { readonly kind: "vote"; readonly peer: NodeId; readonly term: number }
+  | { readonly kind: "firstCommit"; readonly index: number; readonly term: number }
   | { readonly kind: "linked"; readonly peer: NodeId }
   | { readonly kind: "unlinked"; readonly peer: NodeId }
   | { readonly kind: "linkRefused"; readonly peer: NodeId; readonly detail: string }
@@ -33,7 +36,7 @@ export interface EventContext {
   readonly term: number;
   /** The votes that this node received in the election that it won, including its own. */
   readonly votes: number;
-  readonly voters: number;
+  readonly voters: readonly NodeId[];
   /** The peers that this node has had a link to at any time. */
   readonly everLinked: ReadonlySet<NodeId>;
 }
@@ -41,10 +44,14 @@ export interface EventContext {
 /** A `ClusterEvent` before it gets its sequence number and timestamp. */
 export type StreamEvent = Pick<ClusterEvent, "kind" | "peer" | "text">;
 
+type ElectionStep = Omit<NonNullable<ClusterEvent["election"]>, "voters">;
+
 /** How one kind of event is reported. `log` and `stream` can return undefined to skip an event. */
 export interface Reporting<E = TelemetryEvent> {
   readonly log?: (event: E) => NodeNotice | undefined;
   readonly stream?: (event: E, context: EventContext) => StreamEvent | undefined;
+  /** The step of an election that the streamed event stands for. */
+  readonly election?: (event: E, context: EventContext) => ElectionStep | undefined;
   readonly count?: CountName;
 }
 
@@ -54,6 +61,22 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
   role: {
     log: ({ role, why, term }) => ({ level: "info", event: role, detail: why, term }),
     stream: roleEvent,
+    election: roleStep,
+  },
+  preVote: {
+    stream: ({ peer, term }, { self }) =>
+      streamEvent("election", `${peer} would vote for ${self} in term ${term}`, peer),
+    election: ({ term }) => ({ term, step: "preVote" }),
+  },
+  vote: {
+    stream: ({ peer, term }, { self }) =>
+      streamEvent("election", `${peer} votes for ${self} in term ${term}`, peer),
+    election: ({ term }) => ({ term, step: "vote" }),
+  },
+  firstCommit: {
+    stream: ({ index, term }, { self }) =>
+      streamEvent("election", `${self} commits for the first time in term ${term}, up to entry ${index}`),
+    election: ({ term }) => ({ term, step: "commit" }),
   },
   leader: {
     log: ({ leader, term }) =>
@@ -63,6 +86,7 @@ const EVENTS: { readonly [K in TelemetryEvent["kind"]]?: Reporting<EventOfKind<K
       leader === undefined || leader === self
         ? undefined
         : streamEvent("leader", `${self} follows ${leader}, the leader of term ${term}`, leader),
+    election: ({ term }) => ({ term, step: "follow" }),
   },
   configuration: {
     log: ({ configuration }) => ({
@@ -207,7 +231,7 @@ function roleEvent({ role, term, why }: EventOfKind<"role">, before: EventContex
     case "leader":
       return streamEvent(
         "leader",
-        `${self} won the election of term ${term} with ${votes} of ${voters} votes`,
+        `${self} won the election of term ${term} with ${votes} of ${voters.length} votes`,
       );
     case "candidate":
       return streamEvent("election", `${self} stands for election in term ${term}: ${why}`);
@@ -220,6 +244,14 @@ function roleEvent({ role, term, why }: EventOfKind<"role">, before: EventContex
       // If role and term are unchanged, only the leader is new, and the `leader` event reports that.
       return term > before.term ? streamEvent("role", `${self} enters term ${term}: ${why}`) : undefined;
   }
+}
+
+function roleStep({ role, term, why }: EventOfKind<"role">, before: EventContext): ElectionStep | undefined {
+  if (role === "leader") return { term, step: "win" };
+  if (role === "preCandidate") return { term: term + 1, step: "preCampaign" };
+  if (role === "candidate") return { term, step: why === "the leader hands over" ? "takeOver" : "campaign" };
+  if (before.role !== "leader" || term > before.term) return undefined;
+  return { term: term + 1, step: why === "no quorum answers" ? "loseQuorum" : "resign" };
 }
 
 /** @param headings - the words that introduce the voters, the outgoing voters and the learners. */

@@ -1,0 +1,237 @@
+/**
+ * Turns an election into steps with one sentence each. The nodes' clocks can differ by more than an election takes, so the
+ * steps are ordered by term, and within a term by cause: pre-vote, candidacy, votes, victory, commit.
+ */
+
+import { formatDuration, formatInteger, formatList } from "../format.ts";
+import type { Election, Report } from "./record.ts";
+
+export type ReplayRole = "leader" | "follower" | "preCandidate" | "candidate" | "unheard" | "down" | "silent";
+
+export interface Step {
+  readonly kind: string;
+  readonly text: string;
+  /** The nodes that the step is about. They take `role` and `term`, and send `message`. */
+  readonly nodes: readonly string[];
+  readonly role?: ReplayRole;
+  readonly term?: number;
+  /** The peers that the nodes no longer reach. */
+  readonly cut?: readonly string[];
+  readonly message?: { readonly label: string; readonly to: readonly string[] };
+}
+
+/** @param members - the current voters, which are used if no report names the voters of the election. */
+export function buildSteps(election: Election, members: readonly string[]): readonly Step[] {
+  const { previous, winner, reports } = election;
+  const terms = [...new Set([...reports.map(({ term }) => term), winner.term])].sort((a, b) => a - b);
+  const ballots = terms.flatMap((term, at) => {
+    const first = (terms[at - 1] ?? previous.term) + 1;
+    const skipped = first === term - 1 ? `term ${first}` : `terms ${first} to ${term - 1}`;
+    return [
+      ...(first < term ? [missing(`no node has reported on ${skipped}`)] : []),
+      ...termSteps(election, term),
+    ];
+  });
+  const stepDown = select(reports, "loseQuorum").map(({ node }): Step => {
+    const text = `${node} has stepped down by itself, because a leader that hears from no majority cannot commit writes.`;
+    return { kind: "loseQuorum", text, nodes: [node], role: "follower" };
+  });
+  // Unless the old leader took part, nothing shows that it stepped down before the election.
+  const tookPart = ballots.some(({ nodes }) => nodes.includes(previous.id));
+  const voters = reports.find((report) => report.voters !== undefined)?.voters ?? members;
+  const text = `${previous.id} leads term ${previous.term}: a term is a numbered period with at most one leader.`;
+  return [
+    { kind: "lead", text, nodes: [previous.id], role: "leader", term: previous.term },
+    causeStep(election),
+    ...(tookPart ? [...stepDown, ...ballots] : [...ballots, ...stepDown]),
+    ...closingSteps(election, voters),
+    { kind: "click", text: describeClicks(election), nodes: [] },
+  ];
+}
+
+function causeStep({ previous: { id, term, fault }, reports }: Election): Step {
+  const nodes = [id];
+  const successor = select(reports, "takeOver").find((report) => report.term === term + 1)?.node;
+  if (successor !== undefined) {
+    const text = `${id} hands over on purpose: it asks ${successor} to start an election at once.`;
+    return { kind: "takeOver", text, nodes, message: { label: "take over", to: [successor] } };
+  }
+  if (select(reports, "resign").some(({ node }) => node === id))
+    return {
+      kind: "resign",
+      text: `${id} steps down, and the list of events says why.`,
+      nodes,
+      role: "follower",
+    };
+  if (fault === undefined) return missing(`this page did not see what happened to ${id}`);
+  if (fault.kind === "isolated") {
+    const text = `${id} still runs, but no longer reaches ${formatList(fault.from)}.`;
+    return { kind: fault.kind, text, nodes, cut: fault.from };
+  }
+  const text =
+    fault.kind === "down"
+      ? `This page loses contact with ${id}, as it does when a node is killed.`
+      : `${id} falls silent without closing its connection, as a paused node does.`;
+  return { kind: fault.kind, text, nodes, role: fault.kind };
+}
+
+function termSteps({ previous, winner, reports: all }: Election, term: number): readonly Step[] {
+  const reports = all.filter((report) => report.term === term);
+  const candidates = reporters(select(reports, "campaign", "takeOver", "vote"));
+  const campaigns = candidates.map((id) =>
+    campaignSteps(
+      id,
+      term,
+      reports.filter(({ node }) => node === id),
+    ),
+  );
+  const phase = (kind: string): Step[] => campaigns.flat().filter((step) => step.kind === kind);
+  // The old leader may have asked long after the election, when it came back.
+  const rivals = reporters(select(reports, "preCampaign")).filter(
+    (id) => id !== previous.id && !candidates.includes(id),
+  );
+  const steps = phase("preCampaign");
+  if (rivals.length > 0) {
+    const text = `${formatClause(rivals, "notice")} the lack of a leader${steps.length > 0 ? " too" : ""}, without becoming a candidate in term ${term}.`;
+    steps.push({ kind: "rival", text, nodes: rivals, role: "preCandidate" });
+  }
+  steps.push(...["preVote", "campaign", "vote"].flatMap(phase));
+  if (term === winner.term)
+    return [
+      ...steps,
+      ...victorySteps(
+        winner.id,
+        term,
+        reports.filter(({ node }) => node === winner.id),
+      ),
+    ];
+  const split =
+    candidates.length > 1 ? `The votes are split between ${formatList(candidates)}, and no` : "No";
+  const text = `${split} node reports a majority in term ${term}, so a new term is needed.`;
+  return [...steps, { kind: "undecided", text, nodes: [] }];
+}
+
+/** @param own - the candidate's reports of this term. */
+function campaignSteps(id: string, term: number, own: readonly Report[]): readonly Step[] {
+  const others = own[0]?.voters?.filter((voter) => voter !== id) ?? [];
+  const grants = (step: string): string[] =>
+    [...new Set(select(own, step).flatMap(({ peer }) => peer ?? []))].sort();
+  const [supporters, voters] = [grants("preVote"), grants("vote")];
+  const steps: readonly Step[] = [
+    {
+      kind: "preCampaign",
+      text: `${id} notices that no leader is in touch, and asks who would vote for it in term ${term}.`,
+      nodes: reporters(select(own, "preCampaign")),
+      role: "preCandidate",
+      message: { label: "would you?", to: others },
+    },
+    {
+      kind: "preVote",
+      text: `${formatList(supporters)} would vote for ${id}: this trial, the pre-vote, keeps a lone node from unseating a working leader.`,
+      nodes: supporters,
+      message: { label: "I would", to: [id] },
+    },
+    {
+      kind: "campaign",
+      text: `${id} starts term ${term} as a candidate, votes for itself, and asks for the others' votes.`,
+      nodes: reporters(select(own, "campaign", "takeOver")),
+      role: "candidate",
+      term,
+      message: { label: "vote for me", to: others },
+    },
+    {
+      kind: "vote",
+      text: `${formatClause(voters, "vote")} for ${id}: a node votes once per term, and never for a candidate whose log is behind its own.`,
+      nodes: voters,
+      role: "follower",
+      term,
+      message: { label: "vote", to: [id] },
+    },
+  ];
+  return steps.filter(({ nodes }) => nodes.length > 0);
+}
+
+function victorySteps(id: string, term: number, own: readonly Report[]): readonly Step[] {
+  const [win] = select(own, "win");
+  const victory = { kind: "win", nodes: [id], role: "leader", term } as const;
+  const isOlder = win !== undefined && win.voters === undefined;
+  const votes = select(own, "vote").length + 1;
+  const steps: Step[] =
+    win?.voters === undefined || select(own, "campaign", "takeOver").length === 0
+      ? [
+          missing(
+            isOlder
+              ? `${id} runs an older version, which reports neither votes nor commits`
+              : `this page lacks the report of ${id} on its votes`,
+          ),
+          { ...victory, text: `${id} becomes the leader of term ${term}.` },
+        ]
+      : [
+          {
+            ...victory,
+            text: `${id} gets ${votes} of ${win.voters.length} votes, which is a majority (more than half), so it leads term ${term}.`,
+          },
+        ];
+  if (isOlder) return steps;
+  if (select(own, "commit").length === 0)
+    return [...steps, missing(`${id} has reported no commit in term ${term}`)];
+  const text = `${id} commits its first log entry of term ${term}: a majority has stored it, so it and all earlier writes are permanent.`;
+  return [...steps, { kind: "commit", text, nodes: [id] }];
+}
+
+function closingSteps({ previous, winner, reports }: Election, voters: readonly string[]): readonly Step[] {
+  const { id, term } = winner;
+  const nodes = reporters(select(reports, "follow"));
+  const absent = voters.filter(
+    (voter) => voter !== id && voter !== previous.id && !reporters(reports).includes(voter),
+  );
+  const text = `${formatList(nodes)} ${nodes.length === 1 ? "has" : "have"} since heard from ${id}, and accepted it as the leader.`;
+  const follow: Step = {
+    kind: "follow",
+    text,
+    nodes,
+    role: "follower",
+    term,
+    message: { label: "follows", to: [id] },
+  };
+  return [
+    ...(nodes.length > 0 ? [follow] : []),
+    ...(absent.length > 0 ? [missing(`this page has no report from ${formatList(absent)}`)] : []),
+  ];
+}
+
+function describeClicks({ clicks }: Election): string {
+  if (clicks.length === 0) return "This page had no click in flight during the election.";
+  // A click that did not count must not hide behind one that did.
+  const uncounted = clicks.filter((result) => result?.kind !== "counted");
+  const [click] = [...uncounted, ...clicks];
+  const several =
+    uncounted.length === 0
+      ? `All ${clicks.length} clicks in flight counted, and the first`
+      : `Of ${clicks.length} clicks in flight, ${clicks.length - uncounted.length} counted, and the first of the rest`;
+  const subject = clicks.length === 1 ? "Your click in flight" : several;
+  if (click === undefined) return `${subject} was still waiting for a response when this replay began.`;
+  if (click.kind === "failed")
+    return `${subject} ${click.unknown ? "was never confirmed, so it may or may not have counted" : "failed, and did not count"}.`;
+  const fate = click.replayed
+    ? "was recognised on its retry, and not counted twice"
+    : `${click.retries > 0 ? "was sent again, and " : ""}counted once`;
+  return `${subject} ${fate}: it returned ${formatInteger(click.value)} after ${formatDuration(click.ms)}.`;
+}
+
+function missing(reason: string): Step {
+  return { kind: "missing", text: `A part is missing: ${reason}.`, nodes: [] };
+}
+
+function select(reports: readonly Report[], ...steps: readonly string[]): readonly Report[] {
+  return reports.filter(({ step }) => steps.includes(step));
+}
+
+function reporters(reports: readonly Report[]): readonly string[] {
+  return [...new Set(reports.map(({ node }) => node))];
+}
+
+/** "n1 votes", or "n1 and n2 vote". */
+function formatClause(ids: readonly string[], verb: string): string {
+  return `${formatList(ids)} ${verb}${ids.length === 1 ? "s" : ""}`;
+}
