@@ -6,7 +6,7 @@
  * (`NodePicture`) that every node sends four times a second.
  *
  * - app/ has the frame of the page, the router, and the hooks through which components read the model.
- * - views/ has one component for each URL. The cluster view is made of panels/.
+ * - views/ has one component for each URL. The cluster view is made of panels/, and the others are loaded after it.
  * - Each component has its own style sheet, imported by `style.css`. Colours and sizes are CSS variables in `tokens.css`.
  * - A component checks `isMotionAllowed` before it animates anything.
  */

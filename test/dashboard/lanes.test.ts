@@ -67,6 +67,7 @@ describe("lanesOf", () => {
       ({ cells }) => cells.filter(({ conflict }) => conflict).length,
     );
     expect(conflicts).toEqual([0, 1, 0]);
+    expect(buildLanes(view, 40).lanes.map(({ behind }) => behind)).toEqual([0, 1, 0]);
   });
 
   it("goes by the nodes that are heard, keeps the rest as they were, and has nothing to say of a stranger", () => {

@@ -23,11 +23,11 @@ export function NodeFigure({ node, position, radius, onSelect, onEnter, onLeave 
   return (
     <g
       class="topology-node"
-      role="img"
-      {...(onSelect && { role: "button", onClick: () => onSelect(id), onKeyDown })}
+      {...(onSelect === undefined
+        ? { role: "img", "aria-label": node.description }
+        : { role: "button", "aria-description": node.description, onClick: () => onSelect(id), onKeyDown })}
       tabindex={0}
       transform={`translate(${position.x.toFixed(1)} ${position.y.toFixed(1)})`}
-      aria-label={node.description}
       data-look={appearance}
       data-node={id}
       data-timed={timer !== undefined || undefined}
