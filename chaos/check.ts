@@ -2,7 +2,7 @@
  * `node chaos/check.ts FILE`: judges a recorded history again, with every checker.
  *
  * The exit code is 0 if every verdict is right, and 1 if one is wrong or unknown. It is 2 if the file is not a history
- * or has too few operations to prove anything (INVALID).
+ * or has too few operations to prove anything (INCONCLUSIVE).
  */
 
 import { parseArgs } from "node:util";
@@ -26,6 +26,7 @@ const OPTIONS = {
   faults: { type: "string", default: String(DEMANDS.faults) },
   leaders: { type: "string", default: String(DEMANDS.leaders) },
   json: { type: "boolean", default: false },
+  help: { type: "boolean", short: "h", default: false },
 } as const;
 
 function say(line: string): void {
@@ -34,6 +35,10 @@ function say(line: string): void {
 
 function main(): number {
   const { values, positionals } = parseArgs({ options: OPTIONS, allowPositionals: true });
+  if (values.help) {
+    say(USAGE);
+    return 0;
+  }
   const [file, ...others] = positionals;
   const numbers = [values.budget, values.rate, values.faults, values.leaders].map(Number);
   const [budget = 0, rate = 0, faults = 0, leaders = 0] = numbers;
@@ -49,7 +54,7 @@ function main(): number {
   else {
     say(`${history.calls.length} operations in ${(history.durationNs / 1e9).toFixed(1)} s`);
     for (const verdict of verdicts) for (const line of explain(verdict)) say(line);
-    for (const lack of lacks) say(`INVALID  ${lack}`);
+    for (const lack of lacks) say(`INCONCLUSIVE  ${lack}`);
   }
   if (!isRight) return 1;
   return lacks.length > 0 ? 2 : 0;
@@ -59,6 +64,6 @@ try {
   process.exitCode = main();
 } catch (error) {
   if (!(error instanceof HistoryError || (error instanceof Error && "code" in error))) throw error;
-  process.stderr.write(`INVALID  ${error.message}\n`);
+  process.stderr.write(`INCONCLUSIVE  ${error.message}\n`);
   process.exitCode = 2;
 }

@@ -65,7 +65,7 @@ export class FaultLog {
     return counts;
   }
 
-  /** Reasons to doubt the recorded faults. With any of them the run is invalid. */
+  /** Reasons to doubt the recorded faults. With any of them the run is inconclusive. */
   get doubts(): readonly string[] {
     return this.#doubts;
   }

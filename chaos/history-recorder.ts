@@ -38,6 +38,7 @@ export interface Tally {
 export class HistoryRecorder {
   /** The path of the history. */
   readonly file: string;
+  onNote: ((note: NoteText) => void) | undefined;
   readonly #descriptor: number;
   readonly #clock: () => bigint;
   readonly #began: bigint;
@@ -86,6 +87,7 @@ export class HistoryRecorder {
     this.#write({ p: "nemesis", type: "info", ...text });
     // The fault may end this process too, so write out the events that led to it.
     this.flush();
+    if (!this.#closed) this.onNote?.(text);
   }
 
   /** Writes all recorded lines to the file. */

@@ -151,6 +151,7 @@ async function stage(options: StageOptions): Promise<Stage> {
 
 export const MIXED_SCENARIO: Scenario = {
   name: "mixed",
+  isTimed: true,
   about:
     "nodes die, lose power, pause, restart and are replaced while ways are cut, slow and lossy, for --minutes (1 if not said)",
   needs: { kill: 1, pause: 1, "isolate-leader": 1, partition: 1, "one-way": 1 },

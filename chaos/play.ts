@@ -6,6 +6,7 @@ import { FaultLog } from "./faults.ts";
 import { HistoryRecorder } from "./history-recorder.ts";
 import { LeaderWatch, type Reign } from "./leader-watch.ts";
 import { Load, type LoadResult } from "./load.ts";
+import { formatTally, formatTimeLeft, type Progress } from "./progress.ts";
 import { Random } from "./random.ts";
 import type { Samples } from "./samples.ts";
 import type { Scenario, Stage } from "./scenario.ts";
@@ -25,6 +26,7 @@ export interface PlayOptions {
   /** Whether to keep the data of the nodes too. */
   readonly keepData?: boolean;
   readonly say: (line: string) => void;
+  readonly progress?: Progress;
   /** Aborts the run early. The cluster is then stopped, and the run fails. */
   readonly signal: AbortSignal;
 }
@@ -47,8 +49,9 @@ export interface Played {
 
 /** Runs a scenario to its end. The cluster has stopped when it resolves. */
 export async function play(scenario: Scenario, options: PlayOptions): Promise<Played> {
-  const { seed, durationMs, directory, keepData = false, signal } = options;
+  const { seed, durationMs, directory, keepData = false, signal, progress } = options;
   mkdirSync(directory, { recursive: true });
+  progress?.phase("starting the cluster");
   const stage = await scenario.stage({ random: new Random(seed), durationMs });
   const stop = (): void => void stage.cluster.halt();
   signal.addEventListener("abort", stop);
@@ -56,6 +59,7 @@ export async function play(scenario: Scenario, options: PlayOptions): Promise<Pl
     return await perform(scenario, stage, options);
   } finally {
     signal.removeEventListener("abort", stop);
+    progress?.phase("stopping the cluster");
     await stage.cluster.halt();
     keep(stage.cluster.directory, join(directory, "nodes"), keepData);
     await stage.cluster.stop();
@@ -69,7 +73,7 @@ function keep(from: string, to: string, everything: boolean): void {
 }
 
 async function perform(scenario: Scenario, stage: Stage, options: PlayOptions): Promise<Played> {
-  const { seed, directory, say, signal } = options;
+  const { seed, directory, durationMs, say, signal, progress } = options;
   const { cluster } = stage;
   const recorder = HistoryRecorder.open(join(directory, "history.jsonl"));
   const faults = new FaultLog(recorder);
@@ -82,6 +86,11 @@ async function perform(scenario: Scenario, stage: Stage, options: PlayOptions): 
     recorder,
     seed,
   });
+  recorder.onNote = (note) => progress?.note(note);
+  progress?.phase("injecting faults", (elapsedMs) => {
+    const left = formatTimeLeft(scenario, faults.spans, { elapsedMs, durationMs });
+    return `${left}; ${formatTally(recorder.tally)}`;
+  });
   leaders.start();
   load.start(WRITERS);
   const began = performance.now();
@@ -89,6 +98,7 @@ async function perform(scenario: Scenario, stage: Stage, options: PlayOptions): 
     const run = failureOf(stage.run({ load, faults, random: new Random(seed), say }));
     const failure = await Promise.race([run, abortOf(signal)]);
     const seconds = (performance.now() - began) / 1_000;
+    progress?.phase("reading the final counts", () => formatTally(recorder.tally));
     const result = await load.stop();
     // If the run failed, the cluster may not be able to answer all reads.
     const unread = failure === undefined ? await load.verify() : [];

@@ -34,8 +34,8 @@ export function reportOf({
     `history: ${history}`,
   ];
   if (outcome === "kept") return [...lines, "KEPT: every promise held"];
-  if (outcome === "invalid")
-    return [...lines, "INVALID: this run proves nothing", ...lacking.map((line) => `  ${line}`)];
+  if (outcome === "inconclusive")
+    return [...lines, "INCONCLUSIVE: this run proves nothing", ...lacking.map((line) => `  ${line}`)];
   const more = wrong.length > WRONG_MAX ? [`  … and ${wrong.length - WRONG_MAX} more`] : [];
   return [
     ...lines,

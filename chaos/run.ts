@@ -1,9 +1,4 @@
-/**
- * `npm run chaos -- [--list] [--minutes M] [--seed N] [--keep DIR] [SCENARIO...]` runs scenarios with real processes
- * and real faults, and judges the histories.
- *
- * Exit code 0: every promise was kept. 1: one was broken. 2: a run proved nothing, or the command line is wrong.
- */
+/** Runs scenarios with real processes and real faults, and judges the histories: `npm run chaos -- --help`. */
 
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,13 +6,32 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { pageOf, type Unplayed } from "./page/page.ts";
 import { play } from "./play.ts";
+import { Progress } from "./progress.ts";
 import { reportOf } from "./report.ts";
 import type { Scenario } from "./scenario.ts";
 import { SCENARIOS } from "./scenarios.ts";
-import { type Judged, judged } from "./verdict.ts";
+import { type Judged, judgeInThread } from "./verdict.ts";
 
-const EXIT = { kept: 0, broken: 1, invalid: 2, interrupted: 130 } as const;
+const EXIT = { kept: 0, broken: 1, inconclusive: 2, interrupted: 130 } as const;
 const DEFAULT_MINUTES = 1;
+
+const HELP = `usage: npm run chaos -- [options] [SCENARIO...]
+
+Starts real nodes, injects faults under load, and checks that the responses are linearizable.
+Without arguments, it runs all ${SCENARIOS.length} scenarios, which takes about 20 minutes.
+For a short run, try: npm run chaos -- kill-leader
+
+  --list        lists the scenarios
+  --minutes M   the duration of "mixed" (${DEFAULT_MINUTES}); runs only "mixed" unless you name scenarios
+  --seed N      repeats the faults of an earlier run, but not their timing
+  --keep DIR    writes the results below DIR, and keeps the data of the nodes too
+  -h, --help    prints this help
+
+exit codes:
+  0     KEPT: every promise held
+  1     BROKEN: a promise did not hold
+  2     INCONCLUSIVE: too few operations or faults, only skipped scenarios, or a wrong argument
+  130   interrupted`;
 
 interface Command {
   readonly scenarios: readonly Scenario[];
@@ -38,6 +52,7 @@ function list(): void {
 }
 
 const OPTIONS = {
+  help: { type: "boolean", short: "h" },
   list: { type: "boolean" },
   minutes: { type: "string" },
   seed: { type: "string" },
@@ -46,6 +61,7 @@ const OPTIONS = {
 
 interface Parsed {
   readonly values: {
+    readonly help?: boolean;
     readonly list?: boolean;
     readonly minutes?: string;
     readonly seed?: string;
@@ -67,6 +83,10 @@ function commandOf(argv: readonly string[]): Command | number | string {
   const parsed = parse(argv);
   if (typeof parsed === "string") return parsed;
   const { values, positionals } = parsed;
+  if (values.help === true) {
+    say(HELP);
+    return 0;
+  }
   if (values.list === true) {
     list();
     return 0;
@@ -94,27 +114,32 @@ async function playOne(
   command: Command,
   signal: AbortSignal,
 ): Promise<Judged | Unplayed> {
-  const { seed, durationMs, directory, keepData } = command;
+  const { seed, durationMs, directory, keepData, scenarios } = command;
   const { name } = scenario;
-  say(`\n${name}: ${scenario.about}`);
+  say(`\n${name} (${scenarios.indexOf(scenario) + 1} of ${scenarios.length}): ${scenario.about}`);
   const lack = await scenario.lacks?.();
   if (lack !== undefined) {
     say(`  SKIPPED: ${lack}`);
     return { name, outcome: "skipped", why: lack };
   }
+  const progress = new Progress((line) => say(`  ${line}`));
   try {
     const played = await play(scenario, {
-      ...{ seed, durationMs, keepData, signal },
+      ...{ seed, durationMs, keepData, signal, progress },
       directory: join(directory, name),
-      say: (line) => say(`  ${line}`),
+      say: (line) => progress.print(line),
     });
-    const result = judged(played);
+    progress.phase("checking the history");
+    const result = await judgeInThread(played, signal);
     for (const line of reportOf(result)) say(`  ${line}`);
     return result;
   } catch (error) {
+    if (signal.aborted) return { name, outcome: "skipped", why: "interrupted" };
     const why = error instanceof Error ? error.message : String(error);
     say(`  BROKEN: ${why}`);
     return { name, outcome: "broken", why };
+  } finally {
+    progress.stop();
   }
 }
 
@@ -122,8 +147,8 @@ async function main(argv: readonly string[]): Promise<number> {
   const command = commandOf(argv);
   if (typeof command === "number") return command;
   if (typeof command === "string") {
-    say(`chaos: ${command}`);
-    return EXIT.invalid;
+    say(`chaos: ${command}\nSee npm run chaos -- --help`);
+    return EXIT.inconclusive;
   }
   const controller = new AbortController();
   process.once("SIGINT", () => controller.abort());
@@ -144,7 +169,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const outcomes = [...judgements, ...unplayed].map(({ outcome }) => outcome);
   if (outcomes.includes("broken")) return EXIT.broken;
   // A run without a single scenario is not a success either.
-  return outcomes.includes("invalid") || judgements.length === 0 ? EXIT.invalid : EXIT.kept;
+  return outcomes.includes("inconclusive") || judgements.length === 0 ? EXIT.inconclusive : EXIT.kept;
 }
 
 process.exitCode = await main(process.argv.slice(2));

@@ -18,6 +18,8 @@ export interface Scenario {
   readonly lacks?: () => Promise<string | undefined>;
   /** The minimum number of effective faults of each kind. With fewer, the run proves nothing. */
   readonly needs: Readonly<Record<string, number>>;
+  /** Whether the scenario lasts for `durationMs`, instead of ending after its faults. */
+  readonly isTimed?: boolean;
   readonly stage: (options: StageOptions) => Promise<Stage>;
 }
 

@@ -1,5 +1,7 @@
 /** Judges a run: every promise was kept, one was broken, or the run proves nothing. */
 
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
 import { judge } from "./checkers/judge.ts";
 import type { Verdict } from "./checkers/verdict.ts";
 import type { FaultSpan } from "./faults.ts";
@@ -7,8 +9,8 @@ import { type Call, readHistory } from "./history-reader.ts";
 import type { Played } from "./play.ts";
 import type { Gap } from "./samples.ts";
 
-/** `kept`: every promise held. `broken`: one did not. `invalid`: there were too few operations or faults to tell. */
-type Outcome = "kept" | "broken" | "invalid";
+/** `kept`: every promise held. `broken`: one did not. `inconclusive`: there were too few operations or faults to tell. */
+type Outcome = "kept" | "broken" | "inconclusive";
 
 export interface Judged {
   readonly played: Played;
@@ -17,7 +19,7 @@ export interface Judged {
   readonly verdicts: readonly Verdict[];
   /** Promises that were broken. */
   readonly wrong: readonly string[];
-  /** Reasons why the run proves nothing. Empty if it is valid. */
+  /** Reasons why the run proves nothing. */
   readonly lacking: readonly string[];
   /** Operations that succeeded. */
   readonly operations: number;
@@ -41,19 +43,40 @@ const MISSED_WITHIN_MS = 5_000;
  */
 const RECOVERED_MS = 2_000;
 
-/** Judges the recorded history, and whether the run had enough operations and faults. */
-export function judged(played: Played): Judged {
-  const history = readHistory(played.history);
+interface CheckedHistory extends Pick<Judged, "verdicts" | "operations" | "info" | "bounded" | "fail"> {
+  /** The number of operations, whatever their outcome. */
+  readonly all: number;
+}
+
+export function checkHistory(file: string): CheckedHistory {
+  const history = readHistory(file);
   const verdicts = judge(history);
   const count = (type: string): number => history.calls.filter(({ outcome }) => outcome.type === type).length;
   const isBounded = ({ outcome }: Call): boolean =>
     outcome.type === "fail" && outcome.error === "LIMIT_REACHED";
   const bounded = history.calls.filter(isBounded).length;
   const [operations, info, fail] = [count("ok"), count("info"), count("fail") - bounded];
+  return { verdicts, operations, info, bounded, fail, all: history.calls.length };
+}
+
+/** Like {@link judged}, but leaves this thread free for progress and Ctrl-C, because the check can take minutes. */
+export async function judgeInThread(played: Played, signal: AbortSignal): Promise<Judged> {
+  const worker = new Worker(new URL("./verdict-worker.ts", import.meta.url), { workerData: played.history });
+  try {
+    const [checked] = await once(worker, "message", { signal });
+    return judged(played, checked);
+  } finally {
+    await worker.terminate();
+  }
+}
+
+/** Judges the recorded history, and whether the run had enough operations and faults. */
+export function judged(played: Played, checked: CheckedHistory = checkHistory(played.history)): Judged {
+  const { verdicts, operations, info, bounded, fail, all } = checked;
   const wrong = [...played.wrong, ...verdicts.filter(({ valid }) => valid !== true).map(inWords)];
   const failovers = failoversOf(played.faults.spans, played.samples.gaps);
-  const lacking = lacks(played, { operations, all: history.calls.length });
-  const outcome = wrong.length > 0 ? "broken" : lacking.length > 0 ? "invalid" : "kept";
+  const lacking = lacks(played, { operations, all });
+  const outcome = wrong.length > 0 ? "broken" : lacking.length > 0 ? "inconclusive" : "kept";
   return { played, outcome, verdicts, wrong, lacking, operations, info, bounded, fail, failovers };
 }
 

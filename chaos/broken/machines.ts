@@ -75,7 +75,7 @@ export class Machines {
     for (const id of this.ids) {
       const { notModelled } = this.disk(id).control.counts();
       if (notModelled > 0)
-        throw new Error(`INVALID: ${id} changed its files in ${notModelled} ways that are not modelled`);
+        throw new Error(`${id} changed its files in ${notModelled} ways that are not modelled`);
     }
   }
 

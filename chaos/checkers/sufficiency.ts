@@ -1,4 +1,4 @@
-/** Checks whether a history has enough events for a verdict. Otherwise the result is INVALID and not a pass. */
+/** Checks whether a history has enough events for a verdict. Otherwise the result is inconclusive and not a pass. */
 
 import type { History } from "../history-reader.ts";
 import { isAnswered } from "./calls.ts";

@@ -98,7 +98,7 @@ ${table(
 }
 
 function complaints({ outcome, wrong, lacking }: Judged): string {
-  const lines = outcome === "broken" ? wrong : outcome === "invalid" ? lacking : [];
+  const lines = outcome === "broken" ? wrong : outcome === "inconclusive" ? lacking : [];
   if (lines.length === 0) return "";
   const items = lines.slice(0, WRONG_MAX).map((line) => `<li><code>${escaped(line)}</code></li>`);
   const more = lines.length > WRONG_MAX ? `<li>and ${lines.length - WRONG_MAX} more</li>` : "";

@@ -26,7 +26,7 @@ p { margin: 4px 0 12px; }
 section { background: var(--panel); border: 1px solid var(--line); border-radius: 8px; padding: 20px 24px; margin-top: 24px; }
 .head { display: flex; gap: 12px; align-items: center; flex-wrap: wrap; }
 .badge { font-size: 12px; font-weight: 700; padding: 2px 10px; border-radius: 999px; border: 1.5px solid currentColor; }
-.kept, .right { color: var(--good); } .broken, .wrong { color: var(--bad); } .invalid, .unknown, .skipped { color: var(--odd); }
+.kept, .right { color: var(--good); } .broken, .wrong { color: var(--bad); } .inconclusive, .unknown, .skipped { color: var(--odd); }
 .figures { display: flex; flex-wrap: wrap; gap: 8px 36px; margin: 14px 0 10px; }
 .figure b { display: block; font-size: 20px; font-variant-numeric: tabular-nums; }
 .figure span { color: var(--faint); font-size: 13px; }

@@ -38,7 +38,7 @@ struct control {
   uint64_t syncs_skipped;
   uint64_t writes_refused;   // writes that failed with ENOSPC or were cut short
   uint64_t names;            // names created, changed or removed
-  uint64_t not_modelled;     // calls that the journal cannot undo; any of them makes a run INVALID
+  uint64_t not_modelled;     // calls that the journal cannot undo; any of them fails the run
   uint64_t counters[9];
   // Parts of paths, terminated by 0. An empty one matches every path.
   char kill_pattern[PATTERN_BYTES];

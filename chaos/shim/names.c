@@ -149,7 +149,7 @@ int mkdirat(int folder, const char *path, mode_t mode) {
 }
 int mkdir(const char *path, mode_t mode) { return mkdirat(AT_FDCWD, path, mode); }
 
-// ---- Calls that are not modelled. They are counted, so that a run with any of them is INVALID.
+// ---- Calls that are not modelled. They are counted, so that a run with any of them fails.
 
 static bool watched_fd(int fd) {
   struct stat now;

@@ -3,12 +3,13 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { isolate } from "../../chaos/link-scenarios.ts";
 import { play } from "../../chaos/play.ts";
+import { Progress } from "../../chaos/progress.ts";
 import { type Scenario, served } from "../../chaos/scenario.ts";
 import { onNodes, onProxies } from "../../chaos/stages.ts";
-import { judged } from "../../chaos/verdict.ts";
+import { judged, judgeInThread } from "../../chaos/verdict.ts";
 import { PATIENT_MS } from "../node/machines.ts";
 
 let directory = "";
@@ -34,7 +35,18 @@ describe("a play", { timeout: 3 * PATIENT_MS }, () => {
         await served(load, 400);
       }),
     };
-    const { outcome, wrong, lacking, failovers, verdicts, played } = judged(await play(scenario, options()));
+    const lines: string[] = [];
+    const progress = new Progress((line) => lines.push(line));
+    onTestFinished(() => progress.stop());
+    const played = await play(scenario, { ...options(), progress });
+    expect(lines.join("\n")).toMatch(
+      /starting.*0 of 1 required.*isolate-leader begins.*isolate-leader ends.*counts: [1-9].*stopping/s,
+    );
+    // Only a check that leaves the event loop free can see this abort.
+    const interrupt = new AbortController();
+    setImmediate(() => interrupt.abort());
+    await expect(judgeInThread(played, interrupt.signal)).rejects.toMatchObject({ name: "AbortError" });
+    const { outcome, wrong, lacking, failovers, verdicts } = await judgeInThread(played, options().signal);
     // How much is served in a second is for a machine that does nothing else.
     expect({ wrong, lacking: lacking.filter((line) => !line.includes("a second")) }).toEqual({
       wrong: [],

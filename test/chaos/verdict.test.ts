@@ -92,7 +92,7 @@ describe("a play", () => {
     traffic(20);
     faults.once("kill", ["n1"], { effective: true });
     const result = judged(played());
-    expect(result.outcome).toBe("invalid");
+    expect(result.outcome).toBe("inconclusive");
     expect(result.lacking).toEqual(["21 operations a second, and 50 are needed"]);
   });
 
@@ -100,7 +100,7 @@ describe("a play", () => {
     traffic(100);
     faults.once("kill", ["n1"], { effective: true });
     const run = played();
-    expect(judged({ ...run, result: { ...run.result, scripts: 0 } }).outcome).toBe("invalid");
+    expect(judged({ ...run, result: { ...run.result, scripts: 0 } }).outcome).toBe("inconclusive");
   });
 
   it("proves nothing when most operations were not done", () => {
@@ -116,7 +116,7 @@ describe("a play", () => {
     faults.begin("partition", ["n1"]).end({ effective: false });
     faults.once("kill", ["n1"], { effective: false });
     const result = judged(played({ needs: { partition: 1 } }));
-    expect(result.outcome).toBe("invalid");
+    expect(result.outcome).toBe("inconclusive");
     expect(result.lacking).toEqual([
       "0 effective faults of kind partition, and 1 are needed",
       "no fault had an effect",
@@ -144,7 +144,7 @@ describe("a play", () => {
     expect(reportOf(result)).toContain("BROKEN: a promise did not hold");
   });
 
-  it("is broken, and not only invalid, when the load found something wrong", () => {
+  it("is broken, and not only inconclusive, when the load found something wrong", () => {
     expect(judged(played({ wrong: ["n2 ended by itself, with exit code 1"] })).outcome).toBe("broken");
   });
 });

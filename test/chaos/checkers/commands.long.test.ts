@@ -49,7 +49,7 @@ describe("node chaos/check.ts", () => {
     record("5");
     const { status, out } = run("check", file);
     expect(out).toMatch(/^right\s+counting\s+1 counters that only count up are linearizable \(7 operations/m);
-    expect(out).not.toMatch(/WRONG|UNKNOWN|INVALID/);
+    expect(out).not.toMatch(/WRONG|UNKNOWN|INCONCLUSIVE/);
     expect(status).toBe(0);
   });
 
@@ -71,11 +71,14 @@ describe("node chaos/check.ts", () => {
   it("ends with 2 where too little happened, and where there is no history", () => {
     record("5");
     const { status, out } = run("check", file, "--faults", "2", "--leaders", "3");
-    expect(out).toContain("INVALID  there were 1 faults, fewer than 2");
-    expect(out).toContain("INVALID  1 leaders were seen, fewer than 3");
+    expect(out).toContain("INCONCLUSIVE  there were 1 faults, fewer than 2");
+    expect(out).toContain("INCONCLUSIVE  1 leaders were seen, fewer than 3");
     expect(status).toBe(2);
     writeFileSync(file, "no history\n");
-    expect(run("check", file)).toEqual({ status: 2, out: 'INVALID  line 1: is not JSON: "no history"\n' });
+    expect(run("check", file)).toEqual({
+      status: 2,
+      out: 'INCONCLUSIVE  line 1: is not JSON: "no history"\n',
+    });
     expect(run("check", "--what")).toMatchObject({ status: 2 });
     expect(run("check").out).toContain("usage: node chaos/check.ts FILE");
   });

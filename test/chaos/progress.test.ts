@@ -1,0 +1,41 @@
+import { expect, it, onTestFinished, vi } from "vitest";
+import { formatTimeLeft, PROGRESS_INTERVAL_MS, Progress } from "../../chaos/progress.ts";
+
+it("repeats only the current phase, and prints a fault at once", () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const lines: string[] = [];
+  const progress = new Progress((line) => lines.push(line));
+  progress.phase("start");
+  vi.advanceTimersByTime(PROGRESS_INTERVAL_MS);
+  progress.phase("faults", (ms) => `${ms} ms`);
+  progress.note({ f: "pause", phase: "begin", nodes: ["n1", "n2"], detail: "briefly" });
+  vi.advanceTimersByTime(PROGRESS_INTERVAL_MS);
+  progress.stop();
+  vi.advanceTimersByTime(PROGRESS_INTERVAL_MS);
+  expect(lines).toEqual([
+    "[0:00] start",
+    "[0:05] start",
+    "[0:05] faults: 0 ms",
+    "[0:05] pause begins: n1, n2 (briefly)",
+    "[0:10] faults: 5000 ms",
+  ]);
+});
+
+it.for([
+  [true, 0, 20_000, "1:40 left"],
+  [true, 0, 130_000, "finishing"],
+  [false, 0, 20_000, "0 of 5 required faults"],
+  [false, 2, 20_000, "2 of 5 required faults, about 0:30 left"],
+  [false, 2, 25_000, "2 of 5 required faults, about 0:25 left"],
+  [false, 2, 90_000, "2 of 5 required faults, about 0:20 left"],
+  [false, 7, 20_000, "5 of 5 required faults"],
+] as const)("gives the time left (timed: %s, %i faults, %i ms)", ([isTimed, effective, elapsedMs, text]) => {
+  const spans = Array.from({ length: 9 }, (_, at) => ({
+    kind: "kill",
+    effective: at < effective,
+    toMs: (at + 1) * 10_000,
+  }));
+  const time = { elapsedMs, durationMs: 120_000 };
+  expect(formatTimeLeft({ isTimed, needs: { kill: 5 } }, spans, time)).toBe(text);
+});
