@@ -49,7 +49,7 @@ it("reports the permitted overage of a subject, unless it is blocked", async () 
 it("says that a prepaid subject has nothing left", async () => {
   await run("grant add tokens acme payment 9000");
   await run("limit tokens acme --cost 9000");
-  expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 0 left, period ends/);
+  expect((await run("policy show tokens acme")).out).toMatch(/^9000 used, 0 left, resets/);
   await run("policy update tokens --enforce false");
   expect((await run("limit tokens acme")).out).toMatch(/not enforced: 9001 used$/);
 });

@@ -118,20 +118,15 @@ function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<t
   return formatRefusal({ cost, limit, remaining, cause });
 }
 
-/** A limit of 0 has no allowance to renew. */
-export function formatReset({ limit, resetAt }: Pick<LimitResult, "limit" | "resetAt">): string {
-  return resetAt === undefined ? "" : `, ${limit > 0n ? "resets" : "period ends"} at ${resetAt}`;
-}
-
 function formatResult(result: Omit<LimitResult, "position">): string {
-  const { allowed, exceeded, remaining, limit, retryAfterMs } = result;
+  const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
   const exceedsLimit = remaining > 0n && remaining > limit - result.used - (result.held ?? 0n);
   const amount = exceedsLimit || limit === 0n ? `${remaining} left` : `${remaining} of ${limit} left`;
   const left = `${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
   if (exceeded)
     return `allowed, because the limit is not enforced: ${result.used}${limit > 0n ? ` of ${limit}` : ""} used`;
   if (result.released) return `released: ${left}`;
-  if (allowed) return `allowed: ${left}${formatReset(result)}`;
+  if (allowed) return `allowed: ${left}${resetAt === undefined ? "" : `, resets at ${resetAt}`}`;
   const reason = result.blockedUntil === undefined ? left : `blocked until ${result.blockedUntil}`;
   if (retryAfterMs === Infinity) return `refused: ${reason}, and waiting does not help`;
   return `refused: ${reason}, retry in ${formatExactDuration(Math.ceil(retryAfterMs / 1_000) * 1_000)}`;

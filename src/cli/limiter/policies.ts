@@ -23,7 +23,6 @@ import {
   UsageError,
   WRITE_EXITS,
 } from "../shared/index.ts";
-import { formatReset } from "./limit.ts";
 import {
   confirmClosing,
   confirmLostOverrides,
@@ -108,8 +107,8 @@ const show = command({
 });
 
 function printUsage(terminal: Terminal, usage: SubjectUsage, json: boolean): number {
-  const { used, held, limit, remaining, enforce, override, fromPlan } = usage;
-  const reset = used === 0n ? "" : formatReset(usage);
+  const { used, held, limit, remaining, resetAt, enforce, override, fromPlan } = usage;
+  const reset = resetAt === undefined || used === 0n ? "" : `, resets at ${resetAt}`;
   const hasCredit = remaining > 0n && remaining > limit - used - (held ?? 0n);
   const left = hasCredit ? `, ${remaining} left with credit or overage` : "";
   const amount =
