@@ -102,7 +102,7 @@ async function killTheLeader(page: Page): Promise<void> {
   }
   await page.locator(".verdict-icon").click();
   await sleep(1_000);
-  await take(page, "leader-killed-2-during");
+  await take(page, "leader-killed");
   await cluster.heal();
   await verdict(page, WELL);
 }
