@@ -2161,13 +2161,11 @@ export const ClusterEvent: Readers<ClusterEvent> = {
   term: number,
   peer: optional(string),
   text: string,
-  election: optional(
-    object({
-      term: number,
-      step: string,
-      voters: list(string),
-    }),
-  ),
+  election: optional(object({
+    term: number,
+    step: string,
+    voters: list(string),
+  })),
 };
 
 export interface NodePicture {
@@ -2181,7 +2179,7 @@ export interface NodePicture {
     readonly ok: boolean;
     readonly detail: string;
   }[];
-  /** The time since the node last heard from a leader, and the node's election timeout */
+  /** The time since the node's election timer was restarted, and its timeout */
   readonly election?: {
     readonly elapsedMs: number;
     readonly timeoutMs: number;

@@ -23,8 +23,9 @@ export function NodeFigure({ node, position, radius, onSelect, onEnter, onLeave 
   return (
     <g
       class="topology-node"
+      role="img"
       {...(onSelect === undefined
-        ? { role: "img", "aria-label": node.description }
+        ? { "aria-label": node.description }
         : { role: "button", "aria-description": node.description, onClick: () => onSelect(id), onKeyDown })}
       tabindex={0}
       transform={`translate(${position.x.toFixed(1)} ${position.y.toFixed(1)})`}

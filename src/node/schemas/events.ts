@@ -89,7 +89,7 @@ const statusSnapshot = z.looseObject({
   election: z
     .object({ elapsedMs: ms, timeoutMs: ms })
     .meta({
-      description: "The time since the node last heard from a leader, and the node's election timeout",
+      description: "The time since the node's election timer was restarted, and its timeout",
     })
     .optional(),
   /** The tail of the log has at most 40 entries. */
