@@ -56,6 +56,11 @@ describe("lanesOf", () => {
     expect(lane?.description).toContain("500 behind the longest log");
   });
 
+  it("does not count the uncommitted entries of a log that is off the left edge", () => {
+    const view = viewOf(3, { n3: (p) => ({ status: { ...shorter(p, 47), last: p.status.last - 45 } }) });
+    expect(buildLanes(view, 20).lanes[2]?.behind).toBe(47);
+  });
+
   it("marks an entry that another node has committed otherwise", () => {
     const view = viewOf(3, {
       n2: ({ tail, status }) => ({

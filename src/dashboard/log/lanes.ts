@@ -119,7 +119,8 @@ function buildLane(node: ViewedNode, frame: LaneWindow): Lane {
     compacted: last < from ? 0 : Math.max(0, Math.min(first - from, to - from + 1)),
     snapshotColumn: snapshot >= from && snapshot <= last && snapshot <= to ? snapshot - from : undefined,
     offLeft: last < from ? from - last : 0,
-    behind: Math.max(0, to - last) + cells.filter(({ conflict }) => conflict).length,
+    // Uncommitted entries left of the range are not compared, and a former leader's may be overwritten.
+    behind: Math.max(0, to - (last < from ? commit : last)) + cells.filter(({ conflict }) => conflict).length,
     last,
     stable,
     commit,

@@ -77,14 +77,8 @@ function Picture({ diagram, step }: { readonly diagram: Diagram; readonly step: 
   const { width, height, radius } = diagram.layout;
   const { nodes = [], message } = step ?? {};
   const routes = diagram.scene.edges
-    .flatMap(({ from, to, state }) =>
-      state === "open"
-        ? [
-            { from, to },
-            { from: to, to: from },
-          ]
-        : [],
-    )
+    .filter(({ state }) => state === "open")
+    .flatMap((edge) => [edge, { ...edge, from: edge.to, to: edge.from }])
     .filter(({ from, to }) => nodes.includes(from) && message?.to.includes(to));
   return (
     <svg

@@ -39,7 +39,7 @@ export function buildSteps(election: Election, members: readonly string[]): read
   // Unless the old leader took part, nothing shows that it stepped down before the election.
   const tookPart = ballots.some(({ nodes }) => nodes.includes(previous.id));
   const voters = reports.find((report) => report.voters !== undefined)?.voters ?? members;
-  const text = `${previous.id} leads term ${previous.term}: a term is a numbered period with at most one leader.`;
+  const text = `${previous.id} leads term ${previous.term}, so all writes go through it: a term is a numbered period with at most one leader.`;
   return [
     { kind: "lead", text, nodes: [previous.id], role: "leader", term: previous.term },
     causeStep(election),
@@ -78,33 +78,20 @@ function causeStep({ previous: { id, term, fault }, reports }: Election): Step {
 function termSteps({ previous, winner, reports: all }: Election, term: number): readonly Step[] {
   const reports = all.filter((report) => report.term === term);
   const candidates = reporters(select(reports, "campaign", "takeOver", "vote"));
-  const campaigns = candidates.map((id) =>
-    campaignSteps(
-      id,
-      term,
-      reports.filter(({ node }) => node === id),
-    ),
-  );
-  const phase = (kind: string): Step[] => campaigns.flat().filter((step) => step.kind === kind);
+  const own = (id: string): Report[] => reports.filter(({ node }) => node === id);
+  const campaigns = candidates.flatMap((id) => campaignSteps(id, term, own(id)));
+  const phase = (kind: string): Step[] => campaigns.filter((step) => step.kind === kind);
   // The old leader may have asked long after the election, when it came back.
   const rivals = reporters(select(reports, "preCampaign")).filter(
     (id) => id !== previous.id && !candidates.includes(id),
   );
   const steps = phase("preCampaign");
   if (rivals.length > 0) {
-    const text = `${formatClause(rivals, "notice")} the lack of a leader${steps.length > 0 ? " too" : ""}, without becoming a candidate in term ${term}.`;
+    const text = `${formatClause(rivals, "ask")} for votes${steps.length > 0 ? " too" : ""}, without becoming a candidate in term ${term}.`;
     steps.push({ kind: "rival", text, nodes: rivals, role: "preCandidate" });
   }
   steps.push(...["preVote", "campaign", "vote"].flatMap(phase));
-  if (term === winner.term)
-    return [
-      ...steps,
-      ...victorySteps(
-        winner.id,
-        term,
-        reports.filter(({ node }) => node === winner.id),
-      ),
-    ];
+  if (term === winner.term) return [...steps, ...victorySteps(winner.id, term, own(winner.id))];
   const split =
     candidates.length > 1 ? `The votes are split between ${formatList(candidates)}, and no` : "No";
   const text = `${split} node reports a majority in term ${term}, so a new term is needed.`;
@@ -120,7 +107,7 @@ function campaignSteps(id: string, term: number, own: readonly Report[]): readon
   const steps: readonly Step[] = [
     {
       kind: "preCampaign",
-      text: `${id} notices that no leader is in touch, and asks who would vote for it in term ${term}.`,
+      text: `${id} no longer hears from a leader, and asks who would vote for it in term ${term}.`,
       nodes: reporters(select(own, "preCampaign")),
       role: "preCandidate",
       message: { label: "would you?", to: others },
@@ -175,7 +162,7 @@ function victorySteps(id: string, term: number, own: readonly Report[]): readonl
   if (isOlder) return steps;
   if (select(own, "commit").length === 0)
     return [...steps, missing(`${id} has reported no commit in term ${term}`)];
-  const text = `${id} commits its first log entry of term ${term}: a majority has stored it, so it and all earlier writes are permanent.`;
+  const text = `${id} commits its first log entry of term ${term}: a majority has stored it, so its log is permanent up to there.`;
   return [...steps, { kind: "commit", text, nodes: [id] }];
 }
 
@@ -185,15 +172,9 @@ function closingSteps({ previous, winner, reports }: Election, voters: readonly 
   const absent = voters.filter(
     (voter) => voter !== id && voter !== previous.id && !reporters(reports).includes(voter),
   );
-  const text = `${formatList(nodes)} ${nodes.length === 1 ? "has" : "have"} since heard from ${id}, and accepted it as the leader.`;
-  const follow: Step = {
-    kind: "follow",
-    text,
-    nodes,
-    role: "follower",
-    term,
-    message: { label: "follows", to: [id] },
-  };
+  const text = `${formatClause(nodes, "follow")} ${id} in the new term: a follower copies the leader's log.`;
+  const message = { label: "follows", to: [id] };
+  const follow: Step = { kind: "follow", text, nodes, role: "follower", term, message };
   return [
     ...(nodes.length > 0 ? [follow] : []),
     ...(absent.length > 0 ? [missing(`this page has no report from ${formatList(absent)}`)] : []),
@@ -207,15 +188,15 @@ function describeClicks({ clicks }: Election): string {
   const [click] = [...uncounted, ...clicks];
   const several =
     uncounted.length === 0
-      ? `All ${clicks.length} clicks in flight counted, and the first`
-      : `Of ${clicks.length} clicks in flight, ${clicks.length - uncounted.length} counted, and the first of the rest`;
+      ? `All ${clicks.length} clicks in flight counted; the first`
+      : `Of ${clicks.length} clicks in flight, ${clicks.length - uncounted.length} counted; the first of the rest`;
   const subject = clicks.length === 1 ? "Your click in flight" : several;
   if (click === undefined) return `${subject} was still waiting for a response when this replay began.`;
   if (click.kind === "failed")
     return `${subject} ${click.unknown ? "was never confirmed, so it may or may not have counted" : "failed, and did not count"}.`;
   const fate = click.replayed
     ? "was recognised on its retry, and not counted twice"
-    : `${click.retries > 0 ? "was sent again, and " : ""}counted once`;
+    : `${click.retries > 0 ? "was sent again and " : ""}counted once`;
   return `${subject} ${fate}: it returned ${formatInteger(click.value)} after ${formatDuration(click.ms)}.`;
 }
 
