@@ -148,6 +148,22 @@ it("changes the plan, grants once, and shows a token only its prefixes", SLOW, a
   expect(await page.locator("#subject-overview button").count()).toBe(0);
 });
 
+it("keeps a dialog open when the request of an earlier dialog ends", SLOW, async (context) => {
+  await stage.begin(context);
+  const { node } = await startCustomer();
+  const { page } = await stage.open(`${node.url}/subjects?name=globex`);
+  const released = Promise.withResolvers<void>();
+  await page.route("**/grants/*", (route) => released.promise.then(() => route.continue()));
+  await page.getByRole("button", { name: "Grant credit…" }).click();
+  await page.getByLabel("Amount").fill("100");
+  await page.keyboard.press("Enter");
+  await page.getByRole("button", { name: "Cancel" }).click();
+  await page.getByRole("button", { name: "Change plan…" }).click();
+  released.resolve();
+  await page.locator(".one-actions [role=status]", { hasText: "100" }).waitFor();
+  expect(await page.getByLabel("Plan", { exact: true }).count()).toBe(1);
+});
+
 it("grants once if the page is reloaded after a lost response", SLOW, async (context) => {
   await stage.begin(context);
   const { node, client } = await startCustomer();

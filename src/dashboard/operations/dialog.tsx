@@ -16,8 +16,12 @@ export function Dialog({ title, onClose, children }: DialogProps): VNode {
     dialog?.showModal();
     return () => dialog?.close();
   }, []);
+  // The browser queues the event, so it can arrive when the next dialog is open.
+  const closeIfShown = (): void => {
+    if (root.current?.isConnected) onClose();
+  };
   return (
-    <dialog class="ops-dialog" aria-labelledby="ops-dialog-heading" ref={root} onClose={onClose}>
+    <dialog class="ops-dialog" aria-labelledby="ops-dialog-heading" ref={root} onClose={closeIfShown}>
       <h2 id="ops-dialog-heading">{title}</h2>
       {children}
     </dialog>

@@ -36,9 +36,11 @@ export function RequestForm({
     if (isBusy) return;
     setBusy(true);
     setProblem(undefined);
+    const form = event.currentTarget as HTMLFormElement;
     try {
-      await send(new FormData(event.currentTarget as HTMLFormElement));
-      onClose();
+      await send(new FormData(form));
+      // The user may have opened another dialog meanwhile.
+      if (form.isConnected) onClose();
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
       setProblem(error instanceof OutcomeUnknown ? ifUnknown : visible(message));
