@@ -3,7 +3,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { serveApi } from "../../src/api/index.ts";
 import { RaftallyClient, Unavailable } from "../../src/client/index.ts";
-import { makeBench } from "../api/kit.ts";
+import { makeBench } from "../api/kits/kit.ts";
 import { Authority, type CertificateWishes } from "../support/certificates.ts";
 
 const AUTHORITY = new Authority();

@@ -2,8 +2,8 @@
 
 import { onTestFinished, vi } from "vitest";
 import { type ClientOptions, RaftallyClient } from "../../src/client/index.ts";
-import { makeBench, OPERATOR } from "../api/kit.ts";
-import type { MemoryService } from "../api/memory-service.ts";
+import { makeBench, OPERATOR } from "../api/kits/kit.ts";
+import type { MemoryService } from "../api/kits/memory-service.ts";
 
 interface Sent {
   /** The method and the target. */

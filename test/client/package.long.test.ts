@@ -22,7 +22,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { Cluster } from "../../chaos/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import * as source from "../../src/client/index.ts";
-import { makeBench } from "../api/kit.ts";
+import { makeBench } from "../api/kits/kit.ts";
 import { requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
 import { launch } from "../support/chromium.ts";

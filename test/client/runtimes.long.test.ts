@@ -10,7 +10,7 @@ import { Cluster } from "../../chaos/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import { certificateProblem } from "../../src/base/index.ts";
 import { RaftallyClient } from "../../src/client/index.ts";
-import { makeBench, OPERATOR } from "../api/kit.ts";
+import { makeBench, OPERATOR } from "../api/kits/kit.ts";
 import { requires } from "../support/capability.ts";
 import { Authority, type CertificateWishes } from "../support/certificates.ts";
 import { atFileEnd } from "../support/file-end.ts";

@@ -2,8 +2,8 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { serveApi } from "../../src/api/index.ts";
 import { type ClientOptions, OutcomeUnknown, RaftallyClient } from "../../src/client/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { makeBench } from "../api/kit.ts";
-import { type MemoryService, OWN } from "../api/memory-service.ts";
+import { makeBench } from "../api/kits/kit.ts";
+import { type MemoryService, OWN } from "../api/kits/memory-service.ts";
 import { failure } from "./kit.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 

@@ -7,7 +7,7 @@ import { createApi } from "../../src/api/index.ts";
 import type { NodePicture } from "../../src/client/index.ts";
 import { hashOfToken, type Permissions } from "../../src/node/access/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { PAGE } from "../support/bundle.ts";
 import { type Change, changed, healthy, type Seat } from "./recorded.ts";
 

@@ -23,7 +23,7 @@ import {
 } from "../../src/dashboard/counters/list-query.ts";
 import { type Listing, readRanking, readTree, type Source } from "../../src/dashboard/counters/list-reads.ts";
 import type { WatchListener } from "../../src/dashboard/live/watcher.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 
 async function sourceWith(
   counters: readonly (readonly [string, number | bigint])[],

@@ -5,7 +5,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, describe, expect, it, onTestFinished, type TestContext } from "vitest";
-import { makeBench } from "../api/kit.ts";
+import { makeBench } from "../api/kits/kit.ts";
 import { requires } from "../support/capability.ts";
 import { launch } from "../support/chromium.ts";
 import { violations } from "./axe.ts";

@@ -4,9 +4,9 @@ import { isDeepStrictEqual } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../chaos/index.ts";
 import { type CheckLimits, LIMITS, type Operation, type Outcome } from "../../src/state-machine/index.ts";
-import { item } from "../state-machine/commands.ts";
-import { check, putPolicy, WINDOW_ALGORITHMS } from "../state-machine/limiter-commands.ts";
-import { type Bare, NaiveModel } from "../state-machine/naive-model.ts";
+import { item } from "../state-machine/generators/commands.ts";
+import { check, putPolicy, WINDOW_ALGORITHMS } from "../state-machine/generators/limiter-commands.ts";
+import { type Bare, NaiveModel } from "../state-machine/model/naive-model.ts";
 import { until } from "../support/until.ts";
 
 const MAX = 7;

@@ -3,7 +3,7 @@
 import { expect, it, onTestFinished } from "vitest";
 import type { Cluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION, Prng } from "../../src/base/index.ts";
-import { DAY_MS } from "../state-machine/limiter-commands.ts";
+import { DAY_MS } from "../state-machine/generators/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
 import { FOURTH_RELEASE } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";

@@ -3,7 +3,7 @@ import { incrementBody } from "../../src/api/routes/counters/increment.ts";
 import { Prng } from "../../src/base/index.ts";
 import { COMMANDS } from "../../src/redis/commands.ts";
 import { SCRIPT_HASHES } from "../../src/redis/scripts.ts";
-import { OPERATIONS } from "../api/operations-list.ts";
+import { OPERATIONS } from "../api/kits/operations-list.ts";
 import { ownSeed } from "../support/cases.ts";
 import { drawLimiterStep, drawStep, type Step } from "./targets/extreme-requests.ts";
 import { runSteps } from "./targets/extreme-values.ts";

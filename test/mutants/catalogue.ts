@@ -100,7 +100,7 @@ export function sourcesOf(root: string): Sources {
   const names = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" });
   const paths = names.filter((name) => name.endsWith(".ts")).map((name) => `src/${name}`);
   // The simulator takes its snapshots of this fake disk, and some mutants check that it would notice a wrong one.
-  paths.push("test/state-machine/memory-disk.ts");
+  paths.push("test/state-machine/kits/memory-disk.ts");
   return new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
 }
 

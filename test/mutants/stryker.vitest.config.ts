@@ -6,7 +6,7 @@ const config: ViteUserConfig = {
   test: {
     include: [
       "test/raft/{change-problem,configuration,counting,durability,late-messages,log,log-model,progress,quorum}.*test.ts",
-      "test/state-machine/{apply,batch,change,combiner,digest,idempotency,model,run,sessions}.*test.ts",
+      "test/state-machine/*/{apply,batch,change,combiner,digest,idempotency,model,run,sessions}.*test.ts",
     ],
     testTimeout: 20_000,
   },

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { AccessChanges } from "../../src/node/decide/access-changes.ts";
 import { type Entry, type EntryBody, index } from "../../src/raft/index.ts";
 import { command, entry, PLAIN, payload } from "../sim/fakes.ts";
-import { setting } from "../state-machine/commands.ts";
+import { setting } from "../state-machine/generators/commands.ts";
 
 const ADD = payload([command(PLAIN)]);
 const REVOCATION = payload([command({ operation: setting("token:shop", undefined) })]);

@@ -50,7 +50,7 @@ import {
 import type { PackedApplied, Query, StateDigest } from "../../src/store/index.ts";
 import { isScanQuery, runScan } from "../../src/store/state/scan.ts";
 import { initialMeta } from "../raft/initial-meta.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { memorySource } from "../store/memory-source.ts";
 
 export const TICK_MS = 10;

@@ -3,7 +3,7 @@ import { defined } from "../../src/base/index.ts";
 import type { Command } from "../../src/state-machine/index.ts";
 import type { Query } from "../../src/store/index.ts";
 import { command, entry, payload } from "../sim/fakes.ts";
-import { setting } from "../state-machine/commands.ts";
+import { setting } from "../state-machine/generators/commands.ts";
 import { add, Cluster, type Member } from "./cluster.ts";
 
 const REVOKE: Command = { operation: setting("token:shop", undefined) };

@@ -21,7 +21,7 @@ import {
 import { EventQueue } from "../sim/event-queue.ts";
 import { decodeResults, encodeCalls, runRound } from "../sim/script-engine.ts";
 import type { RedisCall } from "../sim/script-programs.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 
 const START_MS = 1_800_000_000_000;
 export const SLOW_MS = 250;

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import type { ClusterEvent, StatusSnapshot } from "../../src/node/service/index.ts";
 import { runTask } from "../../src/store/state/state-task.ts";
-import { type Family, parseExposition } from "../api/exposition.ts";
+import { type Family, parseExposition } from "../api/kits/exposition.ts";
 import { until } from "../support/until.ts";
 import { Cluster, type Machine, PATIENT_MS } from "./machines.ts";
 

@@ -122,7 +122,7 @@ export const BUGS: readonly Bug[] = [
   }),
   bug("T55", "a proposal that never ends", SNAPSHOTS),
   bug("T56", "a retried command applied twice", {
-    elsewhere: "state-machine/idempotency.test.ts",
+    elsewhere: "state-machine/retries/idempotency.test.ts",
     title: "makes a retry get the first outcome, and changes nothing a second time",
   }),
 ];

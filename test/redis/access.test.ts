@@ -3,7 +3,7 @@
 import { Redis } from "ioredis";
 import { afterEach, expect, it } from "vitest";
 import { Authenticator, hashOfToken } from "../../src/node/access/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { advanceClock } from "../support/clock.ts";
 import { serveMemory } from "./service.ts";
 

@@ -6,7 +6,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import type { NodeRefusal } from "../../src/node/service/index.ts";
 import { Session } from "../../src/redis/session.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { IS_QUICK } from "../support/cases.ts";
 import { atFileEnd } from "../support/file-end.ts";
 import { until } from "../support/until.ts";

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { freePorts, RedisConnection } from "../../chaos/index.ts";
 import type { NodeRefusal } from "../../src/node/service/index.ts";
 import { Leadership } from "../../src/redis/leadership.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { Authority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 import { serveMemory } from "./service.ts";

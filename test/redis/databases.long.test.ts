@@ -4,7 +4,7 @@ import { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Cluster, RedisConnection } from "../../chaos/index.ts";
 import { Authenticator, operatorToken } from "../../src/node/access/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { openAccess } from "../support/open-access.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { findRoles } from "./cluster.ts";

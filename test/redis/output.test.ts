@@ -16,7 +16,7 @@ import { ScriptRunner } from "../../src/redis/script-runner.ts";
 import { ScriptTexts } from "../../src/redis/script-texts.ts";
 import { Sentinel } from "../../src/redis/sentinel.ts";
 import { Session } from "../../src/redis/session.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { until } from "../support/until.ts";
 import { exchange, serveRestricted, setSetting } from "./restricted.ts";
 

@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { serveMemory } from "./service.ts";
 
 async function start(): Promise<{ readonly service: MemoryService; readonly client: RedisConnection }> {

@@ -6,7 +6,7 @@ import { RedisConnection } from "../../chaos/index.ts";
 import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../src/node/access/index.ts";
 import { COMMANDS } from "../../src/redis/commands.ts";
 import type { RedisServer } from "../../src/redis/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { serveMemory } from "./service.ts";
 
 /** Of commands that take more than their keys. */

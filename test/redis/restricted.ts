@@ -4,7 +4,7 @@ import { onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { hashOfToken, type Permissions } from "../../src/node/access/index.ts";
 import type { RedisServer } from "../../src/redis/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { serveMemory } from "./service.ts";
 
 type Options = NonNullable<Parameters<typeof serveMemory>[0]>;

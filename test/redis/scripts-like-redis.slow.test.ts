@@ -8,7 +8,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vit
 import { RedisConnection } from "../../chaos/index.ts";
 import { Prng } from "../../src/base/index.ts";
 import { decodeJob, encodeJob, type ScriptResponse } from "../../src/redis/scripting/job.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { CAPABILITIES, requires } from "../support/capability.ts";
 import { randomScript, VALUES } from "./random-scripts.ts";
 import { startRedis } from "./redis-server.ts";

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import type { NodeId, NodeStatus } from "../../src/node/service/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
-import { MemoryService, OWN } from "../api/memory-service.ts";
+import { MemoryService, OWN } from "../api/kits/memory-service.ts";
 import { Authority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";
 import { exchange, serveRestricted } from "./restricted.ts";

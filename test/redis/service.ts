@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { Authenticator } from "../../src/node/access/index.ts";
 import { OwnThrottling } from "../../src/node/service/index.ts";
 import { type RedisServer, serveRedis } from "../../src/redis/index.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 
 type Options = Partial<Parameters<typeof serveRedis>[1]> & { readonly service?: MemoryService };
 

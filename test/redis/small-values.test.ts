@@ -5,7 +5,7 @@ import { RedisConnection } from "../../chaos/index.ts";
 import { createApi } from "../../src/api/index.ts";
 import { LuaScriptEngine } from "../../src/redis/scripting/engine.ts";
 import { encodeJob } from "../../src/redis/scripting/job.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { serveMemory } from "./service.ts";
 
 const FULL = "x".repeat(4_096);

@@ -8,8 +8,8 @@ import { expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { serveApi } from "../../src/api/index.ts";
 import type { RedisServer } from "../../src/redis/index.ts";
-import { makeBench } from "../api/kit.ts";
-import { MemoryService } from "../api/memory-service.ts";
+import { makeBench } from "../api/kits/kit.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { Authority } from "../support/certificates.ts";
 import { serveMemory } from "./service.ts";
 

@@ -8,7 +8,7 @@ import { makeCaller } from "../../src/node/access/authenticator.ts";
 import { encodePermissions, type Permissions } from "../../src/node/access/index.ts";
 import type { WriteResult } from "../../src/node/service/index.ts";
 import { ACCESS_SETTING, type Command, withTenant } from "../../src/state-machine/index.ts";
-import { add, asRetry, command, keyed, setting } from "../state-machine/commands.ts";
+import { add, asRetry, command, keyed, setting } from "../state-machine/generators/commands.ts";
 import { MOVING_KEY_PREFIX } from "./checkers/exactly-once.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Profile } from "./profile.ts";

@@ -10,7 +10,7 @@ import {
   perOf,
 } from "../../src/state-machine/index.ts";
 import type { Query } from "../../src/store/index.ts";
-import { saidOnce } from "../state-machine/commands.ts";
+import { saidOnce } from "../state-machine/generators/commands.ts";
 
 type PeriodChoice = Pick<Add, "per" | "at" | "resolved">;
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { NODE_SETTINGS } from "../../src/node/index.ts";
 import { index, nodeId, term } from "../../src/raft/index.ts";
 import { LIMITS } from "../../src/state-machine/index.ts";
-import { asRetry, keyed } from "../state-machine/commands.ts";
+import { asRetry, keyed } from "../state-machine/generators/commands.ts";
 import { answersAreTrue } from "./checkers/answers-are-true.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { converged } from "./checkers/converges.ts";

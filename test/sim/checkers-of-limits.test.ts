@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Command, LIMITS, type LimitCommand, type Outcome } from "../../src/state-machine/index.ts";
-import { check, putPolicy, START_MS } from "../state-machine/limiter-commands.ts";
+import { check, putPolicy, START_MS } from "../state-machine/generators/limiter-commands.ts";
 import { LimitsHold } from "./checkers/limits-hold.ts";
 import type { Execution } from "./checkers/reference.ts";
 import { command, history, payload } from "./fakes.ts";

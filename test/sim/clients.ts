@@ -14,7 +14,7 @@ import {
   type Outcome,
   withTenant,
 } from "../../src/state-machine/index.ts";
-import { asRetry } from "../state-machine/commands.ts";
+import { asRetry } from "../state-machine/generators/commands.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Forwarding, Request } from "./hooks.ts";

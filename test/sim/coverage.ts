@@ -4,7 +4,7 @@ import type { NodeTrace } from "../../src/node/index.ts";
 import { isVoter, type NodeId } from "../../src/raft/index.ts";
 import { decodePayload, type Outcome } from "../../src/state-machine/index.ts";
 import type { QueryAnswer } from "../../src/store/index.ts";
-import { BILLING_CASES } from "../state-machine/naive-model.ts";
+import { BILLING_CASES } from "../state-machine/model/naive-model.ts";
 import { JOINED_EVENTS } from "./checkers/answers-are-true.ts";
 import type { CommittedLog } from "./checkers/committed-log.ts";
 import { type ConfigurationAt, configurationIn, hasRemoved, memberOf } from "./checkers/configurations.ts";

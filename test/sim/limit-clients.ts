@@ -16,8 +16,8 @@ import type {
   PutPolicy,
 } from "../../src/state-machine/index.ts";
 import { withNetwork } from "../../src/state-machine/index.ts";
-import { withBlocks } from "../state-machine/block-commands.ts";
-import { asRetry } from "../state-machine/commands.ts";
+import { withBlocks } from "../state-machine/generators/block-commands.ts";
+import { asRetry } from "../state-machine/generators/commands.ts";
 import {
   check,
   putOverride,
@@ -25,8 +25,8 @@ import {
   RuleDrawer,
   resetSubject,
   type Shape,
-} from "../state-machine/limiter-commands.ts";
-import { IPV4, MAPPED_IPV4 } from "../state-machine/naive-rules.ts";
+} from "../state-machine/generators/limiter-commands.ts";
+import { IPV4, MAPPED_IPV4 } from "../state-machine/model/naive-rules.ts";
 import { LimitsHold } from "./checkers/limits-hold.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";

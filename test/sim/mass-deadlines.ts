@@ -2,8 +2,8 @@
 
 import type { Prng } from "../../src/base/index.ts";
 import type { Command, Operation } from "../../src/state-machine/index.ts";
-import { check, putPolicy } from "../state-machine/limiter-commands.ts";
-import { assign, putPlan } from "../state-machine/plan-commands.ts";
+import { check, putPolicy } from "../state-machine/generators/limiter-commands.ts";
+import { assign, putPlan } from "../state-machine/generators/plan-commands.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { Profile } from "./profile.ts";
 import type { Standing } from "./standing.ts";

@@ -2,7 +2,7 @@
 
 import type { Prng } from "../../src/base/index.ts";
 import type { Operation, Outcome } from "../../src/state-machine/index.ts";
-import { PlanDrawer } from "../state-machine/plan-commands.ts";
+import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { LimitClients } from "./limit-clients.ts";
 import type { Profile } from "./profile.ts";

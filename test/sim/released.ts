@@ -14,7 +14,7 @@ import {
   packOutcomes,
   unpackOutcomes,
 } from "../../src/state-machine/index.ts";
-import { decodeValid } from "../state-machine/commands.ts";
+import { decodeValid } from "../state-machine/generators/commands.ts";
 import { checkOutRelease } from "../support/released.ts";
 
 /**

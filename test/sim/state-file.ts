@@ -16,7 +16,7 @@ import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { createState, MetaWriter, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
 import { VisibleCounters } from "../../src/store/state/visible-counters.ts";
-import { MemoryDisk } from "../state-machine/memory-disk.ts";
+import { MemoryDisk } from "../state-machine/kits/memory-disk.ts";
 import { memorySource } from "../store/memory-source.ts";
 import { Violation } from "./violation.ts";
 

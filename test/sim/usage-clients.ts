@@ -6,7 +6,7 @@
 import type { Prng } from "../../src/base/index.ts";
 import type { ReadResult } from "../../src/node/service/index.ts";
 import type { CheckLimits, Limit, Operation, PeriodUnit } from "../../src/state-machine/index.ts";
-import { check, putOverride, putPolicy } from "../state-machine/limiter-commands.ts";
+import { check, putOverride, putPolicy } from "../state-machine/generators/limiter-commands.ts";
 import { BILLED, InvoicesHold } from "./checkers/invoices-hold.ts";
 import type { Coverage } from "./coverage.ts";
 import type { EventQueue } from "./event-queue.ts";

@@ -10,8 +10,8 @@ import {
   perOf,
 } from "../../src/state-machine/index.ts";
 import type { Query } from "../../src/store/index.ts";
-import { saidOnce } from "../state-machine/commands.ts";
-import { SMALL_KEYS, smallOperation } from "../state-machine/small-commands.ts";
+import { saidOnce } from "../state-machine/generators/commands.ts";
+import { SMALL_KEYS, smallOperation } from "../state-machine/generators/small-commands.ts";
 import type { Billing } from "./billing.ts";
 import type { Profile } from "./profile.ts";
 import { START_MS } from "./wall-clock.ts";

@@ -22,12 +22,16 @@ import {
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { item } from "../state-machine/commands.ts";
-import { eventHistory } from "../state-machine/event-commands.ts";
-import { addressHistory, limiterHistory, usageHistory } from "../state-machine/limiter-commands.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
-import { planHistory } from "../state-machine/plan-commands.ts";
-import { smallOperation } from "../state-machine/small-commands.ts";
+import { item } from "../state-machine/generators/commands.ts";
+import { eventHistory } from "../state-machine/generators/event-commands.ts";
+import {
+  addressHistory,
+  limiterHistory,
+  usageHistory,
+} from "../state-machine/generators/limiter-commands.ts";
+import { planHistory } from "../state-machine/generators/plan-commands.ts";
+import { smallOperation } from "../state-machine/generators/small-commands.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { requires } from "../support/capability.ts";
 import { cases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";

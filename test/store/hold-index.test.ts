@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { WorkingSet } from "../../src/state-machine/index.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
-import { add, item } from "../state-machine/commands.ts";
+import { add, item } from "../state-machine/generators/commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 it.each(["a new file", "the file of a release"])(

@@ -15,8 +15,8 @@ import {
   WorkingSet,
 } from "../../src/state-machine/index.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
-import { MemoryDisk } from "../state-machine/memory-disk.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
+import { MemoryDisk } from "../state-machine/kits/memory-disk.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 const ALL: HoldsRequest = { key: "seats", after: undefined, limit: 1_000 };

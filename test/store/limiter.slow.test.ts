@@ -8,7 +8,7 @@ import { expect, it } from "vitest";
 import { type Operation, runQuery, type StateQuery } from "../../src/state-machine/index.ts";
 import { openDirectory, restoreBackup, writeBackup } from "../../src/store/index.ts";
 import type { StateStore } from "../../src/store/state/state-store.ts";
-import { add, item } from "../state-machine/commands.ts";
+import { add, item } from "../state-machine/generators/commands.ts";
 import {
   check,
   DAY_MS,
@@ -16,7 +16,7 @@ import {
   putPolicy,
   resetSubject,
   WINDOW_ALGORITHMS,
-} from "../state-machine/limiter-commands.ts";
+} from "../state-machine/generators/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, FIFTH_RELEASE, FOURTH_RELEASE } from "../support/released.ts";
 import { SELF } from "./backup-source.ts";

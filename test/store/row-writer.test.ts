@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from "vitest";
 import { applyPayload, LIMITS } from "../../src/state-machine/index.ts";
 import { RowWriter } from "../../src/store/state/row-writer.ts";
-import { add, command, keyed } from "../state-machine/commands.ts";
+import { add, command, keyed } from "../state-machine/generators/commands.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 
 it("refuses to replace a remembered outcome", () => {

@@ -5,7 +5,7 @@ import type { Entry } from "../../src/raft/index.ts";
 import { SnapshotStore } from "../../src/store/snapshots/snapshot-store.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
 import type { QueryAnswer } from "../../src/store/types.ts";
-import { item, setting } from "../state-machine/commands.ts";
+import { item, setting } from "../state-machine/generators/commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 let directory = "";

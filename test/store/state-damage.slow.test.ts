@@ -6,9 +6,9 @@ import { Prng } from "../../src/base/index.ts";
 import { STATE_ADVICE, stateFailure } from "../../src/store/errors.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { StateStore } from "../../src/store/state/state-store.ts";
-import { add, item } from "../state-machine/commands.ts";
-import { check, putOverride, putPolicy } from "../state-machine/limiter-commands.ts";
-import { assign, putPlan } from "../state-machine/plan-commands.ts";
+import { add, item } from "../state-machine/generators/commands.ts";
+import { check, putOverride, putPolicy } from "../state-machine/generators/limiter-commands.ts";
+import { assign, putPlan } from "../state-machine/generators/plan-commands.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 let directory = "";

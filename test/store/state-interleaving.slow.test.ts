@@ -9,7 +9,7 @@ import { type FlushRequest, FlushThread } from "../../src/store/state/flush-thre
 import { Flusher } from "../../src/store/state/flusher.ts";
 import { openToRead, openToWrite, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
 const WAL_BYTES_MAX = 1_000_000;

@@ -26,7 +26,7 @@ import {
   payloadFormat,
   type SetSetting,
 } from "../../src/state-machine/index.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 
 export const CLUSTER = "test-cluster";
 

@@ -11,7 +11,7 @@ import {
 } from "../../src/state-machine/index.ts";
 import { LIMIT_STATES } from "../../src/state-machine/limiter/limit-state-rows.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
-import { check, putOverride, putPolicy } from "../state-machine/limiter-commands.ts";
+import { check, putOverride, putPolicy } from "../state-machine/generators/limiter-commands.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 
 let state: SteppedFlush;

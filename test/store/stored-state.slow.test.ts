@@ -5,9 +5,9 @@ import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import { applyPayload, compareKeys, type Item } from "../../src/state-machine/index.ts";
 import { verifyRows } from "../../src/store/state/sqlite-schema.ts";
-import { anyHistoryOfAnyFormat } from "../state-machine/billing-commands.ts";
-import { add, item, keyed, SMALL } from "../state-machine/commands.ts";
-import { MemoryTable } from "../state-machine/memory-table.ts";
+import { anyHistoryOfAnyFormat } from "../state-machine/generators/billing-commands.ts";
+import { add, item, keyed, SMALL } from "../state-machine/generators/commands.ts";
+import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { cases } from "../support/cases.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 

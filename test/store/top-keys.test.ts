@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN, Prng } from "../../src/base/index.ts";
 import { runScan } from "../../src/store/state/scan.ts";
-import { answerMany } from "../api/memory-queries.ts";
+import { answerMany } from "../api/kits/memory-queries.ts";
 import { cases } from "../support/cases.ts";
 import { memorySource } from "./memory-source.ts";
 

@@ -13,7 +13,7 @@ import { NewerFormatError } from "../../src/store/errors.ts";
 import { loadIdentity, type NodeStore, openDirectory } from "../../src/store/index.ts";
 import { decodeManifest, encodeManifest } from "../../src/store/snapshots/snapshot-manifest.ts";
 import type { Identity, LocalSnapshot } from "../../src/store/types.ts";
-import { check, DAY_MS, START_MS, WINDOW_ALGORITHMS } from "../state-machine/limiter-commands.ts";
+import { check, DAY_MS, START_MS, WINDOW_ALGORITHMS } from "../state-machine/generators/limiter-commands.ts";
 import { RELEASES } from "../support/released.ts";
 import { form, increments, MEMBERS } from "./formed-directory.ts";
 import { temporaryDirectory } from "./real-log.ts";

@@ -7,7 +7,7 @@ import { type Api, createApi } from "../../../src/api/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
 import { checkOutRelease, FIFTH_RELEASE } from "../../support/released.ts";
-import { MemoryService } from "../memory-service.ts";
+import { MemoryService } from "../kits/memory-service.ts";
 
 export interface Program {
   readonly createApi: typeof createApi;

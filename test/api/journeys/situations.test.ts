@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { syncClock } from "../../client/memory-cluster.ts";
-import { CreditBench } from "../credit-kit.ts";
+import { CreditBench } from "../kits/credit-kit.ts";
 
 const at = (time: string): string => `2030-${time}:00Z`;
 

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftallyClient } from "../../../src/client/index.ts";
-import { OPERATOR } from "../../api/kit.ts";
+import { OPERATOR } from "../../api/kits/kit.ts";
 import { type MemoryCluster, memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { type Ran, raftally } from "../terminal.ts";

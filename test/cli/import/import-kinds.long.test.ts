@@ -10,7 +10,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { EXECUTABLE } from "../../../chaos/index.ts";
 import { type ApiServer, createApi, serveApi } from "../../../src/api/index.ts";
 import { FORMATS, formatLines } from "../../../src/cli/shared/formats.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { type Ran, raftally } from "../terminal.ts";
 

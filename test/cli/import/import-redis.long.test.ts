@@ -7,7 +7,7 @@ import { copyCounters } from "../../../src/cli/import/redis-copy.ts";
 import { deleteUnchanged } from "../../../src/cli/import/redis-missing.ts";
 import { type RedisCounter, RedisScan } from "../../../src/cli/import/redis-scan.ts";
 import { RaftallyClient, Refused } from "../../../src/client/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { startRedis } from "../../redis/redis-server.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { requires } from "../../support/capability.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { startProgram } from "../../../chaos/index.ts";
 import { createApi, serveApi } from "../../../src/api/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 
 it("says how to resume, and ends by the signal", async () => {

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type ApiServer, createApi, serveApi } from "../../../src/api/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { type Ran, raftally } from "../terminal.ts";
 

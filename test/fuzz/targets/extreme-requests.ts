@@ -10,7 +10,7 @@ import type { Prng } from "../../../src/base/index.ts";
 import { COMMANDS, type CommandRow } from "../../../src/redis/commands.ts";
 import { SCRIPT_HASHES } from "../../../src/redis/scripts.ts";
 import { packOperation } from "../../../src/state-machine/index.ts";
-import { OPERATIONS } from "../../api/operations-list.ts";
+import { OPERATIONS } from "../../api/kits/operations-list.ts";
 
 export interface HttpRequest {
   readonly method: string;

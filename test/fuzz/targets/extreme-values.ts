@@ -12,8 +12,8 @@ import { applyPayload, EMPTY_TOTALS, LIMITS, WorkingSet } from "../../../src/sta
 import { RowWriter } from "../../../src/store/state/row-writer.ts";
 import { createState, verifyRows } from "../../../src/store/state/sqlite-schema.ts";
 import { StoredState } from "../../../src/store/state/stored-state.ts";
-import { MemoryService } from "../../api/memory-service.ts";
-import { decodeValid } from "../../state-machine/commands.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
+import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 import { drawLimiterStep, drawStep, type HttpRequest, type Step } from "./extreme-requests.ts";
 

@@ -4,7 +4,7 @@
 
 import { createApi, serveApi } from "../../../src/api/index.ts";
 import type { Prng } from "../../../src/base/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { mutateBytes } from "../bytes.ts";
 import { Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target } from "../target.ts";

@@ -5,7 +5,7 @@ import { Readable } from "node:stream";
 import { createApi } from "../../../src/api/index.ts";
 import { ERRORS, type ErrorCode } from "../../../src/base/index.ts";
 import type { BackupResult } from "../../../src/node/service/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 import { mutateRequest, type Parts, partsOf, REQUESTS } from "./requests.ts";

@@ -13,11 +13,19 @@ import {
   MalformedBytes,
   type Operation,
 } from "../../../src/state-machine/index.ts";
-import { anyHistoryOfAnyFormat } from "../../state-machine/billing-commands.ts";
-import { add, batch, decodeValid, OPEN, remove, set, setting } from "../../state-machine/commands.ts";
-import { putOverride, putPolicy } from "../../state-machine/limiter-commands.ts";
-import { MemoryTable } from "../../state-machine/memory-table.ts";
-import { assign, putGrant, putPlan } from "../../state-machine/plan-commands.ts";
+import { anyHistoryOfAnyFormat } from "../../state-machine/generators/billing-commands.ts";
+import {
+  add,
+  batch,
+  decodeValid,
+  OPEN,
+  remove,
+  set,
+  setting,
+} from "../../state-machine/generators/commands.ts";
+import { putOverride, putPolicy } from "../../state-machine/generators/limiter-commands.ts";
+import { assign, putGrant, putPlan } from "../../state-machine/generators/plan-commands.ts";
+import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
 import { msgpack, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 

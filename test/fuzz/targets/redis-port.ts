@@ -18,7 +18,7 @@ import { ScriptTexts } from "../../../src/redis/script-texts.ts";
 import { encodeJob } from "../../../src/redis/scripting/job.ts";
 import { Sentinel } from "../../../src/redis/sentinel.ts";
 import { Session } from "../../../src/redis/session.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 

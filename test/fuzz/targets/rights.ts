@@ -2,7 +2,7 @@
 
 import { type Api, createApi } from "../../../src/api/index.ts";
 import { Authenticator, hashOfToken } from "../../../src/node/access/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { json, Pool } from "../pool.ts";
 import { accepted, demand, refused, type Subject, type Target, type Verdict } from "../target.ts";
 

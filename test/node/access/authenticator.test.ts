@@ -7,7 +7,7 @@ import {
   memberToken,
   operatorToken,
 } from "../../../src/node/access/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { advanceClock } from "../../support/clock.ts";
 
 const OPERATOR = operatorToken("a secret of the cluster");

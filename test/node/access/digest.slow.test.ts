@@ -6,10 +6,10 @@ import type { NodePicture } from "../../../src/client/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
 import { index } from "../../../src/raft/index.ts";
 import type { PackedApplied } from "../../../src/store/index.ts";
-import { EventReader } from "../../api/event-reader.ts";
-import { type Bench, type Headers, makeBench, OPERATOR } from "../../api/kit.ts";
-import { OPERATIONS } from "../../api/operations-list.ts";
-import { requestOf } from "../../api/requests.ts";
+import { EventReader } from "../../api/kits/event-reader.ts";
+import { type Bench, type Headers, makeBench, OPERATOR } from "../../api/kits/kit.ts";
+import { OPERATIONS } from "../../api/kits/operations-list.ts";
+import { requestOf } from "../../api/kits/requests.ts";
 
 const EARLIER = { index: index(1_024), digest: 987_654_321_987 };
 const TOKENS = { tenant: { read: ["a:"], write: ["a:"] }, writer: { write: [""] }, reader: { read: [""] } };

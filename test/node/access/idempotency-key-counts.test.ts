@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { IdempotencyKeyCounts } from "../../../src/node/access/idempotency-key-counts.ts";
-import { add, command, keyed } from "../../state-machine/commands.ts";
+import { add, command, keyed } from "../../state-machine/generators/commands.ts";
 
 afterEach(() => vi.useRealTimers());
 

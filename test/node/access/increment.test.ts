@@ -3,7 +3,15 @@
 import { describe, expect, it } from "vitest";
 import { hashOfToken, needsOfOperation, unmet } from "../../../src/node/access/index.ts";
 import type { Operation } from "../../../src/state-machine/index.ts";
-import { type Bench, expectRefusal, get, type Headers, makeBench, OPERATOR, post } from "../../api/kit.ts";
+import {
+  type Bench,
+  expectRefusal,
+  get,
+  type Headers,
+  makeBench,
+  OPERATOR,
+  post,
+} from "../../api/kits/kit.ts";
 import { exchange, serveRestricted, setSetting } from "../../redis/restricted.ts";
 
 const VIEWS = { increment: ["views:"] };

@@ -8,7 +8,7 @@ import { ACCESS_CHANGED, ACCESS_UNAPPLIED, noLeader } from "../../../src/node/de
 import type { AccessVersion, Consistency, ReadResult } from "../../../src/node/service/index.ts";
 import type { Command } from "../../../src/state-machine/index.ts";
 import type { Query } from "../../../src/store/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { serveMemory } from "../../redis/service.ts";
 
 const OPERATOR = operatorToken("a secret of the cluster");

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { RedisConnection } from "../../../chaos/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
 import { OwnThrottling } from "../../../src/node/service/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { serveMemory } from "../../redis/service.ts";
 
 const TOKENS = { a: { count: [""] }, b: { count: [""] }, reader: { read: [""] } };

@@ -13,8 +13,8 @@ import {
   makeBench,
   OPERATOR,
   post,
-} from "../../api/kit.ts";
-import type { MemoryService } from "../../api/memory-service.ts";
+} from "../../api/kits/kit.ts";
+import type { MemoryService } from "../../api/kits/memory-service.ts";
 import { exchange, serveRestricted, setSetting } from "../../redis/restricted.ts";
 
 const TWO = { requests: 2, seconds: 3_600 };

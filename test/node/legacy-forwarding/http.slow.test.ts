@@ -14,8 +14,8 @@ import {
   hangUp,
   problem,
   silence,
-} from "../../api/fake-peer.ts";
-import { type Bench, expectRefusal, INCREMENT, makeBench, post } from "../../api/kit.ts";
+} from "../../api/kits/fake-peer.ts";
+import { type Bench, expectRefusal, INCREMENT, makeBench, post } from "../../api/kits/kit.ts";
 import { brief, cases } from "../../support/cases.ts";
 
 const cleanups: (() => Promise<unknown>)[] = [];

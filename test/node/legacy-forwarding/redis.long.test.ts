@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
-import { makeBench } from "../../api/kit.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { makeBench } from "../../api/kits/kit.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 import { COMMON_CASES, expectSameReplies, LARGE_TRANSACTION } from "../../redis/same-replies.ts";
 import { serveMemory } from "../../redis/service.ts";
 

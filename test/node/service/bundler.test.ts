@@ -10,7 +10,7 @@ import {
   outcomeOf,
   packOutcomes,
 } from "../../../src/state-machine/index.ts";
-import { MemoryTable } from "../../state-machine/memory-table.ts";
+import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
 import { until } from "../../support/until.ts";
 
 function add(key: string, by: bigint = 1n): Command {

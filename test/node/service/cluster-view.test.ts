@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { type ClusterView, ClusterWatch, nodeId } from "../../../src/node/service/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
 
 const N2 = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
 const VIEW = new MemoryService().cluster.view;

@@ -3,7 +3,7 @@ import { setImmediate } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
 import type { ScanQuery } from "../../../src/store/types.ts";
-import { makeBench } from "../../api/kit.ts";
+import { makeBench } from "../../api/kits/kit.ts";
 import { serveRestricted } from "../../redis/restricted.ts";
 
 async function serveHttp() {

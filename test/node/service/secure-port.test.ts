@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import { connect as connectSecurely, type SecureVersion, type TLSSocket } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
-import { makeBench } from "../../api/kit.ts";
+import { makeBench } from "../../api/kits/kit.ts";
 import { serveMemory } from "../../redis/service.ts";
 import { Authority } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";

@@ -6,8 +6,8 @@ import {
   withUpgradeGate,
 } from "../../../src/node/service/index.ts";
 import type { Command } from "../../../src/state-machine/index.ts";
-import { MemoryService } from "../../api/memory-service.ts";
-import { add, asRetry, command, keyed } from "../../state-machine/commands.ts";
+import { MemoryService } from "../../api/kits/memory-service.ts";
+import { add, asRetry, command, keyed } from "../../state-machine/generators/commands.ts";
 
 const FOLLOWER = {
   ...new MemoryService().cluster.view,

@@ -14,7 +14,7 @@ import {
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { BILLED, InvoicesHold } from "../../sim/checkers/invoices-hold.ts";
 import { type InvoiceRun, runInvoiceJob } from "../../sim/invoice-job.ts";
-import { apply as applyTo, set } from "../../state-machine/commands.ts";
+import { apply as applyTo, set } from "../../state-machine/generators/commands.ts";
 import {
   check,
   DAY_MS,
@@ -24,11 +24,11 @@ import {
   RuleDrawer,
   START_MS,
   withPeriods,
-} from "../../state-machine/limiter-commands.ts";
-import { LimiterNode } from "../../state-machine/limiter-node.ts";
-import { MemoryDisk } from "../../state-machine/memory-disk.ts";
-import type { MemoryTable } from "../../state-machine/memory-table.ts";
-import { NaiveModel } from "../../state-machine/naive-model.ts";
+} from "../../state-machine/generators/limiter-commands.ts";
+import { LimiterNode } from "../../state-machine/kits/limiter-node.ts";
+import { MemoryDisk } from "../../state-machine/kits/memory-disk.ts";
+import type { MemoryTable } from "../../state-machine/kits/memory-table.ts";
+import { NaiveModel } from "../../state-machine/model/naive-model.ts";
 import { cases } from "../../support/cases.ts";
 
 /** The usual time between two requests, in hours. All times are full hours, so they often equal a closing time. */

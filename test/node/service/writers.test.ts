@@ -10,7 +10,7 @@ import {
   LIMITS,
   packOutcomes,
 } from "../../../src/state-machine/index.ts";
-import { MemoryTable } from "../../state-machine/memory-table.ts";
+import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
 
 const ADD = { operation: { kind: "add", key: "a", by: 1n } } as const;
 const DELETE = { operation: { kind: "delete", key: "b" } } as const;

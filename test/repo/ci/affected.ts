@@ -14,6 +14,7 @@ interface Row {
 
 const UPGRADES = ["e2e/*upgrade", "e2e/mixed-versions"];
 const PACKAGES = ["*/package", "e2e/oldest-node"];
+const API = "api/!(journeys)/*";
 
 /**
  * The jobs for each path and everything below it that has no row of its own. A folder of `src` or `test` also selects the long tests in the test
@@ -53,7 +54,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     ],
     commands: [EXAMPLE, ...chaos("shared-requests")],
   },
-  "src/cli/serve/front-end": { tests: [...PACKAGES, "api/*", "redis/*", "cli/serve/*", "e2e/breakdown"] },
+  "src/cli/serve/front-end": { tests: [...PACKAGES, API, "redis/*", "cli/serve/*", "e2e/breakdown"] },
   "src/state-machine": {
     tests: [
       "state-machine/billing/*",
@@ -82,7 +83,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     tests: ["repo/docs/migrate-from-redis", "repo/examples/redis-balancer", "repo/examples/sharding"],
     commands: [FUZZ],
   },
-  "src/node/schemas": { tests: ["api/*", "client/*", "repo/docs/code-blocks"] },
+  "src/node/schemas": { tests: [API, "client/*", "repo/docs/code-blocks"] },
   "src/cli/serve": {
     tests: [
       ...PACKAGES,
@@ -98,7 +99,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
       "state-machine/billing/*",
       "api/journeys/*",
       "sim/*",
-      "api/*",
+      API,
       "repo/examples/llm-gateway",
       "e2e/limits",
       ...UPGRADES,

@@ -83,7 +83,7 @@ export function listInstalls(jobs: readonly Job[], isLongRun: boolean): readonly
   const hasLimiters = has("test/redis/limiter-clients.") || has("test/redis/resending-clients.");
   return [
     apt(has(CONTAINERS) ? [...PROGRAMS, ...CONTAINER_PROGRAMS] : PROGRAMS),
-    has("test/api/generated-client.") ? npm("test/api/generator") : [],
+    has("test/api/reference/generated-client.") ? npm("test/api/generator") : [],
     has("test/e2e/oldest-node.") ? npm("test/e2e/oldest-node") : [],
     has("test/client/runtimes.") ? npm("test/client/runtimes") : [],
     has("test/repo/examples/gateways.") ? conda("traefik", "-c conda-forge traefik=3.7") : [],

@@ -72,7 +72,10 @@ describe("the jobs for changed files", () => {
   });
 
   it("include the mutants of a changed killing test, or of a changed part of the catalogue", () => {
-    for (const path of ["test/state-machine/limiter-model.test.ts", "test/mutants/catalogue/limits.md"]) {
+    for (const path of [
+      "test/state-machine/limiter/limiter-model.test.ts",
+      "test/mutants/catalogue/limits.md",
+    ]) {
       expect(findAffectedJobs([path]).join()).toContain("--only limit-refuses-the-last-unit");
       expect(findAffectedJobs([path, "src/state-machine/index.ts"]).join()).not.toContain(
         "limit-refuses-the-last-unit",

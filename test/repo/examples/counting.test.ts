@@ -4,7 +4,7 @@ import { readLog } from "../../../examples/replay/access-log.ts";
 import { counterKey, idempotencyKeyOf, operationsOf } from "../../../examples/replay/counting.ts";
 import { countDirectly, differences, type Totals } from "../../../examples/replay/totals.ts";
 import { applyPayload, idProblem, keyProblem, LIMITS } from "../../../src/state-machine/index.ts";
-import { MemoryTable } from "../../state-machine/memory-table.ts";
+import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
 import { anyText } from "../../support/any-text.ts";
 import { some } from "../../support/cases.ts";
 

@@ -18,7 +18,7 @@ import { type ServeConfig, serveConfig } from "../../../src/cli/serve/serve-conf
 import type { ParsedBy } from "../../../src/cli/shared/command.ts";
 import type { SERVE_OPTIONS } from "../../../src/cli/shared/serve-options.ts";
 import { LocalService } from "../../../src/node/index.ts";
-import { get, makeBench } from "../../api/kit.ts";
+import { get, makeBench } from "../../api/kits/kit.ts";
 import { parseAs } from "../../cli/arguments.ts";
 import { parseDockerfile, textsOf } from "../../cli/dockerfile.ts";
 import {

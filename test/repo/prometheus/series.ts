@@ -1,8 +1,8 @@
 /** The series that a node really gives, for whatever is made of them. */
 
 import { nodeId } from "../../../src/raft/index.ts";
-import { type Family, parseExposition } from "../../api/exposition.ts";
-import { get, makeBench, post } from "../../api/kit.ts";
+import { type Family, parseExposition } from "../../api/kits/exposition.ts";
+import { get, makeBench, post } from "../../api/kits/kit.ts";
 
 /** What a leader of three gives, with everything that is there only now and then. */
 export async function realOutput(): Promise<string> {

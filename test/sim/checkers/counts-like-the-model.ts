@@ -4,8 +4,8 @@
  */
 
 import type { Limits } from "../../../src/state-machine/index.ts";
-import { decodeValid } from "../../state-machine/commands.ts";
-import { type Bare, type BillingCase, bare, NaiveModel } from "../../state-machine/naive-model.ts";
+import { decodeValid } from "../../state-machine/generators/commands.ts";
+import { type Bare, type BillingCase, bare, NaiveModel } from "../../state-machine/model/naive-model.ts";
 import type { Observer } from "../observer.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";

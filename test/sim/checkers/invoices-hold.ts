@@ -12,8 +12,8 @@ import {
   type Outcome,
   type Payload,
 } from "../../../src/state-machine/index.ts";
-import type { NaiveLimiter } from "../../state-machine/naive-limiter.ts";
-import type { NaivePeriod } from "../../state-machine/naive-periods.ts";
+import type { NaiveLimiter } from "../../state-machine/model/naive-limiter.ts";
+import type { NaivePeriod } from "../../state-machine/model/naive-periods.ts";
 import { Violation } from "../violation.ts";
 import type { Execution } from "./reference.ts";
 

@@ -15,18 +15,18 @@ import {
   type Payload,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { changesQuotaHold } from "../../state-machine/credit-commands.ts";
-import type { ExpiryTrace, Release, TracedPayload } from "../../state-machine/expiry-trace.ts";
+import { changesQuotaHold } from "../../state-machine/generators/credit-commands.ts";
+import type { ExpiryTrace, Release, TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import {
   BLOCK_CASES,
   isLimiterOperation,
   LIMITER_CASES,
   type NaiveLimiter,
-} from "../../state-machine/naive-limiter.ts";
-import { type Bare, bare, NaiveModel } from "../../state-machine/naive-model.ts";
-import { PERIOD_CASES } from "../../state-machine/naive-periods.ts";
-import { PLAN_CASES } from "../../state-machine/naive-plans.ts";
-import { PlanAudit } from "../../state-machine/plan-audit.ts";
+} from "../../state-machine/model/naive-limiter.ts";
+import { type Bare, bare, NaiveModel } from "../../state-machine/model/naive-model.ts";
+import { PERIOD_CASES } from "../../state-machine/model/naive-periods.ts";
+import { PLAN_CASES } from "../../state-machine/model/naive-plans.ts";
+import { PlanAudit } from "../../state-machine/model/plan-audit.ts";
 import { Violation } from "../violation.ts";
 import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
 

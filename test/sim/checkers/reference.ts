@@ -15,11 +15,11 @@ import {
   outcomeOf,
   type Payload,
 } from "../../../src/state-machine/index.ts";
-import { decodeValid } from "../../state-machine/commands.ts";
-import { applyTraced, type ExpiryTrace, type TracedPayload } from "../../state-machine/expiry-trace.ts";
-import { MemoryTable } from "../../state-machine/memory-table.ts";
-import { isLimiterOperation } from "../../state-machine/naive-limiter.ts";
-import { isSmallChange } from "../../state-machine/naive-small.ts";
+import { decodeValid } from "../../state-machine/generators/commands.ts";
+import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
+import { applyTraced, type ExpiryTrace, type TracedPayload } from "../../state-machine/model/expiry-trace.ts";
+import { isLimiterOperation } from "../../state-machine/model/naive-limiter.ts";
+import { isSmallChange } from "../../state-machine/model/naive-small.ts";
 import { SEATS } from "../billing.ts";
 import { Violation } from "../violation.ts";
 import type { CommittedLog } from "./committed-log.ts";

@@ -14,7 +14,7 @@ import * as counter from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { memorySource } from "../../store/memory-source.ts";
 import { checkOutRelease, FOURTH_RELEASE } from "../../support/released.ts";
-import { MemoryDisk } from "../memory-disk.ts";
+import { MemoryDisk } from "../kits/memory-disk.ts";
 
 export type Program = typeof counter & {
   readonly Limiter: typeof Limiter;

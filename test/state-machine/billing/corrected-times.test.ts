@@ -4,9 +4,9 @@ import { describe, expect, it } from "vitest";
 import { formatAnchor } from "../../../src/node/service/calendar.ts";
 import { DAY_MS, HOUR_MS } from "../../../src/node/service/time-zones.ts";
 import { perOf } from "../../../src/state-machine/index.ts";
-import { expire } from "../commands.ts";
-import { check, putPolicy } from "../limiter-commands.ts";
-import { firstVerdict, nodeWith } from "../limiter-node.ts";
+import { expire } from "../generators/commands.ts";
+import { check, putPolicy } from "../generators/limiter-commands.ts";
+import { firstVerdict, nodeWith } from "../kits/limiter-node.ts";
 import { Account, OR_CURRENT, parseTime } from "./account.ts";
 
 describe("an ID with a corrected timestamp", () => {

@@ -4,8 +4,8 @@ import { expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
 import { listPeriodCounters } from "../../../src/state-machine/billing/period-counters.ts";
 import { EMPTY_TOTALS, WorkingSet } from "../../../src/state-machine/index.ts";
-import { add, apply, remove } from "../commands.ts";
-import { MemoryDisk } from "../memory-disk.ts";
+import { add, apply, remove } from "../generators/commands.ts";
+import { MemoryDisk } from "../kits/memory-disk.ts";
 
 const NAMES = [":1", ":2", ":3a", ":3b", ":4", ":5", ""];
 const KEYS = ["o", "p", "q"].flatMap((policy) =>

@@ -16,10 +16,10 @@ import {
   outcomeOf,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { item, ticketAt } from "../commands.ts";
-import { check, putPolicy, resetSubject, START_MS, withProposals } from "../limiter-commands.ts";
-import { firstVerdict } from "../limiter-node.ts";
-import { MemoryDisk } from "../memory-disk.ts";
+import { item, ticketAt } from "../generators/commands.ts";
+import { check, putPolicy, resetSubject, START_MS, withProposals } from "../generators/limiter-commands.ts";
+import { firstVerdict } from "../kits/limiter-node.ts";
+import { MemoryDisk } from "../kits/memory-disk.ts";
 
 const KEY = "p:a:2026-01";
 

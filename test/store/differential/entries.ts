@@ -28,7 +28,7 @@ import {
   remove,
   saidOnce,
   setting,
-} from "../../state-machine/commands.ts";
+} from "../../state-machine/generators/commands.ts";
 import { FIRST_RELEASE } from "../../support/released.ts";
 import { COLLIDING_KEYS } from "./current.ts";
 import type { Queries } from "./queries.ts";

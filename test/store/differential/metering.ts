@@ -9,7 +9,7 @@ import type {
   Period,
   PeriodChoice,
 } from "../../../src/state-machine/index.ts";
-import { add, batch, keyed, OPEN, place } from "../../state-machine/commands.ts";
+import { add, batch, keyed, OPEN, place } from "../../state-machine/generators/commands.ts";
 import { STEMS } from "./entries.ts";
 import type { Queries } from "./queries.ts";
 

@@ -2,8 +2,8 @@ import { expect, it } from "vitest";
 import { combineChecks, combineGets, ReadBatcher } from "../../../../src/cli/serve/front-end/read-batcher.ts";
 import type { ReadResult } from "../../../../src/node/service/index.ts";
 import { runQuery } from "../../../../src/state-machine/index.ts";
-import { item } from "../../../state-machine/commands.ts";
-import { check, DAY_MS, putPolicy } from "../../../state-machine/limiter-commands.ts";
+import { item } from "../../../state-machine/generators/commands.ts";
+import { check, DAY_MS, putPolicy } from "../../../state-machine/generators/limiter-commands.ts";
 import { LogMaker, replay } from "../../../store/state-log.ts";
 
 it("asks once for all counters that are read within a turn, and tells each reader of its own", async () => {

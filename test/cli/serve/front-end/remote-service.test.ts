@@ -5,7 +5,7 @@ import type { NodeCalls } from "../../../../src/cli/serve/front-end/calls.ts";
 import { remoteService } from "../../../../src/cli/serve/front-end/remote-service.ts";
 import { nodeId } from "../../../../src/raft/index.ts";
 import { Link } from "../../../../src/threads/index.ts";
-import { MemoryService } from "../../../api/memory-service.ts";
+import { MemoryService } from "../../../api/kits/memory-service.ts";
 
 const VIEW = new MemoryService().cluster.view;
 

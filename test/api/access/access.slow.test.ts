@@ -1,0 +1,365 @@
+import { describe, expect, it, vi } from "vitest";
+import type { RoutePermission } from "../../../src/api/http/call.ts";
+import { createApi } from "../../../src/api/index.ts";
+import { Authenticator, hashOfToken, PERMISSIONS, type Permission } from "../../../src/node/access/index.ts";
+import { nodeId } from "../../../src/raft/index.ts";
+import { type Operation, packOperation } from "../../../src/state-machine/index.ts";
+import { bodyOf, expectRefusal, get, INCREMENT, makeBench, message, OPERATOR, post } from "../kits/kit.ts";
+import { MemoryService } from "../kits/memory-service.ts";
+import { OPERATIONS } from "../kits/operations-list.ts";
+import { requestOf, send } from "../kits/requests.ts";
+
+const bearer = (token: string): Record<string, string> => ({ Authorization: `Bearer ${token}` });
+
+type Made = ReturnType<typeof makeBench>;
+
+async function setting(bench: Made, name: string, value: object): Promise<void> {
+  await bench.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
+}
+
+/** Access is required, and for each right there is a token of its name with this right only. */
+async function closedBench(anyone: object = {}): Promise<Made> {
+  const bench = makeBench({ badges: true });
+  await setting(bench, "access", { may: anyone });
+  for (const right of PERMISSIONS)
+    await setting(bench, `token:${right}`, { hash: hashOfToken(right), may: { [right]: [""] } });
+  return bench;
+}
+
+/** Who may use a route, by the table. */
+function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
+  if (need === "nothing") return [undefined, ...PERMISSIONS];
+  if (need === "known") return PERMISSIONS;
+  if (need === "operator") return ["operate"];
+  if (need === "increment") return ["increment", "count", "write"];
+  if (need === "limit") return ["limit", "count", "write"];
+  if (need === "calls") return ["limit", "increment", "count", "write"];
+  if (need === "rules") return ["read", "customers", "policies"];
+  if (need === "customers") return ["customers", "policies"];
+  return need === "count" ? ["count", "write"] : [need];
+}
+
+/** 401 and 403, and nothing else, say that somebody may not. */
+const REFUSED = [401, 403];
+
+describe("GET /v1/permissions", () => {
+  const read = async (bench: Made, token?: string) =>
+    (await get(bench, "/v1/permissions", token === undefined ? {} : bearer(token))).json();
+
+  it("reports the permissions of the token together with those of anonymous clients", async () => {
+    const bench = await closedBench({ read: ["views:"] });
+    expect(await read(bench)).toMatchObject({ may: { read: ["views:"], count: [] }, operator: false });
+    expect(await read(bench)).not.toHaveProperty("token");
+    expect(await read(bench, "count")).toMatchObject({
+      token: "count",
+      may: { read: ["views:"], count: [""], write: [] },
+      operator: false,
+    });
+    expect(await read(bench, "operate")).toMatchObject({ operator: true });
+  });
+
+  it("reports everything but the management of tokens while no token is required", async () => {
+    const everything = { read: [""], count: [""], write: [""], policies: [""], operate: [""] };
+    expect(await read(makeBench(), "unknown")).toEqual({ may: everything, operator: false });
+    expect(await read(makeBench(), OPERATOR)).toEqual({ token: "operator", may: everything, operator: true });
+  });
+});
+
+describe("the table of what routes need is what nodes do", () => {
+  // The views exist only with a built dashboard. page.test.ts loads them without a token.
+  // The route for gateways has no 401 or 403. forward-auth.test.ts checks its permissions.
+  const served = OPERATIONS.filter(
+    ({ path, forwardAuth }) =>
+      !["/counters", "/limits", "/subjects", "/operations"].includes(path) && !forwardAuth,
+  );
+  it.each(served.map((one) => [`${one.method} ${one.path}`, one] as const))(
+    "%s",
+    async (_name, operation) => {
+      // The example of a batch has a decrement, which `increment` does not allow.
+      const users = usersOf(operation.path === "/v1/batch" ? "count" : operation.permission);
+      let bench = await closedBench();
+      const before = bench.service.digest;
+      for (const caller of [undefined, ...PERMISSIONS]) {
+        if (bench.service.digest !== before) bench = await closedBench();
+        const sent = requestOf(operation);
+        const { Authorization: _, ...headers } = sent.headers;
+        const own = caller === undefined ? {} : bearer(caller);
+        const { status } = await send(bench, { ...sent, headers: { ...headers, ...own } });
+        expect([caller, REFUSED.includes(status)]).toEqual([caller, !users.includes(caller)]);
+        if (REFUSED.includes(status)) expect(bench.service.digest).toBe(before);
+      }
+    },
+  );
+
+  it.each(OPERATIONS.filter(({ method }) => method !== "GET"))(
+    "$method $path checks the caller before it parses the body",
+    async (operation) => {
+      const bench = await closedBench();
+      const sent = requestOf(operation);
+      const { Authorization: _, ...rest } = sent.headers;
+      const headers = { ...rest, "Content-Type": "application/json" };
+      const anonymous = await send(bench, { ...sent, headers, body: "{" });
+      const reader = await send(bench, { ...sent, headers: { ...headers, ...bearer("read") }, body: "{" });
+      expect([anonymous.status, reader.status]).toEqual([401, 403]);
+    },
+  );
+});
+
+it.each<[string, Operation]>([
+  ["is empty", { kind: "list", operations: [] }],
+  ["only reads", { kind: "list", operations: [{ kind: "read", key: "a" }] }],
+])("a list that %s is logged only for a caller who may write", async (_, operation) => {
+  const bench = await closedBench({ read: [""] });
+  const body = JSON.stringify({ operation: Buffer.from(packOperation(operation)).toString("base64") });
+  const pass = (headers: Record<string, string>): Promise<Response> =>
+    post(bench, "/v1/operations", { body, headers: { ...headers, "Idempotency-Key": "order-17" } });
+  const before = bench.service.digest;
+  await expectRefusal(await pass({}), "TOKEN_REQUIRED");
+  await expectRefusal(await pass(bearer("read")), "NOT_ALLOWED");
+  await expectRefusal(await pass(bearer("operate")), "NOT_ALLOWED");
+  expect(bench.service.digest).toBe(before);
+  expect((await pass(bearer("write"))).status).toBe(200);
+});
+
+describe("a token for some keys", () => {
+  async function shopBench(): Promise<Made> {
+    const bench = await closedBench();
+    const may = { count: ["stock:"], read: ["stock:", "views:"] };
+    await setting(bench, "token:shop", { hash: hashOfToken("shop"), may });
+    return bench;
+  }
+
+  it("counts there and nowhere else", async () => {
+    const bench = await shopBench();
+    const headers = bearer("shop");
+    expect((await post(bench, "/v1/counters/stock:apples/increment", { headers })).status).toBe(200);
+    const document = await expectRefusal(
+      await post(bench, INCREMENT, { headers }),
+      "NOT_ALLOWED",
+      message("other prefix", "shop", "count", '"stock:"'),
+    );
+    expect(document["prefixes"]).toEqual(["stock:"]);
+    expect(bench.service.counter("hits")).toBeUndefined();
+  });
+
+  it("is refused a batch that counts elsewhere, as a whole", async () => {
+    const bench = await shopBench();
+    const body = '{"operations":[{"key":"stock:apples"},{"key":"price"}]}';
+    const answer = await post(bench, "/v1/batch", { headers: bearer("shop"), body });
+    expect(await expectRefusal(answer, "NOT_ALLOWED")).toMatchObject({ position: 1 });
+    expect(bench.service.counter("stock:apples")).toBeUndefined();
+  });
+
+  it("gets no sum that lacks what it may not see", async () => {
+    const bench = await shopBench();
+    const headers = bearer("shop");
+    expect((await get(bench, "/v1/sum?prefix=stock:", headers)).status).toBe(200);
+    const document = await expectRefusal(await get(bench, "/v1/sum", headers), "NOT_ALLOWED");
+    expect(document["prefixes"]).toEqual(["stock:", "views:"]);
+  });
+
+  it("does not learn whether a counter exists", async () => {
+    const bench = await shopBench();
+    await bench.service.write({ operation: { kind: "add", key: "secret", by: 1n } });
+    const answers = ["secret", "absent"].map(async (key) => {
+      const response = await get(bench, `/v1/counters/${key}`, { ...bearer("shop"), "X-Request-Id": "same" });
+      return [response.status, await response.text()];
+    });
+    const [existing, absent] = await Promise.all(answers);
+    expect(existing).toEqual(absent);
+  });
+
+  it("watches there and nowhere else", async () => {
+    const bench = await shopBench();
+    const watch = async (query: string): Promise<number> => {
+      const response = await get(bench, `/v1/watch?${query}`, bearer("shop"));
+      await response.body?.cancel();
+      return response.status;
+    };
+    expect([
+      await watch("key=views:a"),
+      await watch("prefix=stock:"),
+      await watch("prefix=s"),
+      await watch(""),
+    ]).toEqual([200, 200, 403, 403]);
+    expect([await watch("key=secret&after=0"), await watch("prefix=&after=0")]).toEqual([403, 403]);
+  });
+});
+
+it("metrics show counters only to those who may read all of them", async () => {
+  const bench = makeBench({ exportCounters: true });
+  await setting(bench, "token:read", { hash: hashOfToken("read"), may: { read: [""] } });
+  await setting(bench, "token:shop", { hash: hashOfToken("shop"), may: { read: ["stock:"] } });
+  await post(bench, INCREMENT);
+  const shows = async (headers: Record<string, string>): Promise<boolean> =>
+    (await (await get(bench, "/metrics", headers)).text()).includes('key="hits"');
+  expect(await shows({})).toBe(true);
+  await setting(bench, "access", { may: {} });
+  await expect.poll(() => shows({})).toBe(false);
+  expect([await shows(bearer("read")), await shows(bearer("shop"))]).toEqual([true, false]);
+});
+
+it("a node without a state tells of itself, and refuses the rest without saying that a token is missing", async () => {
+  const bench = await closedBench();
+  bench.service.refuseReads = { kind: "failed", code: "NO_LEADER", detail: "starting", retryAfterMs: 1 };
+  expect((await get(bench, "/v1/cluster")).status).toBe(200);
+  for (const headers of [{}, bearer("read")]) {
+    await expectRefusal(await get(bench, "/v1/counters/hits", headers), "NO_LEADER");
+    await expectRefusal(await get(bench, "/v1/counters/hits?consistency=stale", headers), "NO_LEADER");
+    await expectRefusal(await post(bench, INCREMENT, { headers }), "NO_LEADER");
+  }
+  bench.service.about = { leader: { id: nodeId("n2"), url: "http://127.0.0.1:1" } };
+  expect((await post(bench, INCREMENT)).status).toBe(307);
+  // One whose state is wrong sends nobody on, so that clients leave it.
+  bench.service.refuseReads = { kind: "failed", code: "STATE_DIVERGED", detail: "wrong", retryAfterMs: 1 };
+  await expect.poll(async () => (await post(bench, INCREMENT)).status).toBe(503);
+});
+
+describe("without a token", () => {
+  it("visitors may count where anybody may, and look nowhere", async () => {
+    const bench = await closedBench({ count: ["views:"] });
+    expect((await get(bench, "/hit/views:home.svg")).status).toBe(200);
+    const refusal = await get(bench, "/v1/counters/views:home");
+    expect(refusal.headers.get("www-authenticate")).toBe("Bearer");
+    await expectRefusal(refusal, "TOKEN_REQUIRED");
+    await expectRefusal(await get(bench, "/v1/cluster"), "TOKEN_REQUIRED");
+  });
+
+  it("nobody gets into a session, which could be that of another client", async () => {
+    const bench = await closedBench({ count: [""] });
+    const headers = { "Raftally-Session": "id=1, seq=9, first=9" };
+    expect((await post(bench, "/v1/sessions", { headers: bearer("count") })).status).toBe(201);
+    await expectRefusal(await post(bench, "/v1/sessions"), "TOKEN_REQUIRED", /session/);
+    await expectRefusal(await post(bench, INCREMENT, { headers }), "TOKEN_REQUIRED", /session/);
+    expect((await post(bench, INCREMENT, { headers: { ...headers, ...bearer("count") } })).status).toBe(200);
+    expect((await post(bench, INCREMENT, { headers: { "Idempotency-Key": "a" } })).status).toBe(200);
+  });
+
+  it("a known one is known however many spaces stand before it", async () => {
+    const bench = await closedBench();
+    for (const header of ["Bearer  read", "bearer   read ", "Bearer read"])
+      expect((await get(bench, "/v1/counters", { Authorization: header })).status).toBe(200);
+  });
+
+  it("an unknown one is told so, and changes nothing", async () => {
+    const bench = await closedBench({ count: [""] });
+    await expectRefusal(
+      await post(bench, INCREMENT, { headers: bearer("wrong") }),
+      "TOKEN_REQUIRED",
+      /know this token/,
+    );
+    expect(bench.service.counter("hits")).toBeUndefined();
+  });
+});
+
+it("tells who has changed the cluster, and how many were refused", async () => {
+  const service = new MemoryService();
+  const told: unknown[] = [];
+  const refused = vi.fn();
+  const api = createApi(service, {
+    access: new Authenticator(service, [OPERATOR], refused),
+    onFatal: () => undefined,
+    onOperated: ({ by, request }) => told.push([by, request]),
+  });
+  const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
+  const send = async (method: string, path: string, body?: string): Promise<number> =>
+    (await api.request(path, { method, headers, ...(body === undefined ? {} : { body }) })).status;
+  await send("POST", "/v1/tokens", '{"name":"shop","may":{}}');
+  await send("PUT", "/v1/access", '{"anyone":{}}');
+  await send("DELETE", "/v1/tokens/shop");
+  await send("GET", "/v1/tokens");
+  expect(await send("DELETE", "/v1/tokens/shop")).toBe(404);
+  expect(told).toEqual([
+    ["operator", "POST /v1/tokens/shop"],
+    ["operator", "PUT /v1/access"],
+    ["operator", "DELETE /v1/tokens/shop"],
+  ]);
+  expect(refused).not.toHaveBeenCalled();
+  await api.request("/v1/counters/a");
+  await api.request("/v1/counters/a");
+  // The first one at once, the others after a minute.
+  expect(refused.mock.calls).toEqual([[{ withoutToken: 1, notAllowed: 0 }]]);
+});
+
+describe("tokens are made by operators", () => {
+  const SHOP = '{"name":"shop","may":{"count":["stock:"]},"expires":"1h"}';
+
+  it("also while everybody may do everything else", async () => {
+    const bench = makeBench();
+    await expectRefusal(await post(bench, "/v1/tokens", { body: SHOP }), "TOKEN_REQUIRED", /operator/);
+    await expectRefusal(await get(bench, "/v1/tokens"), "TOKEN_REQUIRED");
+  });
+
+  it("are shown once, and kept as a hash", async () => {
+    const bench = makeBench();
+    const headers = bearer(OPERATOR);
+    const made = await post(bench, "/v1/tokens", { headers, body: SHOP });
+    const { token } = (await bodyOf(made)) as { token: string };
+    expect([made.status, made.headers.get("cache-control")]).toEqual([201, "no-store"]);
+    expect(token).toMatch(/^raftally_[\w-]{43}$/);
+    const kept = await bench.service.read({ kind: "settings" }, "stale");
+    expect(JSON.stringify(kept, (_, value) => (value instanceof Map ? [...value] : value))).not.toContain(
+      token,
+    );
+    const listed = await (await get(bench, "/v1/tokens", headers)).text();
+    expect(listed).toContain('"shop"');
+    expect(listed).not.toContain(token);
+    await expectRefusal(await post(bench, "/v1/tokens", { headers, body: SHOP }), "TOKEN_EXISTS");
+    await bench.api.request("/v1/access", {
+      method: "PUT",
+      headers: { ...headers, "Content-Type": "application/json" },
+      body: '{"anyone":{}}',
+    });
+    expect((await post(bench, "/v1/counters/stock:a/increment", { headers: bearer(token) })).status).toBe(
+      200,
+    );
+  });
+
+  it.each([[["a:"]], [["", "a:"]]])(
+    "cannot limit operate to %j, nor can anonymous permissions",
+    async (operate) => {
+      const bench = makeBench();
+      const headers = { ...bearer(OPERATOR), "Content-Type": "application/json" };
+      const before = bench.service.digest;
+      const body = JSON.stringify({ name: "ops", may: { operate } });
+      await expectRefusal(
+        await post(bench, "/v1/tokens", { headers, body }),
+        "INVALID_BODY",
+        /^may.operate .*whole cluster/,
+      );
+      const access = { method: "PUT", headers, body: JSON.stringify({ anyone: { operate } }) };
+      await expectRefusal(
+        await bench.api.request("/v1/access", access),
+        "INVALID_BODY",
+        /^anyone.operate .*whole cluster/,
+      );
+      expect(bench.service.digest).toBe(before);
+    },
+  );
+
+  it("keep working if they were stored with a prefix for operate", async () => {
+    const bench = await closedBench();
+    await setting(bench, "token:old", { hash: hashOfToken("old"), may: { operate: ["a:"] } });
+    expect((await get(bench, "/v1/tokens", bearer("old"))).status).toBe(200);
+  });
+
+  it("are revoked by their name, if there is one", async () => {
+    const bench = makeBench();
+    const headers = bearer(OPERATOR);
+    await post(bench, "/v1/tokens", { headers, body: SHOP });
+    const revoke = async (): Promise<Response> =>
+      await bench.api.request("/v1/tokens/shop", { method: "DELETE", headers });
+    expect(await (await revoke()).json()).toEqual({ revoked: "shop" });
+    await expectRefusal(await revoke(), "TOKEN_NOT_FOUND");
+  });
+});
+
+it("a follower passes on what carries a token, unless the client follows redirects itself", async () => {
+  const bench = makeBench();
+  // Nobody listens there.
+  bench.service.instead = { kind: "redirect", leader: nodeId("n2"), url: "http://127.0.0.1:1" };
+  bench.service.about = { leader: { id: nodeId("n2"), url: "http://127.0.0.1:1" }, role: "follower" };
+  const headers = { ...bearer("any"), Prefer: "redirect" };
+  expect((await post(bench, INCREMENT, { headers })).status).toBe(307);
+  expect((await post(bench, INCREMENT)).status).toBe(307);
+});

@@ -1,0 +1,36 @@
+import { expect, it } from "vitest";
+import { type Bench, expectRefusal, get, makeBench, OPERATOR } from "../kits/kit.ts";
+
+async function put(bench: Bench, path: string, body: object, token = OPERATOR): Promise<Response> {
+  const headers = { "Content-Type": "application/json", ...(token && { Authorization: `Bearer ${token}` }) };
+  return bench.api.request(path, { method: "PUT", headers, body: JSON.stringify(body) });
+}
+
+async function readStatus(bench: Bench): Promise<unknown> {
+  return (await get(bench, "/v1/backup/status")).json();
+}
+
+it("keeps the last backup and the due time independently of each other", async () => {
+  const bench = makeBench();
+  expect(await readStatus(bench)).toEqual({});
+  const first = await (await put(bench, "/v1/backup/last", { index: 7, counters: 2 })).json();
+  expect(first).toEqual({ at: expect.any(String), index: 7, counters: 2 });
+  const { due } = (await (await put(bench, "/v1/backup", { next: "7h" })).json()) as { due: string };
+  expect(await readStatus(bench)).toEqual({ last: first, due });
+  const second = await (await put(bench, "/v1/backup/last", { index: 9, counters: 0 })).json();
+  expect(await readStatus(bench)).toEqual({ last: second, due });
+});
+
+it("records nothing for an anonymous client or an invalid body", async () => {
+  const bench = makeBench();
+  await expectRefusal(await put(bench, "/v1/backup/last", { index: 7, counters: 2 }, ""), "TOKEN_REQUIRED");
+  expect((await put(bench, "/v1/backup/last", { index: -1, counters: 2 })).status).toBe(400);
+  expect(await readStatus(bench)).toEqual({});
+});
+
+it("ignores the record that a restored cluster inherits", async () => {
+  const bench = makeBench();
+  const value = JSON.stringify({ clusterId: "another", atMs: 1, index: 7, counters: 2 });
+  await bench.service.write({ operation: { kind: "setting", name: "last-backup", value } });
+  expect(await readStatus(bench)).toEqual({});
+});

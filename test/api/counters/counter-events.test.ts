@@ -1,0 +1,279 @@
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { nodeId } from "../../../src/raft/index.ts";
+import { makeBench, OPERATOR, post } from "../kits/kit.ts";
+import type { Fields } from "../kits/limit-kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const NOON = "2030-01-10T12:00:00.000Z";
+const increment = (key: string): string => `/v1/counters/${key}/increment`;
+
+describe("an increment with an event", () => {
+  it("returns the original result for a repeat, and refuses another amount", async () => {
+    const bench = new UsageBench();
+    const first = await bench.increment("a", { by: 5, event: "e" });
+    expect(first).toMatchObject({
+      value: 5,
+      changed: true,
+      state: "recorded",
+      duplicate: false,
+      by: 5,
+      at: NOON,
+    });
+    await bench.increment("a", { by: 2 });
+    await bench.passTo("2031-01-01T00:00:00Z");
+    const { revision } = first;
+    const repeat = await bench.increment("a", { by: 5, event: "e" });
+    expect(repeat).toMatchObject({ value: 5, revision, changed: false, duplicate: true, at: NOON });
+    expect(await bench.refusal("POST", increment("a"), { by: 6, event: "e" })).toBe("EVENT_CONFLICT");
+    expect(await bench.counters()).toEqual({ a: 7 });
+  });
+
+  it("shares its IDs with once", async () => {
+    const bench = new UsageBench();
+    await bench.increment("a", { by: 5, once: "old" });
+    await bench.increment("a", { by: 1, event: "new" });
+    const repeat = await bench.increment("a", { by: 9, event: "old" });
+    expect([repeat["duplicate"], repeat["by"]]).toEqual([true, undefined]);
+    expect(await bench.increment("a", { by: 9, once: "new" })).toMatchObject({ value: 6, changed: false });
+    const allocation = { count: 5, event: "old" };
+    expect(await bench.refusal("POST", "/v1/counters/a/allocate", allocation)).toBe("EVENT_CONFLICT");
+  });
+
+  it.each([1_234, 0, 4_000, 4_100])("settles a hold of 4,000 with %i", async (by) => {
+    const bench = new UsageBench();
+    const held = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
+    expect(held).toMatchObject({ value: 4_000, held: 4_000, state: "held", duplicate: false, at: NOON });
+    const again = await bench.increment("a", { by: 7, event: "e", hold: "1h" });
+    expect(again).toMatchObject({
+      changed: false,
+      state: "held",
+      duplicate: true,
+      by: 4_000,
+      hold: held["hold"],
+    });
+    const settled = await bench.increment("a", { by, event: "e", at: held["at"] });
+    expect([settled["value"], settled["held"], settled["changed"]]).toEqual([by, undefined, true]);
+    const late = await bench.increment("a", { by: 4_000, event: "e", hold: "1m" });
+    expect(late).toMatchObject({ value: by, state: "recorded", duplicate: true, by });
+    await bench.passTo("2030-01-11T00:00:00Z");
+    expect(await bench.counters()).toEqual({ a: by });
+  });
+
+  it("checks limits only for the amount beyond the hold", async () => {
+    const bench = new UsageBench();
+    await bench.increment("stock", { by: 3 });
+    await bench.increment("stock", { by: -2, event: "cart", hold: "1m", min: 0 });
+    const more = { by: -4, event: "cart", min: 0 };
+    expect(await bench.refusal("POST", increment("stock"), more)).toBe("LIMIT_REACHED");
+    await bench.increment("stock", { by: -5 });
+    expect(await bench.increment("stock", { ...more, by: -2 })).toMatchObject({
+      value: -4,
+      duplicate: false,
+    });
+  });
+
+  it("leaves the ID free after a refusal, a release and an expiry", async () => {
+    const bench = new UsageBench();
+    const hold = { by: 4, event: "e", hold: "1m" };
+    expect(await bench.refusal("POST", increment("a"), { ...hold, max: 3 })).toBe("LIMIT_REACHED");
+    await bench.increment("a", hold);
+    await bench.ok("POST", "/v1/counters/a/release", { event: "e" });
+    expect(await bench.increment("a", hold)).toMatchObject({ duplicate: false });
+    bench.goTo("2030-01-10T12:01:00Z");
+    expect(await bench.increment("a", { by: 9, event: "e" })).toMatchObject({ value: 9, duplicate: false });
+  });
+
+  it("counts once across midnight, in the period of its reservation", async () => {
+    const bench = new UsageBench();
+    const daily = (body: object) => bench.increment("a", { per: "day", ...body });
+    bench.goTo("2030-01-10T23:59:00Z");
+    await daily({ by: 1, event: "sent" });
+    await daily({ by: 50, event: "running", hold: "5m" });
+    const { at } = await daily({ by: 50, event: "slow", hold: "1m" });
+    bench.goTo("2030-01-11T00:02:00Z");
+    expect(await daily({ by: 1, event: "sent" })).toMatchObject({ duplicate: true });
+    expect(await daily({ by: 1, event: "sent", at: "2030-01-11T00:01:00Z" })).toMatchObject({
+      duplicate: true,
+    });
+    expect(await daily({ by: 10, event: "running" })).toMatchObject({ at });
+    await daily({ by: 100, event: "slow", at });
+    expect(await daily({ by: 100, event: "slow" })).toMatchObject({ duplicate: true });
+    expect(await bench.counters()).toEqual({ "a:2030-01-10": 111 });
+  });
+
+  it("replays its response for an idempotency key", async () => {
+    const bench = new UsageBench();
+    const send = () =>
+      bench.ok("POST", increment("a"), { event: "e", hold: "1m" }, { "Idempotency-Key": "k" });
+    const { index: _, ...first } = await send();
+    expect(await send()).toMatchObject({ ...first, held: 1, duplicate: false });
+  });
+});
+
+it("allocates the same numbers for the same event, however much later", async () => {
+  const bench = new UsageBench();
+  const number = async (event: string) =>
+    (await bench.ok("POST", "/v1/counters/invoices/allocate", { count: 1, event, per: "year" }))["from"];
+  const [a, b] = [await number("A"), await number("B")];
+  bench.goTo("2031-06-01T00:00:00Z");
+  expect([a, b, await number("A"), await number("B"), await number("C")]).toEqual([1, 2, 1, 2, 1]);
+});
+
+it("refuses a batch in which an event is new for only some operations", async () => {
+  const bench = new UsageBench();
+  const transfer = (to: string, event = "t1") => [
+    { key: "ada", by: -100, min: 0, event },
+    { key: to, by: 100, event },
+  ];
+  await bench.increment("ada", { by: 200 });
+  await bench.ok("POST", "/v1/batch", { operations: transfer("bob") });
+  expect(await bench.refusal("POST", "/v1/batch", { operations: transfer("eve") })).toBe("EVENT_CONFLICT");
+  const both = await bench.ok("POST", "/v1/batch", {
+    operations: [...transfer("bob"), ...transfer("eve", "t2")],
+  });
+  expect((both["results"] as Fields[]).map(({ duplicate }) => duplicate)).toEqual([true, true, false, false]);
+  expect(await bench.counters()).toEqual({ ada: 0, bob: 100, eve: 100 });
+});
+
+it("reports a change when a plain once makes a hold permanent", async () => {
+  const bench = new UsageBench();
+  const held = await bench.increment("a", { by: 4_000, once: "e", hold: "1m" });
+  const kept = await bench.increment("a", { by: 1_234, once: "e" });
+  expect(kept).toMatchObject({ value: 4_000, changed: true, applied: 4_000 });
+  expect(kept["revision"]).toBeGreaterThan(held["revision"] as number);
+});
+
+describe("a statement", () => {
+  it("adds up, and lists the events in pages in both orders", async () => {
+    const bench = new UsageBench();
+    const ids = ["z", "b", "y", "a", "x"];
+    for (const [at, event] of ids.entries()) await bench.increment("a", { by: at + 1, event });
+    await bench.increment("a", { by: 100 });
+    await bench.increment("a", { by: 1_000, event: "running", hold: "1m" });
+    const totals = { value: 1_115, recorded: 15, held: 1_000, unexplained: 100, count: 5 };
+    for (const [order, expected] of [["oldest", ids] as const, ["newest", ids.toReversed()] as const]) {
+      const listed: unknown[] = [];
+      for (let cursor: unknown = ""; cursor !== undefined; ) {
+        const page = await bench.get(
+          `/v1/counters/a/events?limit=2&order=${order}${cursor && `&cursor=${cursor}`}`,
+        );
+        expect(page).toMatchObject(totals);
+        listed.push(...(page["events"] as Fields[]).map(({ event }) => event));
+        cursor = page["next"];
+      }
+      expect(listed).toEqual(expected);
+    }
+    const { next } = await bench.get("/v1/counters/a/events?limit=2");
+    for (const path of ["b/events?", "a/events?order=newest&"])
+      expect(await bench.refusal("GET", `/v1/counters/${path}cursor=${next}`)).toBe("INVALID_QUERY");
+  });
+
+  it("reads one event by its ID, and has the holds that were confirmed", async () => {
+    const bench = new UsageBench();
+    const read = (id: string) => bench.get(`/v1/counters/a/events?per=day&event=${id}`);
+    await bench.increment("a", { by: 10, event: "e", hold: "1m", per: "day" });
+    expect([(await read("e"))["state"], (await read("other"))["state"]]).toEqual(["held", "free"]);
+    bench.goTo("2030-01-10T12:00:07Z");
+    await bench.ok("POST", "/v1/counters/a/confirm", { event: "e", by: 4, per: "day" });
+    const event = {
+      event: "e",
+      by: 4,
+      reserved: 10,
+      at: NOON,
+      recordedAt: "2030-01-10T12:00:07.000Z",
+      value: 4,
+    };
+    expect(await read("e")).toMatchObject({ state: "recorded", unexplained: 0, events: [event] });
+  });
+
+  it("is deleted with its counter", async () => {
+    const bench = new UsageBench();
+    await bench.increment("a", { by: 5, event: "e" });
+    await bench.ok("DELETE", "/v1/counters/a");
+    await bench.increment("a", { by: 6, event: "e" });
+    expect(await bench.get("/v1/counters/a/events")).toMatchObject({
+      recorded: 6,
+      count: 1,
+      events: [{ by: 6 }],
+    });
+  });
+});
+
+it("gives the held part wherever a value includes it", async () => {
+  const bench = new UsageBench();
+  await bench.increment("t:a", { by: 1_000, per: "month" });
+  await bench.increment("t:a", { by: 50_000, per: "month", once: "job", hold: "1h" });
+  const row = { value: 51_000, held: 50_000 };
+  const range = "per=month&from=2030-01&to=2030-01";
+  const total = { total: 51_000, held: 50_000 };
+  expect(await bench.increment("t:a:2030-01", { by: 0 })).toMatchObject(row);
+  expect(await bench.get("/v1/counters/t:a?per=month")).toMatchObject(row);
+  for (const path of ["counters?prefix=t:", "counters?order=-value", "query?expression=t:*"])
+    expect(await bench.get(`/v1/${path}`)).toMatchObject({ counters: [row] });
+  const refused = await bench.send("POST", increment("t:a"), { per: "month", max: 51_000 });
+  expect(await refused.json()).toMatchObject({ code: "LIMIT_REACHED", ...row });
+  const sum = { sum: 51_000, held: 50_000 };
+  expect(await bench.get("/v1/sum?prefix=t:&depth=1")).toMatchObject({ ...sum, groups: [sum] });
+  expect(await bench.get(`/v1/counters/t:a/history?${range}`)).toMatchObject({ ...total, periods: [row] });
+  expect(await bench.get(`/v1/top?prefix=t:&${range}`)).toMatchObject({ ...total, keys: [total] });
+  expect(await bench.increment("t:a:2030-01", {})).toMatchObject({ value: 51_001, held: 50_000 });
+});
+
+describe("anchors", () => {
+  it.each([
+    ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:29:59Z", "2030-W01@4T093000"],
+    ["week", "2030-01-03T09:30:00Z", "2030-01-10T09:30:00Z", "2030-W02@4T093000"],
+    ["year", "2028-02-29", "2030-02-27T23:59:59Z", "2029@0229T000000"],
+    ["year", "2028-02-29", "2030-02-28T00:00:00Z", "2030@0229T000000"],
+  ])("start a %s from %s, so that %s is in %s", async (per, anchor, at, name) => {
+    expect(await new UsageBench().increment("a", { per, anchor, at })).toMatchObject({ key: `a:${name}` });
+  });
+
+  it("make top say how many counters it has left out", async () => {
+    const bench = new UsageBench();
+    await bench.increment("t:plain", { per: "month" });
+    for (const day of [3, 6, 9, 12, 15, 18, 21, 24])
+      await bench.increment(`t:${day}`, { per: "month", anchor: `2029-01-${`0${day}`.slice(-2)}`, at: NOON });
+    const top = (query: string) => bench.get(`/v1/top?prefix=t:&per=month&${query}`);
+    expect(await top("from=2030-01&to=2030-01")).toMatchObject({ count: 1, leftOut: 8 });
+    expect((await top("from=2029-11&to=2029-11"))["leftOut"]).toBeUndefined();
+  });
+});
+
+it("logs sets and deletes with the caller's name, and at most 20 lines a second", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const lines: Fields[] = [];
+  const bench = makeBench({ onOperated: (line) => void lines.push({ ...line }) });
+  const headers = { Authorization: `Bearer ${OPERATOR}` };
+  const batch = (operations: object[]) =>
+    post(bench, "/v1/batch", { body: JSON.stringify({ operations }), headers });
+  await batch([{ key: "a" }, { key: "b" }]);
+  await batch([
+    { key: "a" },
+    { op: "set", key: "a", value: 7 },
+    { op: "delete", key: "b" },
+    { op: "delete", key: "c" },
+  ]);
+  const counters = [{ set: "a", value: "7" }, { delete: "b" }];
+  expect(lines).toEqual([
+    { by: "operator", request: "POST /v1/batch", requestId: expect.any(String), counters },
+  ]);
+  for (let value = 1; value < 50; value++) await batch([{ op: "set", key: "b", value }]);
+  vi.advanceTimersByTime(1_000);
+  expect(lines).toHaveLength(20);
+  expect(lines.at(-1)).toMatchObject({ counters: [{ set: "b", value: "49" }], omitted: 30 });
+});
+
+it("refuses events and the new anchors below cluster version 5", async () => {
+  const bench = new UsageBench();
+  bench.service.about = { clusterVersion: 4, upgradeAwaits: [nodeId("n3")] };
+  const requests: [string, object][] = [
+    [increment("a"), { event: "e" }],
+    [increment("a"), { per: "week", anchor: "2030-01-01", at: NOON }],
+    ["/v1/counters/a/allocate", { count: 1, event: "e" }],
+    ["/v1/usage", { policy: "tokens", subject: "a", event: "e" }],
+  ];
+  for (const [path, body] of requests)
+    expect(await bench.refusal("POST", path, body)).toBe("UPGRADE_PENDING");
+});

@@ -1,0 +1,263 @@
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { type Bench, expectRefusal, GOT, get, INCREMENT, makeBench, message, post } from "../kits/kit.ts";
+
+let bench: Bench;
+beforeEach(() => {
+  bench = makeBench();
+  // 23:59 in Berlin.
+  bench.service.time = Date.parse("2030-01-31T22:59:00Z");
+});
+
+const DAILY = { per: "day", zone: "Europe/Berlin" };
+const MONTHLY = { per: "month", zone: "Europe/Berlin", max: 2 };
+const TODAY = "/v1/counters/hits?per=day&zone=Europe/Berlin";
+
+function increment(body: object, headers = {}) {
+  return post(bench, INCREMENT, { body: JSON.stringify(body), headers });
+}
+
+describe("a counter of a period", () => {
+  it("is that of the day where the clocks show it, and says which one it is", async () => {
+    expect(await (await increment(DAILY)).json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
+    expect(await (await get(bench, TODAY)).json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
+    expect(await (await increment({ per: "day" })).json()).toMatchObject({
+      key: "hits:2030-01-31",
+      value: 2,
+    });
+    bench.service.time += 60_000;
+    const nobody = await expectRefusal(await get(bench, TODAY), "COUNTER_NOT_FOUND");
+    expect(nobody["detail"]).toContain("hits:2030-02-01");
+    expect(await (await increment(DAILY)).json()).toMatchObject({ key: "hits:2030-02-01", value: 1 });
+    expect(await (await increment({ per: "hour" })).json()).toMatchObject({ key: "hits:2030-01-31T23" });
+    const page = JSON.parse(await (await get(bench, "/v1/counters?prefix=hits:2030-0")).text());
+    expect(page.counters).toHaveLength(3);
+  });
+
+  it("is found for each key separately when requests have the same body", async () => {
+    const send = (key: string) =>
+      post(bench, `/v1/counters/${key}/increment`, { body: JSON.stringify(DAILY) });
+    expect(await (await send("a")).json()).toMatchObject({ key: "a:2030-01-31", value: 1 });
+    await expectRefusal(await send("k".repeat(512)), "INVALID_KEY");
+    expect(await (await send("b")).json()).toMatchObject({ key: "b:2030-01-31", value: 1 });
+  });
+
+  it("expires the given time after its period", async () => {
+    const said = { ...DAILY, expires: "24h" };
+    expect(await (await increment(said)).json()).toMatchObject({ expiresAt: "2030-02-01T23:00:00.000Z" });
+    const held = await (await increment({ ...DAILY, once: "a", hold: "1m" })).json();
+    expect(held).toMatchObject({ value: 2 });
+    bench.service.time += 61_000;
+    await increment({});
+    expect(await (await get(bench, "/v1/counters/hits:2030-01-31")).json()).toMatchObject({ value: 1 });
+  });
+
+  it("refuses by a bound until the next period begins, with the same idempotency key too", async () => {
+    const headers = { "Idempotency-Key": "mail-3" };
+    await increment({ ...MONTHLY, by: 2 });
+    const refused = await increment(MONTHLY, headers);
+    expect(refused.headers.get("retry-after")).toBe("60");
+    const problem = await expectRefusal(refused, "LIMIT_REACHED");
+    expect(problem).toMatchObject({ value: 2, remaining: 0, expiresAt: "2030-01-31T23:00:00.000Z" });
+    bench.service.time += 60_000;
+    expect(await (await increment(MONTHLY, headers)).json()).toMatchObject({ key: "hits:2030-02", value: 1 });
+  });
+
+  it("is the one of the first attempt for a retry on the next day", async () => {
+    const headers = { "Idempotency-Key": "visit-1" };
+    await increment(DAILY, headers);
+    bench.service.time += 60_000;
+    const again = await increment(DAILY, headers);
+    expect(again.headers.get("idempotency-replayed")).toBe("true");
+    expect(await again.json()).toMatchObject({ key: "hits:2030-01-31", value: 1 });
+    await expectRefusal(await increment({ per: "day" }, headers), "IDEMPOTENCY_KEY_REUSED");
+  });
+
+  it("is counted in batches with others", async () => {
+    const operations = [
+      { key: "hits", ...DAILY },
+      { key: "hits", per: "month" },
+      { key: "hits:2030-01-31" },
+      { key: "hits" },
+    ];
+    const answer = await post(bench, "/v1/batch", { body: JSON.stringify({ operations }) });
+    const { results } = JSON.parse(await answer.text());
+    expect(results.map(({ key, value }: { key: string; value: number }) => [key, value])).toEqual([
+      ["hits:2030-01-31", 1],
+      ["hits:2030-01", 1],
+      ["hits:2030-01-31", 2],
+      ["hits", 1],
+    ]);
+  });
+});
+
+/** Sends a body, and returns the parsed response. */
+async function send(path: string, body: object, headers = {}): Promise<unknown> {
+  return (await post(bench, path, { body: JSON.stringify(body), headers })).json();
+}
+
+describe("a billing month", () => {
+  const BILLED = { per: "month", anchor: "2029-10-31T23:00:00.250Z" };
+
+  beforeEach(() => {
+    const clock = vi.spyOn(Date, "now").mockImplementation(() => bench.service.time);
+    onTestFinished(() => clock.mockRestore());
+  });
+
+  it("changes by the cluster's time, for writes and reads", async () => {
+    const current = `/v1/counters/hits?per=month&anchor=${BILLED.anchor}`;
+    vi.mocked(Date.now).mockReturnValue(bench.service.time + 3_600_000);
+    expect(await send(INCREMENT, { ...BILLED, expires: "1d" })).toMatchObject({
+      key: "hits:2029-12@31T230000",
+      expiresAt: "2030-02-01T23:00:00.000Z",
+    });
+    expect(await (await get(bench, current)).json()).toMatchObject({
+      key: "hits:2029-12@31T230000",
+      value: 1,
+    });
+    const refused = await increment({ ...BILLED, max: 1 });
+    expect(refused.headers.get("retry-after")).toBe("60");
+    await expectRefusal(refused, "LIMIT_REACHED");
+    bench.service.time += 60_000;
+    await expectRefusal(await get(bench, current), "COUNTER_NOT_FOUND", /hits:2030-01@31T230000/);
+    expect(await send(INCREMENT, BILLED)).toMatchObject({ key: "hits:2030-01@31T230000", value: 1 });
+  });
+
+  it("replays a retry in a later month, and refuses a retry with another anchor", async () => {
+    const headers = { "Idempotency-Key": "event-1" };
+    vi.mocked(Date.now).mockReturnValue(bench.service.time - 10 * 86_400_000);
+    await send(INCREMENT, BILLED, headers);
+    vi.mocked(Date.now).mockReturnValue(bench.service.time + 10 * 86_400_000);
+    bench.service.time += 60_000;
+    expect(await send(INCREMENT, BILLED, headers)).toMatchObject({ key: "hits:2029-12@31T230000", value: 1 });
+    await expectRefusal(
+      await increment({ ...BILLED, anchor: "2029-10-30" }, headers),
+      "IDEMPOTENCY_KEY_REUSED",
+    );
+  });
+
+  it.each([
+    [{ anchor: "2029-10-15" }, "2030-01@15T000000"],
+    [{ anchor: "2029-10-15", zone: "America/New_York" }, "2030-01@15T000000"],
+    [{ anchor: "2029-10-15T00:30:00+02:00" }, "2030-01@14T223000"],
+    // The anchor is in summer, and keeps its local time in winter.
+    [{ anchor: "2029-07-14T22:30:00Z", zone: "Europe/Berlin" }, "2030-01@15T003000"],
+    [{ anchor: "2029-10-01" }, "2030-01@01T000000"],
+  ])("with %j is %s", async (options, name) => {
+    expect(await send(INCREMENT, { per: "month", ...options })).toMatchObject({ key: `hits:${name}` });
+  });
+});
+
+describe("an event's timestamp", () => {
+  const EVENT = { ...DAILY, at: "2030-01-30T23:59:59.999+01:00", once: "event-1", expires: "24h" };
+
+  it("selects the period of writes, batches and reads", async () => {
+    expect(await send(INCREMENT, EVENT)).toMatchObject({ key: "hits:2030-01-30", value: 1, changed: true });
+    const operations = [EVENT, { ...DAILY, at: "2030-01-30T23:00:00Z" }].map((event) => ({
+      key: "hits",
+      ...event,
+    }));
+    expect(await send("/v1/batch", { operations })).toMatchObject({
+      results: [{ key: "hits:2030-01-30", value: 1, changed: false }, { key: "hits:2030-01-31" }],
+    });
+    const read = await get(bench, `${TODAY}&at=${encodeURIComponent(EVENT.at)}`);
+    expect(await read.json()).toMatchObject({ key: "hits:2030-01-30", value: 1 });
+  });
+
+  it("is too late from the end of its period plus expires", async () => {
+    bench.service.time += 59_999;
+    expect(await send(INCREMENT, EVENT)).toMatchObject({ expiresAt: "2030-01-31T23:00:00.000Z" });
+    bench.service.time += 1;
+    await expectRefusal(await increment(EVENT), "EVENT_TOO_LATE");
+  });
+});
+
+describe("numbers that are allocated per year", () => {
+  it("restart at 1, except for a retry and for an earlier date", async () => {
+    const allocate = (body: object, headers = {}) =>
+      send(
+        "/v1/counters/invoices/allocate",
+        { count: 2, per: "year", zone: "Europe/Berlin", ...body },
+        headers,
+      );
+    const headers = { "Idempotency-Key": "invoice-1" };
+    bench.service.time = Date.parse("2030-12-31T22:59:59Z");
+    expect(await allocate({}, headers)).toMatchObject({ key: "invoices:2030", from: 1, to: 2 });
+    bench.service.time += 1_000;
+    expect(await allocate({})).toMatchObject({ key: "invoices:2031", from: 1, to: 2 });
+    expect(await allocate({}, headers)).toMatchObject({ key: "invoices:2030", from: 1, to: 2 });
+    expect(await allocate({ at: "2030-06-01T00:00:00Z" })).toMatchObject({ key: "invoices:2030", from: 3 });
+    expect(await allocate({ per: undefined })).toMatchObject({ code: "INVALID_BODY" });
+  });
+});
+
+describe("an ambiguous option", () => {
+  it("is refused with the zones that an abbreviation may stand for", async () => {
+    const detail = /^zone must be a name such as "Europe\/London" or "Asia\/Dhaka", because .* ambiguous/;
+    await expectRefusal(await increment({ per: "day", zone: "BST" }), "INVALID_BODY", detail);
+    await expectRefusal(await get(bench, "/v1/counters/hits?per=day&zone=bst"), "INVALID_QUERY", detail);
+  });
+
+  it.each(["UTC", "GMT", "CET", "JST", "EST5EDT", "NZ"])("is not the zone %s", async (zone) => {
+    expect(await send(INCREMENT, { per: "year", zone })).toMatchObject({ key: "hits:2030" });
+  });
+
+  it("is refused with the spellings of a duration that work", async () => {
+    const detail = /ambiguous: use "1m" or "1min" for minutes, and "30d" or "4w"/;
+    await expectRefusal(await increment({ max: 1000, expires: "1M" }), "INVALID_BODY", detail);
+    await expectRefusal(await increment({ once: "a", hold: "15M" }), "INVALID_BODY", detail);
+    expect(await send(INCREMENT, { expires: "1w" })).toMatchObject({
+      value: 1,
+      expiresAt: "2030-02-07T22:59:00.000Z",
+    });
+  });
+});
+
+describe("a period that is no period", () => {
+  it.each([
+    [{ per: "fortnight" }, message("invalid per in a body", '"fortnight"')],
+    [{ per: "day", zone: "Mars" }, message("invalid zone", /(?<=; got ).*"Mars"$/)],
+    [{ zone: "UTC" }, message("option without per", "zone")],
+    [{ at: "2030-01-01T00:00:00Z" }, message("option without per", "at")],
+    [{ per: "day", at: "2030-01-01T00:00:00" }, message("invalid at", GOT)],
+    [{ per: "day", at: "9999-12-31T23:00:00Z" }, message("invalid at", GOT)],
+    [{ per: "day", anchor: "2030-01-01" }, message("anchor without month")],
+    [{ per: "month", anchor: "2030-02-29" }, message("invalid anchor", GOT)],
+  ])("is refused in the body %j", async (body, detail) => {
+    await expectRefusal(await increment(body), "INVALID_BODY", detail);
+  });
+
+  it.each([
+    ["per=fortnight", message("invalid per in a query", '"fortnight"')],
+    ["per=day&zone=Mars", message("invalid zone", /(?<=; got ).*"Mars"$/)],
+    ["zone=UTC", message("option without per", "zone")],
+    ["anchor=2030-01-01", message("anchor without month")],
+    ["per=day&at=yesterday", message("invalid at", GOT)],
+  ])("is refused in the query %s", async (query, detail) => {
+    const refused = await get(bench, `/v1/counters/hits?${query}`);
+    await expectRefusal(refused, "INVALID_QUERY", detail);
+  });
+
+  it.each([
+    [{ per: "minute" }, 495],
+    [{ per: "month" }, 497],
+    [{ per: "month", anchor: "2030-01-31", at: "2030-01-31T00:00:00Z" }, 494],
+  ])("limits a key with %j to %i bytes", async (body, bytes) => {
+    const withKey = (length: number) => send(`/v1/counters/${"k".repeat(length)}/increment`, body);
+    expect(await withKey(bytes)).toMatchObject({ value: 1 });
+    expect(await withKey(bytes + 1)).toMatchObject({ code: "INVALID_KEY" });
+  });
+
+  it("is refused where it makes the key too long", async () => {
+    const [long, longest] = ["k".repeat(498), "k".repeat(497)];
+    for (const [key, position] of [
+      [long, 1],
+      [longest, undefined],
+    ] as const) {
+      const body = JSON.stringify({ operations: [{ key: "a" }, { key, per: "hour" }] });
+      const answer = await post(bench, "/v1/batch", { body });
+      if (position === undefined) expect(answer.status).toBe(200);
+      else expect(await expectRefusal(answer, "INVALID_KEY")).toMatchObject({ position });
+    }
+    await expectRefusal(await get(bench, `/v1/counters/${long}?per=day`), "INVALID_KEY");
+  });
+});

@@ -1,0 +1,82 @@
+import { beforeEach, expect, it } from "vitest";
+import { INT64_MIN } from "../../../src/base/index.ts";
+import { expectRefusal, post } from "../kits/kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const PATH = "/v1/counters/plums";
+const SHELF = { value: 10, withoutHolds: true };
+const SET = { op: "set", key: "plums", ...SHELF };
+
+let api: UsageBench;
+beforeEach(async () => {
+  api = new UsageBench();
+  await api.increment("plums", { by: 7 });
+  await api.increment("plums", { by: -1, min: 0, event: "cart-1", hold: "1m" });
+  await api.increment("plums", { by: -3, min: 0, event: "cart-3", hold: "1m" });
+});
+
+async function sellOut(): Promise<number> {
+  let sold = 0;
+  while ((await api.send("POST", `${PATH}/increment`, { by: -1, min: 0 })).ok) sold++;
+  return sold;
+}
+
+const ENDINGS = ["confirm", "release", "expire"];
+
+it.each(ENDINGS.flatMap((one) => ENDINGS.map((three) => ({ 1: one, 3: three }))))(
+  "sells exactly the count on the shelf, however the holds end: %j",
+  async (endings) => {
+    expect(await api.ok("PUT", PATH, SHELF)).toMatchObject({ value: 6, held: -4 });
+    let sold = await sellOut();
+    for (const [amount, ending] of Object.entries(endings)) {
+      if (ending !== "expire") await api.ok("POST", `${PATH}/${ending}`, { event: `cart-${amount}` });
+      if (ending === "confirm") sold += Number(amount);
+    }
+    api.service.time += 60_000;
+    expect(sold + (await sellOut())).toBe(10);
+  },
+);
+
+it("applies the holds as the earlier operations of its batch leave them", async () => {
+  const operations = [{ op: "confirm", key: "plums", event: "cart-1" }, SET, SET, { ...SET, key: "new" }];
+  expect(await api.ok("POST", "/v1/batch", { operations })).toMatchObject({
+    results: [{}, { value: 7, changed: true }, { value: 7, changed: false }, { value: 10 }],
+  });
+});
+
+it("tells a refused batch to wait for the holds, if they free enough", async () => {
+  const waits = [];
+  for (const by of [-10, -11]) {
+    const response = await api.send("POST", "/v1/batch", { operations: [SET, { key: "plums", by, min: 0 }] });
+    waits.push([response.status, response.headers.has("retry-after")]);
+  }
+  expect(waits).toEqual([
+    [409, true],
+    [409, false],
+  ]);
+});
+
+it("refuses a value that overflows with the holds", async () => {
+  const body = `{"operations":[{"op":"set","key":"plums","value":${INT64_MIN + 3n},"withoutHolds":true}]}`;
+  const headers = { "Idempotency-Key": "k" };
+  for (let attempt = 0; attempt < 2; attempt++)
+    await expectRefusal(await post(api.bench, "/v1/batch", { body, headers }), "COUNTER_OVERFLOW");
+  expect(await api.counters()).toEqual({ plums: 3 });
+});
+
+it("is another request than a plain set, unless the option is false", async () => {
+  const send = (withoutHolds?: boolean) =>
+    api.send("PUT", PATH, { value: 10, expires: "keep", withoutHolds }, { "Idempotency-Key": "k" });
+  expect(await (await send()).json()).toMatchObject({ value: 10, held: -4 });
+  expect((await send(false)).headers.get("idempotency-replayed")).toBe("true");
+  await expectRefusal(await send(true), "IDEMPOTENCY_KEY_REUSED");
+});
+
+it("needs cluster version 6, even in a period or a batch", async () => {
+  api = new UsageBench();
+  api.service.about = { clusterVersion: 5 };
+  expect(await api.refusal("PUT", PATH, SHELF)).toBe("UPGRADE_PENDING");
+  expect(await api.refusal("PUT", PATH, { ...SHELF, per: "day" })).toBe("UPGRADE_PENDING");
+  expect(await api.refusal("POST", "/v1/batch", { operations: [SET] })).toBe("UPGRADE_PENDING");
+  await api.ok("PUT", PATH, { ...SHELF, withoutHolds: false });
+});

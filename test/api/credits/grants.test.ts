@@ -1,0 +1,186 @@
+import { describe, expect, it } from "vitest";
+import { nodeId } from "../../../src/raft/index.ts";
+import { ACME, CreditBench } from "../kits/credit-kit.ts";
+
+const JANUARY = "2030-01-10T12:00:00Z";
+
+type Step = (api: CreditBench) => Promise<unknown>;
+
+const use =
+  (cost: number): Step =>
+  async (api) =>
+    expect(await api.check(cost)).toMatchObject({ allowed: true });
+const record =
+  (by: number, at?: string): Step =>
+  (api) =>
+    api.record(`e${by}`, by, { at });
+const hold =
+  (cost: number): Step =>
+  async (api) =>
+    expect(await api.reserve("h", cost, { hold: "15d" })).toMatchObject({ allowed: true });
+const settle =
+  (by: number): Step =>
+  (api) =>
+    api.record("h", by);
+const allow =
+  (max: number): Step =>
+  (api) =>
+    api.put("tokens/subjects/acme", { max });
+const expireA: Step = (api) => api.passTo("2030-01-21T00:00:00Z");
+const february: Step = (api) => api.passTo("2030-02-01T00:00:00Z");
+const voidB: Step = (api) => api.ok("DELETE", `${ACME}/grants/B`);
+
+describe("100 a month, a grant A of 50 until January 20, and a grant B of 200", () => {
+  it.each<[string, Step[], remaining: number, paid: number[], january: number[]]>([
+    ["pay in that order", [use(180)], 170, [50, 30], [100, 80, 0]],
+    ["keep B in February", [use(180), february], 270, [50, 30], [100, 80, 0]],
+    ["lose the rest of A", [use(120), expireA], 200, [20, 0], [100, 20, 0]],
+    ["refund B first", [use(180), record(-40)], 210, [40, 0], [100, 40, 0]],
+    ["lose a refund to an expired A", [use(180), expireA, record(-40)], 200, [40, 0], [100, 40, 0]],
+    ["spend nothing on a released hold", [hold(100), use(60), settle(0)], 290, [0, 0], [60, 0, 0]],
+    ["settle from A after it expires", [hold(150), expireA, settle(140)], 200, [40, 0], [100, 40, 0]],
+    [
+      "settle from a later grant if February has spent the reserved one",
+      [expireA, hold(300), february, (api) => api.grant("C", 200), use(300), settle(300)],
+      0,
+      [0, 200, 200],
+      [100, 200, 0],
+    ],
+    ["leave overage", [record(380)], 0, [50, 200], [100, 250, 30]],
+    [
+      "let a new grant pay overage",
+      [record(380), (api) => api.grant("C", 100)],
+      70,
+      [50, 200, 30],
+      [100, 280, 0],
+    ],
+    ["leave no debt when B is voided", [use(180), voidB], 0, [50, 30], [100, 80, 0]],
+    ["stay spent after an upgrade", [use(180), allow(500)], 570, [50, 30], [100, 80, 0]],
+    ["stay unspent after a downgrade", [use(80), allow(50)], 250, [0, 0], [80, 0, 0]],
+    [
+      "pay a late event from A",
+      [use(100), february, record(300), record(70, JANUARY)],
+      0,
+      [50, 200],
+      [100, 50, 20],
+    ],
+    [
+      "pay in the order of arrival",
+      [use(100), february, record(70, JANUARY), record(300)],
+      0,
+      [50, 200],
+      [100, 70, 0],
+    ],
+  ])("the amounts %s", async (_, steps, remaining, paid, [included, granted, overage]) => {
+    const api = await CreditBench.start();
+    await api.grant("B", 200);
+    await api.grant("A", 50, "2030-01-20T00:00:00Z");
+    for (const step of steps) await step(api);
+    expect(await api.get(ACME)).toMatchObject({ remaining });
+    expect((await api.grants()).map(({ used }) => used)).toEqual(paid);
+    expect(await api.usage(`&at=${JANUARY}`)).toMatchObject([{ included, granted, overage }]);
+    expect(await api.check(remaining + 1)).toMatchObject({ allowed: false });
+    if (remaining > 0) await use(remaining)(api);
+  });
+});
+
+it("unblocks the next call of a prepaid subject, unless its override is 0", async () => {
+  const api = await CreditBench.start({ max: 0 });
+  const admitted = () => api.admitted({ policy: "tokens", subject: "acme" }, 5);
+  expect(await admitted()).toBe(0);
+  for (const id of "ab") {
+    await api.grant(id, 2);
+    expect(await api.check(1)).toMatchObject({ allowed: true, remaining: 1 });
+    expect(await admitted()).toBe(1);
+  }
+  await api.grant("c", 2);
+  await allow(0)(api);
+  expect(await admitted()).toBe(0);
+});
+
+it("ignores a repeated ID in every state, and audits only changes", async () => {
+  const lines: unknown[] = [];
+  const api = await CreditBench.start(
+    { max: 0 },
+    { onOperated: ({ grant }) => void (grant && lines.push(grant)) },
+  );
+  const expiries = { spent: "1h", expired: "1d", voided: "30d", live: "30d" };
+  for (const [id, expires] of Object.entries(expiries)) await api.grant(id, 5, expires);
+  await use(6)(api);
+  for (const changed of [true, false])
+    expect(await api.ok("DELETE", `${ACME}/grants/voided`)).toMatchObject({ changed });
+  await expireA(api);
+  const before = await api.grants();
+  for (const state of Object.keys(expiries))
+    expect(await api.grant(state, 5, "90d")).toMatchObject({
+      state,
+      changed: false,
+      remaining: state === "live" ? 5 : 0,
+    });
+  expect(await api.grants()).toEqual(before);
+  expect(lines).toMatchObject([
+    ...Object.keys(expiries).map((id) => ({ id, amount: "5", state: "live" })),
+    { state: "voided" },
+  ]);
+});
+
+it("pages through one subject's grants", async () => {
+  const api = await CreditBench.start();
+  for (const id of ["c", "a/1", "b:ü"]) await api.grant(id, 1);
+  await api.put("tokens/subjects/acmf/grants/a", { amount: 1 });
+  const first = await api.get(`${ACME}/grants?limit=2`);
+  expect(first).toMatchObject({ grants: [{ id: "a/1" }, { id: "b:ü" }] });
+  expect(await api.get(`${ACME}/grants?limit=1&cursor=${first["next"]}`)).toEqual({
+    grants: [expect.objectContaining({ id: "c" })],
+  });
+});
+
+it.each([
+  ["PUT", `${ACME}/grants/a`, { amount: 6 }, "GRANT_CONFLICT"],
+  ["PUT", `${ACME}/grants/b`, { amount: 0 }, "INVALID_BODY"],
+  ["PUT", `${ACME}/grants/b`, { amount: 1, expires: "2020-01-01T00:00:00Z" }, "EXPIRY_PASSED"],
+  ["PUT", `${ACME}/grants/b%0A`, { amount: 1 }, "INVALID_KEY"],
+  ["PUT", "/v1/policies/api/subjects/acme/grants/b", { amount: 1 }, "GRANT_CONFLICT"],
+  ["DELETE", `${ACME}/grants/b`, undefined, "GRANT_NOT_FOUND"],
+  ["DELETE", "/v1/policies/tokens", undefined, "POLICY_CONFLICT"],
+  ["GET", `${ACME}/grants?cursor=x`, undefined, "INVALID_QUERY"],
+])("refuses %s %s %j with %s", async (method, path, body, code) => {
+  const api = await CreditBench.start();
+  await api.put("api", { max: 1, window: "1m" });
+  await api.grant("a", 5);
+  expect(await api.refusal(method, path, body)).toBe(code);
+});
+
+it("grants to the network of an address, and not to a wider one", async () => {
+  const api = await CreditBench.start({ max: 0, subjects: "ip" });
+  const path = (subject: string): string =>
+    `/v1/policies/tokens/subjects/${encodeURIComponent(subject)}/grants`;
+  await api.ok("PUT", `${path("2001:db8::1")}/a`, { amount: 5 });
+  await api.check(2, "2001:db8::2");
+  expect(await api.get(path("2001:db8::3"))).toMatchObject({ grants: [{ remaining: 3 }] });
+  expect(await api.refusal("PUT", `${path("10.0.0.0/8")}/a`, { amount: 5 })).toBe("GRANT_CONFLICT");
+});
+
+it.each(["customers", "policies"])("needs the permission %s for the subject", async (permission) => {
+  const api = await CreditBench.start();
+  const tokens = await api.tokens(
+    { [permission]: ["tokens:acme:"] },
+    { [permission]: ["tokens:b:"] },
+    { read: ["tokens:acme:"], write: [""] },
+  );
+  expect(await api.statuses(tokens, "PUT", `${ACME}/grants/a`, { amount: 1 })).toEqual([200, 403, 403]);
+  expect(await api.statuses(tokens, "DELETE", `${ACME}/grants/a`)).toEqual([200, 403, 403]);
+  expect(await api.statuses(tokens, "GET", `${ACME}/grants`)).toEqual([200, 403, 200]);
+});
+
+it("waits for the upgrade of every member", async () => {
+  const api = new CreditBench();
+  api.service.logVersion = 5;
+  api.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };
+  await api.put("tokens", { max: 100, per: "month" });
+  await api.record("e", 130);
+  expect(await api.usage()).toMatchObject([{ included: 100, granted: 0, overage: 30 }]);
+  expect(await api.refusal("PUT", `${ACME}/grants/a`, { amount: 1 })).toBe("UPGRADE_PENDING");
+  for (const path of [`${ACME}/grants`, "/v1/notices", "/v1/usage?policy=tokens&groupBy=day"])
+    expect(await api.refusal("GET", path)).toBe("UPGRADE_PENDING");
+});

@@ -1,0 +1,53 @@
+import { expect, it } from "vitest";
+import { LimitBench, START } from "../kits/limit-kit.ts";
+
+const ADA = { policy: "login", subject: "ada" };
+const UNTIL = "2030-01-10T12:15:00.000Z";
+
+async function withLogins(): Promise<LimitBench> {
+  const api = new LimitBench();
+  await api.put("login", { max: 2, window: "1m", blockFor: "15m" });
+  return api;
+}
+
+it("shows a block in checks, in a gateway's headers and on the subject's page, until a reset", async () => {
+  const api = await withLogins();
+  expect(await api.admitted(ADA, 3)).toBe(2);
+  api.service.time = START + 300_000;
+  const blocked = { used: 0, remaining: 0, blockedUntil: UNTIL, resetAt: UNTIL, resetAfterMs: 600_000 };
+  expect(await api.limit(ADA)).toMatchObject({ allowed: false, ...blocked, retryAfterMs: 600_000 });
+  expect(await api.ok("GET", "/v1/subjects/ada")).toMatchObject({ limits: [blocked] });
+  const { status, headers } = await api.send("GET", "/v1/policies/login/gate?header=X-User", undefined, {
+    "Raftally-Token": "none",
+    "X-User": "ada",
+  });
+  expect([status, headers.get("Retry-After"), headers.get("RateLimit")]).toEqual([
+    429,
+    "600",
+    '"login";r=0;t=600',
+  ]);
+  expect(await api.ok("POST", "/v1/policies/login/subjects/ada/reset")).toMatchObject({ remaining: 2 });
+  expect(await api.admitted(ADA, 2)).toBe(2);
+});
+
+it("advises no retry while the block outlasts a hold, and lets the hold settle", async () => {
+  const api = await withLogins();
+  await api.limit({ ...ADA, cost: 2, event: "a", hold: "5s" });
+  expect(await api.limit(ADA)).toMatchObject({ retryAfterMs: 900_000 });
+  expect(await api.limit({ ...ADA, event: "a" })).toMatchObject({ allowed: true, used: 1, remaining: 0 });
+});
+
+it.each([{ per: "day" }, { algorithm: "concurrent" }])("refuses blockFor with %j", async (rule) => {
+  const response = await new LimitBench().send("PUT", "/v1/policies/p", { max: 1, blockFor: "1m", ...rule });
+  expect(response.status).toBe(400);
+});
+
+it("needs cluster version 7", async () => {
+  const api = new LimitBench();
+  await api.put("login", { max: 2, window: "1m" });
+  api.service.about = { clusterVersion: 6 };
+  for (const method of ["PUT", "PATCH"]) {
+    const response = await api.send(method, "/v1/policies/login", { max: 2, window: "1m", blockFor: "1m" });
+    expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
+  }
+});

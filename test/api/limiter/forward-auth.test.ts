@@ -1,0 +1,268 @@
+import { createHash } from "node:crypto";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { type ApiOptions, serveApi } from "../../../src/api/index.ts";
+import { hashOfToken, PERMISSIONS } from "../../../src/node/access/index.ts";
+import { nodeId } from "../../../src/raft/index.ts";
+import { type Bench, expectRefusal, type Headers, makeBench, OPERATOR, RawConnection } from "../kits/kit.ts";
+
+const PATH = "/v1/policies/api/gate";
+const GATE = `${PATH}?header=X-Real-IP`;
+const ADDRESS = "203.0.113.7";
+const GATEWAY: Headers = { "Raftally-Token": "none", "X-Real-IP": ADDRESS };
+const POLICY = '"api";q=2;w=60';
+
+async function start(options: Partial<ApiOptions> = {}): Promise<Bench> {
+  const bench = makeBench(options);
+  onTestFinished(() => bench.service.telemetry.close());
+  bench.service.time = Date.parse("2030-01-10T12:00:00Z");
+  await put(bench, "api", { max: 2, window: "1m" });
+  return bench;
+}
+
+async function put({ api }: Bench, path: string, body: object): Promise<void> {
+  const headers = { "Content-Type": "application/json", Authorization: `Bearer ${OPERATOR}` };
+  const init = { method: "PUT", headers, body: JSON.stringify(body) };
+  expect((await api.request(`/v1/policies/${path}`, init)).status).toBe(200);
+}
+
+async function setting({ service }: Bench, name: string, value: object): Promise<void> {
+  await service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
+}
+
+/** Turns authentication on. Only the token `gateway` may check the policy. */
+async function requireTokens(bench: Bench, fields: object = {}): Promise<void> {
+  await setting(bench, "access", { may: {} });
+  for (const [name, may] of Object.entries({ gateway: { limit: ["api:"] }, other: { limit: ["other:"] } }))
+    await setting(bench, `token:${name}`, { hash: hashOfToken(name), may, ...fields });
+}
+
+async function check(
+  { api }: Bench,
+  headers: Headers = {},
+  target = GATE,
+  method = "GET",
+): Promise<Response> {
+  return await api.request(target, { method, headers: { ...GATEWAY, ...headers } });
+}
+
+it("refuses a concurrency limit, whether or not it is full, and keeps no slot", async () => {
+  const bench = await start();
+  for (const max of [0, 1]) {
+    await put(bench, "jobs", { max, algorithm: "concurrent" });
+    await expectRefusal(await check(bench, {}, GATE.replace("api", "jobs")), "GATEWAY_MISCONFIGURED");
+    expect(await (await bench.api.request("/v1/counters")).json()).toMatchObject({ counters: [] });
+  }
+});
+
+function summarize({ status, headers }: Response): readonly unknown[] {
+  return [status, ...["ratelimit-policy", "ratelimit", "retry-after"].map((name) => headers.get(name))];
+}
+
+const THREE_CHECKS = [
+  [200, POLICY, '"api";r=1;t=60', null],
+  [200, POLICY, '"api";r=0;t=60', null],
+  [429, POLICY, '"api";r=0;t=60', "60"],
+];
+
+async function checkThrice(...request: Parameters<typeof check>): Promise<unknown[]> {
+  const responses = [await check(...request), await check(...request), await check(...request)];
+  return responses.map(summarize);
+}
+
+function used({ service }: Bench, subject: string): bigint | undefined {
+  return service.counter(`api:${subject}:window`)?.value;
+}
+
+async function connect({ api }: Bench): Promise<RawConnection> {
+  const server = await serveApi(api, { host: "127.0.0.1", port: 0 });
+  onTestFinished(() => server.close(0));
+  return new RawConnection(server.port);
+}
+
+function rawRequest(target: string, lines: string): string {
+  return `GET ${target} HTTP/1.1\r\nHost: x\r\nRaftally-Token: none\r\n${lines}\r\n\r\n`;
+}
+
+describe("the forward-auth route", () => {
+  it.each(["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "PROPFIND"])(
+    "allows %s up to the limit, and then refuses it",
+    async (method) => {
+      expect(await checkThrice(await start(), {}, GATE, method)).toEqual(THREE_CHECKS);
+    },
+  );
+
+  it("counts the cost, and refuses with 403 on request", async () => {
+    const bench = await start();
+    const target = `${GATE}&cost=2&refusal=403`;
+    expect(summarize(await check(bench, {}, target))).toEqual(THREE_CHECKS[1]);
+    bench.service.time += 45_500;
+    expect(summarize(await check(bench, {}, target))).toEqual([403, POLICY, '"api";r=0;t=15', "15"]);
+  });
+
+  it("sends no Retry-After if the cost can never fit", async () => {
+    const response = await check(await start(), {}, `${GATE}&cost=3`);
+    expect(summarize(response)).toEqual([429, POLICY, '"api";r=2', null]);
+  });
+
+  it("allows every request of a policy that is not enforced", async () => {
+    const bench = await start();
+    await put(bench, "api", { max: 2, window: "1m", enforce: false });
+    expect((await checkThrice(bench)).at(-1)).toEqual(THREE_CHECKS[1]);
+    expect(used(bench, ADDRESS)).toBe(3n);
+  });
+
+  it("writes nothing for a blocked subject", async () => {
+    const bench = await start();
+    await checkThrice(bench);
+    const { index } = bench.service;
+    expect(await checkThrice(bench)).toEqual(Array(3).fill(THREE_CHECKS[2]));
+    expect(bench.service.index).toBe(index);
+  });
+
+  it.each<Headers>([
+    { Authorization: "Bearer unknown" },
+    { Authorization: "Bearer other", Prefer: "redirect" },
+    { Origin: "https://shop.example" },
+    { "Idempotency-Key": "same" },
+    { "Raftally-Session": "id=1, seq=1, first=1" },
+    { "If-Match": '"7"', "If-None-Match": "*" },
+    { "Content-Type": "text/csv", "Content-Length": "9999999", Accept: "text/plain" },
+  ])("ignores the end user's %o, and forwards the check to the leader", async (headers) => {
+    const bench = await start();
+    await requireTokens(bench);
+    bench.service.about = { role: "follower", leader: { id: nodeId("n2"), url: "http://127.0.0.1:1" } };
+    const forward = vi.spyOn(bench.service, "forward");
+    const all = { ...headers, "Raftally-Token": "gateway" };
+    expect(await checkThrice(bench, all, GATE, "POST")).toEqual(THREE_CHECKS);
+    expect(forward).toHaveBeenCalledTimes(3);
+  });
+
+  it("closes a connection on which a body is announced, and counts the request", async () => {
+    const bench = await start();
+    const connection = await connect(bench);
+    const plain = await connection.send(rawRequest(GATE, "X-Real-IP: a")).answer();
+    expect([plain.status, plain.body]).toEqual([200, ""]);
+    expect(plain.head).toMatch(/^connection: keep-alive/im);
+    const announced = await connection.send(rawRequest(GATE, "X-Real-IP: a\r\nContent-Length: 500")).answer();
+    expect(announced.head).toMatch(/^connection: close/im);
+    await connection.untilClosed();
+    expect([announced.status, used(bench, "a")]).toEqual([200, 2n]);
+  });
+});
+
+describe("a web page", () => {
+  const PREFLIGHT = {
+    Origin: "http://127.0.0.1:4000",
+    "Access-Control-Request-Method": "GET",
+    "Access-Control-Request-Headers": "raftally-token",
+  };
+
+  it("cannot count, even if its origin is allowed and authentication is off", async () => {
+    const bench = await start();
+    const { index } = bench.service;
+    for (const method of ["GET", "POST", "OPTIONS"]) {
+      const response = await bench.api.request(GATE, { method, headers: PREFLIGHT });
+      await expectRefusal(response, "GATEWAY_MISCONFIGURED", /^TOKEN_REQUIRED/);
+      expect([...response.headers.keys()].filter((name) => name.startsWith("access-control"))).toEqual([]);
+    }
+    expect(bench.service.index).toBe(index);
+  });
+
+  it("gets no permission for the token's header from another route", async () => {
+    const { api } = await start();
+    const { status, headers } = await api.request("/v1/limit", { method: "OPTIONS", headers: PREFLIGHT });
+    expect(status).toBe(204);
+    expect(headers.get("access-control-allow-headers")).not.toMatch(/raftally-token|\*/i);
+  });
+
+  it("has its preflight counted when a gateway passes it on", async () => {
+    expect(await checkThrice(await start(), PREFLIGHT, GATE, "OPTIONS")).toEqual(THREE_CHECKS);
+  });
+});
+
+describe("the subject", () => {
+  const HASH = createHash("sha256").update("s3cret").digest("hex");
+
+  it.each([
+    ["X-User", "X-User: a:b", "a%3Ab"],
+    ["X-User", "X-User: Zoë", "Zoë"],
+    ["X-User", "X-Other: a", "-"],
+    ["X-User", "X-User:", "-"],
+    ["constructor", "X-User: a", "-"],
+    ["X-User&hash=true", "X-User: s3cret", HASH],
+    ["X-Forwarded-For", `X-Forwarded-For: ${ADDRESS}:51000`, ADDRESS],
+    ["X-Forwarded-For", "X-Forwarded-For: forged, [2001:db8::1]:51000", "2001%3Adb8%3A%3A1"],
+    ["X-Forwarded-For", "X-Forwarded-For: 2001:db8::1:80", "2001%3Adb8%3A%3A1%3A80"],
+    ["X-Forwarded-For", `X-Forwarded-For: forged, ${ADDRESS}`, ADDRESS],
+    ["X-Forwarded-For", `X-Forwarded-For: forged\r\nX-Forwarded-For: ${ADDRESS}`, ADDRESS],
+    ["Authorization", "Authorization: Bearer s3cret", HASH],
+    ["Authorization", "Authorization: bEARER   s3cret", HASH],
+    ["Authorization", "Authorization: s3cret", HASH],
+    ["Authorization", "X-Other: a", "-"],
+    ["cookie", "Cookie: s3cret", HASH],
+    ["X-API-KEY", "X-Api-Key: s3cret", HASH],
+    ["X-Auth-Token", "X-Auth-Token: s3cret", HASH],
+    ["X-Api-Key", "X-Api-Key: s3cret\r\nX-Api-Key: noise", "-"],
+  ])("of header=%s with %j is %s", async (name, lines, subject) => {
+    const bench = await start();
+    const connection = await connect(bench);
+    const { status } = await connection.send(rawRequest(`${PATH}?header=${name}`, lines)).answer();
+    expect([status, used(bench, subject)]).toEqual([200, 1n]);
+  });
+
+  it("can have an override, if it is a hash or missing", async () => {
+    const bench = await start();
+    await put(bench, `api/subjects/${HASH}`, { max: 500 });
+    await put(bench, "api/subjects/-", { max: 0 });
+    const target = `${PATH}?header=Authorization`;
+    const known = await check(bench, { Authorization: "Bearer s3cret" }, target);
+    expect(known.headers.get("ratelimit")).toBe('"api";r=499;t=60');
+    expect((await check(bench, {}, target)).status).toBe(429);
+  });
+});
+
+describe("a fault that is not the end user's", () => {
+  it.each([
+    ["TOKEN_REQUIRED", "", GATE],
+    ["TOKEN_REQUIRED", "unknown", GATE],
+    ["NOT_ALLOWED", "other", GATE],
+    ["POLICY_NOT_FOUND", "other", "/v1/policies/other/gate?header=X-Real-IP"],
+    ["INVALID_KEY", "gateway", "/v1/policies/-/gate?header=X-Real-IP"],
+    ["INVALID_QUERY", "gateway", PATH],
+    ["INVALID_QUERY", "gateway", `${PATH}?header=a+b`],
+    ["INVALID_QUERY", "gateway", `${GATE}&header=X-Other`],
+    ["INVALID_QUERY", "gateway", `${GATE}&cost=0`],
+    ["INVALID_QUERY", "gateway", `${GATE}&cost=-1`],
+    ["INVALID_QUERY", "gateway", `${GATE}&refusal=200`],
+  ])("has the status 500: %s for the token %j at %s", async (cause, token, target) => {
+    const bench = await start();
+    await requireTokens(bench);
+    const { index } = bench.service;
+    const response = await check(
+      bench,
+      { "Raftally-Token": token, Authorization: `Bearer ${OPERATOR}` },
+      target,
+    );
+    await expectRefusal(response, "GATEWAY_MISCONFIGURED", new RegExp(`^${cause}`));
+    expect([response.headers.get("www-authenticate"), bench.service.index]).toEqual([null, index]);
+  });
+
+  it.each(PERMISSIONS)("has the status 500 unless the permission %s includes limit", async (permission) => {
+    const bench = await start();
+    await requireTokens(bench, { may: { [permission]: [""] } });
+    const { status } = await check(bench, { "Raftally-Token": "gateway" });
+    expect(status).toBe(["limit", "count", "write"].includes(permission) ? 200 : 500);
+  });
+
+  it.each(["node", "token"])("has the status 503 beyond the rate limit of the %s", async (owner) => {
+    const rateLimit = { requests: 1, seconds: 3_600 };
+    const bench = await start(owner === "node" ? { rateLimit } : {});
+    await requireTokens(bench, owner === "token" ? { rateLimit } : {});
+    const headers = { "Raftally-Token": "gateway" };
+    expect(summarize(await check(bench, headers))).toEqual(THREE_CHECKS[0]);
+    const throttled = await check(bench, { ...headers, Authorization: "Bearer other" });
+    expect(summarize(throttled)).toEqual([503, null, null, expect.stringMatching(/^3\d{3}$/)]);
+    await expectRefusal(throttled, "OVERLOADED");
+    expect(used(bench, ADDRESS)).toBe(1n);
+  });
+});

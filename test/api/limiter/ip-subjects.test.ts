@@ -1,0 +1,92 @@
+import { beforeEach, expect, it } from "vitest";
+import { OPERATOR } from "../kits/kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const TEXT = { max: 2, window: "1h", adopt: true };
+const IP = { ...TEXT, subjects: "ip" };
+const [FIRST, SECOND, NETWORK] = ["2001:db8::1", "2001:DB8:0:0:a::2%eth0", "2001:db8:0:0::/64"];
+const [FIRST_KEY, NETWORK_KEY] = ["p:2001%3Adb8%3A%3A1:", "p:2001%3Adb8%3A0%3A0%3A%3A/64:"];
+const AS_OPERATOR = { Authorization: `Bearer ${OPERATOR}` };
+
+const call = (subject: string) => ({ policy: "p", subject });
+const url = (subject: string): string => `/v1/policies/p/subjects/${encodeURIComponent(subject)}`;
+
+let api: UsageBench;
+beforeEach(async () => {
+  api = new UsageBench();
+  await api.put("p", IP);
+  return () => api.service.telemetry.close();
+});
+
+async function recreate(policy: object): Promise<void> {
+  await api.ok("DELETE", "/v1/policies/p", undefined, AS_OPERATOR);
+  await api.ok("PUT", "/v1/policies/p", policy, AS_OPERATOR);
+}
+
+it("checks, reads, reports and resets a network through any of its addresses", async () => {
+  await api.limit(call(FIRST));
+  expect(await api.admitted(call(SECOND), 2)).toBe(1);
+  for (const other of ["2001:db8:0:1::1", `${FIRST}\n`, "acme:1"])
+    expect(await api.limit(call(other))).toMatchObject({ used: 1 });
+  expect(await api.get(url(SECOND))).toMatchObject({ subject: NETWORK, used: 2 });
+  expect(await api.get("/v1/limit/activity")).toMatchObject({ subjects: [{ subject: NETWORK, refused: 1 }] });
+  expect(await api.ok("POST", `${url(FIRST)}/reset`)).toMatchObject({ subject: NETWORK, used: 0 });
+  expect(await api.admitted(call(SECOND), 3)).toBe(2);
+});
+
+it("applies an override to a mapped address, and deletes it through that address", async () => {
+  await api.ok("PUT", url("127.0.0.1"), { max: 0 });
+  expect(await api.admitted(call("::ffff:127.0.0.1"), 1)).toBe(0);
+  expect(await api.ok("DELETE", url("::ffff:7f00:1"))).toEqual({ changed: true });
+});
+
+it("records usage in the calendar of the network", async () => {
+  await recreate({ max: 9, per: "month", subjects: "ip" });
+  expect(await api.ok("PATCH", url(FIRST), { anchor: "2030-01-05" })).toMatchObject({ subject: NETWORK });
+  const events = [SECOND, FIRST].map((subject) => ({ ...call(subject), event: "a" }));
+  expect(await api.ok("POST", "/v1/usage", { events })).toMatchObject({
+    results: [{ status: "counted" }, { status: "duplicate" }],
+  });
+  expect(await api.get(url(NETWORK))).toMatchObject({ used: 1, resetAt: "2030-02-05T00:00:00.000Z" });
+});
+
+it("refuses an override of a wider network, and a change of the field", async () => {
+  for (const network of ["10.0.0.0/8", "2001:db8::/48"])
+    expect(await api.refusal("PUT", url(network), { max: 0 })).toBe("POLICY_CONFLICT");
+  expect(await api.refusal("PUT", "/v1/policies/p", TEXT)).toBe("POLICY_CONFLICT");
+  await recreate(TEXT);
+  expect(await api.refusal("PATCH", "/v1/policies/p", { subjects: "ip" })).toBe("POLICY_CONFLICT");
+  await api.ok("PUT", url("10.0.0.0/8"), { max: 0 });
+});
+
+it("follows a re-created policy, and still replays retries", async () => {
+  const keyed = async () => [
+    // `network` follows the current policy, and is not part of the remembered outcome.
+    { ...(await api.limit(call(FIRST), { "Idempotency-Key": "check" })), network: undefined },
+    (await api.ok("PUT", url(FIRST), { max: 7 }, { "Idempotency-Key": "override" }))["changed"],
+  ];
+  const original = await keyed();
+  for (const policy of [TEXT, IP]) {
+    await recreate(policy);
+    await api.limit(call(FIRST));
+    expect(await keyed()).toEqual(original);
+  }
+  expect(await api.counters()).toEqual({ [`${FIRST_KEY}window`]: 1, [`${NETWORK_KEY}window`]: 2 });
+});
+
+it("keeps a token for one address away from its network", async () => {
+  const may = { limit: [FIRST_KEY], policies: [FIRST_KEY] };
+  const created = await api.send("POST", "/v1/tokens", { name: "t", may }, AS_OPERATOR);
+  const headers = { Authorization: `Bearer ${((await created.json()) as { token: string }).token}` };
+  await api.ok("PUT", "/v1/access", { anyone: {} }, AS_OPERATOR);
+  for (const policy of [IP, TEXT, IP]) {
+    await recreate(policy);
+    for (const [method, path, body] of [
+      ["POST", "/v1/limit", call(FIRST)],
+      ["PUT", url(FIRST), { max: 9 }],
+      ["GET", url(FIRST)],
+      ["POST", `${url(FIRST)}/reset`],
+    ] as const)
+      expect((await api.send(method, path, body, headers)).status, path).toBe(policy === IP ? 403 : 200);
+  }
+});

@@ -1,0 +1,367 @@
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { expectRefusal, type Headers, OPERATOR } from "../kits/kit.ts";
+import { LimitBench, START } from "../kits/limit-kit.ts";
+
+let api: LimitBench;
+beforeEach(() => {
+  api = new LimitBench();
+});
+afterEach(() => api.service.telemetry.close());
+
+const ACME = { policy: "api", subject: "acme" };
+const RULES = [
+  { max: 3, window: "1m" },
+  { max: 3, window: "1m", algorithm: "sliding" },
+  { max: 3, window: "1m", algorithm: "bucket" },
+  { max: 3, per: "day", zone: "Europe/Berlin" },
+];
+
+describe.for(RULES)("a policy with %o", (rule) => {
+  beforeEach(async () => void (await api.put("api", rule)));
+
+  it("allows max calls, and then names the exact wait", async () => {
+    expect(await api.limit(ACME)).toMatchObject({ allowed: true, limit: 3, remaining: 2, retryAfterMs: 0 });
+    expect(await api.admitted(ACME, 5)).toBe(2);
+    const refusal = await api.limit(ACME);
+    expect(refusal).toMatchObject({ allowed: false, used: 3, remaining: 0 });
+    expect(await api.admitted({ ...ACME, subject: "other" }, 1)).toBe(1);
+    api.service.time += Number(refusal["retryAfterMs"]) - 1;
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false, retryAfterMs: 1 });
+    api.service.time += 1;
+    expect(await api.limit(ACME)).toMatchObject({ allowed: true });
+  });
+
+  it("has its whole limit again at resetAt", async () => {
+    const { resetAt } = await api.limit({ ...ACME, cost: 3 });
+    api.goTo(String(resetAt));
+    expect(await api.limit({ ...ACME, cost: 3 })).toMatchObject({ allowed: true });
+  });
+
+  it("gives a dry run the response of the next call, and writes nothing", async () => {
+    for (let call = 0; call < 5; call++) {
+      const { index } = api.service;
+      const dry = await api.limit({ ...ACME, dryRun: true });
+      expect(api.service.index).toBe(index);
+      expect(await api.limit(ACME)).toEqual(dry);
+    }
+  });
+
+  it("writes nothing for a blocked subject", async () => {
+    await api.admitted(ACME, 4);
+    const { index } = api.service;
+    for (let call = 0; call < 20; call++)
+      expect(await api.limit(ACME, { "Idempotency-Key": `k${call}` })).toMatchObject({ allowed: false });
+    expect(api.service.index).toBe(index);
+  });
+
+  it("replays a counted call to its retry, even when the subject is blocked", async () => {
+    const first = await api.limit(ACME, { "Idempotency-Key": "first" });
+    await api.admitted(ACME, 4);
+    const retry = await api.send("POST", "/v1/limit", ACME, { "Idempotency-Key": "first" });
+    expect(retry.headers.get("idempotency-replayed")).toBe("true");
+    expect(await retry.json()).toEqual(first);
+  });
+
+  it("does the same in a session", async () => {
+    const { session } = (await (await api.send("POST", "/v1/sessions")).json()) as { session: number };
+    const numbered = (seq: number): Headers => ({ "Raftally-Session": `id=${session}, seq=${seq}, first=1` });
+    const first = await api.limit(ACME, numbered(1));
+    await api.admitted(ACME, 4);
+    const { index } = api.service;
+    expect(await api.limit(ACME, numbered(2))).toMatchObject({ allowed: false });
+    expect(api.service.index).toBe(index);
+    expect(await api.limit(ACME, numbered(1))).toEqual(first);
+  });
+
+  it("checks the retry of a refused call again", async () => {
+    await api.admitted(ACME, 3);
+    const { retryAfterMs } = await api.limit(ACME, { "Idempotency-Key": "late" });
+    api.service.time += Number(retryAfterMs);
+    expect(await api.limit(ACME, { "Idempotency-Key": "late" })).toMatchObject({ allowed: true });
+  });
+
+  it("reports null for a cost that can never fit", async () => {
+    expect(await api.limit({ ...ACME, cost: 4 })).toMatchObject({
+      allowed: false,
+      remaining: 3,
+      retryAfterMs: null,
+    });
+  });
+
+  it("keeps what was used when max is raised", async () => {
+    await api.admitted(ACME, 4);
+    await api.put("api", { ...rule, max: 5 });
+    expect(await api.admitted(ACME, 5)).toBe(2);
+    await api.put("api/subjects/acme", { max: 6 });
+    expect(await api.admitted(ACME, 5)).toBe(1);
+    await api.ok("DELETE", "/v1/policies/api/subjects/acme");
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false, limit: 5, used: 6, remaining: 0 });
+  });
+
+  it("refunds no more than was used", async () => {
+    await api.admitted(ACME, 4);
+    expect(await api.limit({ ...ACME, cost: -10 })).toMatchObject({ allowed: true, used: 0, remaining: 3 });
+    expect(await api.admitted(ACME, 5)).toBe(3);
+  });
+
+  it("allows everything while it is not enforced", async () => {
+    await api.put("api", { ...rule, enforce: false });
+    expect(await api.limit({ ...ACME, cost: 3 })).not.toHaveProperty("exceeded");
+    expect(await api.limit(ACME)).toMatchObject({
+      allowed: true,
+      exceeded: true,
+      remaining: 0,
+      retryAfterMs: 0,
+    });
+    await api.put("api", rule);
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false });
+  });
+
+  it("resets a subject without changing a counter", async () => {
+    await api.admitted(ACME, 4);
+    const before = await api.counters();
+    expect(await api.ok("POST", "/v1/policies/api/subjects/acme/reset")).toMatchObject({
+      used: 0,
+      remaining: 3,
+    });
+    expect(await api.counters()).toEqual(before);
+    expect(await api.admitted(ACME, 5)).toBe(3);
+    expect(await api.ok("GET", "/v1/policies/api/subjects/acme")).toMatchObject({ used: 3, limit: 3 });
+  });
+
+  it("can be sent as a rule with a key", async () => {
+    expect(await api.admitted({ key: "logins:ada", ...rule }, 5)).toBe(3);
+  });
+});
+
+describe("the algorithms", () => {
+  it("allow 10 calls instead of 19 across the end of a sliding window", async () => {
+    const call = { key: "k", max: 10, window: "6s", algorithm: "sliding" };
+    api.service.time = START + 5_999;
+    expect(await api.admitted(call, 20)).toBe(10);
+    api.service.time += 2_000;
+    expect(await api.admitted(call, 20)).toBe(0);
+    api.service.time += 4_000;
+    expect(await api.admitted(call, 20)).toBe(10);
+  });
+
+  it("allow exactly 7 an hour", async () => {
+    const call = { key: "k", max: 7, window: "1h", algorithm: "bucket", burst: 2 };
+    await api.admitted(call, 2);
+    for (let allowed = 0; allowed < 70; allowed++) {
+      api.service.time += Number((await api.limit(call))["retryAfterMs"]);
+      expect(await api.admitted(call, 1)).toBe(1);
+    }
+    expect(api.service.time).toBe(START + 10 * 3_600_000);
+  });
+
+  it("allow exactly 100,000 a second", async () => {
+    const call = { key: "k", max: 100_000, window: "1s", algorithm: "bucket" };
+    await api.limit({ ...call, cost: 100_000 });
+    api.service.time += 1;
+    expect(await api.admitted(call, 120)).toBe(100);
+  });
+
+  it("keep only periods and fixed windows as counters", async () => {
+    for (const [at, rule] of RULES.entries()) {
+      await api.put(`p${at}`, rule);
+      await api.limit({ policy: `p${at}`, subject: "acme" });
+    }
+    expect(await api.counters()).toEqual({ "p0:acme:window": 1, "p3:acme:2030-01-10": 1 });
+  });
+});
+
+describe("several limits", () => {
+  const BOTH = { subject: "acme", limits: [{ policy: "second" }, { policy: "month", cost: 4 }] };
+  beforeEach(async () => {
+    await api.put("second", { max: 2, window: "1s", algorithm: "bucket" });
+    await api.put("month", { max: 13, per: "month" });
+  });
+
+  it("count together or not at all, and report the longest wait", async () => {
+    expect(await api.limit(BOTH)).toMatchObject({ allowed: true, position: 0, remaining: 1 });
+    await api.limit(BOTH);
+    expect(await api.limit(BOTH)).toMatchObject({
+      allowed: false,
+      position: 0,
+      retryAfterMs: 500,
+      limits: [{ allowed: false }, { allowed: true, remaining: 5 }],
+    });
+    api.service.time += 500;
+    await api.limit(BOTH);
+    expect(await api.limit(BOTH)).toMatchObject({
+      allowed: false,
+      position: 1,
+      resetAt: "2030-02-01T00:00:00.000Z",
+    });
+    expect(await api.counters()).toEqual({ "month:acme:2030-01": 12 });
+  });
+
+  it("name the limit that has no policy, without a write", async () => {
+    const { index } = api.service;
+    const body = { ...BOTH, limits: [...BOTH.limits, { policy: "gone" }] };
+    expect(await expectRefusal(await api.send("POST", "/v1/limit", body), "POLICY_NOT_FOUND")).toMatchObject({
+      position: 2,
+    });
+    expect(api.service.index).toBe(index);
+  });
+
+  it("cannot share a counter", async () => {
+    const limits = [{ policy: "month" }, { key: "month:acme", max: 99, per: "month" }];
+    await expectRefusal(await api.send("POST", "/v1/limit", { subject: "acme", limits }), "INVALID_BODY");
+    expect(await api.counters()).toEqual({});
+  });
+});
+
+describe("a request", () => {
+  it.for([
+    {},
+    { policy: "api" },
+    { ...ACME, max: 5 },
+    { ...ACME, policy: "a:b" },
+    { ...ACME, at: "2030-01-01T00:00:00Z" },
+    { key: "k" },
+    { key: "k", max: -1 },
+    { key: "k", max: 1, subject: "acme" },
+    { key: "k", max: 1, window: "1m", per: "day" },
+    { key: "k", max: 1, window: "1M" },
+    { key: "k", max: 1, window: "1m", burst: 5 },
+    { key: "k", max: 1, window: "1m", expires: "1d" },
+    { key: "k", max: 1, per: "day", algorithm: "bucket" },
+    { key: "k", max: 1, per: "day", anchor: "2030-01-05" },
+    { limits: [] },
+    { limits: Array(17).fill(ACME) },
+    { ...ACME, limits: [ACME] },
+  ])("is refused with %j", async (body) => {
+    await api.put("api", { max: 1, window: "1m" });
+    await expectRefusal(await api.send("POST", "/v1/limit", body), "INVALID_BODY");
+  });
+
+  it("gets UPGRADE_PENDING below cluster version 5", async () => {
+    api.service.about = { clusterVersion: 4 };
+    await expectRefusal(await api.send("POST", "/v1/limit", ACME), "UPGRADE_PENDING");
+    await expectRefusal(await api.send("PUT", "/v1/policies/api", RULES[0]), "UPGRADE_PENDING");
+  });
+
+  it("counts a late event in its own period, until that has expired", async () => {
+    await api.put("api", { max: 1, per: "day", expires: "2d" });
+    const late = { ...ACME, at: "2030-01-08T12:00:00Z" };
+    expect(await api.limit(late)).toMatchObject({ allowed: true, key: "api:acme:2030-01-08" });
+    expect(await api.limit(late)).toMatchObject({ allowed: false, retryAfterMs: null });
+    await expectRefusal(
+      await api.send("POST", "/v1/limit", { ...ACME, at: "2030-01-07T12:00:00Z" }),
+      "EVENT_TOO_LATE",
+    );
+  });
+
+  it("gives any text a counter of its own", async () => {
+    await api.put("api", { max: 1, window: "1m" });
+    const long = "é".repeat(5_000);
+    const shortened = String((await api.limit({ ...ACME, subject: long }))["key"]).split(":")[1];
+    const subjects = [
+      "",
+      ".",
+      "a",
+      "a:window",
+      "a%3Awindow",
+      "\n",
+      "%0A",
+      "\ud800",
+      "\ufffd",
+      "\ufeffa",
+      `${long}x`,
+      shortened,
+    ];
+    for (const subject of subjects) expect(await api.admitted({ ...ACME, subject }, 2)).toBe(1);
+    expect(Object.keys(await api.counters())).toHaveLength(subjects.length + 1);
+  });
+});
+
+describe("permissions", () => {
+  const AS_OPERATOR = { Authorization: `Bearer ${OPERATOR}` };
+  const RULE = { max: 3, per: "day" };
+  const REQUESTS = {
+    check: ["POST", "/v1/limit", ACME],
+    dryRun: ["POST", "/v1/limit", { ...ACME, dryRun: true }],
+    session: ["POST", "/v1/sessions"],
+    refund: ["POST", "/v1/limit", { ...ACME, cost: -1 }],
+    event: ["POST", "/v1/limit", { ...ACME, at: "2030-01-09T00:00:00Z" }],
+    rule: ["POST", "/v1/limit", { key: "api:acme", ...RULE }],
+    increment: ["POST", "/v1/counters/api:acme:x/increment"],
+    otherSubject: ["POST", "/v1/limit", { ...ACME, subject: "acme:x" }],
+    putPolicy: ["PUT", "/v1/policies/api", RULE],
+    readPolicy: ["GET", "/v1/policies/api"],
+    overrides: ["GET", "/v1/policies/api/subjects"],
+    override: ["PUT", "/v1/policies/api/subjects/acme", { max: 9 }],
+    usage: ["GET", "/v1/policies/api/subjects/acme"],
+    reset: ["POST", "/v1/policies/api/subjects/acme/reset"],
+  } as const satisfies Record<string, readonly [string, string, object?]>;
+
+  async function tokenWith(may: object): Promise<Headers> {
+    await api.put("api", RULE);
+    await api.put("web", RULE);
+    const created = await api.send("POST", "/v1/tokens", { name: "t", may }, AS_OPERATOR);
+    await api.ok("PUT", "/v1/access", { anyone: {} }, AS_OPERATOR);
+    return { Authorization: `Bearer ${((await created.json()) as { token: string }).token}` };
+  }
+
+  it.for([
+    [{ limit: ["api:"] }, "check dryRun session otherSubject"],
+    [{ limit: ["api:acme:"] }, "check dryRun session"],
+    [{ limit: ["web:"] }, "session"],
+    [{ count: ["api:"] }, "check dryRun session refund event rule increment otherSubject"],
+    [{ write: [""] }, "check dryRun session refund event rule increment otherSubject"],
+    [{ policies: ["api:"] }, "putPolicy readPolicy overrides override usage reset"],
+    [{ policies: ["api:acme:"] }, "override usage reset"],
+    [{ customers: ["api:"] }, "readPolicy overrides override usage reset"],
+    [{ customers: ["api:"], policies: ["web:"] }, "readPolicy overrides override usage reset"],
+    [{ customers: ["api:acme:"] }, "override usage reset"],
+    [{ customers: ["api:globex:", "web:"] }, ""],
+    [{ read: ["api:"] }, "readPolicy overrides usage"],
+    [{ increment: ["api:"] }, "increment"],
+  ] as const)("of %j allow only: %s", async ([may, expected]) => {
+    const token = await tokenWith(may);
+    const allowed: string[] = [];
+    for (const [name, [method, path, body]] of Object.entries(REQUESTS)) {
+      const response = await api.send(method, path, body, token);
+      if (response.ok) allowed.push(name);
+      else await expectRefusal(response, "NOT_ALLOWED");
+    }
+    expect(allowed.join(" ")).toBe(expected);
+  });
+
+  it("filter the list of policies", async () => {
+    const token = await tokenWith({ read: ["web:"], limit: [""] });
+    expect(await api.ok("GET", "/v1/policies", undefined, token)).toMatchObject({
+      policies: [{ name: "web" }],
+    });
+  });
+
+  it("keep a token that only checks limits out of other clients' sessions", async () => {
+    const token = await tokenWith({ limit: [""] });
+    const { session } = (await (await api.send("POST", "/v1/sessions", undefined, AS_OPERATOR)).json()) as {
+      session: number;
+    };
+    const headers = { ...token, "Raftally-Session": `id=${session}, seq=9, first=9` };
+    await expectRefusal(await api.send("POST", "/v1/limit", ACME, headers), "SESSION_EXPIRED");
+  });
+});
+
+it("reads the usual body like the same fields in another order", async () => {
+  const other = new LimitBench();
+  const reply = async (bench: LimitBench, body: object): Promise<unknown> => {
+    const { instance: _, ...fields } = (await (await bench.send("POST", "/v1/limit", body)).json()) as Record<
+      string,
+      unknown
+    >;
+    return fields;
+  };
+  for (const bench of [api, other]) await bench.put("api", { max: 1_000, window: "1m" });
+  for (const policy of ["api", "none", ".api", "a".repeat(65)])
+    for (const subject of ["", "a b", "a:b%", 'a"b', "a\\b", "größe", "\u007f", "x".repeat(600)])
+      for (const cost of [undefined, 0, 7, -1, 1.5, 999_999_999_999_999])
+        expect(await reply(api, { policy, subject, cost })).toEqual(
+          await reply(other, { cost, subject, policy }),
+        );
+  other.service.telemetry.close();
+});

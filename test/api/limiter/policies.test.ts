@@ -1,0 +1,194 @@
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { expectRefusal } from "../kits/kit.ts";
+import { type Fields, LimitBench } from "../kits/limit-kit.ts";
+
+let api: LimitBench;
+beforeEach(() => {
+  api = new LimitBench();
+});
+afterEach(() => api.service.telemetry.close());
+
+const ACME = { policy: "api", subject: "acme" };
+const MINUTE = { max: 100, window: "1m" };
+const PATH = "/v1/policies/api";
+
+describe("a policy", () => {
+  it("is read back as it was written", async () => {
+    const body = { max: 5, per: "month", zone: "Europe/Berlin", anchor: "2030-01-31", expires: "400d" };
+    const policy = { name: "api", ...body, algorithm: "fixed", enforce: true, overrides: 0 };
+    expect(await api.put("api", body)).toEqual({ ...policy, changed: true });
+    expect(await api.put("api", body)).toEqual({ ...policy, changed: false });
+    expect(await api.ok("GET", PATH)).toEqual(policy);
+    expect(await api.ok("GET", "/v1/policies")).toEqual({ policies: [policy] });
+  });
+
+  it("keeps all 64 bits of max", async () => {
+    const init = { method: "PUT", headers: { "Content-Type": "application/json" } };
+    await api.bench.api.request(PATH, { ...init, body: '{"max":9223372036854775807,"window":"90m"}' });
+    expect(await (await api.send("GET", PATH)).text()).toContain(
+      '"max":9223372036854775807,"algorithm":"fixed","window":"1h30m"',
+    );
+  });
+
+  it.for([
+    { max: 1 },
+    { ...MINUTE, per: "day" },
+    { ...MINUTE, zone: "UTC" },
+    { max: 1, per: "day", anchor: "2030-01-01" },
+  ])(
+    "is refused with %j",
+    async (body) => void (await expectRefusal(await api.send("PUT", PATH, body), "INVALID_BODY")),
+  );
+
+  it.for([
+    { ...MINUTE, window: "2m" },
+    { ...MINUTE, algorithm: "sliding" },
+    { max: 100, per: "minute" },
+  ])("cannot be changed to %j", async (body) => {
+    await api.put("api", MINUTE);
+    for (const path of [PATH, `${PATH}?dryRun=true`])
+      await expectRefusal(await api.send("PUT", path, body), "POLICY_CONFLICT");
+  });
+
+  it("changes nothing in a dry run", async () => {
+    expect(await api.put("api?dryRun=true", MINUTE)).toMatchObject({ changed: true });
+    await expectRefusal(await api.send("GET", PATH), "POLICY_NOT_FOUND");
+  });
+
+  it("leaves its counters when it is deleted, and adopts them only on request", async () => {
+    await api.put("api", MINUTE);
+    await api.put("api/subjects/acme", { max: 500 });
+    await api.limit({ ...ACME, cost: 7 });
+    expect(await api.ok("DELETE", PATH)).toEqual({ changed: true });
+    expect(await api.ok("DELETE", PATH)).toEqual({ changed: false });
+    await expectRefusal(await api.send("POST", "/v1/limit", ACME), "POLICY_NOT_FOUND");
+    await expectRefusal(await api.send("PUT", PATH, MINUTE), "POLICY_CONFLICT");
+    await api.put("api", { ...MINUTE, adopt: true });
+    expect(await api.limit(ACME)).toMatchObject({ limit: 100, used: 8 });
+    expect(await api.ok("GET", `${PATH}/subjects`)).toEqual({ overrides: [] });
+  });
+});
+
+describe("overrides", () => {
+  beforeEach(async () => void (await api.put("api", MINUTE)));
+
+  it("are listed in pages, with their subjects as they were sent", async () => {
+    const subjects = ["a:b", "a%3Ab", "x/y", "\n", "ü".repeat(300)];
+    for (const subject of subjects) await api.put(`api/subjects/${encodeURIComponent(subject)}`, { max: 1 });
+    const listed: unknown[] = [];
+    for (let query: string | undefined = ""; query !== undefined; ) {
+      const page = await api.ok("GET", `${PATH}/subjects?limit=2${query}`);
+      listed.push(...(page["overrides"] as Fields[]).map(({ subject }) => subject));
+      query = page["next"] === undefined ? undefined : `&cursor=${page["next"]}`;
+    }
+    expect(listed.toSorted()).toEqual(subjects.toSorted());
+    expect(await api.ok("GET", PATH)).toMatchObject({ overrides: 5 });
+    for (const subject of subjects) expect(await api.limit({ ...ACME, subject })).toMatchObject({ limit: 1 });
+  });
+
+  it("can block or exempt a subject", async () => {
+    await api.put("api/subjects/acme", { max: 0 });
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false, retryAfterMs: null });
+    await api.put("api/subjects/acme", { max: 0, enforce: false });
+    expect(await api.limit(ACME)).toMatchObject({ allowed: true, exceeded: true });
+  });
+
+  it.for([{ burst: 5 }, { zone: "UTC" }, { anchor: "2030-01-05" }])(
+    "must fit their policy: %j",
+    async (body) => {
+      await expectRefusal(await api.send("PUT", `${PATH}/subjects/acme`, body), "POLICY_CONFLICT");
+    },
+  );
+});
+
+describe.for(["api", "api/subjects/acme"])("a new calendar at %s", (path) => {
+  const MONTHLY = { max: 10, per: "month" };
+  const DAILY = { max: 10, per: "day" };
+  const change = (rule: object, calendar: object) =>
+    api.put(path, path === "api" ? { ...rule, ...calendar } : calendar);
+
+  it("applies at once to a subject without usage", async () => {
+    await api.put("api", MONTHLY);
+    await api.limit({ ...ACME, subject: "other" });
+    await change(MONTHLY, { anchor: "2029-06-15" });
+    expect(await api.limit(ACME)).toMatchObject({
+      key: "api:acme:2029-12@15T000000",
+      resetAt: "2030-01-15T00:00:00.000Z",
+    });
+  });
+
+  it("starts when the running period ends, with one short period", async () => {
+    await api.put("api", MONTHLY);
+    await api.limit({ ...ACME, cost: 10 });
+    await change(MONTHLY, { anchor: "2029-06-15" });
+    api.goTo("2030-01-20T00:00:00Z");
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-02-01T00:00:00.000Z" });
+    api.goTo("2030-02-01T00:00:00Z");
+    expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-02-15T00:00:00.000Z" });
+    const keyAt = async (at: string) => (await api.limit({ ...ACME, cost: 0, at }))["key"];
+    expect(await keyAt("2029-06-14T00:00:00Z")).toBe("api:acme:2029-06");
+    expect(await keyAt("2029-12-20T00:00:00Z")).toBe("api:acme:2029-12@15T000000");
+    expect(await keyAt("2030-01-31T23:59:59Z")).toBe("api:acme:2030-01");
+    expect(await keyAt("2030-02-01T00:00:00Z")).toBe("api:acme:2030-01@15T000000");
+  });
+
+  it("covers a late call from after its anchor", async () => {
+    await api.put("api", MONTHLY);
+    await change(MONTHLY, { anchor: "2029-06-15" });
+    await api.limit({ ...ACME, cost: 10 });
+    expect(await api.limit({ ...ACME, at: "2030-01-02T00:00:00Z" })).toMatchObject({
+      allowed: false,
+      key: "api:acme:2029-12@15T000000",
+    });
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-15T00:00:00.000Z" });
+  });
+
+  it("gives no fresh quota however often it changes", async () => {
+    await api.put("api", MONTHLY);
+    await api.limit({ ...ACME, cost: 10 });
+    for (const calendar of [{ anchor: "2030-01-11" }, { zone: "Asia/Tokyo" }, {}, { anchor: "2030-01-12" }]) {
+      await change(MONTHLY, calendar);
+      api.service.time += 86_400_000;
+      expect(await api.limit(ACME)).toMatchObject({
+        allowed: false,
+        used: 10,
+        resetAt: "2030-02-01T00:00:00.000Z",
+      });
+    }
+  });
+
+  it("keeps the usual name of a period in a new zone, and that zone's midnight", async () => {
+    await api.put("api", DAILY);
+    await change(DAILY, { zone: "Europe/Berlin" });
+    const expected = { key: "api:acme:2030-01-10", resetAt: "2030-01-10T23:00:00.000Z" };
+    expect(await api.limit(ACME)).toMatchObject({ ...expected, used: 1 });
+    expect(await api.limit(ACME)).toMatchObject({ ...expected, used: 2 });
+    api.goTo("2030-01-10T23:00:00Z");
+    expect(await api.limit(ACME)).toMatchObject({ key: "api:acme:2030-01-11", used: 1 });
+  });
+
+  it("numbers a short period whose name is taken", async () => {
+    await api.put("api", DAILY);
+    await api.limit({ ...ACME, cost: 10 });
+    await change(DAILY, { zone: "America/New_York" });
+    expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-01-11T00:00:00.000Z" });
+    api.goTo("2030-01-11T00:00:00Z");
+    expect(await api.limit(ACME)).toMatchObject({ used: 1, resetAt: "2030-01-11T05:00:00.000Z" });
+    api.goTo("2030-01-11T05:00:00Z");
+    await api.limit(ACME);
+    expect(await api.counters()).toEqual({
+      "api:acme:2030-01-10": 10,
+      "api:acme:2030-01-10~2": 1,
+      "api:acme:2030-01-11": 1,
+    });
+  });
+});
+
+it("ends the running period on time after its override is deleted", async () => {
+  await api.put("api", { max: 10, per: "month" });
+  await api.put("api/subjects/acme", { anchor: "2029-06-05T09:30:00+02:00", zone: "Europe/Berlin" });
+  await api.limit({ ...ACME, cost: 10 });
+  await api.ok("DELETE", `${PATH}/subjects/acme`);
+  expect(await api.limit(ACME)).toMatchObject({ allowed: false, resetAt: "2030-02-05T08:30:00.000Z" });
+  expect(await api.ok("GET", `${PATH}/subjects`)).toEqual({ overrides: [] });
+});

@@ -1,0 +1,225 @@
+/** Patches, new periods, and the results, warnings and audit lines of changes to policies and overrides. */
+
+import { beforeEach, describe, expect, it, vi } from "vitest";
+import { nodeId } from "../../../src/raft/index.ts";
+import { expectRefusal, OPERATOR } from "../kits/kit.ts";
+import { type Fields, START } from "../kits/limit-kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const MONTHLY = { max: 100, per: "month", lateEvents: "3d" };
+const CALL = { policy: "tokens", subject: "acme" };
+const ACME = "tokens/subjects/acme";
+const SUBSCRIBED = { max: 500, anchor: "2030-01-10T11:59:00Z", newPeriod: true };
+const AS_OPERATOR = { Authorization: `Bearer ${OPERATOR}` };
+
+const url = (path: string): string => `/v1/policies/${path}`;
+const codes = ({ warnings = [] }: Fields): unknown[] => (warnings as Fields[]).map(({ code }) => code);
+
+let api: UsageBench;
+let lines: Fields[];
+beforeEach(async () => {
+  lines = [];
+  const own = lines;
+  api = new UsageBench({ onOperated: (line) => void own.push(JSON.parse(JSON.stringify(line))) });
+  await api.put("tokens", MONTHLY);
+  lines.length = 0;
+  return () => api.service.telemetry.close();
+});
+
+describe("PATCH", () => {
+  it("keeps the other fields of a policy, and removes those that are null", async () => {
+    const before = await api.get(url("tokens"));
+    const fields = { max: 0, zone: "Asia/Tokyo", anchor: "2030-01-05", expires: "400d", enforce: false };
+    expect(await api.patch("tokens", fields)).toEqual({ ...before, ...fields, changed: true });
+    const removed = await api.patch("tokens", { zone: null, anchor: null, expires: null, enforce: null });
+    expect(removed).toEqual({ ...before, max: 0, changed: true });
+    expect(await api.patch("tokens", {})).toEqual({ ...removed, changed: false });
+  });
+
+  it.for(["acme", "x".repeat(500)])("creates, changes and deletes an override (%#)", async (subject) => {
+    const path = `tokens/subjects/${subject}`;
+    await api.patch(path, { anchor: "2030-01-05" });
+    await api.patch(path, { max: 5 });
+    expect(await api.get(url("tokens/subjects"))).toEqual({
+      overrides: [{ subject, max: 5, anchor: "2030-01-05" }],
+    });
+    expect(await api.patch(path, { max: null, anchor: null })).toEqual({ subject, changed: true });
+    expect(await api.get(url("tokens"))).toMatchObject({ overrides: 0 });
+  });
+
+  it.for<[string, object, string]>([
+    ["none", { max: 1 }, "POLICY_NOT_FOUND"],
+    ["tokens", { max: null }, "INVALID_BODY"],
+    ["tokens", { max: -1 }, "INVALID_BODY"],
+    ["tokens", SUBSCRIBED, "INVALID_BODY"],
+    ["tokens", { per: null }, "POLICY_CONFLICT"],
+    ["tokens", { per: "day" }, "POLICY_CONFLICT"],
+    ["tokens", { expires: "1d" }, "POLICY_CONFLICT"],
+    [ACME, { burst: 5 }, "POLICY_CONFLICT"],
+    [ACME, { zone: "Mars" }, "INVALID_BODY"],
+    [ACME, { ...SUBSCRIBED, anchor: null }, "INVALID_BODY"],
+    [ACME, { ...SUBSCRIBED, anchor: "2030-01-11" }, "INVALID_BODY"],
+  ])("of %s with %j is refused, even in a dry run", async ([path, body, code]) => {
+    for (const query of ["?dryRun=true", ""])
+      expect(await api.refusal("PATCH", url(path + query), body)).toBe(code);
+    expect(lines).toEqual([]);
+  });
+
+  it("needs the policies permission for its prefix", async () => {
+    const may = { policies: ["tokens:acme:"], write: [""], read: [""] };
+    const created = await api.send("POST", "/v1/tokens", { name: "support", may }, AS_OPERATOR);
+    const { token } = (await created.json()) as Fields;
+    await api.ok("PUT", "/v1/access", { anyone: {} }, AS_OPERATOR);
+    const headers = { Authorization: `Bearer ${token}` };
+    for (const path of ["tokens", "tokens?dryRun=true", "tokens/subjects/globex"])
+      await expectRefusal(await api.send("PATCH", url(path), { max: 1 }, headers), "NOT_ALLOWED");
+    await api.patch(ACME, SUBSCRIBED, headers);
+    expect(lines.at(-1)).toMatchObject({ by: "support", rule: { newPeriod: true } });
+  });
+
+  it.for<[string, object]>([
+    ["tokens", { max: 500 }],
+    [ACME, SUBSCRIBED],
+  ])("of %s is redirected by a follower, and forwarded for a page", async ([path, body]) => {
+    const { service } = api;
+    const leader = { id: nodeId("n2"), url: "http://127.0.0.1:4001" };
+    service.about = { role: "follower", leader };
+    vi.spyOn(service, "forward").mockImplementation(service.write.bind(service));
+    vi.spyOn(service, "write").mockResolvedValue({ kind: "redirect", leader: leader.id, url: leader.url });
+    expect((await api.send("PATCH", url(path), body)).headers.get("location")).toBe(leader.url + url(path));
+    await expectRefusal(await api.send("PATCH", url(path), body, { Origin: "null" }), "FOREIGN_ORIGIN");
+    const page = { Origin: "http://127.0.0.1:4000" };
+    const preflight = await api.send("OPTIONS", url(path), undefined, {
+      ...page,
+      "Access-Control-Request-Method": "PATCH",
+    });
+    expect(preflight.headers.get("access-control-allow-methods")).toContain("PATCH");
+    expect(await api.patch(path, body, page)).toMatchObject({ max: 500, changed: true });
+  });
+});
+
+it.for<[string, string, object?]>([
+  ["PUT", "tokens", { max: 5, per: "month" }],
+  ["PUT", "other", { ...MONTHLY, adopt: true }],
+  ["PATCH", "tokens", { max: 5 }],
+  ["DELETE", "tokens"],
+  ["PUT", ACME, { max: 5 }],
+  ["PATCH", ACME, SUBSCRIBED],
+  ["DELETE", ACME],
+])("gives the dry run and the retry of %s %s the response of the call", async ([method, path, body]) => {
+  await api.put(ACME, { zone: "Asia/Tokyo" });
+  const expected = await api.ok(method, url(`${path}?dryRun=true`), body);
+  expect(expected).toMatchObject({ changed: true });
+  const send = () => api.ok(method, url(path), body, { "Idempotency-Key": "k" });
+  expect([await send(), await send()]).toEqual([expected, expected]);
+  expect(lines.slice(1).map(({ replayed }) => replayed)).toEqual([undefined, true]);
+});
+
+it("refuses the 33rd anchor, even in a dry run", async () => {
+  const anchored = (number: number) => ({ anchor: new Date(START + number * 1_000).toISOString() });
+  for (let number = 1; number <= 32; number++) await api.put(ACME, anchored(number));
+  for (const query of ["?dryRun=true", ""])
+    expect(await api.refusal("PUT", url(ACME + query), anchored(33))).toBe("POLICY_CONFLICT");
+  expect(lines).toHaveLength(32);
+});
+
+it("warns of each dropped field that affects invoices, and of a short expires", async () => {
+  const calendar = { zone: "Asia/Tokyo", anchor: "2030-01-05" };
+  expect(codes(await api.patch("tokens", { ...calendar, expires: "34d" }))).toEqual([]);
+  expect(codes(await api.patch("tokens", { expires: "33d" }))).toEqual(["EXPIRES_TOO_SOON"]);
+  expect(codes(await api.put("tokens", { max: 1, per: "month" }))).toEqual(Array(4).fill("FIELD_DROPPED"));
+  await api.put(ACME, { ...calendar, max: 5 });
+  expect(codes(await api.put(ACME, { zone: "Europe/Berlin" }))).toEqual(["FIELD_DROPPED"]);
+});
+
+it("warns of each dropped field that the client of 0.5.0 does not know", async () => {
+  const [quota, window] = [
+    { max: 1, per: "month" },
+    { max: 1, window: "1m" },
+  ];
+  await api.put("credit", { ...quota, maxOverage: 5, notifyBelow: 2 });
+  expect(codes(await api.put("credit", quota))).toEqual(["FIELD_DROPPED", "FIELD_DROPPED"]);
+  await api.put("login", { ...window, blockFor: "15m" });
+  expect(codes(await api.put("login", window))).toEqual(["FIELD_DROPPED"]);
+});
+
+describe("newPeriod", () => {
+  it.for(["PUT", "PATCH"])(
+    "in a %s ends the period with its old limit, and ignores a replay",
+    async (method) => {
+      await api.record("a", 100);
+      await api.ok(method, url(ACME), SUBSCRIBED);
+      api.service.time += 1_000;
+      await api.record("b", 7);
+      await api.patch(ACME, { max: 900 });
+      for (const anchor of [SUBSCRIBED.anchor, "2030-01-02"])
+        expect(await api.ok(method, url(ACME), { ...SUBSCRIBED, anchor })).toMatchObject({
+          max: 900,
+          changed: false,
+          warnings: [{ code: "NEW_PERIOD_IGNORED", detail: expect.any(String) }],
+        });
+      await api.passTo("2030-03-01T00:00:00Z");
+      const cut = "2030-01-10T12:00:00.001Z";
+      expect(await api.usage("&closedFrom=2030-01-01T00:00:00Z")).toMatchObject([
+        { used: 100, limit: 100, end: cut },
+        { used: 7, limit: 900, start: cut, end: "2030-02-10T11:59:00.000Z" },
+      ]);
+    },
+  );
+
+  it("ends the imported period of a blocked subject, and counts as no call", async () => {
+    await api.limit({ ...CALL, cost: 101 });
+    await api.increment("tokens:acme:2030-01", { by: 700 });
+    const readMetrics = async () =>
+      (await (await api.send("GET", "/metrics")).text()).match(/.*policy="tokens".*/g) ?? expect.fail();
+    const before = await readMetrics();
+    await api.patch(ACME, SUBSCRIBED);
+    expect(await readMetrics()).toEqual(before);
+    api.service.time += 1_000;
+    expect(await api.limit(CALL)).toMatchObject({ allowed: true, used: 1 });
+  });
+
+  it("creates no counter, and succeeds if the period's key has a Redis string", async () => {
+    await api.ok("POST", "/v1/small-values", { values: [{ key: "tokens:acme:2030-01", value: "text" }] });
+    for (const path of [ACME, "tokens/subjects/globex"])
+      expect(await api.patch(path, SUBSCRIBED)).toMatchObject({ changed: true });
+    expect(await api.counters()).toEqual({});
+  });
+});
+
+it("only replaces rules below cluster version 6", async () => {
+  const old = new UsageBench();
+  old.service.logVersion = 5;
+  old.service.about = { clusterVersion: 5, upgradeAwaits: [nodeId("n3")] };
+  await old.put("tokens", { ...MONTHLY, adopt: true });
+  expect(codes(await old.put("tokens", { max: 5, per: "month" }))).toEqual(["FIELD_DROPPED"]);
+  for (const [method, path, body] of [
+    ["PATCH", url("tokens?dryRun=true"), { max: 1 }],
+    ["PATCH", url(ACME), { max: 1 }],
+    ["PUT", url(ACME), SUBSCRIBED],
+    ["PUT", url("tokens?dryRun=true"), { ...MONTHLY, notifyAt: [80] }],
+    ["PUT", "/v1/plans/pro?dryRun=true", { limits: { tokens: {} } }],
+    ["PATCH", "/v1/subjects/acme", { plan: "pro" }],
+    ["GET", "/v1/subjects/acme", undefined],
+    ["PUT", url("visitors?dryRun=true"), { ...MONTHLY, subjects: "ip" }],
+    ["POST", "/v1/usage", { ...CALL, event: "a", ifClosed: "current" }],
+  ] as const)
+    expect(await old.refusal(method, path, body)).toBe("UPGRADE_PENDING");
+});
+
+it("logs changed rules, resets and replaced counters with the caller's name", async () => {
+  await api.put("tokens", MONTHLY);
+  await api.patch("tokens", { max: 5 }, AS_OPERATOR);
+  await api.limit(CALL);
+  await api.ok("POST", url(`${ACME}/reset`), undefined, AS_OPERATOR);
+  for (const value of ["first", "second"]) {
+    const values = ["new", "tokens:acme:2030-01"].map((key) => ({ key, value }));
+    await api.ok("POST", "/v1/small-values", { values }, AS_OPERATOR);
+  }
+  const by = "operator";
+  expect(lines).toMatchObject([
+    { by, request: `PATCH ${url("tokens")}`, rule: { before: { max: "100" }, after: { max: "5" } } },
+    { by, request: `POST ${url(ACME)}/reset`, reset: true },
+    { by, counters: [{ replace: "tokens:acme:2030-01" }] },
+  ]);
+});

@@ -1,0 +1,82 @@
+import { beforeEach, expect, it } from "vitest";
+import { NEVER_TIMESTAMP } from "../../../src/base/index.ts";
+import { LimitBench } from "../kits/limit-kit.ts";
+
+const TEAM = { policy: "seats", subject: "acme" };
+const COUNTER = "/v1/counters/seats:acme:slots";
+
+let api: LimitBench;
+const add = (event: string, hold = "forever") => api.limit({ ...TEAM, event, hold });
+const remove = (event: string) => api.limit({ ...TEAM, event, release: true });
+
+beforeEach(async () => {
+  api = new LimitBench();
+  await api.put("seats", { max: 2, algorithm: "concurrent" });
+});
+
+it("gives a user one seat, for as long as it is not released", async () => {
+  const slot = { id: "ada", expiresAt: NEVER_TIMESTAMP };
+  expect(await add("ada")).toMatchObject({ allowed: true, used: 1, resetAt: null, slot });
+  await add("bob");
+  api.goTo("2400-01-01T00:00:00Z");
+  expect(await add("ada")).toMatchObject({ allowed: true, used: 2, duplicate: true, slot });
+  expect(await add("eve")).toMatchObject({ allowed: false, retryAfterMs: null });
+  expect(await remove("bob")).toMatchObject({ released: true, used: 1 });
+  expect(await add("eve")).toMatchObject({ allowed: true, used: 2 });
+  for (const user of ["ada", "eve"]) await remove(user);
+  expect(await api.counters()).toEqual({});
+});
+
+it("removes nobody in a downgrade", async () => {
+  await add("ada");
+  await add("bob", "7d");
+  await api.patch("seats/subjects/acme", { max: 1 });
+  for (const user of ["ada", "bob"]) expect(await add(user)).toMatchObject({ allowed: true, used: 2 });
+  await remove("bob");
+  expect(await add("bob")).toMatchObject({ allowed: false, used: 1 });
+});
+
+it("makes an invitation permanent", async () => {
+  await add("ada", "7d");
+  await add("ada");
+  api.goTo("2031-01-01T00:00:00Z");
+  expect(await add("bob")).toMatchObject({ used: 2 });
+});
+
+it("keeps the seats when an invitation expires", async () => {
+  await add("ada");
+  await add("bob", "7d");
+  api.goTo("2031-01-01T00:00:00Z");
+  expect(await add("eve")).toMatchObject({ allowed: true, used: 2 });
+});
+
+it("lists seats as holds of a counter without a TTL, and on the subject's page", async () => {
+  await add("ada");
+  expect(await api.ok("GET", COUNTER)).not.toHaveProperty("expiresAt");
+  const holds = [{ once: "ada", by: 1, expiresAt: NEVER_TIMESTAMP }];
+  expect(await api.ok("GET", `${COUNTER}/holds`)).toMatchObject({ holds });
+  const limits = [{ used: 1, remaining: 1, resetAt: null, resetAfterMs: null }];
+  expect(await api.ok("GET", "/v1/subjects/acme")).toMatchObject({ limits });
+});
+
+it("holds forever only in concurrency limits, and only with an ID", async () => {
+  await api.put("tokens", { max: 9, per: "month" });
+  const tokens = { ...TEAM, policy: "tokens" };
+  const [event, hold] = ["ada", "forever"];
+  await api.limit({ ...tokens, event, hold: "1m" });
+  for (const body of [
+    { ...tokens, event, hold },
+    { ...tokens, event, hold, renew: true },
+    { limits: [TEAM, tokens], event, hold },
+    { key: "k", max: 9, event, hold },
+    { ...TEAM, hold },
+  ])
+    expect(await (await api.send("POST", "/v1/limit", body)).json()).toMatchObject({ code: "INVALID_BODY" });
+  expect(await api.counters()).toEqual({ "tokens:acme:2030-01": 1 });
+});
+
+it.each([false, true])("needs cluster version 7 (dry run: %s)", async (dryRun) => {
+  api.service.about = { clusterVersion: 6 };
+  const response = await api.send("POST", "/v1/limit", { ...TEAM, event: "ada", hold: "forever", dryRun });
+  expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
+});

@@ -1,0 +1,125 @@
+import { beforeEach, expect, it } from "vitest";
+import { CreditBench } from "../kits/credit-kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const JOBS = { policy: "jobs", subject: "acme" };
+const JOB = { ...JOBS, event: "a" };
+
+let api: UsageBench;
+beforeEach(async () => {
+  api = new UsageBench();
+  await api.put("jobs", { max: 2, algorithm: "concurrent" });
+});
+
+it("gives each call its own slot, and leaves no counter after the last release", async () => {
+  expect(await api.limit({ ...JOBS, dryRun: true })).not.toHaveProperty("slot");
+  const results = [await api.limit(JOBS), await api.limit({ ...JOBS, hold: "5m" })];
+  const slots = results.map(({ slot }) => slot as { id: string; expiresAt: string });
+  expect(slots.map(({ expiresAt }) => expiresAt)).toEqual([
+    "2030-01-10T12:01:00.000Z",
+    "2030-01-10T12:05:00.000Z",
+  ]);
+  expect(await api.limit(JOBS)).toMatchObject({ allowed: false, used: 2, retryAfterMs: 1_000 });
+  for (const [position, { id: event }] of slots.entries()) {
+    const release = { ...JOBS, event, release: true };
+    expect(await api.limit(release)).toMatchObject({ released: true, used: 1 - position });
+    expect(await api.limit(release)).not.toHaveProperty("released");
+  }
+  expect(await api.counters()).toEqual({});
+});
+
+it("reports the slot of a list in which another limit has less left", async () => {
+  await api.put("api", { max: 1, window: "1h" });
+  const result = await api.limit({
+    subject: "acme",
+    hold: "5m",
+    limits: [{ policy: "api" }, { policy: "jobs" }],
+  });
+  expect(result).toMatchObject({ position: 0, used: 1, slot: { expiresAt: "2030-01-10T12:05:00.000Z" } });
+});
+
+it("renews a slot until it has expired", async () => {
+  const renewal = { ...JOB, hold: "2m", renew: true };
+  await api.limit({ ...JOB, hold: "1m" });
+  await api.limit(renewal);
+  await api.passTo("2030-01-10T12:01:30Z");
+  expect(await api.limit(renewal)).toMatchObject({
+    used: 1,
+    slot: { id: "a", expiresAt: "2030-01-10T12:03:30.000Z" },
+  });
+  await api.passTo("2030-01-10T12:03:30Z");
+  expect(await api.refusal("POST", "/v1/limit", renewal)).toBe("HOLD_NOT_FOUND");
+});
+
+it("makes a retried job wait for a new slot, although its other holds are left", async () => {
+  await api.put("api", { max: 9, window: "1h" });
+  const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "jobs" }] };
+  await api.limit(job);
+  await api.passTo("2030-01-10T12:02:00Z");
+  await api.limit({ ...JOBS, cost: 2 });
+  expect(await api.limit(job)).toMatchObject({ allowed: false });
+  await api.passTo("2030-01-10T12:04:00Z");
+  expect(await api.limit(job)).toMatchObject({
+    slot: { id: "a" },
+    limits: [{ used: 0, held: 1 }, { used: 1 }],
+  });
+});
+
+it("refuses to renew a reservation whose quota is no longer held", async () => {
+  await api.put("api", { max: 9, window: "1h" });
+  await api.put("tokens", { max: 9, per: "month" });
+  const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "tokens" }] };
+  await api.limit(job);
+  await api.passTo("2030-01-10T12:02:00Z");
+  expect(await api.refusal("POST", "/v1/limit", { ...job, renew: true })).toBe("HOLD_NOT_FOUND");
+});
+
+it("takes no slot for an event without a hold, whose repeats it could not recognize", async () => {
+  expect(await api.refusal("POST", "/v1/limit", JOB)).toBe("HOLD_NOT_FOUND");
+});
+
+it("lets a limit token renew a reservation that has a timestamp", async () => {
+  const bench = await CreditBench.start();
+  const { at } = await bench.reserve("a", 1, { hold: "1m" });
+  const renewal = { policy: "tokens", subject: "acme", event: "a", at, hold: "2m", renew: true };
+  const tokens = await bench.tokens({ limit: ["tokens:"] }, { limit: ["jobs:"] });
+  expect(await bench.statuses(tokens, "POST", "/v1/limit", renewal)).toEqual([200, 403]);
+});
+
+it("frees a slot with a usage event, and gives a repeat the same result", async () => {
+  await api.limit({ ...JOB, hold: "1m" });
+  for (let call = 0; call < 2; call++)
+    expect(await api.ok("POST", "/v1/usage", JOB)).toEqual({
+      status: "released",
+      used: 0,
+      limit: 2,
+      remaining: 2,
+    });
+  expect(await api.counters()).toEqual({});
+});
+
+it.each([
+  { ...JOBS, release: true },
+  { ...JOBS, label: "x" },
+  { ...JOBS, cost: -1 },
+  { ...JOB, renew: true },
+  { ...JOB, release: true, hold: "1m" },
+  { ...JOB, release: true, renew: true },
+  { ...JOB, release: true, label: "x" },
+  { ...JOB, label: "" },
+  { ...JOB, label: "é".repeat(33) },
+  { key: "k", max: 1, algorithm: "concurrent" },
+  { key: "k", max: 1, hold: "1m" },
+])("refuses %o", async (body) => {
+  expect(await api.refusal("POST", "/v1/limit", body)).toBe("INVALID_BODY");
+});
+
+it.each([{ hold: "1m" }, { event: "a", label: "x" }, { event: "a", release: true }])(
+  "needs cluster version 6 for %o",
+  async (fields) => {
+    api.service.about = { clusterVersion: 5 };
+    expect(await api.refusal("POST", "/v1/limit", { ...JOBS, ...fields, dryRun: true })).toBe(
+      "UPGRADE_PENDING",
+    );
+  },
+);

@@ -1,0 +1,77 @@
+import { beforeEach, expect, it, vi } from "vitest";
+import { LimitCounts } from "../../../src/api/metrics/limit-counts.ts";
+import { LOGGED_SUBJECTS_MAX, SUBJECT_REFUSALS_MAX } from "../../../src/api/metrics/refusal-log.ts";
+import { formatRefusal } from "../../../src/base/index.ts";
+import type { NodeService } from "../../../src/node/service/index.ts";
+import type { Verdict } from "../../../src/state-machine/index.ts";
+
+let counts: LimitCounts;
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ["Date", "performance"], now: 0 });
+  counts = new LimitCounts();
+  return () => void vi.useRealTimers();
+});
+
+function check(policy: string, subject: string, cost = 3, verdict: Partial<Verdict> = {}): void {
+  vi.advanceTimersByTime(1);
+  const refusal = { isExceeded: true, isEnforced: true, capacity: 5n, used: 4n, ...verdict };
+  counts.count([{ policy, subject, cost: BigInt(cost) }], [refusal as Verdict]);
+}
+
+const find = (...wanted: string[]) => counts.refusals.find({ prefixes: [""], wanted });
+
+it("keeps only refusals, beyond five minutes, and merges equal ones within a minute", () => {
+  for (const verdict of [{}, {}, { isExceeded: false }, { isEnforced: false }])
+    check("api", "acme", 3, verdict);
+  vi.advanceTimersByTime(360_000);
+  check("api", "acme");
+  expect(find("acme").logs[0]?.refusals).toMatchObject([
+    { at: 2, calls: 2, cost: "3", remaining: "1" },
+    { calls: 1 },
+  ]);
+});
+
+it("keeps refusals with different causes apart", () => {
+  for (const verdict of [{}, { held: 2n }]) check("api", "acme", 3, { windowMs: 1, ...verdict });
+  expect(find("acme").logs[0]?.refusals).toMatchObject([{ cause: "rate" }, { cause: "holds" }]);
+});
+
+it("reads the rules of a flood in batches, and continues after a failed read", async () => {
+  const rules = Array.from({ length: 4 }, () => ({ policy: { settings: {} } }));
+  const read = vi.fn().mockRejectedValueOnce(new Error("stopped"));
+  read.mockResolvedValue({ kind: "answer", answer: { kind: "rules", rules } });
+  for (let cost = 1; cost <= 5; cost++) {
+    check("tokens", "acme", cost, { capacity: 0n, counter: "tokens:acme:2030" });
+    counts.refusals.resolveBalances({ read } as unknown as NodeService);
+  }
+  const causes = () => find("acme").logs[0]?.refusals.map(({ cause }) => cause);
+  await expect.poll(causes).toEqual(["balance", "credit", "credit", "credit", "credit"]);
+  expect(read).toHaveBeenCalledTimes(2);
+});
+
+it.each([{}, { cause: "future" }])("explains the entry of another release: %j", (fields) => {
+  const text = formatRefusal({ cost: 20n, limit: 0n, remaining: 10n, ...fields });
+  expect(text).toBeMessage("refusal without a cause", "20", "10");
+});
+
+it("lets one subject's flood replace only its own refusals in that policy", () => {
+  check("tokens", "flood");
+  check("api", "acme");
+  for (let cost = 3; cost <= 5_000; cost++) check("api", "flood", cost);
+  expect(find("acme", "flood").logs.map(({ refusals, since }) => [refusals.length, since])).toEqual([
+    [1, 0],
+    [1, 0],
+    [SUBJECT_REFUSALS_MAX, 5_000 - SUBJECT_REFUSALS_MAX],
+  ]);
+  expect(find().since).toBe(0);
+});
+
+it("drops the oldest subjects of the largest policy, and reports up to when", () => {
+  check("tokens", "acme");
+  const flood = Array.from({ length: 2 * LOGGED_SUBJECTS_MAX }, (_, at) => `s${at}`);
+  for (const subject of flood) check("api", subject);
+  const { logs, since } = find("acme", ...flood);
+  expect(logs.length).toBeLessThanOrEqual(LOGGED_SUBJECTS_MAX);
+  expect([logs[0]?.subject, logs[1]?.refusals[0]?.at]).toEqual(["acme", since + 1]);
+});

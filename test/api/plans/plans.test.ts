@@ -1,0 +1,372 @@
+import { EventEmitter, once } from "node:events";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { expectRefusal, OPERATOR } from "../kits/kit.ts";
+import type { Fields } from "../kits/limit-kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const [PRO, FREE, ACME] = ["/v1/plans/pro", "/v1/plans/free", "/v1/subjects/acme"];
+const LIMITS = { tokens: { max: 500 }, api: { max: 60, enforce: false } };
+const CALL = { policy: "tokens", subject: "acme" };
+const DOWNGRADE = { plan: "free", from: "2030-01-20T00:00:00.000Z" };
+const SUBSCRIBED = { plan: "pro", anchor: "2030-01-10T12:30:00.000Z", newPeriod: true };
+
+let api: UsageBench;
+let lines: Fields[];
+const assign = (body: object): Promise<Fields> => api.ok("PATCH", ACME, body);
+
+beforeEach(async () => {
+  lines = [];
+  api = new UsageBench({ onOperated: (line) => void lines.push(JSON.parse(JSON.stringify(line))) });
+  await api.put("api", { max: 6, window: "1m" });
+  await api.put("tokens", { max: 10, per: "month" });
+  await api.ok("PUT", PRO, { limits: LIMITS });
+  await api.ok("PUT", FREE, { limits: { tokens: { max: 50 } } });
+  lines.length = 0;
+  return () => api.service.telemetry.close();
+});
+
+async function tokenWith(may: object, name = "app"): Promise<Record<string, string>> {
+  const operator = { Authorization: `Bearer ${OPERATOR}` };
+  const created = await api.send("POST", "/v1/tokens", { name, may }, operator);
+  await api.ok("PUT", "/v1/access", { anyone: {} }, operator);
+  return { Authorization: `Bearer ${((await created.json()) as Fields)["token"]}` };
+}
+
+it("submits one change at a time if it can read many events, and lets other changes pass", async () => {
+  for (let batch = 0; batch < 6; batch++) {
+    const events = Array.from({ length: 1_000 }, (_, at) => ({ ...CALL, by: 1, event: `${batch}-${at}` }));
+    await api.ok("POST", "/v1/usage", { events });
+  }
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const [write, gate] = [api.service.write.bind(api.service), new EventEmitter()];
+  const [submitted, opened, passed] = [[] as string[], once(gate, "open"), once(gate, "last")];
+  vi.spyOn(api.service, "write").mockImplementation(async (command, ...rest) => {
+    if (command.operation.kind === "assignment") submitted.push(command.operation.subject);
+    if (submitted.at(-1) === "last") gate.emit("last");
+    await opened;
+    return write(command, ...rest);
+  });
+  const responses = ["acme", "acme", "acme", "new", "last"].map((subject) =>
+    api.ok(
+      "PATCH",
+      `/v1/subjects/${subject}`,
+      { plan: "pro", asOf: "2030-01-02T00:00:00Z" },
+      { Prefer: "redirect" },
+    ),
+  );
+  await passed;
+  expect(submitted).toEqual(["acme", "new", "last"]);
+  gate.emit("open");
+  await Promise.all(responses);
+  expect(submitted).toHaveLength(5);
+});
+
+it("reports and logs only real changes, and replays a result", async () => {
+  const raised = { limits: { tokens: { max: 70 } } };
+  expect(await api.ok("PUT", PRO, { limits: LIMITS })).toEqual({
+    name: "pro",
+    limits: LIMITS,
+    subjects: 0,
+    changed: false,
+  });
+  expect(await api.ok("PUT", `${FREE}?dryRun=true`, raised)).toMatchObject({ changed: true });
+  expect(await api.ok("PATCH", `${ACME}?dryRun=true`, { plan: "free" })).toMatchObject({ changed: true });
+  expect(await assign({})).toEqual({ subject: "acme", changed: false });
+  await assign({ plan: "free" });
+  for (const _ of [1, 2])
+    expect(await api.ok("PUT", FREE, raised, { "Idempotency-Key": "k" })).toMatchObject({
+      subjects: 1,
+      changed: true,
+    });
+  const edit = {
+    before: { limits: { tokens: { max: "50" } } },
+    after: { limits: { tokens: { max: "70" } } },
+  };
+  expect(lines.map(({ rule }) => rule)).toEqual([{ before: {}, after: { plan: "free" } }, edit, edit]);
+  expect(await api.limit(CALL)).toMatchObject({ limit: 70 });
+});
+
+it.for<[string, string, object | undefined, string]>([
+  ["PUT", PRO, { limits: {} }, "INVALID_BODY"],
+  ["PUT", PRO, { limits: { "a:b": {} } }, "INVALID_BODY"],
+  ["PUT", PRO, { limits: { tokens: { zone: "UTC" } } }, "INVALID_BODY"],
+  [
+    "PUT",
+    PRO,
+    { limits: Object.fromEntries(Array.from({ length: 65 }, (_, at) => [at, {}])) },
+    "INVALID_BODY",
+  ],
+  ["PUT", PRO, { limits: { none: {} } }, "POLICY_NOT_FOUND"],
+  ["PUT", PRO, { limits: { api: { burst: 5 } } }, "PLAN_CONFLICT"],
+  ["DELETE", FREE, undefined, "PLAN_CONFLICT"],
+  ["DELETE", "/v1/policies/api", undefined, "POLICY_CONFLICT"],
+  ["PATCH", ACME, { plan: "gold" }, "PLAN_NOT_FOUND"],
+  ["PATCH", ACME, { zone: "UTC" }, "PLAN_CONFLICT"],
+  ["PATCH", ACME, { next: { from: DOWNGRADE.from } }, "INVALID_BODY"],
+  ["PATCH", ACME, { next: { plan: "pro", from: "1969-01-01T00:00:00Z" } }, "INVALID_BODY"],
+  ["PATCH", ACME, { plan: "pro", newPeriod: true }, "INVALID_BODY"],
+  ["PATCH", ACME, SUBSCRIBED, "INVALID_BODY"],
+  ["PATCH", "/v1/subjects/%ff", {}, "INVALID_KEY"],
+])("refuses %s %s, even in a dry run (%#)", async ([method, path, body, code]) => {
+  await assign({ next: DOWNGRADE });
+  for (const query of ["?dryRun=true", ""]) expect(await api.refusal(method, path + query, body)).toBe(code);
+});
+
+it("shows each limit with its source, usage, holds and grants", async () => {
+  await api.put("jobs", { max: 2, algorithm: "concurrent" });
+  await assign({ plan: "pro", next: DOWNGRADE });
+  await api.put("api/subjects/acme", { max: 7 });
+  await api.send("PUT", "/v1/policies/tokens/subjects/acme/grants/order-7", { amount: 100 });
+  await api.record("a", 30);
+  await api.reserve("b", 5);
+  expect(await api.get(ACME)).toMatchObject({
+    plan: "pro",
+    next: DOWNGRADE,
+    limits: [
+      { policy: "api", source: "override", limit: 7, enforce: false, fromPlan: LIMITS.api, grants: [] },
+      { policy: "jobs", source: "policy", limit: 2, remaining: 2 },
+      {
+        policy: "tokens",
+        source: "plan",
+        limit: 500,
+        used: 30,
+        held: 5,
+        remaining: 565,
+        grants: [{ amount: 100 }],
+      },
+    ],
+  });
+  await api.passTo(DOWNGRADE.from);
+  expect(await api.get(ACME)).toMatchObject({
+    plan: "free",
+    limits: [{ enforce: true }, {}, { limit: 50, used: 30 }],
+  });
+});
+
+it("shows the plan of an address's network", async () => {
+  await api.put("a", { max: 1, window: "1m", subjects: "ip" });
+  await api.ok("PUT", FREE, { limits: { a: { max: 9 } } });
+  await api.ok("PATCH", "/v1/subjects/2001:db8:0:0::%2F64", { plan: "free" });
+  expect(await api.get("/v1/subjects/2001:db8::1")).toMatchObject({
+    limits: [{ subject: "2001:db8:0:0::/64", source: "plan", limit: 9 }, {}, {}],
+  });
+});
+
+it.for([
+  ["2001:db8::1", "2001:db8:0:0::/64"],
+  ["2001:db8::/64", "2001:db8:0:0::/64"],
+  ["::ffff:10.0.0.1", "10.0.0.1"],
+  ["10.0.0.0/8", "/64"],
+] as const)(
+  "refuses a plan for %s, which a policy for IP addresses never counts",
+  async ([address, hint]) => {
+    const path = `/v1/subjects/${encodeURIComponent(address)}`;
+    await api.put("a", { max: 1, window: "1m", subjects: "ip" });
+    await api.ok("PATCH", path, { plan: "free" });
+    await api.ok("PUT", FREE, { limits: { a: { max: 9 }, tokens: {} } });
+    for (const body of [{ plan: "free" }, { next: DOWNGRADE }])
+      await expectRefusal(await api.send("PATCH", path, body), "PLAN_CONFLICT", new RegExp(hint));
+    for (const plan of [null, "pro"])
+      expect(await api.ok("PATCH", path, { plan })).toMatchObject({ changed: true });
+    await api.ok("PATCH", "/v1/subjects/10.0.0.1", { plan: "free" });
+    expect(await api.limit({ policy: "a", subject: "::ffff:10.0.0.1" })).toMatchObject({ limit: 9 });
+  },
+);
+
+it("warns if setting the plan cancels a scheduled change", async () => {
+  await assign({ plan: "pro", next: DOWNGRADE });
+  expect(await assign({ next: null })).toEqual({ subject: "acme", plan: "pro", changed: true });
+  await assign({ next: DOWNGRADE });
+  expect(await assign({ zone: "UTC" })).not.toHaveProperty("warnings");
+  expect(await assign({ plan: "pro" })).toMatchObject({
+    changed: true,
+    warnings: [{ code: "SCHEDULED_CHANGE_CANCELLED" }],
+  });
+});
+
+it("starts a new period once, and shows its anchor in the policy", async () => {
+  await api.limit({ ...CALL, cost: 10 });
+  api.goTo("2030-01-10T13:00:00Z");
+  await assign(SUBSCRIBED);
+  api.service.time += 1;
+  await api.limit(CALL);
+  await assign({ plan: "free" });
+  expect(await assign(SUBSCRIBED)).toMatchObject({
+    plan: "free",
+    changed: false,
+    warnings: [{ code: "NEW_PERIOD_IGNORED" }],
+  });
+  const usage = await api.get("/v1/policies/tokens/subjects/acme");
+  expect(usage).toMatchObject({
+    used: 1,
+    resetAt: "2030-02-10T12:30:00.000Z",
+    fromPlan: { max: 50, anchor: SUBSCRIBED.anchor },
+  });
+  expect(usage).not.toHaveProperty("override");
+});
+
+it("removes the anchor from the policies that the subject leaves", async () => {
+  await api.ok("PUT", FREE, { limits: { api: { max: 1 } } });
+  await assign({ plan: "pro", anchor: "2030-01-05" });
+  await assign({ plan: "free", anchor: null });
+  expect(await api.limit(CALL)).toMatchObject({ resetAt: "2030-02-01T00:00:00.000Z" });
+});
+
+describe("a token's prefixes", () => {
+  it.for<[object, string, string, string, object | undefined]>([
+    [{}, "tokens:", "PUT", PRO, { limits: { tokens: {} } }],
+    [{}, "tokens:", "PUT", FREE, { limits: LIMITS }],
+    [{}, "tokens:acme:", "DELETE", FREE, undefined],
+    [{}, "tokens:", "PATCH", ACME, { plan: "pro" }],
+    [{}, "tokens:", "PATCH", ACME, { ...SUBSCRIBED, anchor: "2030-01-01" }],
+    [{}, "tokens:", "PATCH", ACME, { next: { ...DOWNGRADE, plan: "pro" } }],
+    [{}, "tokens:globex:", "PATCH", ACME, {}],
+    [{ plan: "pro" }, "tokens:", "PATCH", ACME, { plan: "free" }],
+    [{ next: DOWNGRADE }, "api:", "PATCH", ACME, { next: null }],
+  ])("after %j, %s does not allow %s %s %j", async ([before, prefix, method, path, body]) => {
+    await assign(before);
+    const headers = await tokenWith({ policies: [prefix], read: [""] });
+    const { index } = api.service;
+    for (const query of ["?dryRun=true", ""])
+      await expectRefusal(await api.send(method, path + query, body, headers), "NOT_ALLOWED");
+    expect(api.service.index).toBe(index);
+  });
+
+  it("of customers allow changes of their subjects, but none of policies or plans", async () => {
+    const headers = await tokenWith({ customers: ["api:", "tokens:acme:"] });
+    const all = await tokenWith({ customers: [""], policies: ["mail:"] }, "all");
+    for (const body of [
+      { ...SUBSCRIBED, anchor: "2030-01-09" },
+      { next: DOWNGRADE },
+      { plan: null },
+      { anchor: null },
+    ])
+      expect(await api.ok("PATCH", ACME, body, headers)).toMatchObject({ changed: true });
+    const refuse = async (...request: Parameters<UsageBench["send"]>) =>
+      expectRefusal(await api.send(...request), "NOT_ALLOWED");
+    await refuse("PATCH", "/v1/subjects/globex", { plan: "pro" }, headers);
+    await refuse("PUT", FREE, { limits: LIMITS }, all);
+    await refuse("DELETE", FREE, undefined, all);
+    await refuse("DELETE", "/v1/policies/api", undefined, all);
+    expect(await api.ok("GET", "/v1/plans", undefined, all)).toMatchObject({ plans: [{}, {}] });
+  });
+
+  it("of customers wait for cluster version 7", async () => {
+    api.service.about = { clusterVersion: 6 };
+    const [may, operator] = [{ customers: [""] }, { Authorization: `Bearer ${OPERATOR}` }];
+    await expectRefusal(
+      await api.send("POST", "/v1/tokens", { name: "a", may }, operator),
+      "UPGRADE_PENDING",
+    );
+    await expectRefusal(await api.send("PUT", "/v1/access", { anyone: may }, operator), "UPGRADE_PENDING");
+    await api.ok("PATCH", ACME, { plan: "pro" }, await tokenWith({ policies: [""], customers: [] }));
+  });
+
+  it.for<[string[], number]>([
+    [["tokens:acme:"], 403],
+    [["tokens:acme:", "api:acme:"], 200],
+  ])("%j are checked again if a plan gains a policy during an assignment", async ([policies, status]) => {
+    const headers = await tokenWith({ policies });
+    const write = api.service.write.bind(api.service);
+    vi.spyOn(api.service, "write").mockImplementationOnce(async (...given) => {
+      const limits = new Map([
+        ["api", {}],
+        ["tokens", {}],
+      ]);
+      await write({ operation: { kind: "plan", name: "free", limits, policies: [...limits.keys()] } });
+      return write(...given);
+    });
+    const response = await api.send(
+      "PATCH",
+      ACME,
+      { plan: "free" },
+      { ...headers, Prefer: "redirect", "Idempotency-Key": "k" },
+    );
+    expect(response.status).toBe(status);
+  });
+
+  it.for<[string[], number]>([
+    [["api:acme:"], 403],
+    [["tokens:acme:"], 200],
+  ])(
+    "are checked again if the subject gains an anchor and leaves its plan meanwhile: %j",
+    async ([customers, status]) => {
+      const headers = await tokenWith({ customers });
+      const write = api.service.write.bind(api.service);
+      vi.spyOn(api.service, "write").mockImplementationOnce(async (...given) => {
+        for (const patch of [{ plan: "free", anchor: "2030-01-09" }, { plan: null }])
+          await write({ operation: { kind: "assignment", subject: "acme", patch, policies: ["tokens"] } });
+        return write(...given);
+      });
+      const response = await api.send("PATCH", ACME, { anchor: null }, { ...headers, Prefer: "redirect" });
+      expect(response.status).toBe(status);
+    },
+  );
+
+  describe("after a subject has left its plan", () => {
+    const CALENDAR = { anchor: "2030-01-10T12:30:00.000Z", zone: "Europe/Berlin" };
+    const leave = () => assign({ plan: null });
+    const leaveAndDelete = async (): Promise<void> => {
+      await leave();
+      await api.ok("DELETE", PRO);
+    };
+
+    beforeEach(async () => {
+      await api.put("mail", { max: 10, per: "month" });
+      await api.ok("PUT", "/v1/plans/mail", { limits: { mail: { max: 1 } } });
+      await assign({ plan: "pro", ...CALENDAR });
+    });
+
+    it.for<[string, () => Promise<unknown>, string[]]>([
+      ["at once", leave, ["api:acme:", "tokens:acme:"]],
+      [
+        "on schedule",
+        async () => {
+          await assign({ next: { ...DOWNGRADE, plan: null } });
+          await api.passTo(DOWNGRADE.from);
+        },
+        ["api:acme:", "tokens:acme:"],
+      ],
+      ["which is then deleted", leaveAndDelete, ["tokens:acme:"]],
+      [
+        "which is then deleted with its quota",
+        async () => {
+          await leaveAndDelete();
+          await api.ok("DELETE", FREE);
+          await api.ok("DELETE", "/v1/policies/tokens");
+        },
+        ["api:acme:", "mail:acme:"],
+      ],
+    ])("hide its anchor and zone from unrelated policies: %s", async ([, leavePlan, owned]) => {
+      await leavePlan();
+      const owner = await tokenWith({ policies: owned }, "owner");
+      const unrelated = await tokenWith({ policies: ["mail:"] });
+      const next = { plan: "mail", from: "2040-01-01T00:00:00Z" };
+      for (const body of [{}, { anchor: null, zone: null }, { plan: "mail" }, { next }])
+        for (const query of ["?dryRun=true", ""])
+          await expectRefusal(await api.send("PATCH", ACME + query, body, unrelated), "NOT_ALLOWED");
+      expect(Object.keys(await api.ok("GET", ACME, undefined, unrelated))).toEqual(["subject", "limits"]);
+      expect(await api.ok("PATCH", ACME, {}, owner)).toMatchObject(CALENDAR);
+
+      await api.ok("PATCH", ACME, { anchor: null, zone: null }, owner);
+      const assigned = await api.ok("PATCH", ACME, { plan: "mail" }, unrelated);
+      expect(assigned).toEqual({ subject: "acme", plan: "mail", changed: true });
+    });
+  });
+
+  it("filter plans and subjects", async () => {
+    await assign({ plan: "pro", next: DOWNGRADE });
+    await api.ok("PATCH", "/v1/subjects/globex", { plan: "free", zone: "UTC" });
+    const headers = await tokenWith({ read: ["api:", "tokens:initech:"] });
+    const read = (path: string) => api.ok("GET", path, undefined, headers);
+    const limits = [expect.objectContaining({ policy: "api" })];
+    expect(await read("/v1/plans")).toEqual({
+      plans: [{ name: "pro", limits: { api: LIMITS.api }, subjects: 1 }],
+    });
+    await expectRefusal(await api.send("GET", FREE, undefined, headers), "PLAN_NOT_FOUND");
+    expect(await read(ACME)).toEqual({ subject: "acme", plan: "pro", limits });
+    expect(await read("/v1/subjects/globex")).toEqual({ subject: "globex", limits });
+    expect((await read("/v1/subjects/initech"))["limits"]).toHaveLength(2);
+  });
+});

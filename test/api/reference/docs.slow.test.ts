@@ -1,0 +1,385 @@
+/** The pages below /docs: complete, linked, escaped, and in need of nothing from elsewhere. */
+
+import { readFileSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
+import { describe, expect, it } from "vitest";
+import { ERRORS_PATH, problemType } from "../../../src/api/http/problem.ts";
+import type { Api } from "../../../src/api/index.ts";
+import { escapeHtml, renderMarkdown } from "../../../src/api/reference/docs-html.ts";
+import { apiMarkdown } from "../../../src/api/reference/docs-markdown.ts";
+import { ManualPages } from "../../../src/api/reference/docs-page.ts";
+import { schemaSections } from "../../../src/api/reference/docs-schemas.ts";
+import type { SearchEntry } from "../../../src/api/reference/docs-search.ts";
+import { loadManual } from "../../../src/api/reference/manual-files.ts";
+import type { JsonSchema, OpenApiDocument } from "../../../src/api/reference/openapi-document.ts";
+import { pathTemplate } from "../../../src/api/route.ts";
+import { SCHEME } from "../../../src/api/steps/forward.ts";
+import { ERRORS, type ErrorCode } from "../../../src/base/index.ts";
+import { findManualProblems, idsOf, manualPages, RELEASED_ANCHORS } from "../../repo/docs/crawl.ts";
+import { diagramSources } from "../../repo/docs/diagrams.ts";
+import { API_FILE, generatedApi, generatedRedis, OTHER_API_FILE, REDIS_FILE } from "../../repo/docs/write.ts";
+import { DOCUMENT } from "../kits/contract.ts";
+import { expectRefusal, get, makeBench } from "../kits/kit.ts";
+import { OPERATIONS } from "../kits/operations-list.ts";
+
+const PAGES = [...new Set(["/docs/", ...Object.keys(RELEASED_ANCHORS), ...manualPages()])];
+const DOCS_API = "/docs/reference/api";
+const OTHER_API = "/docs/reference/api-other";
+const CODES = Object.keys(ERRORS) as ErrorCode[];
+
+let shared: Api | undefined;
+
+/** The tests share a node, because a node renders each page only once. */
+async function request(path: string, init?: RequestInit): Promise<Response> {
+  shared ??= makeBench().api;
+  return shared.request(path, init);
+}
+
+async function pageAt(path: string): Promise<string> {
+  const response = await request(path);
+  expect(response.status).toBe(200);
+  return response.text();
+}
+
+function withoutTags(html: string): string {
+  return html.replace(/<[^>]*>/g, "");
+}
+
+/** Every tag of a page in order: a name, `/` before it where it closes. */
+function tagsOf(html: string): string[] {
+  return [...html.matchAll(/<(\/?[a-z][a-z0-9]*)\b(?:\s+[a-zA-Z0-9-]+="[^"<>]*")*\s*>/g)].map(
+    ([, name = ""]) => name,
+  );
+}
+
+const VOID = new Set(["meta", "link", "br", "wbr", "hr", "img", "input"]);
+
+/** The tags that are not closed in the order in which they were opened. */
+function unclosed(html: string): string[] {
+  const open: string[] = [];
+  for (const tag of tagsOf(html)) {
+    if (!tag.startsWith("/")) {
+      if (!VOID.has(tag)) open.push(tag);
+    } else if (open.pop() !== tag.slice(1)) {
+      return [...open, tag];
+    }
+  }
+  return open;
+}
+
+describe.each(PAGES)("%s", (path) => {
+  it("is a page whose tags are closed in order, and all that looks like a tag is one", async () => {
+    const html = await pageAt(path);
+    expect(unclosed(html)).toEqual([]);
+    expect(html.match(/</g)?.length).toBe(tagsOf(html).length + "<!".length - 1);
+    expect(html).toMatch(/^<!doctype html>\n<html lang="en">/);
+  });
+
+  it("uses no id twice", async () => {
+    const html = await pageAt(path);
+    const ids = idsOf(html);
+    expect(ids.filter((id, index) => ids.indexOf(id) !== index)).toEqual([]);
+    for (const [, ids = ""] of html.matchAll(/aria-labelledby="([^"]*)"/g))
+      expect(idsOf(html)).toContain(ids);
+  });
+
+  it("has no script or style of its own, and needs nothing from elsewhere", async () => {
+    const response = await request(path);
+    const html = await response.text();
+    const tags = html.match(/<[^>]*>/g)?.join("");
+    expect(tags).not.toMatch(/<style|\sstyle=|\son[a-z]+=|src=(?!"[./]+docs\/(?:images\/|script\.js"))/);
+    expect(html.match(/<script.*/g)).toEqual([
+      expect.stringMatching(/ src="[./]+docs\/script\.js"><\/script>$/),
+    ]);
+    // A link that starts with a slash would leave a proxy's sub-path.
+    expect(html).not.toMatch(/href="(?:https?:|\/)/);
+    expect(response.headers.get("content-security-policy")).toBe(
+      "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self' data:; " +
+        "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    );
+    expect(response.headers.get("content-type")).toBe("text/html; charset=utf-8");
+  });
+
+  it("has one first heading, and none that leaves out a level", async () => {
+    const html = await pageAt(path);
+    const levels = [...html.matchAll(/<h([1-6])\b/g)].map(([, level]) => Number(level));
+    expect(levels.filter((level) => level === 1)).toHaveLength(1);
+    for (const [at, level] of levels.entries()) expect(level - (levels[at - 1] ?? 0)).toBeLessThanOrEqual(1);
+    expect(html.match(/<main\b/g)).toHaveLength(1);
+  });
+
+  it("ignores the query of a shared link", async () => {
+    expect(await pageAt(`${path}?utm_source=chat&next=/a/b`)).toBe(await pageAt(path));
+  });
+});
+
+describe("the manual", () => {
+  it("has every page, every released anchor, and no broken link or image", async () => {
+    expect(await findManualProblems(request)).toEqual([]);
+  });
+
+  it("is reported as broken by the crawler if a page, an image or an anchor is missing", async () => {
+    const problems = await findManualProblems(async (path) => {
+      if (path === "/docs/how-to/stock" || path.endsWith(".png")) return new Response("", { status: 404 });
+      const response = await request(path);
+      return new Response(
+        (await response.text()).replace(/ id="(?:limit-reached|raftallyabsent)"/, ""),
+        response,
+      );
+    });
+    expect(problems).toContain("/docs links to /docs/how-to/stock: status 404");
+    expect(problems).toContain(
+      "/docs/operations links to /docs/operations/alerts#raftallyabsent: no such anchor",
+    );
+    expect(problems).toContain("a release links to /docs/errors#limit-reached: no such anchor");
+    expect(problems.join("\n")).toMatch(/\.png: status 404/);
+  });
+
+  it("lists the pages of the index in the menu of every page, and marks the current page", async () => {
+    const html = await pageAt("/docs/how-to/stock");
+    const menu = html.slice(html.indexOf('<nav id="manual-menu"'));
+    const index =
+      (await pageAt("/docs")).split('<div class="index">')[1]?.split('<div class="api-copy">')[0] ?? "";
+    const listed = [...index.matchAll(/<li><a href="\.\/([^"]+")/g)].map(([, path]) => `href="../../${path}`);
+    expect(listed.length).toBeGreaterThan(40);
+    expect(listed.filter((href) => !menu.includes(href))).toEqual([]);
+    expect(menu.match(/href="[^"]+" aria-current/g)).toEqual(['href="../../docs/how-to/stock" aria-current']);
+  });
+
+  it.each([
+    "/docs/nothing",
+    "/docs/how-to/nothing",
+    "/docs/how-to/stock.md",
+    "/docs/images/nothing.png",
+    "/docs/..%2Fpackage.json",
+    "/docs/examples/kubernetes/secret.yaml",
+  ])("does not have %s", async (path) => {
+    await expectRefusal(await get(makeBench(), path), "ROUTE_NOT_FOUND");
+  });
+});
+
+describe("the search index", () => {
+  const entries = async (): Promise<SearchEntry[]> => JSON.parse(await pageAt("/docs/search.json"));
+
+  it("covers every page, and each entry leads to its own heading", async () => {
+    const ids = (await entries()).map(({ id }) => `/${id}`);
+    expect(new Set(ids).size).toBe(ids.length);
+    for (const path of [...manualPages(), ERRORS_PATH]) {
+      const headings = [
+        ...((await pageAt(path)).split('<div class="api-copy">')[0]?.matchAll(/<h[2-6] id="([^"]+)"/g) ?? []),
+      ];
+      expect(ids.filter((id) => id.split("#")[0] === path)).toEqual([
+        path,
+        ...headings.map(([, id]) => `${path}#${id}`),
+      ]);
+    }
+  });
+
+  it("has the text of prose and code, without markup", async () => {
+    const entry = (await entries()).find(({ id }) => id === "docs/reference/api#setCounter");
+    expect(entry).toMatchObject({ page: "HTTP API", heading: "PUT /v1/counters/{key}" });
+    expect(entry?.text).toContain(`curl -L -X PUT --json '{"value":5}' /v1/counters/visits`);
+    expect(entry?.text).toContain("send If-None-Match: *. Setting");
+    expect(entry?.text).toContain("Request body: SetBody. {");
+  });
+
+  it("is compressed for a client that accepts gzip", async () => {
+    const response = await request("/docs/search.json", { headers: { "Accept-Encoding": "br, gzip" } });
+    expect(response.headers.get("content-encoding")).toBe("gzip");
+    expect(JSON.parse(gunzipSync(await response.arrayBuffer()).toString())).toEqual(await entries());
+  });
+});
+
+describe("the diagrams", () => {
+  it("have all been rendered by `npm run docs`", () => {
+    const { diagrams } = loadManual();
+    expect(diagramSources().filter((source) => !diagrams.has(source))).toEqual([]);
+  });
+
+  it("replace their source on the page", async () => {
+    const html = await pageAt("/docs/internals/architecture");
+    expect(html).toMatch(/<svg [^>]*aria-label="Diagram: [^"]*client/);
+    expect(withoutTags(html)).not.toContain("sequenceDiagram");
+  });
+});
+
+describe("the API reference", () => {
+  async function bothPages(headers: Record<string, string>): Promise<string> {
+    const responses = await Promise.all([DOCS_API, OTHER_API].map((path) => request(path, { headers })));
+    return (await Promise.all(responses.map((response) => response.text()))).join("");
+  }
+
+  const curlUrls = (html: string): string[] =>
+    [...html.matchAll(/<pre>(.*)<\/pre>/g)].flatMap(
+      ([, code = ""]) => /^curl .*\b(\w+:\/\/[^/]+)\//.exec(withoutTags(code))?.[1] ?? [],
+    );
+
+  it("has a section for each route, with a line to try that asks the node it came from", async () => {
+    const html = await bothPages({ Host: "count.example:4001" });
+    for (const { id } of OPERATIONS) expect(html).toContain(`<h3 id="${id}">`);
+    expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "http://count.example:4001"));
+  });
+
+  it("has https in the lines to try when it is served over TLS", async () => {
+    const html = await bothPages({ Host: "count.example:4001", [SCHEME]: "https" });
+    expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "https://count.example:4001"));
+  });
+
+  it("has the compatibility and page routes only on the second page", async () => {
+    const html = await pageAt(DOCS_API);
+    const elsewhere = OPERATIONS.filter(({ id }) => !html.includes(`<h3 id="${id}">`));
+    expect(elsewhere).toEqual(
+      OPERATIONS.filter(({ tag }) => ["Pages", "Forms of other services"].includes(tag)),
+    );
+  });
+
+  it("names exactly the errors of each route, directly or by their group", () => {
+    const { main, other } = apiMarkdown(DOCUMENT, "");
+    const lineOf = (text: string, start: string): string | undefined =>
+      text.split("\n").find((line) => line.startsWith(start));
+    for (const { id, errors } of OPERATIONS) {
+      const section = `${main}\n${other}`.split(/^##+ /m).find((text) => text.includes(`{#${id}}`)) ?? "";
+      const line =
+        lineOf(section, "Errors: ") ?? lineOf(other.slice(other.indexOf("## Pages")), "Errors: ") ?? "";
+      const expanded = line.replace(/\*\w+\*/g, (group) => lineOf(main, `- ${group}: `) ?? "");
+      expect([id, new Set(expanded.match(/(?<=`)[A-Z_]+(?=`)/g))]).toEqual([id, new Set(errors)]);
+    }
+  });
+
+  it("names every field and value of each schema, and has each description on the schema or on one that it links to", () => {
+    const sections = schemaSections(Object.entries(DOCUMENT.components.schemas));
+    for (const [name, schema] of Object.entries(DOCUMENT.components.schemas)) {
+      const own = sections.get(name) ?? "";
+      const linked = [...own.matchAll(/as in \[(\w+)\]/g)].map(([, source = ""]) => sections.get(source));
+      const text = [own, ...linked].join("\n");
+      for (const field of Object.keys(schema.properties ?? {}))
+        expect(own).toMatch(new RegExp(`^- .*\`${field}\\??\``, "m"));
+      const missing: unknown[] = [];
+      JSON.stringify(schema, function (this: JsonSchema, key, value) {
+        // The description of a list or map of plain values also covers those values.
+        if (
+          ["items", "additionalProperties"].includes(key) &&
+          this.description &&
+          !value.properties &&
+          !value.oneOf &&
+          !value.anyOf
+        )
+          return undefined;
+        if (key === "description" && typeof value === "string" && !text.includes(value)) missing.push(value);
+        if (key === "const" && !text.includes(JSON.stringify(value))) missing.push(value);
+        return value;
+      });
+      expect([name, missing]).toEqual([name, []]);
+    }
+  });
+
+  it("shows no Host that could be anything else", async () => {
+    const html = await new ManualPages(DOCUMENT).read(DOCS_API, 'http://x"><b>');
+    expect(html).not.toContain('"><b>');
+    const odd = await makeBench().api.request(DOCS_API, { headers: { Host: "a&b" } });
+    expect(withoutTags(await odd.text())).toContain("http://127.0.0.1:4000/");
+  });
+
+  it("shows everything of a document as text", async () => {
+    const hostile: unknown = JSON.parse(
+      JSON.stringify(DOCUMENT)
+        .replaceAll("counter", "<img src=x onerror='a'>&amp;")
+        .replaceAll("Add", "</p>"),
+    );
+    const html = await new ManualPages(hostile as OpenApiDocument).read(DOCS_API, "http://x");
+    expect(html).not.toMatch(/<img|onerror='/);
+    expect(html).toContain("&lt;img src=x onerror=&#39;a&#39;&gt;&amp;amp;");
+    expect(escapeHtml('<a href="x">\'&')).toBe("&lt;a href=&quot;x&quot;&gt;&#39;&amp;");
+  });
+});
+
+describe("Markdown", () => {
+  const paths = new Map([
+    ["docs/b.md", "/docs/b"],
+    ["docs/images/c.png", "/docs/images/c.png"],
+  ]);
+  const render = (markdown: string): string =>
+    renderMarkdown(`# Title\n\n${markdown}`, { file: "docs/how-to/a.md", paths }).html.trim();
+
+  it.each([
+    ["[b](../b.md#x)", '<a href="/docs/b#x">b</a>'],
+    ["![a <b>](../images/c.png)", '<img src="/docs/images/c.png" alt="a &lt;b&gt;">'],
+    ["[the log](../../src/log.ts)", "the log (<code>src/log.ts</code>)"],
+    ["[`log.ts`](../../src/log.ts)", "<code>src/log.ts</code>"],
+    [
+      '<!-- hidden -->\n<a id="old"></a>a<!-- hidden --> `<!-- b -->`',
+      '<a id="old"></a>a <code>&lt;!-- b --&gt;</code>',
+    ],
+  ])("renders %j", (markdown, html) => {
+    expect(render(markdown)).toBe(`<p>${html}</p>`);
+  });
+
+  it.each([
+    ["json", '{"a":"<b>"}', '<span class="str">&quot;&lt;b&gt;&quot;</span>'],
+    ["ts", "const a = 1;", '<span class="kwd">const</span>'],
+    ["sh", "curl x # why", '<span class="cmnt"># why</span>'],
+    [
+      "",
+      "$ curl \\\n  -L\ntrue <b>",
+      '$ <kbd><span class="func">curl</span> \\\n <span class="kwd"> -L</span></kbd>\ntrue &lt;b&gt;</code>',
+    ],
+    ["text", "const <b>", "<code>const &lt;b&gt;</code>"],
+    ["mermaid", "a --> b", "<code>a --&gt; b</code>"],
+  ])("highlights a block of %j, and keeps its text", (language, code, html) => {
+    const block = render(`\`\`\`${language}\n${code}\n\`\`\``);
+    expect(block).toContain(html);
+    expect(withoutTags(block)).toBe(escapeHtml(code));
+  });
+
+  it("numbers repeated headings as GitHub does", () => {
+    expect(idsOf(render("## Logs\n\n## Logs\n\n## Title"))).toEqual(["logs", "logs-1", "title-1"]);
+  });
+
+  it("shows HTML, unknown images and links to other sites as text", () => {
+    const markdown =
+      "<div>\n\n<code><b>a</b></code> &lt; ![b](b.png) [c](javascript:c) <https://example.org> https://example.org <a id='a' href='b'></a>";
+    const main = render(markdown);
+    expect(main).not.toMatch(/<(?:div|b|img|a)\b/);
+    expect(main).toContain("&lt;code&gt;&lt;b&gt;a&lt;/b&gt;&lt;/code&gt; &amp;lt;");
+  });
+});
+
+describe("the type of a problem", () => {
+  it.each(CODES)("of %s leads to a section that says what it means", async (code) => {
+    const type = new URL(problemType(code), "http://127.0.0.1:4000/v1/counters/x");
+    const html = await pageAt(type.pathname);
+    expect(idsOf(html)).toContain(type.hash.slice(1));
+    const section = html.slice(html.indexOf(`<h2 id="${type.hash.slice(1)}"`)).split("</pre>", 1)[0] ?? "";
+    expect(section).toContain(escapeHtml(ERRORS[code].title));
+    expect(section).toContain(`<strong>Status:</strong> ${ERRORS[code].status}</li>`);
+    expect(section).toContain("<strong>What to do:</strong>");
+  });
+
+  it("is the same on the page as in the answer", async () => {
+    const problem = await expectRefusal(await get(makeBench(), "/nowhere"), "ROUTE_NOT_FOUND");
+    expect(withoutTags(await pageAt(ERRORS_PATH))).toContain(
+      escapeHtml(`"type": "${String(problem["type"])}"`),
+    );
+  });
+});
+
+describe("GET /", () => {
+  it("names every route, but for the pages, the forms of other services, and what nodes ask each other", async () => {
+    const help = await (await get(makeBench(), "/")).text();
+    const apart = ["Pages", "Forms of other services"];
+    for (const { path, tag, needs } of OPERATIONS) {
+      if (apart.includes(tag) || needs !== undefined || path === "/v1/operations") continue;
+      // Of a member's paths only what comes behind is repeated.
+      const [, tail] = /^\/v1\/cluster\/members\/:id(\/.*)$/.exec(path) ?? [];
+      expect(help).toContain(tail ?? pathTemplate(path));
+    }
+  });
+});
+
+describe("docs/reference/api.md", () => {
+  it("is what `npm run docs` writes", () => {
+    expect(readFileSync(API_FILE, "utf8")).toBe(generatedApi().main);
+    expect(readFileSync(OTHER_API_FILE, "utf8")).toBe(generatedApi().other);
+    expect(readFileSync(REDIS_FILE, "utf8")).toBe(generatedRedis());
+  });
+});

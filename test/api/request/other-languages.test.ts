@@ -1,0 +1,102 @@
+/** Requests as the JSON and date libraries of other languages write them. */
+
+import { beforeEach, expect, it } from "vitest";
+import { expectRefusal, INCREMENT, message, post } from "../kits/kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+let api: UsageBench;
+beforeEach(async () => {
+  api = new UsageBench();
+  await api.put("tokens", { max: 100, per: "month" });
+});
+
+const INTEGERS = ["42", "0", "-7", "9007199254740993", "18446744073709551615", `${2n ** 128n - 1n}`];
+
+it.each([
+  ["/v1/limit", '{"policy": "tokens", "subject": ID, "cost": 2}'],
+  ["/v1/limit", '{"limits":[{"policy":"tokens","subject":ID}],"event":ID}'],
+  [INCREMENT, '{"once":ID}'],
+  ["/v1/counters/a/allocate", '{"count":2,"event":ID}'],
+  ["/v1/counters/a/release", '{"event":ID}'],
+  ["/v1/batch", '{"operations":[{"key":"a","event":ID,"hold":"1m"},{"op":"confirm","key":"a","event":ID}]}'],
+])("gives an integer the fingerprint of its digits in %s %s", async (path, template) => {
+  for (const id of INTEGERS) {
+    const headers = { "Idempotency-Key": id };
+    await post(api.bench, path, { body: template.replaceAll("ID", id), headers });
+    const retry = await post(api.bench, path, { body: template.replaceAll("ID", `"${id}"`), headers });
+    expect([retry.status, retry.headers.get("idempotency-replayed")], id).toEqual([200, "true"]);
+  }
+});
+
+it.each(INTEGERS)("keeps the subject and event %s exact in a shared call", async (id) => {
+  for (const [subject, headers] of [
+    [id, "{}"],
+    [`1${id.replace("-", "")}`, "null"],
+  ]) {
+    const body = `{"calls":[{"path":"/v1/usage","headers":${headers},"body":{"policy":"tokens","subject":${subject},"event":${id}}}]}`;
+    await (await post(api.bench, "/v1/calls", { body })).text();
+    expect(await api.record(id, 1, { subject })).toMatchObject({ status: "duplicate" });
+  }
+});
+
+it.each(["42.0", "4e1", "042", "true", "[42]", "null"])("refuses %s as a subject", async (subject) => {
+  const response = await post(api.bench, "/v1/limit", { body: `{"policy":"tokens","subject":${subject}}` });
+  expect(response.status).toBe(400);
+});
+
+it("takes null for an absent field, even in a shared call, but not under a misspelt name", async () => {
+  const body = {
+    subject: "acme",
+    cost: 3,
+    policy: null,
+    limits: [{ policy: "tokens", cost: null, max: null }],
+  };
+  const calls = [
+    { path: "/v1/limit", body },
+    { path: INCREMENT, body: null },
+  ];
+  await (await api.send("POST", "/v1/calls", { calls })).text();
+  expect(await api.counters()).toEqual({ hits: 1, "tokens:acme:2030-01": 3 });
+  expect(await api.refusal("POST", INCREMENT, { mxa: null })).toBe("INVALID_BODY");
+});
+
+it.each(["2030-01-01 00:30:00+01", "2030-01-01 00:30:00 +0100 CET m=+0.000640668"])(
+  "takes %s in a body and in a query",
+  async (at) => {
+    expect(await api.record("e", 5, { at })).toMatchObject({ at: "2029-12-31T23:30:00.000Z" });
+    expect(await api.usage(`&${new URLSearchParams({ at })}`)).toMatchObject([{ used: 5 }]);
+    await expectRefusal(
+      await api.send("GET", `/v1/usage?policy=tokens&at=${encodeURI(at)}`),
+      "INVALID_QUERY",
+      /%2B$/,
+    );
+  },
+);
+
+it.each([
+  ["1893456000", "00.000Z"],
+  ["1893456000.25", "00.250Z"],
+  ["1893456000250", "00.250Z"],
+  ["1893456000250999999", "00.250Z"],
+])("says what to send instead of the Unix time %s", async (time, seconds) => {
+  const hint = new RegExp(`"2030-01-01T00:00:${seconds}"$`);
+  for (const field of ["at", "anchor", "expires", "hold"]) {
+    const body = `{"per":"month","event":"e","${field}":${time}}`;
+    await expectRefusal(await post(api.bench, INCREMENT, { body }), "INVALID_BODY", hint);
+  }
+  for (const query of [
+    "usage?policy=tokens&closedFrom",
+    "counters/a?per=day&at",
+    "counters/a/history?per=day&from",
+  ])
+    await expectRefusal(await api.send("GET", `/v1/${query}=${time}`), "INVALID_QUERY", hint);
+});
+
+it("asks for the offset of a local time", async () => {
+  const at = "2030-01-01 00:30:00.123456";
+  await expectRefusal(
+    await api.send("POST", INCREMENT, { per: "day", at }),
+    "INVALID_BODY",
+    message("local time", at),
+  );
+});

@@ -1,0 +1,516 @@
+/** Every refusal of a request: its status, code and sentence, and that nothing has changed. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { ERRORS, type ErrorCode, INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
+import { IS_QUICK } from "../../support/cases.ts";
+import {
+  type Bench,
+  bodyOf,
+  type Detail,
+  expectRefusal,
+  type Headers,
+  INCREMENT,
+  makeBench,
+  message,
+  post,
+} from "../kits/kit.ts";
+
+let bench: Bench;
+beforeEach(async () => {
+  bench = makeBench();
+  await post(bench, INCREMENT, { body: '{"by":41}' });
+});
+
+/** Sends, expects the refusal, and that neither the state nor the log has moved. */
+async function refuses(
+  send: () => Response | Promise<Response>,
+  code: ErrorCode,
+  detail?: Detail,
+): Promise<Response> {
+  const before = [bench.service.index, bench.service.digest];
+  const response = await send();
+  await expectRefusal(response.clone(), code, detail);
+  expect(ERRORS[code].outcome).toBe("not-applied");
+  expect([bench.service.index, bench.service.digest]).toEqual(before);
+  return response;
+}
+
+/** What the JSON parser has found wrong. */
+const CAUSE = /(?<=: ).+/;
+
+describe("a body of an increment is refused", () => {
+  const cases: readonly (readonly [string, string, ErrorCode, Detail])[] = [
+    ["no JSON", "by=5", "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["blank", " \n", "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["two documents", '{"by":1}{"by":1}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["a number that JSON does not know", '{"by":01}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["NaN", '{"by":NaN}', "INVALID_JSON", message("invalid JSON", CAUSE)],
+    ["a field twice", '{"by":1,"by":2}', "INVALID_JSON", message("repeated field", '"by"')],
+    [
+      "a field twice, the same",
+      '{"by":1,"min":0,"by" \n:1}',
+      "INVALID_JSON",
+      message("repeated field", '"by"'),
+    ],
+    [
+      "a field twice, once escaped",
+      '{"by":1,"\\u0062y":2}',
+      "INVALID_JSON",
+      message("repeated field", '"by"'),
+    ],
+    [
+      "a field twice after a quote",
+      '{"once":"\\"\\\\","by":1,"by":2}',
+      "INVALID_JSON",
+      message("repeated field", '"by"'),
+    ],
+    [
+      "a field twice with big numbers",
+      '{"max":1234567890123456789,"max":5}',
+      "INVALID_JSON",
+      message("repeated field", '"max"'),
+    ],
+    [
+      "__proto__ twice",
+      '{"__proto__":1,"__proto__":2}',
+      "INVALID_JSON",
+      message("repeated field", '"__proto__"'),
+    ],
+    ["an array", "[]", "INVALID_BODY", message("array as body")],
+    ["a number", "5", "INVALID_BODY", message("scalar as body", "5")],
+    ["a string", '"x"', "INVALID_BODY", message("string as body", '"x"')],
+    ["null", "null", "INVALID_BODY", message("scalar as body", "null")],
+    ["a fraction", '{"by":1.5}', "INVALID_BODY", message("not an integer", "by", "1.5")],
+    ["a whole fraction", '{"by":1.0}', "INVALID_BODY", message("not an integer", "by", "1.0")],
+    ["an exponent", '{"by":1e3}', "INVALID_BODY", message("not an integer", "by", "1e3")],
+    ["a tiny exponent", '{"by":1E-400}', "INVALID_BODY", message("not an integer", "by", "1E-400")],
+    ["a huge exponent", '{"max":1e400}', "INVALID_BODY", message("not an integer", "max", "1e400")],
+    ["text", '{"by":"5"}', "INVALID_BODY", message("string as integer", "by", '"5"')],
+    ["false for a number", '{"by":false}', "INVALID_BODY", message("not an integer", "by", "false")],
+    ["a list", '{"min":[1]}', "INVALID_BODY", message("array as integer", "min")],
+    [
+      "one more than fits",
+      '{"by":9223372036854775808}',
+      "INVALID_BODY",
+      message("out of range", "by", INT64_MIN, INT64_MAX, "9223372036854775808"),
+    ],
+    [
+      "one less than fits",
+      '{"min":-9223372036854775809}',
+      "INVALID_BODY",
+      message("out of range", "min", INT64_MIN, INT64_MAX, "-9223372036854775809"),
+    ],
+    [
+      "a million digits",
+      `{"by":${"9".repeat(1_000_000)}}`,
+      "INVALID_BODY",
+      message("long number", "by", "1000000"),
+    ],
+    [
+      "an unknown field",
+      '{"step":5}',
+      "INVALID_BODY",
+      message(
+        "unknown field",
+        '"step"',
+        "by, min, max, onLimit, once, event, expires, hold, renew, per, zone, anchor, at",
+      ),
+    ],
+    [
+      "__proto__",
+      '{"__proto__":{"by":5}}',
+      "INVALID_BODY",
+      message("unknown field", '"__proto__"', /by, min, .*$/),
+    ],
+    [
+      "constructor",
+      '{"constructor":1,"by":1}',
+      "INVALID_BODY",
+      message("unknown field", '"constructor"', /by, min, .*$/),
+    ],
+    ["bounds the wrong way round", '{"min":5,"max":4}', "INVALID_BODY", message("min above max", "min", "5")],
+    ["a fraction as an ID", '{"once":5.5}', "INVALID_BODY", message("invalid item ID", "once", "5.5")],
+    ["an empty member", '{"once":""}', "INVALID_BODY", "once must not be empty"],
+    ["a long member", `{"once":"${"é".repeat(257)}"}`, "INVALID_BODY", /^once must take at most 512 bytes/],
+    ["half a character", '{"once":"\\ud800"}', "INVALID_BODY", /^once must be valid Unicode/],
+  ];
+  it.each(cases)("%s", async (_name, body, code, detail) => {
+    await refuses(() => post(bench, INCREMENT, { body }), code, detail);
+  });
+
+  it("nested as deep as a body can be", async () => {
+    const depth = IS_QUICK ? 50_000 : 500_000;
+    for (const number of ["1", "1.5"]) {
+      const body = `{"by":${"[".repeat(depth)}${number}${"]".repeat(depth)}}`;
+      const response = await refuses(
+        () => post(bench, INCREMENT, { body }),
+        number === "1" ? "INVALID_BODY" : "INVALID_JSON",
+      );
+      expect(response.status).toBe(400);
+    }
+  });
+
+  it("in invalid UTF-8", async () => {
+    const body = Buffer.from('{"once":"\xff"}', "latin1");
+    await refuses(
+      () => post(bench, INCREMENT, { body }),
+      "INVALID_JSON",
+      message("invalid UTF-8 in a body", "10"),
+    );
+  });
+
+  it("longer than 1 MiB, and not one byte earlier", async () => {
+    const fits = `{"by":1}${" ".repeat(1_048_576 - 8)}`;
+    await refuses(() => post(bench, INCREMENT, { body: `${fits} ` }), "BODY_TOO_LARGE", /1048576/);
+    expect((await post(bench, INCREMENT, { body: fits })).status).toBe(200);
+  });
+
+  it.each([
+    ["text/plain", {}],
+    ["application/x-www-form-urlencoded", {}],
+    ["application/jsonp", {}],
+    ["", {}],
+    ["application/json", { "Content-Encoding": "gzip" }],
+    ["application/json; charset=utf-16", {}],
+    ['application/json;Charset="latin1"', {}],
+    ["application/json; a=b; charset=", {}],
+    ["application/json; charset=utf-8; charset=utf-16", {}],
+    ["application/json, application/json", {}],
+  ])("of type %j with %j", async (type, more) => {
+    const headers: Headers = { "Content-Type": type, ...more };
+    await refuses(() => post(bench, INCREMENT, { body: '{"by":1}', headers }), "UNSUPPORTED_MEDIA_TYPE");
+  });
+
+  it.each([
+    "application/json; charset=utf-8",
+    'Application/JSON ;CHARSET="UTF-8"',
+    "application/json; a=charset",
+  ])("but not of type %s", async (type) => {
+    const answer = await post(bench, INCREMENT, { body: '{"by":1}', headers: { "Content-Type": type } });
+    expect(answer.status).toBe(200);
+  });
+
+  it.each(['{"once":"by\\":","by":1}', '{"once":"{\\"by\\":1,\\"by\\":2}"}', '{"once":"by","by":1,"min":0}'])(
+    "but not for names that only seem to repeat: %s",
+    async (body) => {
+      expect((await post(bench, INCREMENT, { body })).status).toBe(200);
+    },
+  );
+
+  it("without a type", async () => {
+    const init = { method: "POST", body: Buffer.from('{"by":1}') };
+    const detail = message("no Content-Type");
+    await refuses(() => bench.api.request(INCREMENT, init), "UNSUPPORTED_MEDIA_TYPE", detail);
+  });
+});
+
+it("takes a batch whose operations each have the same fields", async () => {
+  const body = '{"operations":[{"key":"a","by":1},{"by":2,"key":"a"},{"key":"key","once":"by"}]}';
+  expect((await post(bench, "/v1/batch", { body })).status).toBe(200);
+});
+
+describe("a batch is refused", () => {
+  const many = `{"operations":[${Array.from({ length: 1_001 }, () => '{"key":"a"}').join(",")}]}`;
+  const cases: readonly (readonly [
+    name: string,
+    body: string | undefined,
+    code: ErrorCode,
+    detail: Detail,
+    position?: number,
+  ])[] = [
+    ["without a body", undefined, "INVALID_BODY", message("batch without a body")],
+    ["of nothing", '{"operations":[]}', "INVALID_BATCH", message("batch size", "1000", "0")],
+    ["of 1,001", many, "INVALID_BATCH", message("batch size", "1000", "1001")],
+    [
+      "a field twice in one operation",
+      '{"operations":[{"key":"a"},{"key":"b","by":1,"by":2}]}',
+      "INVALID_JSON",
+      message("repeated field", '"by"'),
+    ],
+    [
+      "operations twice",
+      '{"operations":[{"key":"a"}],"operations":[]}',
+      "INVALID_JSON",
+      message("repeated field", '"operations"'),
+    ],
+    ["without operations", "{}", "INVALID_BODY", message("missing field", "operations")],
+    ["a bare list", "[]", "INVALID_BODY", message("array as body")],
+    ["no list", '{"operations":{}}', "INVALID_BODY", message("object as array", "operations")],
+    [
+      "under another name",
+      '{"commands":[]}',
+      "INVALID_BODY",
+      message("unknown field", '"commands"', "operations"),
+    ],
+    [
+      "no object in it",
+      '{"operations":[{"key":"a"},5]}',
+      "INVALID_BODY",
+      message("not an object", "operations[1]", "5"),
+      1,
+    ],
+    [
+      "without a key",
+      '{"operations":[{}]}',
+      "INVALID_BODY",
+      message("missing field", "operations[0].key"),
+      0,
+    ],
+    ["an empty key", '{"operations":[{"key":""}]}', "INVALID_KEY", "operations[0].key must not be empty", 0],
+    [
+      "a key of dots",
+      '{"operations":[{"key":".."}]}',
+      "INVALID_KEY",
+      /^operations\[0\]\.key must not be "\."/,
+      0,
+    ],
+    [
+      "half a character",
+      '{"operations":[{"key":"\\udc00"}]}',
+      "INVALID_KEY",
+      /^operations\[0\]\.key must be valid/,
+      0,
+    ],
+    [
+      "an unknown operation",
+      '{"operations":[{"key":"a","op":"double"}]}',
+      "INVALID_BODY",
+      message("invalid op", "operations[0].op", '"double"'),
+      0,
+    ],
+    [
+      "a misspelt field",
+      '{"operations":[{"op":"set","key":"a","val":1}]}',
+      "INVALID_BODY",
+      message(
+        "unknown nested field",
+        '"val"',
+        "operations[0]",
+        "op, key, value, withoutHolds, expires, per, zone, anchor, at, ifRevision",
+      ),
+      0,
+    ],
+    [
+      "set without a value",
+      '{"operations":[{"op":"set","key":"a"}]}',
+      "INVALID_BODY",
+      message("missing field", "operations[0].value"),
+      0,
+    ],
+    [
+      "a fraction",
+      '{"operations":[{"key":"a"},{"key":"a","by":0.5}]}',
+      "INVALID_BODY",
+      message("not an integer", "operations[1].by", "0.5"),
+      1,
+    ],
+    [
+      "a negative revision",
+      '{"operations":[{"op":"delete","key":"a","ifRevision":-1}]}',
+      "INVALID_BODY",
+      message("invalid ifRevision", "operations[0].ifRevision", "-1"),
+      0,
+    ],
+    [
+      "bounds the wrong way round",
+      '{"operations":[{"key":"a","min":2,"max":1}]}',
+      "INVALID_BODY",
+      message("min above max", "operations[0].min", "2"),
+      0,
+    ],
+  ];
+  it.for(cases)("%s", async ([, body, code, detail, expected]) => {
+    const response = await refuses(
+      () => post(bench, "/v1/batch", body === undefined ? {} : { body }),
+      code,
+      detail,
+    );
+    const { position } = await bodyOf(response);
+    expect(position).toBe(expected);
+  });
+});
+
+describe("a header is refused", () => {
+  const cases: readonly (readonly [string, Headers, Detail])[] = [
+    ["an empty key", { "Idempotency-Key": "" }, "Idempotency-Key must not be empty"],
+    ["an empty quoted key", { "Idempotency-Key": '""' }, "Idempotency-Key must not be empty"],
+    ["a key of 256", { "Idempotency-Key": "k".repeat(256) }, /^Idempotency-Key must have at most 255/],
+    ["a bare key with a space", { "Idempotency-Key": "a b" }, message("invalid bare idempotency key")],
+    ["two bare keys", { "Idempotency-Key": "a, b" }, message("invalid bare idempotency key")],
+    ["two quoted keys", { "Idempotency-Key": '"a", "b"' }, message("invalid quoted idempotency key")],
+    ["a key with parameters", { "Idempotency-Key": '"a";v=1' }, message("invalid quoted idempotency key")],
+    ["an open quote", { "Idempotency-Key": '"abc' }, message("invalid quoted idempotency key")],
+    ["a wrong escape", { "Idempotency-Key": '"a\\n"' }, message("invalid quoted idempotency key")],
+    ["no ASCII", { "Idempotency-Key": "clé" }, message("invalid bare idempotency key")],
+    [
+      "both kinds of place",
+      { "Idempotency-Key": "k", "Raftally-Session": "id=1,seq=1,first=1" },
+      message("key and session"),
+    ],
+    ["an empty session", { "Raftally-Session": "" }, message("malformed session")],
+    ["a session without first", { "Raftally-Session": "id=1, seq=1" }, message("malformed session")],
+    [
+      "a session number twice",
+      { "Raftally-Session": "id=1, seq=1, first=1, id=2" },
+      message("invalid session field", /id(?= is)/),
+    ],
+    [
+      "an unknown session field",
+      { "Raftally-Session": "id=1, seq=1, first=1, x=2" },
+      message("invalid session field", /x(?= is)/),
+    ],
+    ["first after seq", { "Raftally-Session": "id=1, seq=1, first=2" }, /1 <= first <= seq/],
+    ["session 0", { "Raftally-Session": "id=0, seq=1, first=1" }, /id of at least 1/],
+    [
+      "a number of 16 digits",
+      { "Raftally-Session": "id=1, seq=1000000000000000, first=1" },
+      message("malformed session"),
+    ],
+    ["a negative number", { "Raftally-Session": "id=1, seq=-1, first=1" }, message("malformed session")],
+    ["a condition", { "If-Match": '"1"' }, message("condition on another route", "if-match")],
+    [
+      "a negative condition",
+      { "If-None-Match": "*" },
+      message("condition on another route", "if-none-match"),
+    ],
+  ];
+  it.each(cases)("%s", async (_name, headers, detail) => {
+    await refuses(() => post(bench, INCREMENT, { headers }), "INVALID_HEADER", detail);
+    const body = '{"operations":[{"key":"a"}]}';
+    await refuses(() => post(bench, "/v1/batch", { body, headers }), "INVALID_HEADER", detail);
+  });
+
+  it("a session where a session is opened, and a body there", async () => {
+    const headers = { "Raftally-Session": "id=1, seq=1, first=1" };
+    await refuses(() => post(bench, "/v1/sessions", { headers }), "INVALID_HEADER");
+    await refuses(() => post(bench, "/v1/sessions", { body: "{}" }), "INVALID_BODY");
+  });
+});
+
+describe("a target is refused", () => {
+  it.each([
+    ["/v1/counters//increment", "the key must not be empty"],
+    ["/v1/counters/%zz/increment", message("invalid escape in a key")],
+    ["/v1/counters/a%/increment", message("invalid escape in a key")],
+    ["/v1/counters/%ff/increment", message("invalid UTF-8 in a key")],
+    ["/v1/counters/%c0%af/increment", message("invalid UTF-8 in a key")],
+    ["/v1/counters/%ed%a0%80/increment", message("invalid UTF-8 in a key")],
+    [
+      `/v1/counters/${"a".repeat(513)}/increment`,
+      /^the key must take at most 512 bytes of UTF-8, but takes 513$/,
+    ],
+    [`/v1/counters/${"%C3%A9".repeat(257)}/increment`, /but takes 514$/],
+    ["/v1/counters/a%00/increment", /control/],
+  ])("%s for its key", async (path, detail) => {
+    await refuses(() => post(bench, path), "INVALID_KEY", detail);
+    const reading = path.slice(0, -"/increment".length);
+    await refuses(() => bench.api.request(reading), "INVALID_KEY", detail);
+  });
+
+  it.each([
+    "/v1",
+    "/v2/counters/a",
+    "/v1/counters/a/decrement",
+    "/v1/counters/a/b/increment",
+    "/v1/counters/a/increment/",
+    "/V1/counters/a",
+    "/v1/batch/",
+    "/favicon.ico",
+  ])("%s as no route", async (path) => {
+    await refuses(() => post(bench, path), "ROUTE_NOT_FOUND");
+    await refuses(() => bench.api.request(path), "ROUTE_NOT_FOUND");
+  });
+
+  it.each([
+    ["POST", "/v1/counters/views:/pricing/increment"],
+    ["POST", "/v1/counters/a/b/c/allocate"],
+    ["PUT", "/v1/counters/views:/pricing"],
+    ["DELETE", "/v1/counters//"],
+    ["HEAD", "/v1/counters/a/b"],
+    ["GET", "/api/v1/increment/a/b"],
+    ["GET", "/items/a/b/count"],
+  ])("%s %s as a key whose slash was decoded on the way", async (method, path) => {
+    const response = await bench.api.request(path, { method });
+    expect(response.status).toBe(404);
+    if (method === "HEAD") return;
+    await expectRefusal(response, "ROUTE_NOT_FOUND", message("decoded slash", path));
+  });
+
+  it("a path that no key explains by naming the list of routes", async () => {
+    for (const path of ["/v1/cluster/members/a/b", "/v1/counter/a/increment", "/v1"]) {
+      await refuses(() => post(bench, path), "ROUTE_NOT_FOUND", message("no such route", path));
+    }
+  });
+
+  it.each([
+    ["GET", INCREMENT, "POST"],
+    ["HEAD", INCREMENT, "POST"],
+    ["PUT", INCREMENT, "POST"],
+    ["PATCH", "/v1/counters/hits", "GET, HEAD, PUT, DELETE"],
+    ["POST", "/v1/counters/hits", "GET, HEAD, PUT, DELETE"],
+    ["GET", "/v1/counters/hits/allocate", "POST"],
+    ["PATCH", "/v1/counters", "GET, HEAD"],
+    ["OPTIONS", "/v1/batch", "POST"],
+    ["GET", "/v1/batch", "POST"],
+    ["GET", "/v1/sessions", "POST"],
+    ["POST", "/v1/cluster", "GET, HEAD"],
+    ["POST", "/livez", "GET, HEAD"],
+    ["POST", "/", "GET, HEAD"],
+    ["PROPFIND", "/", "GET, HEAD"],
+    ["POST", "/v1/backup", "GET, PUT"],
+    ["HEAD", "/v1/backup", "GET, PUT"],
+  ])("%s %s as the wrong method", async (method, path, allow) => {
+    const before = bench.service.index;
+    const response = await bench.api.request(path, { method });
+    expect(response.status).toBe(405);
+    expect(response.headers.get("allow")).toBe(allow);
+    if (method !== "HEAD")
+      await expectRefusal(response, "METHOD_NOT_ALLOWED", new RegExp(`^${method} is not allowed for`));
+    expect(bench.service.index).toBe(before);
+  });
+
+  it.each([
+    ["POST", `${INCREMENT}?by=5`, message("no query parameters", '"by"')],
+    ["POST", "/v1/batch?x", message("no query parameters", '"x"')],
+    ["POST", "/v1/sessions?x=1", message("no query parameters", '"x"')],
+    [
+      "GET",
+      "/v1/counters/hits?stale=1",
+      message("unknown query parameter", '"stale"', "per, zone, anchor, at, consistency, minIndex"),
+    ],
+    ["GET", "/v1/counters/hits?consistency=no", message("invalid consistency", '"no"')],
+    ["GET", "/v1/counters/hits?consistency", message("invalid consistency", '""')],
+    [
+      "GET",
+      "/v1/counters/hits?consistency=stale&consistency=stale",
+      message("repeated parameter", "consistency"),
+    ],
+    [
+      "GET",
+      "/v1/counters?offset=5",
+      message(
+        "unknown query parameter",
+        '"offset"',
+        "prefix, match, order, limit, cursor, consistency, minIndex",
+      ),
+    ],
+    ["GET", "/v1/counters?limit=1001", message("not a whole number", "limit", "1", "1000", '"1001"')],
+    ["GET", "/v1/counters?limit=1e2", message("not a whole number", "limit", "1", "1000", '"1e2"')],
+    ["GET", "/v1/counters?prefix=%ff", message("invalid UTF-8 in a parameter", "prefix")],
+    ["GET", "/v1/counters?prefix=%2", message("invalid escape in a parameter", "prefix")],
+    ["GET", `/v1/counters?prefix=${"a".repeat(513)}`, message("long parameter", "prefix", "512")],
+    ["GET", "/v1/counters?cursor=", message("invalid cursor")],
+    ["GET", "/v1/counters?cursor=MWE=", message("invalid cursor")],
+    ["GET", "/v1/counters?cursor=%20", message("invalid cursor")],
+    ["GET", "/v1/counters?prefix=b&cursor=MWE", message("invalid cursor")],
+    ["GET", "/v1/cluster?x=1", message("unknown query parameter", '"x"', "node")],
+    [
+      "GET",
+      "/readyz?exclude=leader",
+      message("unknown query parameter", '"exclude"', "verbose, leader, node"),
+    ],
+    ["GET", "/v1/permissions?page=1", message("no query parameters", '"page"')],
+  ])("%s %s for its query", async (method, path, detail) => {
+    await refuses(() => bench.api.request(path, { method }), "INVALID_QUERY", detail);
+  });
+});

@@ -1,0 +1,104 @@
+/** Bodies as programs and shells of Windows leave them: counted where they are certain, else told why not. */
+
+import { gzipSync } from "node:zlib";
+import { beforeEach, describe, expect, it } from "vitest";
+import {
+  type Bench,
+  type Detail,
+  expectRefusal,
+  get,
+  INCREMENT,
+  makeBench,
+  matching,
+  message,
+  post,
+} from "../kits/kit.ts";
+
+let bench: Bench;
+beforeEach(() => {
+  bench = makeBench();
+});
+
+const MARK = "\ufeff";
+
+describe("a byte-order mark before a body", () => {
+  it.each([
+    ["POST", INCREMENT, '{"by":5}', "hits", 5n],
+    ["PUT", "/v1/counters/hits", '{"value":7}', "hits", 7n],
+    ["POST", "/v1/counters/hits/allocate", '{"count":3}', "hits", 3n],
+    ["POST", "/v1/batch", '{"operations":[{"key":"hits","by":2}]}', "hits", 2n],
+    ["POST", "/increment", '{"key":"hits","value":4}', "hits", 4n],
+    ["POST", "/api/v1/increment", '{"key":"hits","value":4}', "hits", 4n],
+    ["POST", "/items", '[{"id":"a","tenant":"acme"}]', "items:acme", 1n],
+    ["POST", "/metrics", '{"labels":["hits"],"increment":6}', "hits", 6n],
+    ["POST", INCREMENT, "", "hits", 1n],
+  ])("is no part of it: %s %s %s", async (method, path, body, key, value) => {
+    const headers = { "Content-Type": "application/json" };
+    const response = await bench.api.request(path, { method, headers, body: MARK + body });
+    expect(response.status).toBe(200);
+    expect(bench.service.counter(key)?.value).toBe(value);
+  });
+});
+
+describe("a body that cannot be read is refused with its true cause, and shown", () => {
+  const utf16 = Buffer.from('{"by":5}', "utf16le");
+  it.each<[string, string | Uint8Array, Detail]>([
+    ["UTF-16 with its mark", Buffer.concat([Buffer.from([0xff, 0xfe]), utf16]), message("UTF-16")],
+    ["UTF-16 whose zeros curl -d has dropped", Buffer.from('\xff\xfe{"by":5}', "latin1"), message("UTF-16")],
+    [
+      "UTF-16 the other way round",
+      Buffer.concat([Buffer.from([0xfe, 0xff]), utf16.swap16()]),
+      message("UTF-16"),
+    ],
+    ["UTF-16 without a mark", Buffer.from('{"by":5}', "utf16le"), message("UTF-16")],
+    [
+      "a Western code page",
+      Buffer.from('{"once":"caf\xe9"}', "latin1"),
+      message("Western code page", "13", "E9", '{"once":"café"}'),
+    ],
+    ["gzip that nothing announces", gzipSync('{"by":5}'), message("gzip")],
+    ["quotes that PowerShell took out", "{by:5}", message("no quotes", "{by:5}")],
+    ["the same of text with a space", "{by:", message("no quotes", "{by:")],
+    [
+      "the same of a list",
+      "[{id:order-17,tenant:acme}]",
+      message("no quotes", "[{id:order-17,tenant:acme}]"),
+    ],
+    ["single quotes that cmd.exe left", "'{by:5}'", message("single quotes around", "'{by:5}'")],
+    ["single quotes inside", "{'by': 5}", message("single quotes inside", "{'by': 5}")],
+    ["single quotes around sound JSON", `'{"by":5}'`, message("single quotes around", "'{\"by\":5}'")],
+    ["backslashes that a shell left", '{\\"by\\":5}', message("backslashes")],
+    ["quotes of a word processor", "{“by”:5}", message("typographic quotes")],
+    ["a space that cannot be seen", '{"by":\u00a05}', /'<U\+00A0>'.*; got \{"by":<U\+00A0>5\}$/],
+    ["a second mark", `${MARK}${MARK}{}`, /; got <U\+FEFF>\{\}$/],
+    ["nothing but a space", " ", message("blank body")],
+    ["a form", "by=5", /; got by=5$/],
+    ["too much to show", `{"by":5,${"x".repeat(200)}`, /; got \{"by":5,x{72}…$/],
+  ])("%s", async (_name, body, detail) => {
+    await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON", detail);
+    const elsewhere = await post(bench, "/increment", { body, headers: { "Content-Type": "text/plain" } });
+    expect(await elsewhere.json()).toMatchObject({
+      code: "INVALID_JSON",
+      error: matching(detail),
+    });
+    expect(bench.service.index).toBe(0);
+  });
+
+  it("without hanging, however long it is", async () => {
+    // A scan that restarts at each character needs minutes for each of these bodies.
+    const spaces = " ".repeat(500_000);
+    for (const body of [`${spaces}x${spaces}x`, `{${"a".repeat(1_000_000)}"`, `'${spaces}${spaces}`]) {
+      await expectRefusal(await post(bench, INCREMENT, { body }), "INVALID_JSON");
+    }
+  });
+
+  it("compressed as announced, also where the body need not say what it is", async () => {
+    const headers = { "Content-Type": "text/plain", "Content-Encoding": "gzip" };
+    const response = await post(bench, "/increment", { body: gzipSync("{}"), headers });
+    expect(response.status).toBe(415);
+    expect(await response.json()).toMatchObject({
+      error: message("Content-Encoding"),
+    });
+    expect((await get(bench, "/v1/counters")).status).toBe(200);
+  });
+});

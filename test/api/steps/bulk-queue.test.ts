@@ -1,0 +1,139 @@
+/** When bulk requests start, in virtual time. */
+
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import type { ProblemError } from "../../../src/api/http/problem.ts";
+import { Metrics } from "../../../src/api/index.ts";
+import { BulkQueue } from "../../../src/api/steps/bulk-queue.ts";
+import type { ClientSocket } from "../../../src/node/service/index.ts";
+import { createStateLoad } from "../../../src/store/state/state-load.ts";
+import { makeBench, post } from "../kits/kit.ts";
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+const advance = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+
+function setUp(hasChecks: boolean) {
+  const load = createStateLoad();
+  if (hasChecks) load.checkedAtMs[0] = Date.now();
+  const queue = new BulkQueue(() => load);
+  const started: { caller: string; finish(value: unknown): void; fail(error: unknown): void }[] = [];
+  const refused: string[] = [];
+  const send = (count: number, bytes: number, caller = "a", socket?: ClientSocket) => {
+    for (let at = 0; at < count; at++)
+      queue
+        .run(
+          { bytes, caller, socket },
+          () => new Promise((finish, fail) => started.push({ caller, finish, fail })),
+        )
+        .catch((error: ProblemError) => refused.push(`${caller} ${error.code}`));
+    return advance(0);
+  };
+  return { load, queue, started, refused, send };
+}
+
+it.each([
+  { hasChecks: false, count: 32, bytes: 90_000, running: 32 },
+  { hasChecks: true, count: 4, bytes: 9_000, running: 2 },
+  { hasChecks: true, count: 32, bytes: 90_000, running: 1 },
+])(
+  "starts $running of $count requests at once (checks: $hasChecks)",
+  async ({ hasChecks, count, bytes, running }) => {
+    const { send, started } = setUp(hasChecks);
+    await send(count, bytes);
+    expect(started).toHaveLength(running);
+    await advance(3_010);
+    expect(started).toHaveLength(count);
+  },
+);
+
+it("lets callers take turns as requests finish or fail", async () => {
+  const { send, started } = setUp(true);
+  await send(5, 90_000);
+  await send(1, 90_000, "b");
+  started[0]?.finish(undefined);
+  await advance(0);
+  started[1]?.fail(new Error("invalid"));
+  await advance(0);
+  expect(started.map(({ caller }) => caller)).toEqual(["a", "a", "b"]);
+});
+
+it("gives only the minimum share while the flush is behind, and resumes with a narrow window", async () => {
+  const { send, started, load } = setUp(false);
+  load.isFlushBehind[0] = 1;
+  await send(20, 3_200);
+  await advance(120);
+  expect(started).toHaveLength(3);
+  load.isFlushBehind[0] = 0;
+  await advance(10);
+  expect(started).toHaveLength(6);
+});
+
+it("refuses the busiest caller when the queue is full, and requests that have waited too long", async () => {
+  const { send, refused, queue } = setUp(true);
+  await send(34, 2 ** 20);
+  await send(1, 2 ** 20, "b");
+  expect(refused).toEqual(["a OVERLOADED", "a OVERLOADED"]);
+  await advance(5_000);
+  expect(queue.size).toBe(0);
+  await send(32, 2 ** 20, "c");
+  expect(refused).not.toContain("c OVERLOADED");
+});
+
+it.each([
+  ["destroyed", 0, 1],
+  ["readableEnded", 500, 1],
+  ["readableEnded", 0, 2],
+] as const)(
+  "drops a request whose caller has gone, but not after a half-close: %s at %i ms",
+  async (how, ms, runs) => {
+    const { send, started } = setUp(true);
+    const socket = { destroyed: false, readableEnded: false };
+    await send(2, 90_000, "a", socket);
+    await advance(ms);
+    socket[how] = true;
+    await advance(6_000);
+    expect([started.length, vi.getTimerCount()]).toEqual([runs, 0]);
+  },
+);
+
+function makeBusyNode() {
+  const metrics = new Metrics(makeBench().service);
+  const bench = makeBench({ metrics });
+  const { cluster } = bench.service;
+  const load = createStateLoad();
+  const view = { ...cluster.view, load };
+  vi.spyOn(cluster, "view", "get").mockReturnValue(view);
+  load.isFlushBehind[0] = 1;
+  return { bench, metrics };
+}
+
+it.each(["/v1/batch", "/v1/usage", "/v1/small-values"])(
+  "delays only large bodies, before it parses them: %s",
+  async (path) => {
+    const { bench, metrics } = makeBusyNode();
+    const send = (bytes: number) => post(bench, path, { body: "{}".padEnd(bytes) });
+    await send(5_000);
+    const delayed = send(5_000);
+    await advance(0);
+    expect((await send(100)).status).toBe(400);
+    expect(metrics.use().bulkWaiting).toBe(1);
+    await advance(100);
+    expect((await delayed).status).toBe(400);
+  },
+);
+
+it("delays the short lists of a backfill that share a request, but not a single event", async () => {
+  const { bench, metrics } = makeBusyNode();
+  const calls = [30, 30, 30, 1].map((length) => ({
+    path: "/v1/usage",
+    body: {
+      events: Array.from({ length }, (_, id) => ({ policy: "tokens", subject: "acme", event: `${id}` })),
+    },
+  }));
+  const response = post(bench, "/v1/calls", { body: JSON.stringify({ calls }) });
+  await advance(0);
+  expect(metrics.use().bulkWaiting).toBe(2);
+  await advance(100);
+  expect(JSON.parse(await (await response).text()).results).toHaveLength(4);
+});

@@ -1,0 +1,125 @@
+/** Which requests a follower forwards over the peer connection, and for which callers. */
+
+import { describe, expect, it, vi } from "vitest";
+import type { ApiOptions } from "../../../src/api/index.ts";
+import { SCHEME } from "../../../src/api/steps/forward.ts";
+import { hashOfToken } from "../../../src/node/access/index.ts";
+import { nodeId } from "../../../src/raft/index.ts";
+import { counted, fake } from "../kits/fake-peer.ts";
+import {
+  type Bench,
+  expectRefusal,
+  get,
+  type Headers,
+  INCREMENT,
+  makeBench,
+  OPERATOR,
+  post,
+} from "../kits/kit.ts";
+
+const SHOP = { Authorization: "Bearer shop" };
+const TIMEOUT = { kind: "failed", code: "READ_TIMEOUT", detail: "Too slow.", retryAfterMs: 500 } as const;
+
+function set(bench: Bench, name: string, value: object | undefined): Promise<unknown> {
+  return bench.service.writeNow([
+    { operation: { kind: "setting", name, value: value && JSON.stringify(value) } },
+  ]);
+}
+
+/** A follower whose `write` redirects, and whose `forward` succeeds. */
+async function makeFollower(options: Partial<ApiOptions> = {}, url = "http://127.0.0.1:1") {
+  const bench = makeBench(options);
+  const { service } = bench;
+  await set(bench, "token:shop", { hash: hashOfToken("shop"), may: { count: [""] } });
+  const leader = nodeId("n2");
+  service.about = { role: "follower", leader: { id: leader, url } };
+  const forward = vi.spyOn(service, "forward").mockImplementation(service.write.bind(service));
+  vi.spyOn(service, "write").mockResolvedValue({ kind: "redirect", leader, url });
+  return { ...bench, forward };
+}
+
+it.each<[Headers, number]>([
+  [{}, 307],
+  [{ Prefer: "forward" }, 200],
+  [{ Prefer: 'wait=5, FORWARD ; a="b"' }, 200],
+  [{ Prefer: "forwarding" }, 307],
+  [{ Prefer: "a=forward; forward" }, 307],
+  [{ Prefer: 'a="x\\", forward, y"' }, 307],
+  [SHOP, 200],
+  [{ ...SHOP, Prefer: "redirect" }, 307],
+  [{ ...SHOP, Prefer: "wait=5,Redirect" }, 307],
+  [{ ...SHOP, Prefer: "redirect, forward" }, 200],
+  [{ Origin: "http://127.0.0.1:4000", Prefer: "redirect" }, 200],
+  [{ [SCHEME]: "http" }, 307],
+  [{ [SCHEME]: "https" }, 200],
+])("responds to a write with the headers %j with %i", async (headers, status) => {
+  const response = await post(await makeFollower(), INCREMENT, { headers });
+  expect([response.status, response.headers.get("raftally-forwarded-by")]).toEqual([
+    status,
+    status === 200 ? "n1" : null,
+  ]);
+});
+
+describe("a follower whose tokens may be stale", () => {
+  /** The follower has read the tokens, and has then lost contact with the leader. */
+  async function makeStale(url?: string): ReturnType<typeof makeFollower> {
+    const bench = await makeFollower({ writes: "forward" }, url);
+    await set(bench, "access", { may: {} });
+    bench.service.about = { ...bench.service.about, ageMs: 60_000 };
+    await get(bench, "/v1/cluster", SHOP);
+    return bench;
+  }
+
+  it("forwards nothing while it cannot bring them up to date", async () => {
+    const bench = await makeStale();
+    bench.service.refuseReads = TIMEOUT;
+    const operator = { Authorization: `Bearer ${OPERATOR}` };
+    const requests: readonly (readonly [string, Headers, string?])[] = [
+      [INCREMENT, SHOP],
+      [INCREMENT, { Authorization: "Bearer unknown" }],
+      ["/v1/tokens", operator, '{"name":"a","may":{}}'],
+      ["/v1/cluster/members/n3/replace", operator, '{"by":"n4"}'],
+      ["/v1/cluster/transfer", operator],
+    ];
+    for (const [path, headers, body = "{}"] of requests)
+      await expectRefusal(await post(bench, path, { headers, body }), "NO_LEADER", /are up to date/);
+    expect([bench.forward.mock.calls, bench.service.changes, bench.service.transfers]).toEqual([[], [], []]);
+  });
+
+  it.each([
+    ["is revoked", undefined, "TOKEN_REQUIRED"],
+    ["has lost its permission", { hash: hashOfToken("shop"), may: { count: ["other"] } }, "NOT_ALLOWED"],
+  ] as const)("refuses a token that %s according to the cluster", async (_, value, code) => {
+    const bench = await makeStale();
+    const { service } = bench;
+    const read = service.read.bind(service);
+    // The follower applies the change only when a linearizable read makes it catch up.
+    vi.spyOn(service, "read").mockImplementation(async (query, consistency) => {
+      if (consistency === "linearizable") await set(bench, "token:shop", value);
+      return await read(query, consistency);
+    });
+    await expectRefusal(await post(bench, INCREMENT, { headers: SHOP }), code);
+    expect(bench.forward).not.toHaveBeenCalled();
+  });
+
+  it("leaves the check to the leader below cluster version 4, where the token is forwarded too", async () => {
+    const leader = await fake(counted);
+    const bench = await makeStale(leader.url);
+    bench.service.about = { ...bench.service.about, clusterVersion: 3 };
+    bench.service.refuseReads = TIMEOUT;
+    expect((await post(bench, INCREMENT, { headers: SHOP })).status).toBe(200);
+    expect(leader.asked[0]?.headers).toMatchObject({ authorization: "Bearer shop" });
+    expect(bench.forward).not.toHaveBeenCalled();
+  });
+});
+
+it("leaves the audit log to the leader if the request was forwarded over HTTP", async () => {
+  const onOperated = vi.fn();
+  const { url } = await fake(counted);
+  const bench = await makeFollower({ writes: "forward", onOperated }, url);
+  await post(bench, "/v1/cluster/transfer");
+  expect(onOperated).toHaveBeenCalledTimes(1);
+  bench.service.transferResult = { kind: "redirect", leader: nodeId("n2"), url };
+  expect((await post(bench, "/v1/cluster/transfer")).status).toBe(200);
+  expect(onOperated).toHaveBeenCalledTimes(1);
+});

@@ -1,0 +1,119 @@
+import { beforeEach, expect, it } from "vitest";
+import { NEWEST_VERSION } from "../../../src/base/index.ts";
+import { hashOfToken } from "../../../src/node/access/index.ts";
+import { FIFTH_RELEASE } from "../../support/released.ts";
+import { expectRefusal, INCREMENT, message } from "../kits/kit.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+let api: UsageBench;
+beforeEach(async () => {
+  api = new UsageBench();
+  await api.put("tokens", { max: 100, per: "month" });
+});
+
+const LINE = { key: "plums", by: -1, event: "order-7" };
+
+it.each([
+  [-1, {}],
+  [-2, {}],
+  [-2, { hold: "1m" }],
+])("names the two lines of one product: %d %j", async (by, options) => {
+  const operations = [{ key: "pears" }, {}, { by }].map((line) => ({ ...LINE, ...line, ...options }));
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const response = await api.send("POST", "/v1/batch", { operations }, { "Idempotency-Key": "k" });
+    await expectRefusal(response, "EVENT_CONFLICT", message("two lines", "1", "2", "plums", "order-7"));
+  }
+  expect(await api.counters()).toEqual({});
+});
+
+it.each([{ key: "pears" }, { event: "order-8" }, { per: "day" }, { hold: "1m" }])(
+  "reports the amount of an earlier request, after a line with %j",
+  async (other) => {
+    await api.ok("POST", "/v1/batch", { operations: [{ ...LINE, by: -5 }] });
+    const response = await api.send("POST", "/v1/batch", { operations: [{ ...LINE, ...other }, LINE] });
+    await expectRefusal(response, "EVENT_CONFLICT", /-5/);
+  },
+);
+
+it("explains why a confirmed ID cannot be released", async () => {
+  await api.increment("a", { event: "e" });
+  const response = await api.send("POST", "/v1/counters/a/release", { event: "e" });
+  await expectRefusal(response, "HOLD_NOT_FOUND", message("not releasable"));
+});
+
+const LIMITS = ["tokens", "tokns"].map((policy) => ({ policy, subject: "acme" }));
+
+it.each<[string, string, object?]>([
+  ["POST", "limit", { limits: LIMITS }],
+  ["POST", "limit", { limits: LIMITS, dryRun: true }],
+  ["POST", "usage", { events: LIMITS.map((limit) => ({ ...limit, event: "e" })) }],
+  ["GET", "usage?policy=tokns"],
+  ["GET", "policies/tokns"],
+  ["PATCH", "policies/tokns", { max: 1 }],
+  ["PATCH", "policies/tokns?dryRun=true", { max: 1 }],
+  ["GET", "policies/tokns/subjects"],
+  ["GET", "policies/tokns/subjects/acme"],
+  ["PUT", "policies/tokns/subjects/acme/grants/g", { amount: 1 }],
+  ["PUT", "plans/pro", { limits: { tokns: { max: 1 } } }],
+])("names the missing policy in %s %s", async (...[method, path, body]) => {
+  await expectRefusal(await api.send(method, `/v1/${path}`, body), "POLICY_NOT_FOUND", /tokns/);
+});
+
+it.each([
+  [INCREMENT, {}],
+  ["/v1/limit", LIMITS[0]],
+])("tells a write token its prefixes in %s", async (path, body) => {
+  const settings = {
+    access: { may: {} },
+    "token:shop": { hash: hashOfToken("t"), may: { write: ["stock:"] } },
+  };
+  for (const [name, value] of Object.entries(settings))
+    await api.service.write({ operation: { kind: "setting", name, value: JSON.stringify(value) } });
+  const response = await api.send("POST", path, body, { Authorization: "Bearer t" });
+  const problem = await expectRefusal(response, "NOT_ALLOWED", message("write prefixes", "shop", "stock:"));
+  expect(problem["prefixes"]).toEqual(["stock:"]);
+});
+
+const CART_LINE = { key: "plums", by: -2, min: 0, once: "order-7" };
+
+it.each([{}, { hold: "1m" }, { per: "day", min: -3 }])(
+  "refuses two amounts for one once ID: %j",
+  async (options) => {
+    await api.ok("PUT", "/v1/counters/plums", { value: 3 });
+    const operations = [{ key: "pears", by: 1 }, {}, { by: -3 }].map((line) => ({
+      ...CART_LINE,
+      ...options,
+      ...line,
+    }));
+    const response = await api.send("POST", "/v1/batch", { operations });
+    await expectRefusal(response, "EVENT_CONFLICT", message("two once lines", 1, 2, "plums", "order-7"));
+    expect(await api.counters()).toEqual({ plums: 3 });
+  },
+);
+
+it.each([
+  { by: -2, version: NEWEST_VERSION },
+  { by: -3, version: FIFTH_RELEASE.clusterVersion },
+])("skips a second line of $by in cluster version $version, with a warning", async ({ by, version }) => {
+  api.service.logVersion = version;
+  await api.ok("PUT", "/v1/counters/plums", { value: 3 });
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(
+      await api.ok("POST", "/v1/batch", { operations: [CART_LINE, { ...CART_LINE, by }] }),
+    ).toMatchObject({
+      results: [{ value: 1 }, { value: 1, changed: false }],
+      warnings: [
+        { code: "REPEATED_ID", detail: expect.toBeMessage("two once lines", 0, 1, "plums", "order-7") },
+      ],
+    });
+});
+
+it.each([
+  [{ op: "release", key: "plums", once: "order-7" }],
+  [{ op: "resize", key: "plums", once: "order-7", by: -3 }],
+])("accepts another amount after %j", async (change) => {
+  await api.ok("PUT", "/v1/counters/plums", { value: 3 });
+  const operations = [{ ...CART_LINE, hold: "1m" }, change, { ...CART_LINE, by: -3 }];
+  expect(await api.ok("POST", "/v1/batch", { operations })).not.toHaveProperty("warnings");
+  expect(await api.counters()).toEqual({ plums: 0 });
+});

@@ -1,0 +1,566 @@
+/** The sender beside the real API and state machine, with waits of milliseconds. The time starts on 10 March 2030. */
+
+import { Webhook } from "standardwebhooks";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { WebhookSender } from "../../../src/api/index.ts";
+import { defined } from "../../../src/base/index.ts";
+import { InvalidWebhook, verifyWebhook } from "../../../src/client/index.ts";
+import {
+  Delivery,
+  findLagMs,
+  PARKED_MAX,
+  parseWebhooks,
+  readUndelivered,
+  type StoredWebhook,
+  WEBHOOKS_MAX,
+} from "../../../src/node/service/index.ts";
+import { raftally } from "../../cli/terminal.ts";
+import { type MemoryCluster, memoryCluster } from "../../client/memory-cluster.ts";
+import { until as untilFound } from "../../support/until.ts";
+import { Receiver } from "../../support/webhook-receiver.ts";
+import { OPERATOR } from "../kits/kit.ts";
+
+const until = (look: () => boolean | Promise<boolean>) => untilFound(look, String(look));
+const at = (day: string): string => `2030-${day}T00:00:00.000Z`;
+
+async function readStored({ service }: MemoryCluster): Promise<StoredWebhook> {
+  const read = await service.read({ kind: "settings" }, "stale");
+  const [stored] =
+    read.kind === "answer" && read.answer.kind === "settings" ? parseWebhooks(read.answer.settings) : [];
+  return defined(stored, "test: there is a webhook");
+}
+
+async function start(policy: object = {}, tickMs = 2) {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  service.onEntry = () => queueMicrotask(() => service.cluster.publish());
+  await client.policies.put("tokens", {
+    max: 100,
+    per: "month",
+    lateEvents: "3d",
+    notifyAt: [80],
+    ...policy,
+  });
+  const errors: unknown[] = [];
+  const startSender = () => new WebhookSender(service, (error) => errors.push(error), tickMs);
+  let sender = startSender();
+  onTestFinished(() => {
+    sender.close();
+    expect(errors).toEqual([]);
+  });
+  let events = 0;
+  return {
+    cluster,
+    client,
+    async add(options = {}) {
+      const receiver = await Receiver.start();
+      receiver.secret = (await client.webhooks.add(receiver.url, options)).secret;
+      return receiver;
+    },
+    use: (subject: string, by: number, others = {}) =>
+      client.usage.record({ policy: "tokens", subject, by, event: `e${++events}`, ...others }),
+    async pass(day: string) {
+      service.time = Date.parse(at(day));
+      await client.increment("tick");
+    },
+    async resetClock(day: string) {
+      service.time = Date.parse(at(day));
+      await service.write({ operation: { kind: "resetClock" } });
+    },
+    async status(name = "default") {
+      return (await client.webhooks.list()).find((webhook) => webhook.name === name);
+    },
+    /** Like a change of leader. */
+    async restart(meanwhile?: () => Promise<unknown>) {
+      sender.close();
+      await meanwhile?.();
+      sender = startSender();
+    },
+  };
+}
+
+it("posts a notice and a closed period as the polling routes have them", async () => {
+  const { client, add, use, pass } = await start();
+  const receiver = await add();
+  await use("a/é", 130, { label: "large" });
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 2);
+  const [notice, period] = await Promise.all(
+    receiver.accepted.map(({ body, headers }) => verifyWebhook(receiver.secret, body, headers)),
+  );
+  expect(notice).toMatchObject({ type: "notice", data: (await client.notices.page()).notices[0] });
+  const { usage } = await client.usage.page({ policy: "tokens", closedFrom: at("01-01"), groupBy: "label" });
+  expect(usage).toMatchObject([{ subject: "a/é", overage: 30n, parts: [{ label: "large", used: 130n }] }]);
+  expect(period).toMatchObject({
+    type: "period.closed",
+    timestamp: at("04-04"),
+    data: { policy: "tokens", ...usage[0] },
+  });
+});
+
+it("sends only what ends after the start, and warns of what it leaves out", async () => {
+  const { client, add, use, pass } = await start();
+  await client.policies.put("images", { max: 5, per: "day" });
+  await use("march", 90);
+  await pass("04-02");
+  await use("april", 1);
+  const { warnings } = await client.webhooks.add("http://127.0.0.1:1/", { name: "unused" });
+  expect(warnings?.map(({ code }) => code)).toEqual([
+    "PERIODS_NEVER_CLOSE",
+    "PERIODS_STILL_OPEN",
+    "SECRET_EXPOSED",
+  ]);
+  await client.webhooks.remove("unused");
+  const [now, earlier] = [await add(), await add({ name: "earlier", from: at("03-01") })];
+  await pass("05-05");
+  await until(() => now.accepted.length >= 1 && earlier.accepted.length === 3);
+  expect(now.accepted.map(({ data }) => data["subject"])).toEqual(["april"]);
+  expect(earlier.fields("period.closed", "subject").sort()).toEqual(["april", "march"]);
+});
+
+it("sends each period of several policies once, across pages and restarts", async () => {
+  const { client, add, use, pass, restart, status } = await start();
+  await client.policies.put("tokens-2", { max: 100, per: "month", lateEvents: "3d" });
+  const receiver = await add();
+  for (let subject = 0; subject < 120; subject++)
+    await use(`s${subject}`, 1, { policy: subject % 2 ? "tokens" : "tokens-2" });
+  receiver.respond = async () => {
+    if (receiver.attempts.length === 70) await restart();
+    return 204;
+  };
+  await pass("04-05");
+  await until(() => receiver.fields("period.closed", "key").length === 120);
+  expect(new Set(receiver.fields("period.closed", "key")).size).toBe(120);
+  await use("later", 90);
+  await until(async () => receiver.fields("notice", "subject").length === 1 && (await status())?.lagMs === 0);
+});
+
+it("parks a refused message, sends the later ones, and retries it with its ID", async () => {
+  const { add, use, pass, status, restart } = await start();
+  const receiver = await add();
+  receiver.respond = ({ data }) => (data["subject"] === "a" ? 500 : 200);
+  for (const subject of ["a", "b"]) await use(subject, 90);
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 2);
+  await until(async () => (await status())?.parked === 2);
+  expect(await status()).toMatchObject({ state: "behind", lastError: "HTTP 500" });
+  await restart(async () => {
+    receiver.respond = () => 200;
+  });
+  await until(async () => (await status())?.state === "active");
+  expect(receiver.fields("period.closed", "subject")).toEqual(["b", "a"]);
+  expect(receiver.fields("notice", "subject")).toEqual(["b", "a"]);
+  expect(new Set(receiver.attempts.map(({ id }) => id)).size).toBe(4);
+});
+
+it("sends an invoice that was failing when the leader changed", async () => {
+  const { add, use, pass, status, restart } = await start({}, 50);
+  const receiver = await add();
+  receiver.respond = ({ type }) => (type === "notice" ? 200 : 503);
+  await use("a", 1);
+  await pass("04-05");
+  await until(async () => (await status())?.state === "behind");
+  await restart(async () => {
+    receiver.respond = () => 200;
+  });
+  await until(async () => (await status())?.state === "active");
+  expect(receiver.fields("period.closed", "subject")).toEqual(["a"]);
+});
+
+it("pauses at the most parked messages, and loses none", async () => {
+  const { add, use, pass, status } = await start();
+  const [failing, other] = [await add(), await add({ name: "other" })];
+  failing.respond = () => 400;
+  for (let subject = 0; subject < PARKED_MAX + 5; subject++) await use(`s${subject}`, 1);
+  await pass("04-05");
+  await until(async () => (await status())?.state === "paused" && other.accepted.length === PARKED_MAX + 5);
+  const attempts = failing.attempts.length;
+  await until(() => failing.attempts.length > attempts + 10);
+  expect(new Set(failing.attempts.map(({ id }) => id)).size).toBe(PARKED_MAX);
+  failing.respond = () => 200;
+  await until(() => failing.fields("period.closed", "key").length === PARKED_MAX + 5);
+});
+
+it("is not delayed by another webhook's receiver that never responds", async () => {
+  const { add, use } = await start();
+  const [silent, other] = [await add(), await add({ name: "other" })];
+  silent.respond = () => undefined;
+  for (const subject of ["a", "b"]) await use(subject, 90);
+  await until(() => other.accepted.length === 2 && silent.attempts.length > 0);
+  expect(silent.attempts).toHaveLength(1);
+});
+
+it("reports expired notices and periods as gaps", async () => {
+  const { add, use, pass, restart, cluster } = await start({ expires: "5d" });
+  const receiver = await add();
+  await use("first", 90);
+  await until(() => receiver.accepted.length === 1);
+  const { settingsChanged } = cluster.service.cluster.view;
+  await use("second", 90);
+  await until(
+    () => receiver.accepted.length === 2 && cluster.service.cluster.view.settingsChanged > settingsChanged,
+  );
+  await restart(async () => {
+    await use("lost", 90);
+    await pass("05-20");
+  });
+  await until(() => receiver.fields("gap", "lost").length === 2);
+  expect(receiver.fields("gap", "lost")).toEqual(["notices", "periods"]);
+});
+
+it("replaces a parked message whose content has expired by a gap", async () => {
+  const { add, use, pass, status, restart } = await start({ expires: "5d", notifyAt: undefined });
+  const receiver = await add();
+  receiver.respond = ({ type }) => (type === "gap" ? 200 : 500);
+  for (const subject of ["a", "b"]) await use(subject, 1);
+  await pass("04-05");
+  await until(async () => (await status())?.parked === 2);
+  await restart(() => pass("04-20"));
+  await until(async () => (await status())?.parked === 0);
+  expect(receiver.fields("gap", "key")).toEqual(
+    expect.arrayContaining(["tokens:a:2030-03", "tokens:b:2030-03"]),
+  );
+});
+
+it("sends a period again, under a new ID, if a clock reset has reopened it", async () => {
+  const { add, use, pass, resetClock, status } = await start({ notifyAt: undefined });
+  const receiver = await add();
+  receiver.respond = ({ data }) => (data["subject"] === "parked" && data["used"] === 1 ? 500 : 200);
+  for (const subject of ["sent", "parked"]) await use(subject, 1);
+  await pass("09-01");
+  await until(async () => receiver.accepted.length === 1 && (await status())?.parked === 1);
+  await resetClock("03-11");
+  await until(async () => (await status())?.parked === 0);
+  for (const subject of ["sent", "parked"]) await use(subject, 50);
+  await pass("04-05");
+  await until(() => receiver.fields("period.closed", "used").length === 3);
+  expect(receiver.fields("period.closed", "used")).toEqual([1, 51, 51]);
+});
+
+it("starts at the clock reset if it was added under a wrong clock", async () => {
+  const { add, use, pass, resetClock, status } = await start();
+  await pass("09-01");
+  const receiver = await add();
+  await resetClock("03-11");
+  await until(async () => (await status())?.from === at("03-11"));
+  await use("a", 90);
+  await pass("04-05");
+  await until(() => receiver.accepted.length === 2);
+});
+
+it("sends the periods of a deleted policy, and not again after its adoption", async () => {
+  const { client, add, use, pass, restart } = await start();
+  const receiver = await add();
+  await use("march", 1);
+  await restart(async () => {
+    await pass("04-05");
+    await client.policies.delete("tokens");
+  });
+  await until(() => receiver.accepted.length === 1);
+  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" }, { adopt: true });
+  await use("april", 1);
+  await pass("05-05");
+  await until(() => receiver.accepted.length >= 2);
+  expect(receiver.accepted.map(({ data }) => data["subject"])).toEqual(["march", "april"]);
+});
+
+it("reports a gap if the notices at its start have expired", async () => {
+  const { add, use, pass } = await start({ lateEvents: undefined });
+  await use("lost", 90);
+  await pass("05-20");
+  const receiver = await add({ from: at("03-01") });
+  await until(() => receiver.fields("gap", "lost").includes("notices"));
+});
+
+it("follows no redirect, and reads little of a response", async () => {
+  const { add, use, status } = await start();
+  const [receiver, elsewhere] = [await add(), await Receiver.start()];
+  elsewhere.secret = receiver.secret;
+  let isClosed = false;
+  receiver.respond = ({ data }, response) => {
+    if (data["subject"] === "moved") return void response.writeHead(307, { location: elsewhere.url }).end();
+    response.on("close", () => (isClosed = true));
+    response.write(Buffer.alloc(100_000));
+    return undefined;
+  };
+  for (const subject of ["moved", "endless"]) await use(subject, 90);
+  await until(async () => isClosed && (await status())?.parked === 1);
+  expect(await status()).toMatchObject({ lastError: "HTTP 307" });
+  expect(receiver.attempts.filter(({ data }) => data["subject"] === "endless")).toHaveLength(1);
+  expect(elsewhere.attempts).toEqual([]);
+});
+
+it("signs with both secrets after a rotation, and shows neither again", async () => {
+  const { client, add, use, cluster } = await start();
+  const receiver = await add();
+  const old = receiver.secret;
+  receiver.secret = (await client.webhooks.rotate("default")).secret;
+  await use("a", 90);
+  await until(() => receiver.accepted.length === 1);
+  const { body = "", headers = {} } = receiver.accepted[0] ?? {};
+  expect(await verifyWebhook(old, body, headers)).toMatchObject({ type: "notice" });
+  for (const path of ["/v1/webhooks", "/metrics"]) {
+    const response = await cluster.fetch(`http://localhost${path}`, {
+      method: "GET",
+      headers: { authorization: `Bearer ${OPERATOR}` },
+    });
+    const text = await response.text();
+    expect(text).toContain("default");
+    expect(text).not.toContain("whsec_");
+  }
+});
+
+it("removes the progress and the parked messages with the webhook", async () => {
+  const { client, add, use, status, cluster } = await start();
+  (await add()).respond = () => 500;
+  await use("a", 90);
+  await until(async () => (await status())?.parked === 1);
+  await client.webhooks.remove("default");
+  await until(async () => {
+    const read = await cluster.service.read({ kind: "settings" }, "stale");
+    return read.kind === "answer" && read.answer.kind === "settings" && read.answer.settings.size === 0;
+  });
+});
+
+it("lets only the operator register a valid URL under a new name, from cluster version 7", async () => {
+  const { client, connect, service } = memoryCluster();
+  const url = "http://127.0.0.1:1/";
+  const code = (call: Promise<unknown>) =>
+    call.then(
+      () => "done",
+      (error) => error.code,
+    );
+  const { token } = await client.createToken("app", { write: [""], policies: [""], read: [""] });
+  for (const other of [connect(), connect({ token })])
+    for (const call of [other.webhooks.add(url), other.webhooks.list()])
+      expect(["TOKEN_REQUIRED", "NOT_ALLOWED"]).toContain(await code(call));
+  for (const bad of [
+    "file:///etc/passwd",
+    "shop.example",
+    "http://shop:50%off@127.0.0.1:1/",
+    url + "a".repeat(2_000),
+  ])
+    expect(await code(client.webhooks.add(bad))).toBe("INVALID_BODY");
+  expect([await code(client.webhooks.add(url)), await code(client.webhooks.add(url))]).toEqual([
+    "done",
+    "WEBHOOK_EXISTS",
+  ]);
+  expect(await code(client.webhooks.rotate("none"))).toBe("WEBHOOK_NOT_FOUND");
+  for (let count = 1; count < WEBHOOKS_MAX; count++) await client.webhooks.add(url, { name: `w${count}` });
+  expect(await code(client.webhooks.add(url, { name: "more" }))).toBe("SETTINGS_LIMIT");
+  service.about = { clusterVersion: 7 };
+  expect(await code(client.webhooks.update("default", url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
+  service.about = { clusterVersion: 6 };
+  expect(await code(client.webhooks.add(url, { timeoutMs: 300 }))).toBe("UPGRADE_PENDING");
+});
+
+it("adds, lists, rotates and removes a webhook on the command line", async () => {
+  const { cluster, use, status } = await start({ lateEvents: undefined });
+  vi.stubGlobal("fetch", cluster.fetch);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const run = (line: string) =>
+    raftally(line.split(" "), { RAFTALLY_URL: "http://localhost", RAFTALLY_TOKEN: OPERATOR });
+  const receiver = await Receiver.start();
+  receiver.respond = () => 500;
+  const added = await run(`webhook add ${receiver.url} --name shop --from ${at("03-01")}`);
+  expect(added.error).toMatch(/2030-03-01[\s\S]*tokens.*lateEvents/);
+  receiver.secret = added.out;
+  await use("a", 90);
+  await until(async () => (await status("shop"))?.parked === 1);
+  expect((await run("webhook list")).out).toMatch(/^shop +behind .* 1 +HTTP 500 at .*\/hook$/m);
+  expect((await run("webhook rotate shop")).out).toMatch(/^whsec_\S{44}$/);
+  expect([(await run("webhook remove shop")).exitCode, (await run("webhook remove shop")).exitCode]).toEqual([
+    0, 1,
+  ]);
+});
+
+it.for(["update", "retry"])("sends parked and waiting messages at once after %s", async (command) => {
+  const { client, add, use, pass, status } = await start({}, 100);
+  const [first, second] = [await add(), await Receiver.start()];
+  second.secret = first.secret;
+  first.respond = ({ data }, response) => {
+    if (data["subject"] === "c") response.setHeader("retry-after", "3600");
+    return data["subject"] === "a" ? 200 : data["subject"] === "c" ? 503 : 404;
+  };
+  for (const subject of ["a", "b1", "b2", "c", "d"]) await use(subject, 1);
+  await pass("04-05");
+  await until(async () => (await status())?.parked === 2 && (await status())?.lastError === "HTTP 503");
+  if (command === "retry") first.respond = () => 200;
+  await (command === "retry"
+    ? client.webhooks.retry("default")
+    : client.webhooks.update("default", second.url));
+  await until(() => first.accepted.length + second.accepted.length >= 5);
+  expect([...first.accepted, ...second.accepted].map(({ data }) => data["subject"])).toEqual([
+    "a",
+    "b1",
+    "b2",
+    "c",
+    "d",
+  ]);
+});
+
+it("reports what a removed webhook had not delivered, and the start that brings it back", async () => {
+  const { client, cluster, add, use, pass, status, restart } = await start();
+  (await add()).respond = ({ data }) => (data["subject"] === "parked" ? 500 : 200);
+  for (const subject of ["parked", "sent"]) await use(subject, 1);
+  await pass("04-05");
+  await until(async () => (await readStored(cluster)).progress.closedFrom >= Date.parse(at("04-05")));
+  expect(await status()).toMatchObject({ parked: 1 });
+  const from = "2030-03-31T23:59:59.999Z";
+  await restart(async () => {
+    await use("waiting", 1);
+    await pass("05-05");
+    await use("open", 90);
+    const steps = readUndelivered(await readStored(cluster), () => true);
+    let step = steps.next();
+    while (step.done !== true)
+      step = steps.next(await cluster.service.read(step.value.query, step.value.consistency));
+    expect(step.value).toMatchObject({ periods: 1, complete: false, from: Date.parse(from) });
+    const clock = vi.spyOn(performance, "now").mockReturnValue(performance.now());
+    const { undelivered } = await client.webhooks
+      .removeWithReport("default")
+      .finally(() => clock.mockRestore());
+    expect(undelivered).toEqual({ notices: 1, periods: 2, complete: true, from });
+  });
+  const receiver = await add({ from });
+  await until(
+    () =>
+      receiver.fields("period.closed", "subject").length === 3 &&
+      receiver.fields("notice", "subject").length === 1,
+  );
+  expect(receiver.fields("period.closed", "subject").sort()).toEqual(["parked", "sent", "waiting"]);
+});
+
+it.for([7, 8])("rotates once if the response is lost, at cluster version %i", async (clusterVersion) => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  service.about = { clusterVersion };
+  const old = await client.webhooks.add((await Receiver.start()).url);
+  const write = vi.spyOn(service, "write");
+  cluster.intercept = async (_, send) => {
+    cluster.intercept = undefined;
+    await send();
+    return new Response("", { status: 502 });
+  };
+  const { secret } = await client.webhooks.rotate("default");
+  expect((await readStored(cluster)).webhook).toMatchObject({ secret, previous: { secret: old.secret } });
+  expect(write.mock.calls.map(([{ operation }]) => "ifValue" in operation)).toEqual([clusterVersion === 8]);
+  expect((await client.webhooks.rotate("default")).secret).not.toBe(secret);
+});
+
+it("neither undoes an update nor revives a webhook with a racing rotation", async () => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  const { url } = await client.webhooks.add((await Receiver.start()).url);
+  const write = service.write.bind(service);
+  const rotateAround = (other: () => Promise<unknown>) => {
+    vi.spyOn(service, "write").mockImplementationOnce((...args) => other().then(() => write(...args)));
+    return client.webhooks.rotate("default");
+  };
+  const { secret } = await rotateAround(() => client.webhooks.update("default", `${url}/new`));
+  expect((await readStored(cluster)).webhook).toMatchObject({ secret, url: `${url}/new` });
+  await expect(rotateAround(() => client.webhooks.remove("default"))).rejects.toMatchObject({
+    code: "WEBHOOK_NOT_FOUND",
+  });
+  expect(await client.webhooks.list()).toEqual([]);
+});
+
+it("sends the password of a URL only to the receiver", async () => {
+  const { client, use, status } = await start();
+  const [{ webhooks }, receiver] = [client, await Receiver.start()];
+  const [url, hidden] = [
+    receiver.url.replace("//", "//shop:sesame@"),
+    receiver.url.replace("//", "//shop:***@"),
+  ];
+  const added = await webhooks.add(url);
+  receiver.secret = added.secret;
+  const others = await Promise.all([
+    status(),
+    webhooks.update("default", url),
+    webhooks.retry("default"),
+    webhooks.rotate("default"),
+  ]);
+  for (const result of [added, ...others]) expect(result?.url).toBe(hidden);
+  await expect(webhooks.update("default", hidden)).rejects.toMatchObject({ code: "INVALID_BODY" });
+  await expect(webhooks.add(hidden, { name: "copy" })).rejects.toMatchObject({ code: "INVALID_BODY" });
+  await use("a", 90);
+  await until(() => receiver.accepted.length > 0);
+  expect(receiver.accepted[0]?.headers.authorization).toBe(`Basic ${btoa("shop:sesame")}`);
+});
+
+it("warns of an exposed secret only while anonymous clients may download a backup", async () => {
+  const { client } = memoryCluster();
+  await client.setAccess({ read: [""] });
+  expect((await client.webhooks.add((await Receiver.start()).url)).warnings).toBeUndefined();
+  await client.setAccess({ operate: [""] });
+  expect((await client.webhooks.rotate("default")).warnings).toMatchObject([{ code: "SECRET_EXPOSED" }]);
+});
+
+it.for([0, 5_000])("pauses at most 30 s after a pass of %i ms, and counts its age as lag", async (scanMs) => {
+  const cluster = memoryCluster();
+  const { client, service } = cluster;
+  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" });
+  await client.webhooks.add((await Receiver.start()).url);
+  const [clock, end] = [() => service.time, service.time + 200_000];
+  const steps = new Delivery((await readStored(cluster)).webhook, {
+    tickMs: 1_000,
+    monotonic: clock,
+    wallClock: clock,
+  }).run();
+  let lagMs = 0;
+  for (let step = steps.next().value; step && service.time < end; ) {
+    let result: unknown;
+    if (step.kind === "wait") service.time += step.ms;
+    if (step.kind === "write") result = await service.write(step.command);
+    if (step.kind === "read") result = await service.read(step.query, step.consistency);
+    if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
+    lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time, 8));
+    step = steps.next(result as never).value;
+  }
+  // Two passes, the pause between them, and the wait until the position is stored.
+  expect(lagMs).toBeLessThanOrEqual(scanMs && 2 * scanMs + 40_000);
+  expect(lagMs).toBeGreaterThanOrEqual(scanMs && 30_000);
+  expect(findLagMs(await readStored(cluster), service.time + 100_000, 8)).toBeGreaterThanOrEqual(100_000);
+});
+
+it("counts the age of a pass as lag only from cluster version 8", async () => {
+  const { client, service } = memoryCluster();
+  await client.webhooks.add((await Receiver.start()).url, { from: new Date(Date.now() - 500_000) });
+  expect((await client.webhooks.list())[0]?.lagMs).toBeGreaterThan(0);
+  const status = await service.status();
+  vi.spyOn(service, "status").mockResolvedValue({ ...status, clusterVersion: 7 });
+  expect(await client.webhooks.list()).toMatchObject([{ lagMs: 0 }]);
+});
+
+it("verifies what the reference library signs, and nothing else", async () => {
+  const secret = `whsec_${Buffer.alloc(24, 7).toString("base64")}`;
+  const body = '{"type":"later.kind","data":"é"}';
+  const sign = (ageMs = 0, signer = secret) => {
+    const time = new Date(Date.now() - ageMs);
+    const signature = new Webhook(signer).sign("msg_1", time, body);
+    const timestamp = `${Math.floor(time.getTime() / 1_000)}`;
+    return {
+      "webhook-id": "msg_1",
+      "webhook-timestamp": timestamp,
+      "webhook-signature": `v2,x ${signature}`,
+    };
+  };
+  expect(await verifyWebhook(secret, Buffer.from(body), new Headers(sign()))).toEqual({
+    id: "msg_1",
+    type: "unknown",
+  });
+  const forged = [
+    sign(400_000),
+    sign(-400_000),
+    sign(0, `whsec_${"A".repeat(32)}`),
+    { ...sign(), "webhook-id": "msg_2" },
+    { ...sign(), "webhook-timestamp": "soon" },
+    { ...sign(), "webhook-signature": "v1,%" },
+    {},
+  ];
+  for (const headers of forged)
+    await expect(verifyWebhook(secret, body, headers)).rejects.toThrow(InvalidWebhook);
+  await expect(verifyWebhook(secret, `${body} `, sign())).rejects.toThrow(InvalidWebhook);
+  await expect(verifyWebhook("", body, sign())).rejects.toThrow(RangeError);
+  await expect(verifyWebhook(secret, JSON.parse(body), sign())).rejects.toThrow(RangeError);
+});

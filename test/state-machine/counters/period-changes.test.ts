@@ -1,0 +1,98 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import {
+  applyPayload,
+  type Change,
+  commandProblem,
+  commandVersion,
+  decodePayload,
+  encodePayload,
+  outcomeOf,
+  packOperation,
+} from "../../../src/state-machine/index.ts";
+import { definitionOf, fingerprintOf } from "../../../src/state-machine/operations/all.ts";
+import { cases } from "../../support/cases.ts";
+import { add, item, ticketAt, WIDE } from "../generators/commands.ts";
+import { anyPeriodHistory } from "../generators/period-commands.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+
+const SET = { kind: "set", key: "a", value: 1n, expiry: { at: 5 } } as const;
+const HOLD = add("a", 1n, { once: "m", expiry: { afterMs: 5, holds: true } });
+const EVENT = { per: "day utc", at: 2, resolved: [{ name: "1970-01-01", until: 86_400_000 }] };
+
+it("decodes the changes of format 4 as they were encoded, within their estimated size", () => {
+  fc.assert(
+    fc.property(anyPeriodHistory, (history) => {
+      for (const payload of history) {
+        expect(decodePayload(encodePayload(payload))).toEqual(payload);
+        for (const one of payload.items) {
+          if (one.kind === "run" || commandVersion(one.command) < 5) continue;
+          const { operation } = one.command;
+          expect(packOperation(operation).length).toBeLessThan(definitionOf(operation).bytes(operation));
+        }
+      }
+    }),
+    { numRuns: cases(100) },
+  );
+});
+
+describe.each<Extract<Change, { kind: "set" | "expire" | "delete" }>>([
+  SET,
+  { kind: "expire", key: "a", expiry: undefined },
+  { kind: "delete", key: "a" },
+])("$kind in a period", (change) => {
+  it("needs cluster version 5", () => {
+    expect(commandVersion({ operation: change })).toBeLessThan(5);
+    expect(commandVersion({ operation: { ...change, per: "day utc" } })).toBe(5);
+  });
+
+  it("has a fingerprint for each period option, whatever the resolved periods", () => {
+    const periods = [{}, { per: "day utc" }, { per: "hour utc" }, EVENT, { ...EVENT, at: 3 }];
+    expect(new Set(periods.map((period) => fingerprintOf({ ...change, ...period }))).size).toBe(5);
+    const later = { ...EVENT, resolved: [{ name: "other", until: 1 }] };
+    expect(fingerprintOf({ ...change, ...later })).toBe(fingerprintOf({ ...change, ...EVENT }));
+  });
+
+  it("does not enter the log with an incomplete period", () => {
+    const { per, at, resolved } = EVENT;
+    expect(commandProblem({ operation: { ...change, ...EVENT } })).toBeUndefined();
+    for (const period of [{ at }, { per, at }, { at, resolved }, { per, resolved }])
+      expect(commandProblem({ operation: { ...change, ...period } })).toBeDefined();
+  });
+});
+
+describe("a set that refuses a past expiry", () => {
+  const operation = { ...SET, refusesPast: true } as const;
+
+  it("has the fingerprint and the version of a set that does not", () => {
+    expect(fingerprintOf(operation)).toBe(fingerprintOf(SET));
+    expect(commandVersion({ operation })).toBe(commandVersion({ operation: SET }));
+  });
+
+  it.each([
+    [3, operation, "done"],
+    [4, SET, "done"],
+    [4, operation, "refused"],
+  ] as const)("is refused only with the option, and from format 4 on (%#)", (format, set, kind) => {
+    const table = new MemoryTable();
+    const outcomes = applyPayload(
+      table,
+      { format, elapsed: 0, time: 5, items: [item(add("a")), item(set)] },
+      WIDE,
+    );
+    expect(outcomeOf(outcomes, ticketAt(1)).kind).toBe(kind);
+    expect(table.counter("a")?.value).toBe(kind === "refused" ? 1n : undefined);
+  });
+});
+
+it("admits `counterExpiry` only for a hold, and in cluster version 5", () => {
+  const counterExpiry = { afterMs: 9 };
+  expect(commandProblem({ operation: { ...HOLD, counterExpiry } })).toBeUndefined();
+  expect(commandVersion({ operation: { ...HOLD, counterExpiry } })).toBe(5);
+  for (const operation of [
+    add("a", 1n, { counterExpiry }),
+    add("a", 1n, { counterExpiry, expiry: counterExpiry }),
+    { ...HOLD, counterExpiry: { afterMs: -1 } },
+  ])
+    expect(commandProblem({ operation })).toBeDefined();
+});

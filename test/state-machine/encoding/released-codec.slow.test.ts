@@ -1,0 +1,325 @@
+/** Compares the encoder, the decoder and the fingerprints with those of releases 0.2.0 to 0.6.0, on extreme values. */
+
+import { join } from "node:path";
+import fc from "fast-check";
+import { describe, expect, it, type TestContext } from "vitest";
+import { Prng } from "../../../src/base/index.ts";
+import { needsOfOperation } from "../../../src/node/access/index.ts";
+import * as current from "../../../src/state-machine/index.ts";
+import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
+import { mutateBytes } from "../../fuzz/bytes.ts";
+import { mutateMsgpack } from "../../fuzz/msgpack.ts";
+import { requires } from "../../support/capability.ts";
+import { cases, ownSeed } from "../../support/cases.ts";
+import {
+  checkOutRelease,
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  SECOND_RELEASE,
+  SIXTH_RELEASE,
+  stateMachineFolder,
+  THIRD_RELEASE,
+} from "../../support/released.ts";
+import { anyBillingCommand, leaderPeriods } from "../generators/billing-commands.ts";
+import { anyCommand, WIDE } from "../generators/commands.ts";
+import {
+  extremeBillingCommand,
+  extremeBillingOutcome,
+  extremeCommand,
+  extremeLimiterCommand,
+  extremeOperation,
+  extremeOutcome,
+  extremePayload,
+  extremePlanCommand,
+  extremeProposingCommand,
+} from "../generators/extreme-commands.ts";
+import type { MemoryTable } from "../kits/memory-table.ts";
+
+const SEED = ownSeed(20_261_225);
+
+function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
+  requires(context, "history");
+  const checkout = checkOutRelease(SECOND_RELEASE.commit);
+  return import(join(checkout, "src/counter/index.ts"));
+}
+
+/** The release's names for fields and kinds of operations. */
+const RELEASED_NAMES = new Map([
+  ["expiry", "end"],
+  ["expire", "end"],
+  ["expiresAt", "ends"],
+  ["keepExpiry", "keepEnd"],
+  ["ifExpiry", "ifEnd"],
+  ["resolveHold", "settle"],
+  ["id", "member"],
+  ["confirms", "keeps"],
+  ["order", "places"],
+  ["read", "look"],
+  ["idempotency", "once"],
+]);
+
+/** A deep copy of the value, with the release's names. */
+function renamed<T>(value: T): T {
+  if (Array.isArray(value)) return value.map(renamed) as T;
+  if (typeof value !== "object" || value === null || value instanceof Map || value instanceof Uint16Array)
+    return value;
+  const fields = Object.entries(value).map(([name, field]) => [
+    // The expiry of a refusal's limit is the only one that the release calls `ends`.
+    field?.inMs === undefined ? (RELEASED_NAMES.get(name) ?? name) : "ends",
+    name === "kind" ? (RELEASED_NAMES.get(field) ?? field) : renamed(field),
+  ]);
+  return Object.fromEntries(fields);
+}
+
+function hex(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString("hex");
+}
+
+describe("the encoder", () => {
+  it("writes the same bytes as the release", async (context) => {
+    const released = await load(context);
+    fc.assert(
+      fc.property(extremePayload, (payload) => {
+        expect(hex(current.encodePayload(payload))).toBe(hex(released.encodePayload(renamed(payload))));
+      }),
+      { seed: SEED, numRuns: cases(3_000) },
+    );
+  });
+
+  it.for([15, 16, 65_535, 65_536])("writes %i items as the release does", async (length, context) => {
+    const released = await load(context);
+    const items = Array.from(
+      { length },
+      (_, at) => ({ kind: "run", key: `${at}`, by: 1n, count: at }) as const,
+    );
+    const payload = { elapsed: 0, items };
+    expect(hex(current.encodePayload(payload)) === hex(released.encodePayload(payload))).toBe(true);
+  });
+});
+
+describe("the decoder", () => {
+  /** The release throws for the whole entry where this program finds an invalid item. */
+  function decoded(program: typeof current, bytes: Uint8Array): unknown {
+    try {
+      const payload = program.decodePayload(bytes);
+      return payload.items.some(({ kind }) => kind === "invalid") ? "refused" : payload;
+    } catch (error) {
+      if (error instanceof program.MalformedBytes) return "refused";
+      throw error;
+    }
+  }
+
+  it("accepts the same entries as the release, intact or damaged, and reads the same commands", async (context) => {
+    const released = await load(context);
+    const prng = new Prng(SEED);
+    const entries = fc
+      .sample(extremePayload, { seed: SEED, numRuns: cases(3_000) })
+      .map((payload) => Buffer.from(current.encodePayload({ ...payload, format: payload.format && 2 })));
+    let accepted = 0;
+    for (const entry of entries) {
+      const other = prng.pick(entries);
+      const cut = entry.subarray(0, prng.between(0, entry.length - 1));
+      for (const bytes of [entry, cut, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
+        // Whether msgpackr exhausts the stack on deeply nested arrays varies from call to call.
+        if (bytes.includes(Buffer.alloc(1_000, 0x91))) continue;
+        const ours = decoded(current, bytes);
+        // The release does not know format 3.
+        if (((ours as current.Payload).format ?? 1) >= 3) continue;
+        expect(renamed(ours), hex(bytes)).toStrictEqual(decoded(released, bytes));
+        if (ours !== "refused") accepted++;
+      }
+    }
+    expect(accepted).toBeGreaterThan(entries.length / 4);
+  });
+});
+
+describe("what is remembered for a retry", () => {
+  it("has the same fingerprint as in the release", async (context) => {
+    const released = await load(context);
+    const periods = new Map(["day utc", "hour asia/tokyo"].map((per) => [per, { name: "1", until: 1 }]));
+    const valid = extremeOperation
+      .filter((operation) => current.commandProblem({ operation }) === undefined)
+      .map((operation) => current.unpackOperation(current.packOperation(operation)));
+    fc.assert(
+      fc.property(valid, (operation) => {
+        const table = new released.MemoryTable();
+        const command = { operation, idempotency: { kind: "key", key: "k" } } as const;
+        const payload = { format: 2, elapsed: 0, periods, items: [{ kind: "command", command }] } as const;
+        released.applyPayload(table, renamed(payload), { ...WIDE, ...{ membersRemoved: 1 } });
+        expect(fingerprintOf(operation)).toBe(table.outcome("k")?.fingerprint);
+      }),
+      { seed: SEED, numRuns: cases(3_000) },
+    );
+  });
+
+  it("has the same bytes as in the release", async (context) => {
+    const released = await load(context);
+    fc.assert(
+      fc.property(extremeOutcome, ([outcome, operation]) => {
+        const theirs = released.encodeOutcome(renamed(outcome), renamed(operation));
+        expect(hex(current.encodeOutcome(outcome, operation))).toBe(hex(theirs));
+      }),
+      { seed: SEED, numRuns: cases(3_000) },
+    );
+  });
+});
+
+it("stops the release at the command of a tenant", async (context) => {
+  const released = await load(context);
+  const command = { operation: { kind: "openSession" }, tenant: "acme" } as const;
+  const bytes = current.encodePayload({ format: 2, elapsed: 0, items: [{ kind: "command", command }] });
+  expect(() => released.decodePayload(bytes)).toThrow("neither a run nor a command");
+});
+
+describe("release 0.3.0", () => {
+  type Program = typeof current & {
+    fingerprintOf: typeof fingerprintOf;
+    needsOfOperation: typeof needsOfOperation;
+  };
+  const ours: Program = { ...current, fingerprintOf, needsOfOperation };
+
+  async function loadThird(context: TestContext): Promise<Program> {
+    requires(context, "history");
+    const folder = checkOutRelease(THIRD_RELEASE.commit);
+    const files = ["counter/index.ts", "counter/fingerprint.ts", "access/permissions.ts"];
+    return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, "src", file))))));
+  }
+
+  /** Extreme commands are often invalid, so half of the commands have ordinary values. */
+  const command = fc.oneof(extremeCommand, extremeBillingCommand, anyCommand, anyBillingCommand);
+  const payload = fc
+    .tuple(extremePayload, fc.array(command, { maxLength: 2 }), fc.boolean())
+    .map(([head, commands, hasPeriods]): current.Payload => {
+      const items = commands.map((one) => ({ kind: "command", command: one }) as const);
+      return hasPeriods
+        ? { ...head, format: 3, periods: leaderPeriods(100), items }
+        : { ...head, items: [...head.items, ...items] };
+    });
+
+  async function expectSame<T>(
+    context: TestContext,
+    arbitrary: fc.Arbitrary<T>,
+    observe: (program: Program, value: T) => unknown,
+  ): Promise<void> {
+    const released = await loadThird(context);
+    fc.assert(
+      fc.property(arbitrary, (value) => {
+        expect(observe(ours, value)).toStrictEqual(observe(released, value));
+      }),
+      { seed: SEED, numRuns: cases(2_000) },
+    );
+  }
+
+  it("encodes entries as this program does", (context) =>
+    expectSame(context, payload, (program, one) => hex(program.encodePayload(one))));
+
+  it("decodes intact and damaged entries as this program does", async (context) => {
+    const released = await loadThird(context);
+    const decode = (program: Program, bytes: Uint8Array): unknown => {
+      try {
+        const { items, ...head } = program.decodePayload(bytes);
+        // The reason of an invalid item is not stored, and may be reworded.
+        return { ...head, items: items.map((item) => (item.kind === "invalid" ? item.kind : item)) };
+      } catch (error) {
+        if (error instanceof program.MalformedBytes) return "malformed";
+        throw error;
+      }
+    };
+    const prng = new Prng(SEED);
+    const entries = fc
+      .sample(payload, { seed: SEED, numRuns: cases(2_000) })
+      .map((one) => Buffer.from(current.encodePayload(one)));
+    for (const entry of entries) {
+      const other = prng.pick(entries);
+      for (const bytes of [entry, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
+        // The release knows neither the formats 4 and 5 nor their operations, which have the tags 17 to 34.
+        const isNewer = bytes[1] === 4 || bytes[1] === 5 || /9[1-9a-f](1[1-9a-f]|2[0-2])/.test(hex(bytes));
+        if (bytes.includes(Buffer.alloc(1_000, 0x91)) || (bytes !== entry && isNewer)) continue;
+        expect(decode(ours, bytes), hex(bytes)).toStrictEqual(decode(released, bytes));
+      }
+    }
+  });
+
+  it("gives a command the same fingerprint, version and permissions", (context) =>
+    expectSame(context, command, (program, one) => {
+      if (program.commandProblem(one) !== undefined) return "refused";
+      const operation = program.unpackOperation(program.packOperation(one.operation));
+      return [
+        program.fingerprintOf(operation),
+        program.commandVersion(one),
+        program.needsOfOperation(operation),
+      ];
+    }));
+
+  it("builds the same bundles", (context) =>
+    expectSame(context, fc.array(command, { maxLength: 5 }), (program, commands) => {
+      const combiner = new program.Combiner();
+      for (const one of commands) if (program.commandProblem(one) === undefined) combiner.add(one);
+      const bundle = program.encodeBundle(combiner.take());
+      const tag = { sender: 7, seq: 300, firstItem: 0 };
+      return [bundle, hex(program.joinBundles({ format: 3, elapsed: 1, time: 2 }, [bundle], [tag]))];
+    }));
+
+  it("remembers and packs outcomes in the same bytes", (context) =>
+    expectSame(context, extremeBillingOutcome, (program, [outcome, operation]) => {
+      const { records, text } = program.packOutcomes([
+        { kind: "command", outcome: { ...outcome, replayed: false } },
+      ]);
+      return [hex(program.encodeOutcome(outcome, operation)), hex(new Uint8Array(records)), text];
+    }));
+});
+
+describe.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
+  "the release of cluster version $clusterVersion",
+  (release) => {
+    async function loadLimiter(
+      context: TestContext,
+    ): Promise<typeof current & { fingerprintOf: typeof fingerprintOf }> {
+      requires(context, "history");
+      const checkout = checkOutRelease(release.commit);
+      const folder = join(checkout, "src", stateMachineFolder(checkout));
+      return {
+        ...(await import(join(folder, "index.ts"))),
+        ...(await import(join(folder, "operations/all.ts"))),
+      };
+    }
+
+    const operations = (...others: fc.Arbitrary<current.Command>[]): current.Operation[] =>
+      fc
+        .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
+          seed: SEED,
+          numRuns: cases(2_000),
+        })
+        .filter((command) => current.commandProblem(command) === undefined)
+        .map(({ operation }) => operation);
+
+    it("reads the limits and rules of its version as this program does, and stops at all others", async (context) => {
+      const released = await loadLimiter(context);
+      for (const operation of operations(extremePlanCommand)) {
+        const bytes = current.packOperation(operation);
+        // A seat is a hold with the latest expiry, so only the version gate keeps it from a release.
+        const known =
+          operation.kind === "limit" && operation.hold ? { ...operation, hold: { afterMs: 1 } } : operation;
+        if (current.requiredVersion(known) > release.clusterVersion)
+          expect(() => released.unpackOperation(bytes)).toThrow(released.MalformedBytes);
+        else {
+          expect(hex(bytes)).toBe(hex(released.packOperation(operation)));
+          expect(released.unpackOperation(bytes)).toStrictEqual(current.unpackOperation(bytes));
+        }
+      }
+    });
+
+    it("gives a request the same fingerprint, unless the request has a new option", async (context) => {
+      const released = await loadLimiter(context);
+      const newest = Math.max(release.clusterVersion, FIFTH_RELEASE.clusterVersion);
+      for (const operation of release === FOURTH_RELEASE ? operations() : operations(extremePlanCommand)) {
+        const request = operation.kind === "assignment" ? { ...operation, anchors: undefined } : operation;
+        if (request.kind !== "limit" && current.requiredVersion(request) > newest) continue;
+        const hasIfClosed = operation.kind === "limit" && operation.limits.some(({ ifClosed }) => ifClosed);
+        const isNew =
+          release === FOURTH_RELEASE && (hasIfClosed || "patch" in operation || "newPeriod" in operation);
+        expect(fingerprintOf(operation) !== released.fingerprintOf(operation)).toBe(isNew);
+      }
+    });
+  },
+);

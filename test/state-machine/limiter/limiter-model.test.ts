@@ -1,0 +1,172 @@
+/** The limiter, compared with its naive model on seeded histories. */
+
+import { describe, expect, it } from "vitest";
+import { Prng } from "../../../src/base/index.ts";
+import { EMPTY_TOTALS, type Limits, runQuery, WorkingSet } from "../../../src/state-machine/index.ts";
+import { cases } from "../../support/cases.ts";
+import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
+import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
+import { planHistory } from "../generators/plan-commands.ts";
+import { MemoryDisk } from "../kits/memory-disk.ts";
+import { applyBoth } from "../model/apply-both.ts";
+import { withBudgets } from "../model/expiry-trace.ts";
+import { BLOCK_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
+import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
+import { PLAN_CASES, RARE_PLAN_CASES, SUBSCRIPTION_CASES } from "../model/naive-plans.ts";
+import { PlanAudit } from "../model/plan-audit.ts";
+
+/** The model does not know the size of a remembered outcome. */
+const SCARCE: Limits = { ...SMALL, floorMs: 2, windowMs: 20, sessionBytesMax: WIDE.sessionBytesMax };
+
+function* flushForever(table: WorkingSet, disk: MemoryDisk): Generator<"begun" | "written" | "ended", never> {
+  for (;;) {
+    const [flush, { digest }] = [structuredClone(table.beginFlush()), table.totals()];
+    yield "begun";
+    disk.write(flush);
+    expect(disk.digestOfRows()).toBe(digest);
+    yield "written";
+    table.endFlush();
+    yield "ended";
+  }
+}
+
+function expectSameRules(table: WorkingSet, { limiter }: NaiveModel, seed: string): void {
+  const policies = [...limiter.policies].sort(([a], [b]) => (a < b ? -1 : 1));
+  const answer = runQuery(table, { kind: "policies" });
+  const found = answer.kind === "policies" ? answer.policies : [];
+  expect(
+    found.map(({ name, settings, overrides }) => [name, settings, overrides]),
+    seed,
+  ).toEqual(policies.map(([name, { settings, overrides }]) => [name, settings, overrides.size]));
+  for (const [policy, { overrides }] of policies) {
+    const listed = new Map<string, unknown>();
+    let after: string | undefined;
+    do {
+      const list = runQuery(table, { kind: "overrides", policy, after, limit: 1 });
+      const page = list.kind === "overrides" ? list.page : undefined;
+      for (const { subject, settings } of page?.overrides ?? []) listed.set(subject, settings);
+      after = page?.next;
+    } while (after !== undefined);
+    expect(listed, seed).toEqual(overrides);
+  }
+}
+
+/** Applies a history with flushes at random times, and with restarts from the flushed rows. */
+function expectAgreement(
+  seed: number,
+  limits: Limits,
+  reached?: (name: string) => void,
+  upgradeAt?: number,
+  makeHistory: (
+    seed: number,
+    entries: number,
+    upgradeAt?: number,
+  ) => ReturnType<typeof limiterHistory> = limiterHistory,
+): void {
+  const prng = new Prng(seed);
+  const disk = new MemoryDisk();
+  const options = { bytesMax: prng.pick([100, 1e6]), seed };
+  const model = new NaiveModel(limits, undefined, reached);
+  let table = new WorkingSet(disk, EMPTY_TOTALS, options);
+  let flushes = flushForever(table, disk);
+  const audit = new PlanAudit();
+  const drawn = makeHistory(seed, 50, upgradeAt);
+  const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
+  // The empty entry removes the overrides of a policy that the last entry has deleted.
+  const last = { ...history.at(-1), elapsed: 0, items: [], budget: history.at(-1)?.budget && 1_000_000 };
+  for (const [at, payload] of [...history, last].entries()) {
+    const { outcomes, expected } = applyBoth(table, model, payload, limits);
+    const where = `seed ${seed}, entry ${at}`;
+    expect(bareOutcomes(payload.items, outcomes), where).toEqual(expected);
+    if (prng.chance(0.2)) expectSameRules(table, model, where);
+    if (at % 3 === 2) expect(audit.inspect(table, model), where).toEqual([]);
+    if (prng.chance(0.5)) flushes.next();
+    if (!prng.chance(0.05)) continue;
+    for (let ended = 0; ended < 2; ) if (flushes.next().value === "ended") ended++;
+    table = new WorkingSet(disk, table.totals(), options);
+    flushes = flushForever(table, disk);
+  }
+  const { notes, policies, deleted } = model.limiter;
+  const periods = [...policies.values(), ...deleted.values()].flatMap((policy) => [...policy.periods.stored]);
+  const timers = [...periods.map(({ sweepAt }) => sweepAt), ...model.limiter.orphanedTimers];
+  expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(
+    notes.size + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
+  );
+  const counters = table
+    .list("", undefined, 1_000)
+    ?.map(({ key, value, expiresAt }) => [key, [value, expiresAt]] as const);
+  expect(new Map(counters)).toEqual(
+    new Map([...model.counters].map(([key, { value, expiry }]) => [key, [value, expiry]])),
+  );
+}
+
+describe("the limiter", () => {
+  it("agrees with the naive model on each rule", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 40; seed++) expectAgreement(seed, WIDE, (name) => reached.add(name));
+    expect(
+      LIMITER_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("agrees with the naive model in payload format 5, and across the upgrade", () => {
+    for (let seed = 1; seed <= 40 + cases(40); seed++)
+      expectAgreement(seed, WIDE, undefined, seed % 2 === 0 ? 0 : 15);
+  });
+
+  it("agrees with the naive model on plans, grants, slots, labels and notices", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= 60 + cases(40); seed++)
+      expectAgreement(
+        seed,
+        WIDE,
+        (name) => reached.add(name),
+        0,
+        (seed, entries) => planHistory(seed, entries, [0, 0, 15, entries][seed % 4]),
+      );
+    expect(
+      [...PLAN_CASES, ...RARE_PLAN_CASES, ...SUBSCRIPTION_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("agrees with the naive model on plans in payload format 7", () => {
+    for (let seed = 1; seed <= 20 + cases(40); seed++)
+      expectAgreement(seed, WIDE, undefined, 0, (_, entries) => planHistory(seed, entries, 0, 7));
+  });
+
+  it("agrees with the naive model on blocks and seats", () => {
+    const reached = new Set<string>();
+    const note = (name: string): unknown => reached.add(name);
+    for (let seed = 1; seed <= 60; seed++) {
+      expectAgreement(seed, WIDE, note, 0, (_, entries) => limiterHistory(seed, entries, 0, 6));
+      if (seed % 3 === 0) expectAgreement(seed, WIDE, note, 5, planHistory);
+    }
+    expect(
+      [...BLOCK_CASES, ...RARE_BLOCK_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("agrees with the naive model under any budget", () => {
+    for (let seed = 1; seed <= 10 + cases(30); seed++) {
+      expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
+        withBudgets(limiterHistory(seed, entries, 0, 6), seed),
+      );
+      expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
+        withBudgets(planHistory(seed, entries, 0, 7), seed),
+      );
+    }
+  });
+
+  it("agrees with the naive model on IP addresses", () => {
+    for (let seed = 1; seed <= 30 + cases(20); seed++)
+      expectAgreement(seed, WIDE, undefined, 0, addressHistory);
+  });
+
+  it("agrees with the naive model on further histories, also while idempotency keys are scarce", () => {
+    for (let seed = 1_000; seed < 1_000 + cases(60); seed++)
+      expectAgreement(seed, seed % 3 === 0 ? SCARCE : WIDE);
+  });
+});

@@ -1,0 +1,341 @@
+/** The promises of the limiter, checked without its model. */
+
+import { describe, expect, it } from "vitest";
+import { defined, Prng } from "../../../src/base/index.ts";
+import { Limiter } from "../../../src/node/service/index.ts";
+import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
+import { LIMITS } from "../../../src/state-machine/index.ts";
+import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { cases, least } from "../../support/cases.ts";
+import { add, keyed, OPEN, place } from "../generators/commands.ts";
+import {
+  check,
+  DAY_MS,
+  HOUR_MS,
+  putOverride,
+  putPolicy,
+  RuleDrawer,
+  resetSubject,
+  type Settings,
+  SHAPES,
+  type Shape,
+  START_MS,
+} from "../generators/limiter-commands.ts";
+import { firstVerdict, LimiterNode, nodeWith } from "../kits/limiter-node.ts";
+
+const ONE = check({ policy: "p", subject: "x", cost: 1n });
+const WINDOWS = (["fixed", "sliding", "bucket"] as const).map((algorithm) => ({
+  algorithm,
+  windowMs: HOUR_MS,
+}));
+const EACH_KIND: readonly Shape[] = [...WINDOWS, { algorithm: "fixed", unit: "day" }];
+
+/** Calls `probe` in many states of a subject, between its calls and random changes of its rules. */
+function explore(probe: (node: LimiterNode, cost: bigint, change: () => void, shape: Shape) => void): void {
+  for (let seed = 0; seed < Math.max(SHAPES.length, cases(32)); seed++) {
+    const prng = new Prng(seed + 1);
+    const shape = defined(SHAPES[seed % SHAPES.length], "test: the shape exists");
+    const rules = new RuleDrawer(prng);
+    const node = nodeWith(rules.policy(shape));
+    const change = (): void => {
+      const override = putOverride("p", "x", prng.chance(0.6) ? rules.override(shape) : undefined);
+      expect(node.apply(prng.chance(0.5) ? putPolicy("p", rules.policy(shape)) : override).kind).toBe("done");
+    };
+    for (let step = 0; step < 25; step++) {
+      node.time += Math.floor(prng.real() ** 2 * (node.preview().windowMs ?? 0) * 0.2) % (31 * DAY_MS);
+      if (prng.chance(0.2)) change();
+      node.count(prng.pick([1n, 1n, 2n, -1n]));
+      probe(node, prng.pick([1n, 2n, 3n]), change, shape);
+    }
+  }
+}
+
+describe("a limit check", () => {
+  it("fits after retryAfterMs, and not 1 ms earlier", () => {
+    let waits = 0;
+    explore((node, cost, change) => {
+      if (cost === 1n) change();
+      const { time } = node;
+      const { retryAfterMs, capacity } = node.preview(cost);
+      expect(retryAfterMs === undefined).toBe(cost > capacity);
+      if (!retryAfterMs) return;
+      waits++;
+      node.time = time + retryAfterMs - 1;
+      expect(node.preview(cost).retryAfterMs).toBe(1);
+      node.time++;
+      expect(node.preview(cost).isExceeded).toBe(false);
+      node.time = time;
+    });
+    expect(waits).toBeGreaterThan(least(100));
+  });
+
+  it("gives a dry run the verdict of the next call, and changes nothing in the dry run", () => {
+    explore((node, cost) => {
+      const before = [node.entries, node.table.totals()];
+      const verdict = node.preview(cost);
+      expect([node.entries, node.table.totals()]).toEqual(before);
+      expect(node.count(cost)).toEqual(verdict);
+    });
+  });
+
+  it("keeps the usage and the running period through every change of the rules", () => {
+    explore((node, _cost, change, { algorithm }) => {
+      const { used, resetAt, counter } = node.preview();
+      if (used === 0n) return;
+      change();
+      // The time at which a bucket is empty follows its rate.
+      expect(node.preview()).toMatchObject({ used, counter, ...(algorithm !== "bucket" && { resetAt }) });
+    });
+  });
+
+  it("reads linearizably when it writes nothing", () => {
+    const operation = check({ key: "k", rule: { max: 1n, algorithm: "fixed" }, cost: 1n });
+    const steps = new Limiter(() => START_MS).check({ operation }, true);
+    expect(steps.next().value).toMatchObject({ kind: "read", consistency: "linearizable" });
+  });
+
+  it("allows exactly 7 an hour from a bucket, at the first ms of each seventh", () => {
+    const node = nodeWith({ max: 7n, algorithm: "bucket", windowMs: HOUR_MS });
+    node.count(7n);
+    for (let call = 1; call <= 7 * 24; call++) {
+      node.time += node.count().retryAfterMs ?? 0;
+      expect(node.time - START_MS).toBe(Math.ceil((call * HOUR_MS) / 7));
+      expect(node.count().isExceeded).toBe(false);
+    }
+  });
+
+  it("allows exactly 100,000 a second from a bucket, 100 in each ms", () => {
+    const node = nodeWith({ max: 100_000n, algorithm: "bucket", windowMs: 1_000 });
+    node.count(100_000n);
+    for (let ms = 1; ms <= 100; ms++) {
+      node.time++;
+      expect([99n, 2n, 1n, 1n].map((cost) => node.count(cost).retryAfterMs)).toEqual([0, 1, 0, 1]);
+    }
+  });
+
+  it.each([
+    [7n, HOUR_MS, 514_286],
+    [100_000n, 1_000, 1],
+  ])("weighs a full sliding window of %i in %i ms exactly, in payload format 4", (max, windowMs, firstMs) => {
+    const node = nodeWith({ max, algorithm: "sliding", windowMs }, 4);
+    node.count(max);
+    node.time += windowMs;
+    expect(node.count()).toMatchObject({ used: max, retryAfterMs: firstMs });
+    node.time += windowMs / 2;
+    expect([max / 2n + 1n, max / 2n].map((cost) => node.count(cost).isExceeded)).toEqual([true, false]);
+  });
+
+  it("names the time at which a bucket is really empty after its rate was lowered", () => {
+    const node = nodeWith({ max: 1_000n, algorithm: "bucket", windowMs: HOUR_MS });
+    node.count(500n);
+    node.apply(putOverride("p", "x", { max: 1n }));
+    expect(node.count()).toMatchObject({
+      used: 500n,
+      retryAfterMs: HOUR_MS / 2,
+      resetAt: START_MS + HOUR_MS / 2,
+    });
+  });
+
+  it("keeps the level of a bucket when its rate is raised", () => {
+    const node = nodeWith({ max: 10n, algorithm: "bucket", windowMs: HOUR_MS });
+    node.count(10n);
+    node.time += HOUR_MS / 10;
+    node.apply(putOverride("p", "x", { max: 100n }));
+    expect(node.count()).toMatchObject({ used: 10n, resetAt: node.time + HOUR_MS / 10 });
+  });
+
+  it("writes nothing for a blocked key that has several limits, or that is also checked at no cost", () => {
+    const node = new LimiterNode();
+    const limit = (max: bigint, windowMs: number, cost = 1n) =>
+      ({ key: "k", rule: { max, algorithm: "sliding", windowMs }, cost }) as const;
+    const both = check(limit(1n, HOUR_MS), limit(100n, DAY_MS));
+    for (const operation of [both, both, check(limit(1n, HOUR_MS, 0n))]) node.run(operation);
+    const { entries } = node;
+    expect(firstVerdict(node.run(both)).isExceeded).toBe(true);
+    expect(node.entries).toBe(entries);
+  });
+});
+
+describe("a blocked subject", () => {
+  it.each(EACH_KIND)(
+    "costs no log entry after its first refusal, even while the log is idle (%o)",
+    (shape) => {
+      const node = nodeWith({ max: 1n, ...shape });
+      node.count();
+      node.count();
+      for (let round = 0; round < 3; round++) {
+        const { entries } = node;
+        node.time += node.count().retryAfterMs ?? 0;
+        expect([node.count().isExceeded, node.count().isExceeded]).toEqual([false, true]);
+        expect(node.entries).toBe(entries + 1);
+      }
+    },
+  );
+
+  it.each([keyed("k"), place(1, 0)])(
+    "gets the first verdict for the retry of a counted call (%o)",
+    (idempotency) => {
+      const node = nodeWith({ max: 1n, windowMs: HOUR_MS });
+      node.apply(OPEN);
+      const first = node.run(ONE, { idempotency });
+      expect(node.count().isExceeded).toBe(true);
+      expect(node.run(ONE, { idempotency })).toEqual({ ...first, replayed: true });
+    },
+  );
+
+  it("is allowed once a hold on its counter has expired, even while the log is idle", () => {
+    const node = nodeWith({ max: 1n, unit: "day" });
+    node.apply(add("p:x:2026-01-10", 1n, { once: "h", expiry: { afterMs: 10, holds: true } }));
+    expect(node.count().isExceeded).toBe(true);
+    node.time += 10;
+    expect(node.count().isExceeded).toBe(false);
+  });
+});
+
+describe.each([4, 5] as const)("a new anchor or zone, in payload format %i", (format) => {
+  const date = (text: string): number => Date.parse(`2026-${text}Z`);
+
+  it("starts when the running period ends, or at once for a subject without usage", () => {
+    const node = nodeWith({ max: 5n, unit: "month" }, format);
+    node.count(3n);
+    node.time++;
+    node.apply(putPolicy("p", { max: 5n, unit: "month", anchor: "2025-12-05" }));
+    expect(node.count()).toMatchObject({ used: 4n, counter: "p:x:2026-01", resetAt: date("02-01T00:00") });
+    expect(node.count(1n, "y")).toMatchObject({
+      counter: "p:y:2026-01@05T000000",
+      resetAt: date("02-05T00:00"),
+    });
+    node.time = date("02-01T00:00");
+    expect(node.count()).toMatchObject({ used: 1n, resetAt: date("02-05T00:00") });
+    const event = check({ policy: "p", subject: "x", cost: 1n, at: START_MS });
+    expect(firstVerdict(node.run(event))).toMatchObject({ used: 5n, counter: "p:x:2026-01" });
+  });
+
+  it("gives its first period a counter of its own if the name is taken", () => {
+    const node = nodeWith({ max: 5n, unit: "day" }, format);
+    node.count(5n);
+    node.apply(putOverride("p", "x", { zone: "America/Los_Angeles" }));
+    expect(node.count()).toMatchObject({ isExceeded: true, resetAt: date("01-11T00:00") });
+    node.time = date("01-11T00:00");
+    expect(node.count()).toMatchObject({
+      used: 1n,
+      counter: "p:x:2026-01-10~2",
+      resetAt: date("01-11T08:00"),
+    });
+  });
+
+  it("stays in force when a late event counts in the earlier calendar", () => {
+    const node = nodeWith({ max: 5n, unit: "month" }, format);
+    node.time++;
+    node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
+    node.count(5n);
+    node.run(check({ policy: "p", subject: "x", cost: 1n, at: START_MS }));
+    expect(node.count()).toMatchObject({ isExceeded: true, counter: "p:x:2026-01@05T000000" });
+  });
+
+  it("finds an event that was counted under the anchor before the policy had it", () => {
+    const node = nodeWith({ max: 5n, unit: "month" }, format);
+    node.apply(add("p:x:2026-01@05T000000", 1n, { once: "e" }));
+    node.time++;
+    node.apply(putOverride("p", "x", { anchor: "2025-12-05" }));
+    const event = check({ policy: "p", subject: "x", cost: 1n, event: "e", at: START_MS });
+    expect(firstVerdict(node.run(event)).event?.isDuplicate).toBe(true);
+  });
+
+  it("keeps the usage that a policy has adopted from a deleted policy with several zones", () => {
+    const inZone = (zone: string): Settings => ({ max: 5n, unit: "day", zone });
+    const node = nodeWith(inZone("UTC"), format);
+    node.apply(putPolicy("p", inZone("Asia/Tokyo")));
+    node.count(5n);
+    for (const settings of [undefined, inZone("Asia/Tokyo"), inZone("UTC")])
+      node.apply(putPolicy("p", settings));
+    expect(node.count()).toMatchObject({ isExceeded: true, used: 5n });
+  });
+});
+
+describe("the rows of the limiter", () => {
+  const SUBJECTS = ["a", "b", "c", "d", "e"];
+
+  it.each(EACH_KIND)("keep the usage when a policy is deleted and created again (%o)", (shape) => {
+    const node = nodeWith({ max: 5n, ...shape });
+    node.apply(putOverride("p", "x", { max: 9n }));
+    node.count(4n);
+    node.apply(putPolicy("p", undefined));
+    expect(node.run(ONE)).toMatchObject({ code: "POLICY_NOT_FOUND" });
+    node.apply(putPolicy("p", { max: 5n, ...shape }));
+    expect(node.count()).toMatchObject({ used: 5n, capacity: 5n });
+  });
+
+  it("reset a subject whose holds exceed its limit", () => {
+    const node = nodeWith({ max: 4n, unit: "day" });
+    node.count(2n);
+    node.run({ ...check({ policy: "p", subject: "x", cost: 2n, event: "e" }), hold: { afterMs: 10 } });
+    node.apply(putPolicy("p", { max: 1n, unit: "day" }));
+    node.run(resetSubject("p", "x"));
+    expect(node.preview().used).toBe(2n);
+  });
+
+  it("keep the counter when a subject is reset", () => {
+    const node = nodeWith({ max: 5n, unit: "day" });
+    node.count(5n);
+    node.run(resetSubject("p", "x"));
+    expect(node.count(2n).used).toBe(2n);
+    expect(node.table.shown()).toMatchObject([{ key: "p:x:2026-01-10", value: 7n }]);
+  });
+
+  it("are removed in portions once they have expired, and are never listed as counters", () => {
+    const node = nodeWith({ max: 5n, algorithm: "sliding", windowMs: 10 });
+    node.limits = { ...LIMITS, expiredRemoved: 2 };
+    const { digest } = node.table.totals();
+    for (const subject of SUBJECTS) node.count(1n, subject);
+    expect(node.table.shown()).toEqual([]);
+    node.time += 20;
+    const left = [1, 2, 3].map(() => node.apply(add("none", 0n)) && node.table.totals().limitStates);
+    expect(left).toEqual([3, 1, 0]);
+    expect(node.table.digestOfRows()).toBe(digest);
+  });
+
+  it("lose the overrides of a deleted policy in portions, while a new policy of that name keeps its own", () => {
+    const settings = { max: 5n, unit: "day" } as const;
+    const node = nodeWith(settings);
+    node.limits = { ...LIMITS, expiredRemoved: 2 };
+    for (const subject of SUBJECTS) node.apply(putOverride("p", subject, { max: 9n }));
+    const oldRows = (): number => node.table.rows(RULES).page("p:1", "", 10).length;
+    node.apply(putPolicy("p", undefined));
+    node.apply(putPolicy("p", settings));
+    node.apply(add("none", 0n));
+    expect(oldRows()).toBe(3);
+    node.apply(putOverride("p", "a", { max: 7n }));
+    expect([oldRows(), node.preview(0n, "e").capacity]).toEqual([1, 5n]);
+    expect([node.count(1n, "a").capacity, oldRows()]).toEqual([7n, 0]);
+    // The history of its limits follows, within the same budget.
+    const history = (): number => node.table.rows(PERIODS).page("p:1", "", 20).length;
+    expect([1, 2, 3, 4, 5, 6].map(() => node.apply(add("none", 0n)) && history())).toEqual([
+      9, 7, 5, 3, 1, 0,
+    ]);
+    expect(node.table.totals()).toMatchObject({ limitStates: 0, digest: node.table.digestOfRows() });
+  });
+
+  it("delay a clock reset until the expired ones are gone, so that none comes back", () => {
+    const node = nodeWith({ max: 1n, algorithm: "bucket", windowMs: 10 });
+    node.limits = { ...LIMITS, expiredRemoved: 2 };
+    for (const subject of SUBJECTS) node.count(1n, subject);
+    node.time += 10;
+    const kinds = [1, 2, 3].map(() => node.apply({ kind: "resetClock" }, undefined, START_MS).kind);
+    expect(kinds).toEqual(["refused", "refused", "done"]);
+    node.time = START_MS;
+    expect(node.preview(0n, "e").used).toBe(0n);
+  });
+
+  it.each(["sliding", "bucket"] as const)(
+    "block no subject of a %s limit for long after a clock reset",
+    (algorithm) => {
+      const node = nodeWith({ max: 1n, algorithm, windowMs: HOUR_MS });
+      node.time += 365 * DAY_MS;
+      node.count();
+      node.apply({ kind: "resetClock" }, undefined, START_MS);
+      node.time = START_MS;
+      expect([node.count().isExceeded, node.count().isExceeded]).toEqual([false, true]);
+    },
+  );
+});

@@ -1,0 +1,23 @@
+import {
+  decodePayload,
+  encodePayload,
+  type ItemOutcome,
+  type Limits,
+  type Payload,
+  type WorkingSet,
+} from "../../../src/state-machine/index.ts";
+import { applyTraced } from "./expiry-trace.ts";
+import type { Bare, NaiveModel } from "./naive-model.ts";
+
+/** Applies an entry to the real state machine, through the codec, and to the model. */
+export function applyBoth(
+  table: WorkingSet,
+  model: NaiveModel,
+  payload: Payload,
+  limits: Limits,
+): { readonly outcomes: ItemOutcome[]; readonly expected: Bare[] } {
+  // Without a trace the model goes first, because `storedOrder` reads the table as it is before the entry.
+  const expected = payload.budget === undefined ? model.applyPayload(payload) : undefined;
+  const { outcomes, trace } = applyTraced(table, decodePayload(encodePayload(payload)), limits);
+  return { outcomes, expected: expected ?? model.applyPayload({ ...payload, trace }) };
+}

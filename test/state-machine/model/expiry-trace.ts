@@ -1,0 +1,118 @@
+/**
+ * Records how far an entry with a budget gets with expired holds, expired counters and timers. The naive model knows no
+ * costs, so it follows this trace, and checks that each step was allowed.
+ */
+
+import { Prng } from "../../../src/base/index.ts";
+import { WriteSet } from "../../../src/state-machine/apply/write-set.ts";
+import { PERIOD_TIMER } from "../../../src/state-machine/billing/period-writes.ts";
+import {
+  applyPayload,
+  type ExpiryRow,
+  type ItemOutcome,
+  type Limits,
+  type Payload,
+  type WorkingSet,
+} from "../../../src/state-machine/index.ts";
+import { LimitStateRows } from "../../../src/state-machine/limiter/limit-state-rows.ts";
+import { PlanRows } from "../../../src/state-machine/plans/plan-rows.ts";
+
+export interface Release {
+  readonly key: string;
+  /** Undefined if the hold had already gone with its counter. */
+  readonly row: ExpiryRow | undefined;
+}
+
+/** The scheduled change of a subject's plan, or the timer of the period with this counter. */
+export type Timer = { readonly subject: string } | { readonly key: string };
+
+export interface ExpiryTrace {
+  /** The holds that were released before the commands, and after them. */
+  readonly before: Release[];
+  readonly after: Release[];
+  /** The expired counters that were removed, by revision. A command that finds one can reuse the revision for its write. */
+  readonly removals: Map<number, { readonly key: string; isReused: boolean }>;
+  /** The timers that ran, each with the number of items that were complete. */
+  readonly timers: (Timer & { readonly position: number })[];
+}
+
+export type TracedPayload = Payload & { readonly trace?: ExpiryTrace | undefined };
+
+/** `position` is that of the running item. It is undefined before the commands, and infinite after them. */
+let recording: { readonly trace: ExpiryTrace; readonly time: number; position?: number } | undefined;
+
+const { putAssignment } = PlanRows.prototype;
+PlanRows.prototype.putAssignment = function (totals, subject, assignment) {
+  if (recording !== undefined && (this.assignment(subject).next?.from ?? Infinity) <= recording.time)
+    recording.trace.timers.push({ subject, position: recording.position ?? 0 });
+  putAssignment.call(this, totals, subject, assignment);
+};
+
+const { delete: deleteState } = LimitStateRows.prototype;
+LimitStateRows.prototype.delete = function (row) {
+  if (recording !== undefined && !Number.isFinite(recording.position) && row.key.startsWith(PERIOD_TIMER)) {
+    const [policy, _lineage, ...rest] = row.key.slice(PERIOD_TIMER.length).split(":");
+    recording.trace.timers.push({ key: [policy, ...rest].join(":"), position: recording.position ?? 0 });
+  }
+  deleteState.call(this, row);
+};
+
+const { expire, finish, heldBy, write } = WriteSet.prototype;
+WriteSet.prototype.write = function (counter, value, revision, small) {
+  const removal = recording?.trace.removals.get(revision);
+  if (removal?.key === counter.key) removal.isReused = true;
+  write.call(this, counter, value, revision, small);
+};
+WriteSet.prototype.finish = function () {
+  if (recording?.position !== undefined) recording.position = Infinity;
+  finish.call(this);
+};
+WriteSet.prototype.expire = function (counter, revision) {
+  // A command that sets a past expiry removes the counter under its own revision.
+  if (revision > counter.revision)
+    recording?.trace.removals.set(revision, { key: counter.key, isReused: false });
+  expire.call(this, counter, revision);
+};
+WriteSet.prototype.heldBy = function (counter, row) {
+  const found = heldBy.call(this, counter, row);
+  recording?.trace[recording.position === undefined ? "before" : "after"].push({
+    key: counter.key,
+    row: found,
+  });
+  return found;
+};
+
+/** Upgrades the entries from position `from` on to format 7. Most budgets are too small for the rows that are due. */
+export function withBudgets<One extends Payload>(
+  history: readonly One[],
+  seed: number,
+  from: number = 0,
+): One[] {
+  const prng = new Prng(seed);
+  const budgets = prng.pick([[1], [1, 1, 100], [1, 60, 100, 10_000]]);
+  return history.map((payload, at) =>
+    at < from ? payload : { ...payload, format: 7, time: payload.time ?? 0, budget: prng.pick(budgets) },
+  );
+}
+
+/** Like `applyPayload`. An entry without a budget has no trace. */
+export function applyTraced(
+  table: WorkingSet,
+  payload: Parameters<typeof applyPayload>[1],
+  limits: Limits,
+): { readonly outcomes: ItemOutcome[]; readonly trace?: ExpiryTrace } {
+  if (payload.budget === undefined) return { outcomes: applyPayload(table, payload, limits) };
+  const trace: ExpiryTrace = { before: [], after: [], removals: new Map(), timers: [] };
+  const items = new Proxy(payload.items, {
+    get(target, property) {
+      if (recording !== undefined && /^\d+$/.test(String(property))) recording.position = Number(property);
+      return Reflect.get(target, property);
+    },
+  });
+  recording = { trace, time: Math.max(table.totals().time, payload.time ?? 0) };
+  try {
+    return { outcomes: applyPayload(table, { ...payload, items }, limits), trace };
+  } finally {
+    recording = undefined;
+  }
+}

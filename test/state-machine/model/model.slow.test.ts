@@ -1,0 +1,223 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { idSetName } from "../../../src/state-machine/events/id-sets.ts";
+import { applyPayload, type Limits, type Operation, type Payload } from "../../../src/state-machine/index.ts";
+import { storedKey } from "../../../src/state-machine/retries/tenants.ts";
+import { cases } from "../../support/cases.ts";
+import { expectEqual } from "../../support/equal.ts";
+import { anyBillingHistory } from "../generators/billing-commands.ts";
+import { anyHistory, SMALL, WIDE, withRetries } from "../generators/commands.ts";
+import { anyPeriodHistory } from "../generators/period-commands.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+import { applyBoth } from "./apply-both.ts";
+import { storedOrder } from "./expiry-order.ts";
+import { withBudgets } from "./expiry-trace.ts";
+import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
+
+const AMPLE = 1_000_000;
+
+function agrees(limits: Limits, history: readonly Payload[], reached?: (name: BillingCase) => void): void {
+  const table = new MemoryTable();
+  const model = new NaiveModel(limits, reached);
+  model.expiryOrder = storedOrder(table, limits.idsRemoved);
+  for (const payload of history) {
+    const { outcomes, expected } = applyBoth(table, model, payload, limits);
+    expectEqual(bareOutcomes(payload.items, outcomes), expected);
+    // A smaller budget may leave rows that the model has dropped.
+    if ((payload.budget ?? AMPLE) === AMPLE) compareStates(table, model);
+  }
+}
+
+function compareStates(table: MemoryTable, model: NaiveModel): void {
+  const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
+  const counters = [...model.counters].map(([key, { value, revision }]) => ({ key, value, revision }));
+  expectEqual([...table.counters()].sort(byKey), counters.sort(byKey));
+  for (const [key, { ids, expiry, holds = [] }] of model.counters) {
+    expectEqual(table.expiry(key), expiry);
+    const set = idSetName(key, table.generation(key));
+    for (const id of ["m", "n", "o"]) {
+      expectEqual(table.hasId(set, id), ids.includes(id));
+      const [found, expected] = [table.hold(set, id), holds.find(({ hold }) => hold?.id === id)];
+      expectEqual([found?.at, found?.hold], [expected?.at, expected?.hold]);
+    }
+  }
+  const totals = table.totals();
+  expectEqual(totals, {
+    ...totals,
+    revision: model.revision,
+    logTime: model.now,
+    counters: model.counters.size,
+    rememberedKeys: model.keys.length,
+    sessions: model.sessions.length,
+    sessionsOpened: model.opened,
+    settings: model.settings.size,
+    settingsChanged: model.settingsChanged,
+    digest: table.digestOfRows(),
+  });
+  expectEqual(table.settings(), model.settings);
+  for (const { key, tenant, at } of model.keys) expectEqual(table.outcome(storedKey(key, tenant))?.at, at);
+  for (const { id, tenant, usedAt, first, seqs } of model.sessions) {
+    const row = table.session(id);
+    expectEqual([row?.usedAt, row?.firstUnanswered, row?.tenant], [usedAt, first, tenant]);
+    expectEqual(new Set(row?.outcomes.keys()), new Set(seqs.keys()));
+  }
+}
+
+describe("applying payloads", () => {
+  it("does what the naive model does, through the codec, while memory is scarce", () => {
+    fc.assert(
+      fc.property(anyHistory, (history) => agrees(SMALL, history)),
+      { numRuns: cases(500) },
+    );
+  });
+
+  it("does what the naive model does while the members of deleted counters go in portions", () => {
+    fc.assert(
+      fc.property(anyHistory, (history) => agrees({ ...WIDE, idsRemoved: 2 }, history)),
+      { numRuns: cases(1_000) },
+    );
+  });
+
+  it("does what the naive model does, through the codec, while nothing is forgotten", () => {
+    fc.assert(
+      fc.property(anyHistory, (history) => agrees(WIDE, history)),
+      { numRuns: cases(250) },
+    );
+  });
+
+  it("does what the naive model does under any budget", () => {
+    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
+    const last: Payload = { format: 7, elapsed: 0, time: 0, budget: AMPLE, items: [] };
+    fc.assert(
+      fc.property(limits, histories, fc.nat(), (some, history, seed) =>
+        agrees(some, [...withBudgets(history, seed, seed % 3), last]),
+      ),
+      { numRuns: cases(600) },
+    );
+  });
+
+  it("does what the naive model does with marked retries", () => {
+    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    // Each command is sent twice, and once more with the next entry.
+    const repeated = anyBillingHistory.map((history) =>
+      history.map((payload, at) => ({
+        ...payload,
+        items: [...(history[at - 1]?.items ?? []), ...payload.items, ...payload.items],
+      })),
+    );
+    fc.assert(
+      fc.property(limits, repeated, (some, history) => agrees(some, withRetries(history))),
+      { numRuns: cases(300) },
+    );
+  });
+
+  it("does what the naive model does with quotas, reservations and tenants", () => {
+    // The model does not know the size of a remembered outcome.
+    const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
+    fc.assert(
+      fc.property(limits, anyBillingHistory, (some, history) => agrees(some, history)),
+      { numRuns: cases(1_000) },
+    );
+  });
+
+  it("does what the naive model does with sets, expires and deletes in periods, and holds in expiring counters", () => {
+    fc.assert(
+      fc.property(anyPeriodHistory, (history) => agrees(WIDE, history)),
+      { numRuns: cases(500) },
+    );
+  });
+
+  it("agrees with the naive model on each rule of quotas, reservations and tenants", () => {
+    const reached = new Set<BillingCase>();
+    for (const history of fc.sample(anyBillingHistory, { numRuns: 400, seed: 1 }))
+      agrees(WIDE, history, (name) => reached.add(name));
+    expect(
+      BILLING_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("is shown histories in which everything happens", () => {
+    const seenCodes = new Set<string>();
+    for (const history of fc.sample(anyHistory, { numRuns: 200, seed: 1 })) {
+      const table = new MemoryTable();
+      for (const payload of history) {
+        for (const one of bareOutcomes(payload.items, applyPayload(table, payload, SMALL))) {
+          seenCodes.add(one.kind === "done" ? "done" : one.code).add(`${one.kind} replayed ${one.replayed}`);
+        }
+      }
+    }
+    expect([...seenCodes].sort()).toEqual([
+      "COUNTER_NOT_FOUND",
+      "COUNTER_OVERFLOW",
+      "HOLD_NOT_FOUND",
+      "IDEMPOTENCY_CAPACITY",
+      "IDEMPOTENCY_KEY_REUSED",
+      "LIMIT_REACHED",
+      "REVISION_MISMATCH",
+      "SESSION_EXPIRED",
+      "SETTINGS_LIMIT",
+      "done",
+      "done replayed false",
+      "done replayed true",
+      "refused replayed false",
+      "refused replayed true",
+    ]);
+  });
+
+  it("gives equal outcomes and equal tables wherever the log is cut by a snapshot", () => {
+    fc.assert(
+      fc.property(anyHistory, fc.nat(12), (history, cut) => {
+        const straight = new MemoryTable();
+        const all = history.map((payload) => applyPayload(straight, payload, SMALL));
+        const leader = new MemoryTable();
+        for (const payload of history.slice(0, cut)) applyPayload(leader, payload, SMALL);
+        const follower = leader.clone();
+        // What the leader goes on to do must not reach into the snapshot.
+        for (const payload of history.slice(cut)) applyPayload(leader, payload, SMALL);
+        const rest = history.slice(cut).map((payload) => applyPayload(follower, payload, SMALL));
+        expectEqual(rest, all.slice(cut));
+        expectEqual(follower.totals(), straight.totals());
+        expectEqual(leader.totals(), straight.totals());
+        expectEqual(follower.digestOfRows(), straight.totals().digest);
+      }),
+      { numRuns: cases(200) },
+    );
+  });
+});
+
+function hold(once: string, by: bigint, key: string = "a", afterMs: number = 10): Operation {
+  return { kind: "add", key, by, once, expiry: { afterMs, holds: true } };
+}
+
+function entry(time: number, ...operations: readonly Operation[]): Payload {
+  const items = operations.map((operation) => ({ kind: "command", command: { operation } }) as const);
+  return { elapsed: 10, time, format: 3, items };
+}
+
+it("removes an expired counter ahead of an earlier hold only if the cleanup of its former IDs finishes", () => {
+  const expiring = { kind: "add", key: "a", by: 1n, once: "n", expiry: { afterMs: 10 } } as const;
+  const held = hold("m", 1n, "a", 200);
+  // With a third ID, the cleanup outlasts the history.
+  for (const holds of [[held], [held, hold("o", 1n, "a", 200)]])
+    agrees({ ...WIDE, idsRemoved: 1 }, [
+      entry(120, ...holds),
+      entry(150, expiring),
+      entry(180, hold("m", 1n, "b", 5)),
+      entry(180, expiring),
+      entry(210),
+    ]);
+});
+
+it("releases holds that expire together in the stored order, after their counter has expired once", () => {
+  // Earlier writes change the revision that names the generation, and with it the order.
+  for (let writes = 0; writes < 8; writes++)
+    agrees({ ...WIDE, idsRemoved: 1 }, [
+      entry(110, ...Array.from({ length: writes }, () => ({ kind: "add", key: "b", by: 1n }) as const)),
+      entry(120, { kind: "add", key: "a", by: -3n, expiry: { afterMs: 30 } }),
+      entry(130, hold("m", -3n)),
+      entry(150, hold("m", -3n), hold("n", 2n), { kind: "set", key: "a", value: 2n ** 63n - 1n }),
+      entry(180),
+    ]);
+});

@@ -1,0 +1,782 @@
+/**
+ * One policy's grants and notices in the naive model. A grant has no balance: each period keeps all its draws, and what is left of
+ * a grant is its amount less all draws. The model does not divide usage that was written directly, or before the period was stored.
+ */
+
+import type { HoldChange } from "../../../src/state-machine/apply/open-counters.ts";
+import { GRANT_ROW } from "../../../src/state-machine/credits/codec.ts";
+import {
+  addOverage,
+  limitOverages,
+  spansTime,
+  splitOverages,
+  sumOverages,
+} from "../../../src/state-machine/credits/overages.ts";
+import type { Boundary } from "../../../src/state-machine/credits/stored-balances.ts";
+import type { BeforeReset, Overage } from "../../../src/state-machine/credits/types.ts";
+import type { Grant, Notice, Outcome, PutGrant, RefusalCode } from "../../../src/state-machine/index.ts";
+import { encodedOutcome } from "../../../src/state-machine/operations/definition.ts";
+import { type Account, holdExpiry, least, most } from "./naive-account.ts";
+import { type Counter, sumHolds } from "./naive-events.ts";
+import type { NaivePeriod } from "./naive-periods.ts";
+import type { PlanCase } from "./naive-plans.ts";
+import type { MaxHistory } from "./naive-rules.ts";
+
+type NaiveGrant = Omit<Grant, "left" | "isVoided"> & { readonly subject: string; isVoided: boolean };
+
+/** How one period is paid. Each change works on a copy. */
+interface Bill {
+  readonly subject: string;
+  readonly period: NaivePeriod;
+  readonly now: number;
+  included: bigint;
+  draws: readonly { readonly grant: NaiveGrant; readonly amount: bigint }[];
+  overage: bigint;
+  /** When the overage since the latest reset was used. The model shares the code that keeps this list short. */
+  overages: readonly Overage[];
+  /** The included usage from after the period's end, for which the next period's allowance has paid. */
+  spilled: bigint;
+  /** The draws for usage from after the period's end. */
+  spilledGranted: bigint;
+  /** The usage that the other fragments of the paid period have included. */
+  carried: bigint;
+  /** The same for the next paid period. */
+  carriedAfter: bigint;
+  /** The carried usage that resets have cancelled. */
+  resetCarried?: bigint;
+  /** The overage of the other fragments. */
+  otherDebt?: bigint;
+  otherGranted?: bigint;
+  /** The amounts from before the latest reset. */
+  beforeReset: Readonly<Record<"included" | "overage", bigint>>;
+  /** The overage that the latest reset has left due. */
+  dueAtReset?: BeforeReset | undefined;
+  /** Set if the change belongs to the next paid period, whose amounts its notices report. */
+  next?: Readonly<Record<"max" | "used", bigint>> | undefined;
+  /** The allowance that the period's latest call has left. Its holds reserve credit beyond that. */
+  roomForHolds?: bigint;
+  /** The percentages that the change has reached, and undefined if it has used up the last grant. */
+  reached: readonly (number | undefined)[];
+  /** What is left, if the change has taken it below `notifyBelow`. */
+  low: bigint | undefined;
+  /** When more than the included usage last changed. */
+  changedAt?: number;
+  isReset?: boolean;
+  /** After a refund: the part that has undone neither overage nor a draw. */
+  refunded?: bigint | undefined;
+  /** The credit that other periods held before this change, which is what its verdict reports. */
+  claimed?: bigint | undefined;
+  /** Likewise the credit, before a refund has undone the draws of other periods. */
+  credit?: bigint | undefined;
+}
+
+interface Call extends Pick<Bill, "subject" | "period" | "now"> {
+  readonly at: number;
+  readonly reservedAt: number | undefined;
+  readonly reserved?: bigint | undefined;
+  readonly isBlocked: boolean;
+  readonly notifyAt: readonly number[];
+  readonly notifyBelow: bigint | undefined;
+  readonly maxOverage: bigint;
+}
+
+interface Surroundings {
+  readonly history: MaxHistory;
+  readonly notices: Notice[];
+  readonly periods: Set<NaivePeriod>;
+  counter(key: string): Counter | undefined;
+  /** Whether the rules of payload format 6 apply. */
+  datesOverage(): boolean;
+  isClosed(period: NaivePeriod): boolean;
+  closesAt(period: NaivePeriod): number;
+  isStored(period: NaivePeriod): boolean;
+  note(name: PlanCase, isReached?: boolean): void;
+}
+
+const NEVER = Number.MAX_SAFE_INTEGER;
+
+export function sum(amounts: Iterable<bigint>): bigint {
+  return [...amounts].reduce((total, amount) => total + amount, 0n);
+}
+
+const granted = ({ draws }: Bill): bigint => sum(draws.map(({ amount }) => amount));
+const used = (bill: Bill): bigint => bill.included + granted(bill) + bill.overage;
+const charged = ({ included, beforeReset, spilled }: Bill): bigint =>
+  included - beforeReset.included - spilled;
+const room = (bill: Bill, max: bigint): bigint => most(0n, max - charged(bill) - bill.carried);
+const spilledOverage = ({ overages, period }: Bill): bigint =>
+  sumOverages(overages.filter(({ last }) => last >= period.until));
+const isValid = ({ isVoided, expiresAt = NEVER }: NaiveGrant, at: number): boolean =>
+  !isVoided && at < expiresAt;
+
+export class NaiveCredits {
+  /** The key of each settlement that bypassed the policy, and so ignored closing. */
+  readonly bypasses: string[] = [];
+  /** The keys of the periods that have had a refund beyond their own usage. */
+  readonly overRefunded: Set<string> = new Set();
+  readonly #world: Surroundings;
+  /** Oldest first. */
+  readonly #grants: NaiveGrant[] = [];
+  /** By the key of the counter. */
+  readonly #bills = new Map<string, Bill>();
+  readonly #notified = new Set<string>();
+
+  constructor(world: Surroundings) {
+    this.#world = world;
+  }
+
+  hasLiveGrants(now: number): boolean {
+    return this.#grants.some((grant) => isValid(grant, now) && this.#left(grant) > 0n);
+  }
+
+  grants(subject: string): Grant[] {
+    return this.#own(subject).map((grant) => this.#describe(grant));
+  }
+
+  amounts(
+    subject: string,
+    period: NaivePeriod,
+    now: number,
+  ): Record<"used" | "granted" | "overage" | "carried", bigint> {
+    const bill = this.#open({ subject, period, now });
+    return { used: used(bill), granted: granted(bill), overage: bill.overage, carried: bill.carried };
+  }
+
+  storeFragments(subject: string, periods: readonly NaivePeriod[], now: number): void {
+    for (const period of periods.toSorted((a, b) => b.from - a.from))
+      if (this.#isSharing(period)) this.#put(this.#open({ subject, period, now }));
+  }
+
+  put(
+    { subject, id, amount, expiry }: PutGrant,
+    now: number,
+    near: readonly NaivePeriod[],
+    nextSerial: () => number,
+  ): Outcome | RefusalCode {
+    const { note, history } = this.#world;
+    const done = (grant: NaiveGrant, hasChanged: boolean): Outcome =>
+      encodedOutcome([GRANT_ROW.encode(this.#describe(grant)), hasChanged, now]);
+    const known = this.#own(subject).find((grant) => grant.id === id);
+    if (known !== undefined) {
+      if ((amount ?? known.amount) !== known.amount) return "GRANT_CONFLICT";
+      const voids = amount === undefined && !known.isVoided;
+      known.isVoided ||= voids;
+      note(voids ? "grants voided" : "grants repeated");
+      return done(known, voids);
+    }
+    if (amount === undefined) return "GRANT_NOT_FOUND";
+    const expiresAt = expiry && holdExpiry(expiry, now);
+    if ((expiresAt ?? NEVER) <= now) return "EXPIRY_PASSED";
+    const grant = { subject, id, amount, since: now, serial: nextSerial(), expiresAt, isVoided: false };
+    this.#grants.push(grant);
+    for (const period of this.#world.datesOverage() ? near : [])
+      if (sumHolds(this.#world.counter(period.key)) > 0n) {
+        const bill = this.#open({ subject, period, now });
+        this.#put({ ...bill, roomForHolds: room(bill, this.#allowance(bill)) });
+      }
+    for (const period of near.toSorted((a, b) => a.from - b.from)) {
+      const { until, paidUntil = 0, spillUntil = 0 } = period;
+      if (!this.#isSharing(period) || until > now || Math.max(paidUntil, spillUntil) <= now) continue;
+      const bill = this.#open({ subject, period, now });
+      const due = paidUntil > now ? bill.overage : spilledOverage(bill);
+      this.#payOverage(bill, due, grant);
+      this.#save(withinUsage(bill), this.#allowance(bill));
+    }
+    const running = near.find(({ from, until }) => from <= now && now < until);
+    if (running === undefined) return done(grant, true);
+    for (const occasion of this.#notified)
+      if (occasion.startsWith(`${running.key} low`)) this.#notified.delete(occasion);
+    const bill = this.#open({ subject, period: running, now });
+    note("overage paid by a new grant", bill.overage > 0n);
+    this.#payOverage(bill, bill.overage, grant);
+    this.#save(withinUsage(bill), history.maxAt(subject, now));
+    return done(grant, true);
+  }
+
+  #payOverage(bill: Bill, due: bigint, grant: NaiveGrant): void {
+    const paid = due - this.#draw(bill, due, [grant]);
+    bill.spilledGranted += least(paid, spilledOverage(bill));
+    bill.overage -= paid;
+  }
+
+  /** Pays for a hold that an operation on counters has settled or resized. */
+  changeHold(call: Call, { recorded, by, reserved }: HoldChange): void {
+    const before = this.#open(call, recorded);
+    const max = this.#allowance(before);
+    const bill =
+      by < 0n ? this.#refund(before, -by, call.at) : this.#spend(before, by, max, call, call.at, reserved);
+    if (by !== 0n) this.bypasses.push(call.period.key);
+    this.#world.note("holds settled without the policy", by > 0n);
+    this.#save(this.#grants.length > 0 ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
+  }
+
+  /** Prepares for a change in the past. Usage without an event counts for the side with the higher allowance. */
+  split(
+    call: Pick<Bill, "subject" | "period" | "now">,
+    boundaries: readonly Boundary[],
+    periodEnd = 0,
+  ): void {
+    const isEnding = call.period.from < periodEnd && periodEnd < call.period.until && periodEnd <= call.now;
+    if (!this.#bills.has(call.period.key) && !isEnding) return;
+    const [bill, events] = [this.#open(call), this.#world.counter(call.period.key)?.events ?? []];
+    const undated = used(bill) - sum(events.map(({ by }) => by));
+    const usedSince = (time: number): bigint =>
+      sum(events.flatMap((event) => (event.time >= time && event.at >= time ? event.by : [])));
+    for (const { time, isRaise } of boundaries) {
+      const later = usedSince(time);
+      const split = (overages: readonly Overage[]) =>
+        splitOverages(overages, time, isRaise ? later + undated : later);
+      if (
+        ![...bill.overages, ...(bill.dueAtReset?.overages ?? [])].some((overage) => spansTime(overage, time))
+      )
+        continue;
+      bill.overages = split(bill.overages);
+      if (bill.dueAtReset && bill.dueAtReset.overages.length < 16)
+        bill.dueAtReset = { ...bill.dueAtReset, overages: split(bill.dueAtReset.overages) };
+    }
+    if (isEnding) {
+      const unpaid = sumOverages(bill.overages.filter(({ first }) => first >= periodEnd));
+      const paid = usedSince(periodEnd) - unpaid - granted(bill);
+      bill.spilled = most(bill.spilled, least(paid, bill.included - bill.beforeReset.included));
+      bill.spilledGranted = most(bill.spilledGranted, least(granted(bill), usedSince(periodEnd) - unpaid));
+    }
+    this.#put(bill);
+  }
+
+  /** Adds the subject's grants to the account of a period. */
+  attach(counter: Account, call: Call): Account {
+    const { now, at, reservedAt, period } = call;
+    const [max, checkedAt, hasGrants] = [counter.capacity, Math.max(at, now), this.#grants.length > 0];
+    const usedAt = reservedAt ?? at;
+    const wrap = (
+      account: Account,
+      bill: Bill,
+      held: bigint = account.held ?? 0n,
+      reserved = 0n,
+    ): Account => {
+      const usedElsewhere = bill.carried + (bill.otherDebt ?? 0n) + (bill.otherGranted ?? 0n);
+      const taken = this.#isAfterEnd(bill, usedAt) ? most(reserved, held - room(bill, max)) : held;
+      const record = (after: Account, time: number): Account => {
+        const by = (after.value ?? 0n) - (after.held ?? 0n) - used(bill);
+        return wrap(
+          after,
+          by < 0n
+            ? this.#refund({ ...bill }, -by, usedAt)
+            : this.#spend({ ...bill }, by, max, { ...call, at: time }, usedAt, reserved),
+        );
+      };
+      return {
+        ...account,
+        usedElsewhere,
+        payer: hasGrants ? period.base : undefined,
+        usedAt: (time) =>
+          account.usedAt(time) + (time === now || time < (account.resetAt ?? NEVER) ? bill.carried : 0n),
+        extraAt: (time) => {
+          if (time > now && time >= period.until)
+            return call.isBlocked ? 0n : this.#credit(bill, period.until) + call.maxOverage;
+          const shared = this.#heldInFragments(bill, usedAt);
+          const isAfterEnd = this.#isAfterEnd(bill, usedAt);
+          const mayExceed =
+            (bill.credit ?? this.#credit(bill, checkedAt)) + granted(bill) + call.maxOverage !== 0n;
+          if (call.isBlocked || !(mayExceed || isAfterEnd)) return -shared;
+          const allowance = isAfterEnd ? this.#roomAt(bill, max, usedAt) : room(bill, max);
+          const spendable = this.#spendable(bill, allowance, call) - taken - shared;
+          return account.usedAt(now) + bill.carried + spendable - max;
+        },
+        fitsLate: (amount) => {
+          const late = this.#roomAt(bill, max, usedAt);
+          const spendable = this.#spendable(bill, late, call) - taken - this.#heldInFragments(bill, usedAt);
+          return !call.isBlocked && late > room(bill, max) && amount <= spendable;
+        },
+        charge: (cost) => record(account.charge(cost, usedElsewhere), checkedAt),
+        clear: () => {
+          const isReset = used(bill) > 0n || bill.carried > 0n || (bill.otherDebt ?? 0n) > 0n;
+          const cleared = most(0n, bill.carried + least(0n, bill.included - bill.spilled));
+          const resetCarried = (bill.resetCarried ?? 0n) + cleared;
+          const shared = isReset &&
+            period.paidFrom !== undefined && {
+              carried: most(0n, bill.carried - cleared),
+              otherDebt: 0n,
+              resetCarried,
+            };
+          const beforeReset = { ...bill, included: bill.included - bill.spilled };
+          const { overages, spilled, carried, carriedAfter } = bill;
+          const dueAtReset =
+            overages.length > 0
+              ? { at: now, included: charged(bill) + carried, spilled: spilled + carriedAfter, overages }
+              : bill.dueAtReset;
+          return wrap(account.clear(), withinUsage({ ...bill, ...shared, beforeReset, dueAtReset, isReset }));
+        },
+        showing: (amounts, edit, isUsage) => {
+          const after = account.showing?.(amounts, edit) ?? account;
+          return edit ? record(after, reservedAt ?? (isUsage ? at : checkedAt)) : wrap(after, bill, held);
+        },
+        save: () => {
+          if (hasGrants && this.#isSharing(period))
+            [bill.claimed, bill.credit] = [this.#heldElsewhere(bill, usedAt), this.#credit(bill, checkedAt)];
+          this.#save(hasGrants ? { ...bill, roomForHolds: room(bill, max) } : bill, max);
+          const changes = account.save();
+          if (bill.isReset || (bill.refunded !== undefined && period.paidFrom !== undefined))
+            this.#world.periods.add(period);
+          if (bill.refunded !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
+            this.#shareRefund(bill, bill.refunded);
+          return changes;
+        },
+      };
+    };
+    return wrap(counter, this.#open(call), undefined, reservedAt === undefined ? 0n : call.reserved);
+  }
+
+  /** Undoes the draws of the paid period's other parts with the rest of a refund. */
+  #shareRefund({ subject, period: own, now }: Bill, refund: bigint): void {
+    let rest = refund;
+    for (const period of this.#siblings(own).toSorted((a, b) => b.from - a.from)) {
+      if (!this.#isSharing(period)) continue;
+      const bill = this.#open({ subject, period, now });
+      const isPart = period.paidFrom === own.paidFrom || period.until === own.paidFrom;
+      if (own.paidFrom !== undefined && period.key !== own.key && isPart) {
+        const at = Math.max(period.from, own.paidFrom);
+        const isAfterEnd = this.#isAfterEnd(bill, at);
+        const drawn = isAfterEnd ? bill.spilledGranted : granted(bill) - bill.spilledGranted;
+        const amount = least(least(rest, drawn), this.#roomAt(bill, this.#allowance(bill), at));
+        bill.draws = undoDraws(bill.draws, amount);
+        this.#include(bill, amount, isAfterEnd ? amount : 0n);
+        if (isAfterEnd) bill.spilledGranted -= amount;
+        bill.spilled = most(0n, least(bill.spilled, bill.included));
+        rest -= amount;
+      }
+      this.#put(bill);
+    }
+  }
+
+  #isAfterEnd({ period, now }: Bill, at: number): boolean {
+    return this.#world.datesOverage() && period.until <= at && at < now;
+  }
+
+  /** What a check may use, including its period's holds. */
+  #spendable(bill: Bill, allowance: bigint, { at, reservedAt = at, now, maxOverage }: Call): bigint {
+    const credit = bill.credit ?? this.#credit(bill, Math.max(at, now));
+    const claimed =
+      credit + granted(bill) > 0n ? (bill.claimed ?? this.#heldElsewhere(bill, reservedAt)) : 0n;
+    const payable = allowance + most(0n, credit - claimed);
+    const cap = most(0n, maxOverage - most(0n, claimed - credit));
+    const { period } = bill;
+    const nextDebt = () =>
+      period.spillUntil && this.#isSharing(period) ? this.#sumOthers(bill, period.until).debt : 0n;
+    const overage = this.#isAfterEnd(bill, reservedAt)
+      ? cap - spilledOverage(bill) - nextDebt()
+      : cap - (bill.overage - bill.beforeReset.overage) - (bill.otherDebt ?? 0n);
+    this.#world.note("room for overage", overage > 0n);
+    return payable > 0n ? payable + most(0n, overage) : overage;
+  }
+
+  #allowance({ subject, period, now }: Bill): bigint {
+    return this.#world.history.maxAt(subject, Math.min(now, period.until - 1), period.nominalUntil);
+  }
+
+  /** Each allowance that the period has had since the last change has paid as much overage as it could. */
+  #open(
+    { subject, period, now }: Pick<Bill, "subject" | "period" | "now">,
+    recorded?: bigint,
+    isAlone = false,
+  ): Bill {
+    const { counter, history, note } = this.#world;
+    const known = this.#bills.get(period.key);
+    // The draws of a removed period stay in force, but a later call with its key does not see them.
+    if (known !== undefined && used(known) !== 0n && !this.#world.isStored(period)) {
+      this.#bills.delete(period.key);
+      this.#bills.set(`${period.key} removed`, known);
+    }
+    const nothing = { included: 0n, overage: 0n };
+    const before = this.#bills.get(period.key) ?? {
+      ...nothing,
+      now,
+      draws: [],
+      overages: [],
+      spilled: 0n,
+      spilledGranted: 0n,
+      carried: 0n,
+      carriedAfter: 0n,
+      beforeReset: nothing,
+    };
+    const bill: Bill = {
+      ...before,
+      subject,
+      period,
+      now,
+      reached: [],
+      low: undefined,
+      otherDebt: 0n,
+      otherGranted: 0n,
+      isReset: false,
+      refunded: undefined,
+      next: undefined,
+      claimed: undefined,
+      credit: undefined,
+    };
+    bill.included +=
+      (recorded ?? (counter(period.key)?.value ?? 0n) - sumHolds(counter(period.key))) - used(bill);
+    if (!isAlone && this.#isSharing(period)) this.#share(bill);
+    if (bill.overage === 0n) return bill;
+    if (this.#world.datesOverage())
+      return this.#cover(this.#coverBeforeReset(bill), bill.changedAt ?? before.now);
+    const highest = history.highest(subject, before.now, Math.min(now, period.until - 1));
+    const paid = least(bill.overage - bill.beforeReset.overage, room(bill, highest));
+    note("overage paid by a raised allowance", paid > 0n);
+    return { ...bill, included: bill.included + paid, overage: bill.overage - paid };
+  }
+
+  #isSharing(period: NaivePeriod): boolean {
+    return (period.paidFrom ?? period.spillUntil) !== undefined && !this.#world.isClosed(period);
+  }
+
+  #siblings({ base }: NaivePeriod): NaivePeriod[] {
+    return [...this.#world.periods].filter((other) => other.base === base);
+  }
+
+  /** The holds of the other fragments of the paid period that contains `at`. */
+  #heldInFragments(bill: Bill, at: number): bigint {
+    const { period } = bill;
+    const { paidFrom, spillUntil, until, key } = period;
+    const start = this.#isAfterEnd(bill, at) ? spillUntil && until : paidFrom;
+    if (start === undefined || !this.#isSharing(period)) return 0n;
+    const fragments = this.#siblings(period).filter((other) => other.paidFrom === start && other.key !== key);
+    const held = sum(fragments.map((other) => sumHolds(this.#world.counter(other.key))));
+    this.#world.note("holds in another fragment", held > 0n);
+    return held;
+  }
+
+  #share(bill: Bill): void {
+    const { paidFrom, spillUntil, until } = bill.period;
+    if (spillUntil !== undefined) {
+      const { total, isLost } = this.#sumOthers(bill, until);
+      bill.carriedAfter = isLost ? most(total, bill.carriedAfter) : total;
+    }
+    if (paidFrom === undefined) return;
+    const { total, debt, drawn, isLost } = this.#sumOthers(bill, paidFrom);
+    bill.otherGranted = drawn;
+    const carried = bill.resetCarried === undefined ? total : most(0n, total - bill.resetCarried);
+    bill.carried = isLost ? most(carried, bill.carried) : carried;
+    bill.otherDebt = bill.resetCarried === undefined ? debt : 0n;
+    this.#world.note("usage carried from another fragment", carried > 0n);
+  }
+
+  #sumOthers({ subject, period: own, now }: Bill, paidFrom: number) {
+    const sums = { total: 0n, debt: 0n, drawn: 0n, isLost: false };
+    for (const period of this.#siblings(own).filter(({ key }) => key !== own.key)) {
+      const hasCounter = this.#world.counter(period.key) !== undefined;
+      const bill = hasCounter
+        ? this.#open({ subject, period, now }, undefined, true)
+        : this.#bills.get(period.key);
+      if (period.paidFrom === paidFrom) {
+        sums.isLost ||= period.hadCounter && !hasCounter;
+        if (bill === undefined || !hasCounter) continue;
+        sums.total += charged(bill) + (period.from > own.from ? bill.beforeReset.included : 0n);
+        sums.debt += bill.overage - bill.beforeReset.overage - spilledOverage(bill);
+        sums.drawn += granted(bill) - bill.spilledGranted;
+      } else if (bill !== undefined && period.until === paidFrom) {
+        sums.total += bill.spilled;
+        sums.debt += hasCounter ? spilledOverage(bill) : 0n;
+        sums.drawn += hasCounter ? bill.spilledGranted : 0n;
+      }
+    }
+    return sums;
+  }
+
+  #coverBeforeReset(bill: Bill): Bill {
+    if (bill.dueAtReset === undefined) return bill;
+    const due = { ...bill.dueAtReset };
+    let total = 0n;
+    due.overages = limitOverages(due.overages, bill.beforeReset.overage).flatMap((overage) => {
+      const side = overage.last < bill.period.until ? "included" : "spilled";
+      const paid = least(overage.amount, most(0n, this.#highest(bill, overage, due.at) - due[side]));
+      due[side] += paid;
+      total += paid;
+      return paid < overage.amount ? { ...overage, amount: overage.amount - paid } : [];
+    });
+    const { included, overage } = bill.beforeReset;
+    return withinUsage({
+      ...bill,
+      included: bill.included + total,
+      overage: bill.overage - total,
+      beforeReset: { included: included + total, overage: overage - total },
+      dueAtReset: due,
+    });
+  }
+
+  /** @param changedAt - dates the overage of payload format 5. */
+  #cover(bill: Bill, changedAt: number): Bill {
+    const undated = bill.overage - bill.beforeReset.overage - sumOverages(bill.overages);
+    const dated =
+      undated > 0n
+        ? addOverage(bill.overages, Math.min(changedAt, bill.period.until - 1), undated, bill.now)
+        : bill.overages;
+    bill.overages = dated.flatMap((overage) => {
+      const paid = least(overage.amount, this.#roomFor(bill, overage));
+      this.#world.note("overage paid by a raised allowance", paid > 0n);
+      this.#include(bill, paid, overage.last >= bill.period.until ? paid : 0n);
+      bill.overage -= paid;
+      return paid < overage.amount ? { ...overage, amount: overage.amount - paid } : [];
+    });
+    bill.spilled = most(0n, least(bill.spilled, bill.included));
+    return bill;
+  }
+
+  #include(bill: Bill, amount: bigint, spilled: bigint): void {
+    this.#world.note("usage under the next period's allowance", spilled > 0n);
+    bill.included += amount;
+    bill.spilled += spilled;
+  }
+
+  /** The end of the allowances for usage from after the period's end. */
+  #spillEnd(period: NaivePeriod): number {
+    const { until, stamps, spillUntil = 0 } = period;
+    return Math.max(until, stamps.until, Math.min(spillUntil, this.#world.closesAt(period)));
+  }
+
+  /** The highest allowance from a timestamp on, on the same side of the period's end. */
+  #highest({ subject, period, now }: Bill, { first, last }: Omit<Overage, "amount">, before = NEVER): bigint {
+    const { until, paidUntil = 0 } = period;
+    const [from, horizon] =
+      last < until
+        ? [first, Math.max(until, Math.min(paidUntil, this.#world.closesAt(period)))]
+        : [Math.max(first, until), this.#spillEnd(period)];
+    const end = Math.min(now, horizon - 1, Math.max(first, before - 1));
+    return this.#world.history.highest(subject, Math.min(from, end), end, period.nominalUntil);
+  }
+
+  #roomFor(bill: Bill, span: Omit<Overage, "amount">): bigint {
+    const highest = this.#highest(bill, span);
+    return span.last < bill.period.until
+      ? room(bill, highest)
+      : most(0n, highest - bill.spilled - bill.carriedAfter);
+  }
+
+  #roomAt(bill: Bill, max: bigint, at: number): bigint {
+    const first = Math.max(at, bill.period.from);
+    return most(
+      this.#isAfterEnd(bill, at) ? 0n : room(bill, max),
+      this.#world.datesOverage() && at < bill.now ? this.#roomFor(bill, { first, last: first }) : 0n,
+    );
+  }
+
+  #spend(
+    bill: Bill,
+    by: bigint,
+    max: bigint,
+    { at, notifyAt, notifyBelow = 0n, reservedAt }: Call,
+    usedAt: number,
+    reserved: bigint,
+  ): Bill {
+    if (by === 0n) return bill;
+    const { subject, period, now } = bill;
+    const [isAfterEnd, available] = [this.#isAfterEnd(bill, usedAt), this.#roomAt(bill, max, usedAt)];
+    const [own, others] = isAfterEnd
+      ? [bill.spilled + spilledOverage(bill), bill.carriedAfter]
+      : [used(bill), bill.carried];
+    const end = isAfterEnd ? this.#spillEnd(period) : period.until;
+    if (isAfterEnd)
+      bill.next = {
+        max: this.#world.history.maxAt(subject, Math.min(now, end - 1), period.nominalUntil),
+        used: own + others + by,
+      };
+    const limit = bill.next?.max ?? max;
+    const reaches = (usage: bigint, percent: number): boolean => 100n * usage >= BigInt(percent) * limit;
+    bill.reached = notifyAt.filter(
+      (percent) =>
+        limit > 0n &&
+        !reaches(own + least(0n, others), percent) &&
+        reaches(own + others + by, percent) &&
+        !this.#isNotifiedElsewhere(bill, `${percent} ${limit}`),
+    );
+    const admitted = isAfterEnd ? least(room(bill, max), most(0n, reserved)) : 0n;
+    const included = least(by, most(admitted, available));
+    const unheld = most(0n, available - this.#heldInFragments(bill, usedAt));
+    const fromLeftover =
+      isAfterEnd && bill.included >= 0n ? least(admitted, most(0n, included - unheld)) : included;
+    this.#world.note("late usage under an earlier allowance", included > room(bill, max));
+    this.#include(bill, included, included - fromLeftover);
+    const unpaid = this.#draw(bill, by - included, this.#qualifying(bill, at, reservedAt !== undefined));
+    bill.overage += unpaid;
+    if (isAfterEnd) bill.spilledGranted += by - included - unpaid;
+    if (unpaid > 0n && this.#world.datesOverage())
+      bill.overages = addOverage(bill.overages, Math.max(usedAt, period.from), unpaid, now);
+    const isLate = end <= now;
+    const live = this.#own(subject).filter((grant) => isValid(grant, now));
+    const allowance = isAfterEnd ? this.#roomAt(bill, max, usedAt) : room(bill, max);
+    const left = sum([
+      isLate ? this.#world.history.maxAt(subject, now) : allowance,
+      ...live.map((grant) => this.#left(grant, bill)),
+    ]);
+    if (left < notifyBelow && by - unpaid > (isLate ? included : 0n)) bill.low = left;
+    return bill;
+  }
+
+  #isNotifiedElsewhere({ period: own, next }: Bill, threshold: string): boolean {
+    const start = next === undefined ? own.paidFrom : own.spillUntil && own.until;
+    if (start === undefined || !this.#isSharing(own)) return false;
+    return this.#siblings(own).some(({ key, paidFrom, until }) => {
+      const occasion = `${key} ${threshold}${paidFrom === start ? "" : " next"}`;
+      const isPart = key !== own.key && (paidFrom === start || until === start);
+      return isPart && this.#world.counter(key) !== undefined && this.#notified.has(occasion);
+    });
+  }
+
+  /** Returns the unpaid rest. */
+  #draw(bill: Bill, due: bigint, grants: readonly NaiveGrant[]): bigint {
+    const hasCredit = (): boolean =>
+      this.#own(bill.subject).some((grant) => isValid(grant, bill.now) && this.#left(grant, bill) > 0n);
+    const hadCredit = hasCredit();
+    let rest = due;
+    for (const grant of grants) {
+      const amount = least(rest, this.#left(grant, bill));
+      if (amount === 0n) continue;
+      this.#world.note(isValid(grant, bill.now) ? "usage paid by a grant" : "usage paid by an expired grant");
+      bill.draws = [...bill.draws, { grant, amount }];
+      rest -= amount;
+    }
+    if (hadCredit && !hasCredit()) bill.reached = [...bill.reached, undefined];
+    return rest;
+  }
+
+  #refund(bill: Bill, refund: bigint, usedAt: number): Bill {
+    const { until } = bill.period;
+    const isOwn = usedAt < until && refund <= used(bill) - spilledOverage(bill) - bill.spilledGranted;
+    const kept = bill.overages.filter(({ last }) => isOwn && until <= last);
+    const overage = least(refund, bill.overage - sumOverages(kept));
+    const drawn = least(refund - overage, granted(bill) - (isOwn ? bill.spilledGranted : 0n));
+    if (!isOwn) bill.spilledGranted = most(0n, bill.spilledGranted - drawn);
+    this.#world.note("refunds to a grant", drawn > 0n);
+    bill.refunded = refund - overage - drawn;
+    bill.overage -= overage;
+    bill.draws = undoDraws(bill.draws, drawn);
+    bill.included -= bill.refunded;
+    const own = bill.overage - sumOverages(kept);
+    bill.beforeReset = { ...bill.beforeReset, overage: least(bill.beforeReset.overage, own) };
+    const earlier = bill.overages.filter((span) => !kept.includes(span));
+    bill.overages = [...limitOverages(earlier, own - bill.beforeReset.overage), ...kept];
+    return withinUsage(bill);
+  }
+
+  #put(bill: Bill): void {
+    this.#bills.set(bill.period.key, used(bill) === 0n ? { ...bill, carried: 0n, carriedAfter: 0n } : bill);
+  }
+
+  #save(bill: Bill, max: bigint): void {
+    const [before, notified] = [this.#bills.get(bill.period.key), this.#notified.size];
+    this.#notify(bill, max);
+    if (bill.refunded !== undefined && bill.included < 0n) this.overRefunded.add(bill.period.key);
+    const isSame =
+      before?.overage === bill.overage &&
+      granted(before) === granted(bill) &&
+      notified === this.#notified.size;
+    this.#put(
+      isSame && !bill.isReset && bill.refunded === undefined ? bill : { ...bill, changedAt: bill.now },
+    );
+  }
+
+  #notify(bill: Bill, allowance: bigint): void {
+    const { subject, period, now: time, next } = bill;
+    const { note, notices } = this.#world;
+    const [policy = "", , name = ""] = period.key.split(":");
+    const about = { time, policy, subject, name, used: used(bill) + bill.carried, max: allowance, ...next };
+    const isFirst = (occasion: string, suffix = next ? " next" : ""): boolean => {
+      if (this.#notified.has(occasion) || this.#notified.has(`${occasion} next`)) return false;
+      this.#notified.add(occasion + suffix);
+      return true;
+    };
+    for (const percent of bill.reached) {
+      const isNew = percent
+        ? isFirst(`${period.key} ${percent} ${about.max}`)
+        : isFirst(`${subject} ${this.#own(subject).length}`, "");
+      note("thresholds crossed again", percent !== undefined && !isNew);
+      if (!isNew) continue;
+      note(percent ? "notices of a threshold" : "notices of the last grant");
+      notices.push({ ...about, percent, left: undefined });
+    }
+    if (bill.low === undefined || !isFirst(`${period.key} low ${about.max}`)) return;
+    note("notices of low credit");
+    notices.push({ ...about, percent: undefined, left: bill.low });
+  }
+
+  #own(subject: string): NaiveGrant[] {
+    return this.#grants.filter((grant) => grant.subject === subject);
+  }
+
+  #qualifying({ subject, period }: Bill, at: number, settles = false): NaiveGrant[] {
+    return this.#own(subject)
+      .filter(
+        (grant) =>
+          (settles || grant.since < Math.max(period.until, period.paidUntil ?? 0)) &&
+          isValid(grant, at) &&
+          isValid(grant, period.from),
+      )
+      .sort((a, b) => (a.expiresAt ?? NEVER) - (b.expiresAt ?? NEVER));
+  }
+
+  #credit(bill: Bill, at: number): bigint {
+    return sum(this.#qualifying(bill, at).map((grant) => this.#left(grant, bill)));
+  }
+
+  #heldElsewhere(bill: Bill, usedAt: number): bigint {
+    const { subject, period, now } = bill;
+    const paidFrom = this.#isAfterEnd(bill, usedAt) ? period.spillUntil && period.until : period.paidFrom;
+    let held = 0n;
+    for (const [key, other] of this.#bills) {
+      const isFragment = paidFrom !== undefined && other.period.paidFrom === paidFrom;
+      if (other.subject === subject && key !== period.key && other.roomForHolds !== undefined && !isFragment)
+        held += this.#claimed({ ...other, now }, other.roomForHolds);
+    }
+    this.#world.note("credit held in another period", held > 0n);
+    return held;
+  }
+
+  #claimed(bill: Bill, roomForHolds: bigint): bigint {
+    const { counter, datesOverage, isClosed } = this.#world;
+    const held = sumHolds(counter(bill.period.key));
+    if (held <= roomForHolds || (datesOverage() && isClosed(bill.period))) return 0n;
+    const current = datesOverage() ? room(this.#open(bill), this.#allowance(bill)) : 0n;
+    return most(0n, held - most(roomForHolds, current));
+  }
+
+  #left(grant: NaiveGrant, unsaved?: Bill): bigint {
+    let left = grant.amount;
+    for (const { draws } of (unsaved
+      ? new Map(this.#bills).set(unsaved.period.key, unsaved)
+      : this.#bills
+    ).values())
+      for (const draw of draws) if (draw.grant === grant) left -= draw.amount;
+    return left;
+  }
+
+  #describe(grant: NaiveGrant): Grant {
+    const { subject: _, ...fields } = grant;
+    return { ...fields, left: this.#left(grant) };
+  }
+}
+
+function undoDraws(draws: Bill["draws"], total: bigint): Bill["draws"] {
+  let rest = total;
+  return draws
+    .toReversed()
+    .map(({ grant, amount }) => {
+      const undone = least(rest, amount);
+      rest -= undone;
+      return { grant, amount: amount - undone };
+    })
+    .reverse();
+}
+
+/** Usage that was refunded or paid by a grant no longer counts as usage from before a reset. */
+function withinUsage(bill: Bill): Bill {
+  const { included, overage } = bill.beforeReset;
+  return {
+    ...bill,
+    overages: limitOverages(bill.overages, most(0n, bill.overage - overage)),
+    spilled: most(0n, least(bill.spilled, bill.included)),
+    beforeReset: {
+      included: most(0n, least(included, bill.included)),
+      overage: least(overage, bill.overage),
+    },
+  };
+}

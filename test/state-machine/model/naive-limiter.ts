@@ -1,0 +1,1200 @@
+/**
+ * The limiter in its simplest form. Usage is an exact fraction that depends on the time, and every wait is found by
+ * searching for the first ms that fits. The model derives periods from the history of the rules, and ignores the
+ * candidates that a front end has put into a command. It shares only the calendar and the encoding of results with the
+ * product. This file has the periods of payload format 4, and naive-periods.ts those of format 5.
+ */
+
+import { INT64_MAX } from "../../../src/base/index.ts";
+import type { CalendarPeriod } from "../../../src/node/service/calendar.ts";
+import type { HoldChange } from "../../../src/state-machine/apply/open-counters.ts";
+import {
+  type Assign,
+  type Calendar,
+  type Changed,
+  type CheckLimits,
+  EXPIRY_MS_MAX,
+  type Expiry,
+  FOREVER,
+  type Limit,
+  LONGEST_PERIOD_MS,
+  type Notice,
+  type Operation,
+  type Outcome,
+  type OverrideSettings,
+  type PolicySettings,
+  type PutGrant,
+  type PutOverride,
+  type PutPlan,
+  type PutPolicy,
+  type RefusalCode,
+  type Rule,
+  type RuleResult,
+  type Verdict,
+} from "../../../src/state-machine/index.ts";
+import { closingTime } from "../../../src/state-machine/limiter/closing.ts";
+import { toRuleOutcome } from "../../../src/state-machine/limiter/operations/policy.ts";
+import { toPlanOutcome } from "../../../src/state-machine/plans/operations.ts";
+import type { Timer } from "./expiry-trace.ts";
+import {
+  type Account,
+  type Edit,
+  holdExpiry,
+  type LimiterCounters,
+  least,
+  most,
+  type OpenId,
+} from "./naive-account.ts";
+import { NaiveAssignments, type Policy, type Stamp } from "./naive-assignments.ts";
+import {
+  CALENDARS_MAX,
+  type CalendarChange,
+  type Era,
+  findPeriod,
+  mayHaveHad,
+  recordCalendar,
+} from "./naive-calendars.ts";
+import { NaiveCredits } from "./naive-credits.ts";
+import {
+  type Counter,
+  clamped,
+  duplicate,
+  type EventCase,
+  findId,
+  heldField,
+  sumHolds,
+  timestamp,
+  withLine,
+  withoutId,
+} from "./naive-events.ts";
+import { type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
+import { NaivePlans, type PlanCase } from "./naive-plans.ts";
+import { isConsistent, isResolved, MaxHistory, patched, WIDE_NETWORK } from "./naive-rules.ts";
+import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
+import { slotAccount, stepSlots } from "./naive-slots.ts";
+
+/** The rules of the limiter, which the model reports when they decide an outcome. */
+export const LIMITER_CASES = [
+  "calls allowed by a fixed window",
+  "calls refused by a fixed window",
+  "calls allowed by a sliding window",
+  "calls refused by a sliding window",
+  "calls allowed by a bucket",
+  "calls refused by a bucket",
+  "calls allowed by a period",
+  "calls refused by a period",
+  "costs that can never fit",
+  "calls over a limit that is not enforced",
+  "calls refused by one of several limits",
+  "checks under an override",
+  "checks with outdated periods",
+  "checks in the period of an earlier calendar",
+  "checks in a period whose name an earlier calendar had",
+  "refunds",
+  "resets of a subject",
+  "policies changed",
+  "policies deleted",
+  "policy changes refused",
+] as const;
+
+/** These rules need payload format 6. */
+export const BLOCK_CASES = ["blocks started", "seats taken"] as const;
+
+/** The simulator reaches these too seldom to require them. */
+export const RARE_BLOCK_CASES = [
+  "calls that fit, refused by a block",
+  "blocks lifted",
+  "slots turned into seats",
+] as const;
+
+export type LimiterCase =
+  | (typeof LIMITER_CASES)[number]
+  | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
+  | PeriodCase
+  | PlanCase;
+type LimiterOperation = CheckLimits | PutPolicy | PutOverride | PutPlan | Assign | PutGrant;
+
+export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
+  return ["limit", "policy", "override", "plan", "assignment", "grant"].includes(operation.kind);
+}
+
+type PolicyRule = Rule & Pick<PolicySettings, "lateMs" | "maxOverage"> & { readonly closedUpTo?: number };
+
+/** Limiter state that is not a count. It is forgotten at `until`. */
+interface Note {
+  readonly until: number;
+  /** The time of the last change. */
+  readonly since: number;
+  /** The level of a bucket, the offset of a reset, or the serial of the calendar that owns a counter. */
+  readonly amount?: bigint;
+  /** The end of the period of an owned counter. */
+  readonly end?: number;
+  readonly rate?: bigint;
+  /** The counts of a sliding window, by the number of the window. */
+  readonly counts?: ReadonlyMap<number, bigint>;
+  readonly calls?: Calls;
+}
+
+interface Target {
+  readonly key: string;
+  readonly period?: Pick<CalendarPeriod, "from" | "until"> & { readonly nominalUntil?: number };
+  /** Set for a subject's first count in a period while it has several calendars: the calendar's serial, and the time. */
+  readonly claim?: Pick<Note, "amount" | "since">;
+}
+
+interface Located extends Target {
+  readonly period: CalendarPeriod;
+  readonly serial: number;
+  /** Whether an earlier calendar may have had a period of this name. */
+  readonly isSecond: boolean;
+  readonly isUsed: boolean;
+  readonly enteredAt: number;
+}
+
+interface Opened {
+  readonly account: Account;
+  readonly closesAt: number;
+  readonly isExpired?: boolean;
+  /** Whether the period would be open if only the current `lateMs` counted. */
+  readonly isReopened?: boolean;
+  /** Set if the limit has an event and a counter. */
+  readonly id?: OpenId;
+  readonly isElsewhere?: boolean;
+  savePeriods?(isCounted: boolean): void;
+}
+
+interface Charge extends Opened {
+  readonly limit: Limit;
+  readonly isEnforced: boolean;
+  /** Set if the policy has `blockFor`. The subject is blocked if `until` is in the future. */
+  readonly block?: { readonly name: string; readonly ms: number; until: number } | undefined;
+}
+
+const DAY_MS = 86_400_000;
+const NEVER = Number.POSITIVE_INFINITY;
+
+export class NaiveLimiter {
+  readonly notes: Map<string, Note> = new Map();
+  readonly policies: Map<string, Policy> = new Map();
+  readonly plans: NaivePlans = new NaivePlans((name) => this.#note(name));
+  /** Including those that the product has removed. */
+  readonly notices: Notice[] = [];
+  /** The policies that a new one can adopt. */
+  readonly deleted: Map<string, Policy & { readonly deletedAt: number }> = new Map();
+  /** When the timers of the periods that no policy has adopted are removed. */
+  orphanedTimers: number[] = [];
+  /** Whether the rules of payload format 4 apply. */
+  isLegacy = true;
+  /** Whether the rules of payload format 6 apply. */
+  hasSubscriptions = false;
+  /** Whether the rules of payload format 7 apply. */
+  hasLateTimers = false;
+  readonly #assignments = new NaiveAssignments({
+    plans: this.plans,
+    policies: this.policies,
+    note: this.#note.bind(this),
+  });
+  readonly #counters: LimiterCounters;
+  readonly #reached: (name: LimiterCase) => void;
+  readonly #reachedInEvents: (name: EventCase) => void;
+  #changes = 0;
+  #now = 0;
+
+  constructor(
+    counters: LimiterCounters,
+    reached: (name: LimiterCase) => void,
+    reachedInEvents: (name: EventCase) => void,
+  ) {
+    this.#reachedInEvents = reachedInEvents;
+    this.#counters = counters;
+    this.#reached = reached;
+  }
+
+  get #stamp(): Stamp {
+    return { since: this.#now, serial: this.#changes + 1, isDated: this.hasSubscriptions };
+  }
+
+  removeExpired(time: number): void {
+    for (const [name, note] of this.notes) {
+      if (note.until > time) continue;
+      const isKept = this.hasSubscriptions && name.startsWith("offset ");
+      const counter = isKept ? this.#counter(name.slice("offset ".length)) : undefined;
+      if (counter) this.notes.set(name, { ...note, until: counter.expiry ?? time + LONGEST_PERIOD_MS.month });
+      else this.notes.delete(name);
+    }
+    this.#now = time;
+    this.orphanedTimers = this.orphanedTimers.filter((at) => at > time);
+  }
+
+  /** Runs one timer if it is due, or all that are due. */
+  runTimers(only?: Timer): void {
+    if (only === undefined || "key" in only)
+      for (const { periods } of [...this.policies.values(), ...this.deleted.values()])
+        periods.sweep(this.#now, only?.key);
+    if (only === undefined || "subject" in only)
+      this.#changes += this.#assignments.advance(this.#stamp, this.hasLateTimers, only?.subject);
+  }
+
+  resetClock(time: number): void {
+    this.plans.backdate(time);
+    const serial = this.#changes + 1;
+    for (const { periods } of [...this.policies.values(), ...this.deleted.values()])
+      for (const period of periods.stored) period.knowsTimestamps = false;
+    for (const policy of this.policies.values()) {
+      this.#backdate(policy, time);
+      if (this.isLegacy || (policy.settings.unit === undefined && policy.settings.algorithm !== "bucket"))
+        continue;
+      policy.resetSerial = serial;
+      this.#changes = serial;
+    }
+  }
+
+  #backdate({ periods, history, changes }: Policy, time: number): void {
+    for (const change of [...periods.retentions, ...(this.isLegacy ? [] : changes)])
+      change.since = Math.min(change.since, time);
+    if (this.isLegacy) return;
+    periods.backdate(time);
+    history.backdate(time);
+  }
+
+  perform(operation: LimiterOperation, time: number): Outcome {
+    this.#now = time;
+    if (operation.kind === "limit") return this.#check(operation, false);
+    if (operation.kind === "plan") return this.#putPlan(operation);
+    if (operation.kind === "assignment") return this.#assign(operation);
+    if (operation.kind === "grant") return this.#grant(operation);
+    const result = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
+    this.#note("policy changes refused", result === "POLICY_CONFLICT");
+    if (typeof result === "string") return refusal(result, 0);
+    this.#note("rules patched", operation.patch !== undefined);
+    return this.isLegacy ? { kind: "done", results: [], replayed: false } : toRuleOutcome(result);
+  }
+
+  /** The outcome that a check would have at `time`. In payload format 4, a limit without periods is never out of date. */
+  preview(operation: CheckLimits, time: number): Outcome {
+    this.#now = time;
+    return this.#check(operation, true);
+  }
+
+  #putPlan(operation: PutPlan): Outcome {
+    const result = this.plans.put(operation, (name) => this.policies.get(name)?.settings);
+    if (typeof result === "string") return refusal(result, 0);
+    this.#changes++;
+    for (const [name, policy] of this.policies) {
+      const [old, current] = [result.before?.get(name), operation.limits?.get(name)];
+      // The first limits of a plan also apply to a subject that `asOf` has given it earlier.
+      if (old ?? current) this.#recordMax(policy, result.id, current?.max, result.before ? this.#now : 0);
+      const isGainedOrLost =
+        !current !== !old && result.subjects > 0 && isConsistent({ ...policy.settings, anchor: "" });
+      if (isGainedOrLost && this.hasSubscriptions)
+        policy.replanned = { since: this.#now, serial: this.#changes };
+    }
+    return toPlanOutcome(result);
+  }
+
+  #assign(operation: Assign): Outcome {
+    const result = this.#assignments.assign(operation, this.#stamp);
+    if (typeof result === "string") return refusal(result, 0);
+    if (!result.isReplay) this.#changes++;
+    return toPlanOutcome(result);
+  }
+
+  changeHold(change: HoldChange, now: number): void {
+    const [name = "", subject = ""] = change.key.split(":");
+    const policy = this.policies.get(name);
+    const period = [...(policy?.periods.stored ?? [])].find(({ key }) => key === change.key);
+    if (!this.hasSubscriptions || policy === undefined || period === undefined) return;
+    this.#now = now;
+    const { notifyAt = [], notifyBelow } = policy.settings;
+    const at = change.at ?? Math.min(now, period.until - 1);
+    const call = { subject, period, now, at, reservedAt: at, notifyAt, notifyBelow };
+    policy.credits.changeHold({ ...call, isBlocked: false, maxOverage: 0n }, change);
+  }
+
+  #grant(operation: PutGrant): Outcome {
+    const [policy, now] = [this.policies.get(operation.policy), this.#now];
+    if (policy === undefined) return refusal("POLICY_NOT_FOUND", 0);
+    if (!isResolved(policy.settings, operation)) return refusal("POLICY_CHANGED", 0);
+    if (policy.settings.unit === undefined) return refusal("GRANT_CONFLICT", 0);
+    if (now === 0) return refusal("CLOCK_SKEW", 0);
+    const longest = LONGEST_PERIOD_MS[policy.settings.unit];
+    const near = [...policy.periods.stored].filter(
+      ({ base, from }) =>
+        base === `${operation.policy}:${operation.subject}` &&
+        from >= now - 2 * longest &&
+        from <= now + longest,
+    );
+    const result = policy.credits.put(operation, now, near, () => ++this.#changes);
+    return typeof result === "string" ? refusal(result, 0) : result;
+  }
+
+  #putPolicy(operation: PutPolicy): RuleResult | RefusalCode {
+    const { name, patch, mayCreate } = operation;
+    const before = this.policies.get(name);
+    if (patch !== undefined && before === undefined) return "POLICY_NOT_FOUND";
+    const settings = patch && before ? patched(before.settings, patch) : operation.settings;
+    const overrides = before?.overrides.size ?? 0;
+    const result = { before: before?.settings, after: settings, overrides, startsPeriod: false };
+    if (settings === undefined) {
+      if (this.plans.names(name) || before?.credits.hasLiveGrants(this.#now)) {
+        this.#note("policies kept for a plan or a grant");
+        return "POLICY_CONFLICT";
+      }
+      this.#note("policies deleted", this.policies.delete(name));
+      if (this.isLegacy || before?.settings.unit === undefined) return result;
+      before.history.endOverrides(this.#now);
+      before.periods.endLegacy(this.#now);
+      this.deleted.set(`${name} ${before.settings.unit}`, { ...before, deletedAt: this.#now });
+      return result;
+    }
+    if (!isConsistent(settings)) return "POLICY_CONFLICT";
+    const shape = ({ unit, windowMs, algorithm, subjects }: PolicySettings): string =>
+      `${unit} ${windowMs} ${algorithm} ${subjects}`;
+    if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
+      return "POLICY_CONFLICT";
+    const deleted = this.deleted.get(`${name} ${settings.unit}`);
+    if (
+      deleted &&
+      (operation.adopts || deleted.periods.hasExpiredCounters) &&
+      shape(deleted.settings) !== shape(settings)
+    )
+      return "POLICY_CONFLICT";
+    const policy: Policy = before ?? this.#create(operation, settings);
+    const { unit = "day", keepMs = NEVER, lateMs = NEVER } = policy.settings;
+    const last = { keepMs, until: this.#now + LONGEST_PERIOD_MS[unit] + keepMs };
+    if (
+      before &&
+      [...policy.kept, last].some((one) => one.keepMs <= (settings.lateMs ?? 0) && this.#now < one.until)
+    ) {
+      this.#reachedInEvents("lateEvents refused because counters would expire first");
+      return "POLICY_CONFLICT";
+    }
+    if (!this.#record(policy.changes, undefined, settings)) return "POLICY_CONFLICT";
+    this.#changes++;
+    if (keepMs !== NEVER) policy.kept.push(last);
+    policy.closedUpTo = Math.max(policy.closedUpTo, this.#now - lateMs);
+    this.#note("policies changed", before !== undefined);
+    policy.settings = settings;
+    this.policies.set(name, policy);
+    policy.periods.retentions.push({
+      since: this.#now,
+      keepMs: settings.keepMs ?? NEVER,
+      lateMs: settings.lateMs,
+    });
+    this.#recordMax(policy, undefined, settings.max, this.#now);
+    return result;
+  }
+
+  #create({ name, adopts }: PutPolicy, settings: PolicySettings): Policy {
+    const deleted = this.deleted.get(`${name} ${settings.unit}`);
+    const rules = {
+      overrides: new Map(),
+      assigned: new Map(),
+      changes: [],
+      restarts: new Map(),
+      resetSerial: 0,
+    };
+    this.deleted.delete(`${name} ${settings.unit}`);
+    if ((adopts || deleted?.periods.hasExpiredCounters) && deleted !== undefined) {
+      this.#note("deleted policies adopted");
+      if (deleted.deletedAt > this.#now) this.#backdate(deleted, this.#now);
+      const serial = this.#changes + 1;
+      const forgotten = deleted.changes
+        .filter(({ subject }) => subject === undefined)
+        .slice(0, 1 - CALENDARS_MAX);
+      const changes = deleted.changes.filter((change) => !forgotten.includes(change));
+      for (const [subject, { zone, anchor }] of new Map(changes.map((one) => [one.subject, one])))
+        if (subject !== undefined && (zone ?? anchor)) changes.push({ subject, serial, since: this.#now });
+      return { ...deleted, overrides: new Map(), assigned: new Map(), changes, resetSerial: serial };
+    }
+    for (const { sweepAt } of deleted?.periods.stored ?? []) this.orphanedTimers.push(sweepAt);
+    const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
+    const history = new MaxHistory(this.plans);
+    const credits = new NaiveCredits({
+      history,
+      notices: this.notices,
+      periods: periods.stored,
+      closesAt: ({ nominalUntil }) => closingTime(periods.retentions, nominalUntil),
+      isStored: ({ key }) => [...periods.stored].some((period) => period.key === key),
+      isClosed: ({ nominalUntil: end }) => {
+        const { closedUpTo = 0, settings: { lateMs = NEVER } = {} } = this.policies.get(name) ?? {};
+        return end <= closedUpTo || end + lateMs <= this.#now;
+      },
+      counter: this.#counter.bind(this),
+      note: this.#note.bind(this),
+      datesOverage: () => this.hasSubscriptions,
+    });
+    history.record({ subject: undefined, max: settings.max, since: 0 });
+    if (!this.isLegacy && !adopts) periods.endLegacy(0);
+    return { settings, ...rules, closedUpTo: 0, kept: [], periods, history, credits };
+  }
+
+  #putOverride(operation: PutOverride): RuleResult | RefusalCode {
+    const { subject, patch, newPeriod, resolved } = operation;
+    const policy = this.policies.get(operation.policy);
+    if (policy === undefined) return "POLICY_NOT_FOUND";
+    if (!isResolved(policy.settings, operation)) return "POLICY_CHANGED";
+    const [before, overrides] = [policy.overrides.get(subject), policy.overrides.size];
+    const startsPeriod = newPeriod !== undefined;
+    if (startsPeriod && newPeriod <= (policy.restarts.get(subject) ?? -1)) {
+      this.#note("newPeriod repeated");
+      return { before, after: before, overrides, startsPeriod: false };
+    }
+    const fields = patch && patched<OverrideSettings>(before ?? {}, patch);
+    const given =
+      fields === undefined ? operation.settings : Object.keys(fields).length > 0 ? fields : undefined;
+    const { changes, assigned } = this.#assignments.calendars(operation.policy, subject);
+    const isAligned = this.#assignments.isAligned(subject, resolved);
+    const running = before?.anchor ?? assigned?.anchor ?? policy.settings.anchor ?? given?.anchor;
+    const after = given && isAligned ? { ...given, anchor: running } : given;
+    if (after && policy.settings.subjects && subject === WIDE_NETWORK) return "POLICY_CONFLICT";
+    const { burst, zone, anchor, max } = after ?? {};
+    if (!isConsistent({ ...policy.settings, burst, zone, anchor })) return "POLICY_CONFLICT";
+    const calendar = { zone: zone ?? assigned?.zone, anchor: anchor ?? assigned?.anchor };
+    if (!this.#record(changes, subject, calendar)) return "POLICY_CONFLICT";
+    policy.changes.splice(0, NEVER, ...changes);
+    policy.assigned.set(subject, assigned ?? {});
+    this.#changes++;
+    if (after === undefined) policy.overrides.delete(subject);
+    else policy.overrides.set(subject, after);
+    let since = this.#now;
+    if (startsPeriod) {
+      policy.restarts.set(subject, newPeriod);
+      since = this.#assignments.startPeriod(operation.policy, subject, since, resolved, isAligned);
+    }
+    this.#recordMax(policy, subject, max, since);
+    const near = policy.periods.near(`${operation.policy}:${subject}`, [this.#now]);
+    if (max !== before?.max) policy.credits.storeFragments(subject, near, this.#now);
+    return { before, after, overrides, startsPeriod };
+  }
+
+  #recordMax(policy: Policy, subject: string | undefined, max: bigint | undefined, since: number): void {
+    policy.history.record({ subject, max, since: this.isLegacy ? 0 : since });
+    if (!this.isLegacy) policy.periods.endLegacy(this.#now);
+  }
+
+  #record(changes: CalendarChange[], subject: string | undefined, { zone, anchor }: Calendar): boolean {
+    return recordCalendar(changes, { subject, zone, anchor, serial: this.#changes + 1, since: this.#now });
+  }
+
+  #check(check: CheckLimits, isDryRun: boolean): Outcome {
+    if (check.isUsage !== true) return this.#decide(check, isDryRun);
+    for (const [position, limit] of check.limits.entries()) {
+      const opened = this.#open(limit, isDryRun);
+      if (typeof opened === "string") return refusal(opened, position);
+      const { kind } = opened.account;
+      if (kind !== "a period" && (this.isLegacy || (kind !== "a fixed window" && kind !== "slots")))
+        return refusal("INVALID_BODY", position);
+    }
+    const parts = check.limits.map((limit) => this.#decide({ ...check, limits: [limit] }, isDryRun));
+    return { kind: "done", results: [], parts, time: this.#now, replayed: false };
+  }
+
+  #decide(check: CheckLimits, isDryRun: boolean): Outcome {
+    const { limits, resets, hold, isUsage } = check;
+    const now = this.#now;
+    if (now === 0) return refusal("CLOCK_SKEW", 0);
+    const charges: Charge[] = [];
+    for (const [position, limit] of limits.entries()) {
+      const opened = this.#open(limit, isDryRun);
+      if (typeof opened === "string") return refusal(opened, position);
+      const { kind, name, payer = name } = opened.account;
+      if (kind === "slots" && limit.cost < 0n) return refusal("INVALID_BODY", position);
+      if (charges.some(({ account }) => account.name === name || account.payer === payer))
+        return refusal("INVALID_BODY", position);
+      const account = resets ? opened.account.clear() : opened.account;
+      charges.push({ ...opened, limit, account, isEnforced: opened.isEnforced && !isUsage });
+    }
+    const seatless = charges.findIndex(({ account }) => account.kind !== "slots");
+    if (this.#isSeat(hold) && seatless >= 0) return refusal("INVALID_BODY", seatless);
+    if (check.change !== undefined) return this.#changeHolds(charges, hold, isDryRun);
+    if (hold && limits[0]?.event === undefined && charges.every(({ account }) => account.kind !== "slots"))
+      return refusal("INVALID_BODY", 0);
+    const counters = charges.filter(({ id }) => id !== undefined);
+    if (limits[0]?.event !== undefined && counters.length === 0) return refusal("INVALID_BODY", 0);
+    const periods = counters.filter(({ account }) => account.kind === "a period");
+    const deciding = periods.length > 0 ? periods : counters;
+    const other = deciding.find(
+      ({ id, limit }) => !hold && (id?.line?.requested ?? limit.cost) !== limit.cost,
+    );
+    if (other !== undefined) {
+      this.#reachedInEvents("checks with another amount");
+      return refusal("EVENT_CONFLICT", charges.indexOf(other));
+    }
+    const vacant = counters.filter(({ account, id }) => account.kind === "slots" && id?.state === "free");
+    if (!hold && !isUsage && vacant[0] && vacant.length === counters.length)
+      return refusal("HOLD_NOT_FOUND", charges.indexOf(vacant[0]));
+    const isRerun = hold && vacant.length > 0 && counters.every(({ id }) => id?.state !== "recorded");
+    const isProlonged =
+      this.#isSeat(hold) && charges.some(({ account }) => (account.slot?.until ?? FOREVER) < FOREVER);
+    this.#note("slots turned into seats", isProlonged);
+    if (!isRerun && !isProlonged && deciding.some(({ id }) => isRepeat(id, hold))) {
+      const verdicts = charges.map((charge) => this.#repeat(charge, hold));
+      for (const { id, isElsewhere, savePeriods } of isDryRun ? [] : charges)
+        if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
+      return { kind: "done", results: [], verdicts, time: now, replayed: false };
+    }
+    for (const [position, { account, id, closesAt, isExpired, isReopened }] of charges.entries()) {
+      if (closesAt <= now) this.#reachedInEvents("checks refused by a closed period");
+      if (isReopened)
+        this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
+      if (closesAt <= now || isExpired) return refusal("EVENT_TOO_LATE", position);
+      if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)
+        return refusal("EXPIRY_PASSED", position);
+    }
+    const settles = !hold && deciding.some(({ id }) => id?.state === "held");
+    return this.#countAll(charges, check, { settles, isDryRun });
+  }
+
+  #isSeat(hold: Expiry | undefined): boolean {
+    return this.hasSubscriptions && hold !== undefined && "at" in hold && hold.at === FOREVER;
+  }
+
+  /** Starts or lifts the limit's block, and returns the wait that includes the block. */
+  #waitForBlock(
+    { block, limit: { cost }, id, isEnforced }: Charge,
+    wait: number | undefined,
+    { resets }: CheckLimits,
+    isDryRun: boolean,
+  ): number | undefined {
+    if (block === undefined) return wait;
+    const now = this.#now;
+    const starts = isEnforced && wait !== 0 && cost > 0n && block.until <= now;
+    this.#note("blocks started", starts);
+    this.#note("blocks lifted", resets === true && block.until > now);
+    if (starts || resets) {
+      block.until = starts ? now + block.ms : now;
+      if (!isDryRun) this.#write(block.name, block.until, {});
+    }
+    const addsNothing = cost < 0n || (id?.state === "held" && cost <= (id.hold?.hold?.by ?? 0n));
+    if (!isEnforced || addsNothing || wait === undefined) return wait;
+    this.#note("calls that fit, refused by a block", wait === 0 && block.until > now);
+    return Math.max(wait, block.until - now);
+  }
+
+  /** Renews the slots and holds of an event, or frees its slots. A renewal never shortens the hold of a quota. */
+  #changeHolds(charges: readonly Charge[], hold: Expiry | undefined, isDryRun: boolean): Outcome {
+    const now = this.#now;
+    const until = hold ? holdExpiry(hold, now) : now;
+    if (hold && until <= now) return refusal("EXPIRY_PASSED", 0);
+    const lost = charges.findIndex(
+      ({ account: { kind }, id, closesAt }) =>
+        id?.state === "free" && (kind === "slots" || (kind === "a period" && closesAt > now)),
+    );
+    if (hold && (lost >= 0 || charges.every(({ id }) => id?.state !== "held")))
+      return refusal("HOLD_NOT_FOUND", Math.max(0, lost));
+    const results: Changed[] = [];
+    const verdicts = charges.map((charge) => {
+      const { account, id, closesAt } = charge;
+      if (id?.state !== "held" || id.hold?.hold === undefined) return this.#verdict(charge, account, 0);
+      const after = account.occupy?.(id.name, id.hold.hold.by, until);
+      this.#note(hold ? "slots renewed" : "slots released", after !== undefined);
+      if (!isDryRun && after) results.push(...after.save());
+      else if (!isDryRun)
+        this.#counters.moveHold(account.name, id.name, Math.max(id.hold.at, Math.min(until, closesAt)));
+      return this.#verdict(charge, after ?? account, 0);
+    });
+    return { kind: "done", results, verdicts, time: now, replayed: false };
+  }
+
+  #repeat(charge: Charge, hold: Expiry | undefined): Verdict {
+    const { account, id, closesAt } = charge;
+    if (id === undefined || id.state === "free") return this.#verdict(charge, account, 0);
+    this.#reachedInEvents(`checks that were duplicates${closesAt <= this.#now ? " in a closed period" : ""}`);
+    const original = hold === undefined && id.line !== undefined ? account.showing?.(id.line) : undefined;
+    return { ...this.#verdict(charge, original ?? account, 0), event: duplicate(id, id.at) };
+  }
+
+  #countAll(
+    charges: readonly Charge[],
+    check: CheckLimits,
+    { settles, isDryRun }: Readonly<Record<"settles" | "isDryRun", boolean>>,
+  ): Outcome {
+    const now = this.#now;
+    const isSettledLater = charges.some(
+      ({ account }) => account.kind === "a period" || account.kind === "slots",
+    );
+    const steps = charges.map((charge) => {
+      const { account, id, limit } = charge;
+      if (account.kind === "slots")
+        return { charge, ...stepSlots(charge, check, { settles, isSeat: this.#isSeat(check.hold) }, now) };
+      if (this.#skips(charge, check, settles)) return { charge, after: account, wait: 0, isSkipped: true };
+      const wait = this.#waitForBlock(charge, waitMs(charge, check, now), check, isDryRun);
+      const end = check.hold && isSettledLater && !this.isLegacy ? account.windowEnd : undefined;
+      this.#note("holds that last for their window", end !== undefined);
+      const booking = end === undefined ? check : { ...check, hold: { at: end } };
+      if (id !== undefined) return { charge, wait, ...this.#book(charge, id, booking) };
+      return { charge, wait, after: limit.cost === 0n ? account : account.charge(limit.cost) };
+    });
+    const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
+    const overflowing = steps.findIndex(({ after: { value = 0n } }) => value !== clamped(value));
+    if (isAllowed && overflowing >= 0) return refusal("COUNTER_OVERFLOW", overflowing);
+    const results: Changed[] = [];
+    const verdicts = steps.map((step): Verdict => {
+      const { charge, wait } = step;
+      const { account: before, isEnforced, limit } = charge;
+      const account = isAllowed ? step.after : before;
+      const isStuck = !isAllowed && wait !== 0 && account.isEndless === true;
+      const resets = check.resets && (isAllowed || !this.isLegacy);
+      if (!isDryRun && (resets || account !== before || isStuck)) results.push(...account.save());
+      if (!isDryRun) charge.savePeriods?.(isAllowed && !("isSkipped" in step));
+      this.#note(`calls allowed by ${account.kind}`, isAllowed && limit.cost > 0n);
+      this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
+      this.#note("calls refused by one of several limits", !isAllowed && wait === 0);
+      this.#note("calls over a limit that is not enforced", isAllowed && wait !== 0);
+      this.#note("seats taken", isAllowed && this.#isSeat(check.hold));
+      this.#note("costs that can never fit", wait === undefined);
+      this.#note("refunds", isAllowed && limit.cost < 0n && before.usedAt(now) > 0n);
+      this.#note("resets of a subject", check.resets === true);
+      if (check.isUsage && wait !== 0) this.#reachedInEvents("usage above the limit");
+      return {
+        ...this.#verdict(charge, account, wait),
+        ...(isAllowed && "event" in step && { event: step.event }),
+      };
+    });
+    return { kind: "done", results, verdicts, time: now, replayed: false };
+  }
+
+  /** Whether a limit counts nothing for a call that is not a duplicate. */
+  #skips({ account, id }: Charge, { hold, isUsage }: CheckLimits, settles: boolean): boolean {
+    // A sliding window or a bucket has counted the reservation.
+    if (id === undefined) return settles;
+    if (this.isLegacy) return isRepeat(id, hold);
+    if (!isUsage || account.kind === "a period") return id.state === "recorded";
+    this.#note(settles ? "usage that replaced the hold of a window" : "usage that a window ignored");
+    return !settles;
+  }
+
+  /** The part of a counter that a refund or a reset can take. */
+  #refundable(value: bigint, held: bigint): bigint {
+    return most(0n, this.isLegacy ? value : value - held);
+  }
+
+  /** Reserves or records an event, in place of the hold that its ID has. Only usage can take a counter below 0. */
+  #book(
+    { account, limit: { cost, label }, closesAt }: Charge,
+    { name: id, state, hold: old, at }: OpenId,
+    { hold, isUsage }: CheckLimits,
+  ): { readonly after: Account; readonly event: NonNullable<Verdict["event"]> } {
+    const time = this.#now;
+    const reserved = old?.hold?.by;
+    const value = (account.value ?? 0n) - (reserved ?? 0n);
+    const held = (account.held ?? 0n) - (reserved ?? 0n);
+    const by =
+      isUsage && account.kind === "a period"
+        ? cost
+        : most(cost, -this.#refundable(value + (account.usedElsewhere ?? 0n), held));
+    const wanted = hold && holdExpiry(hold, time);
+    const edit: Edit = (counter) => {
+      if (wanted === undefined) {
+        const settled = state === "held" ? reserved : undefined;
+        this.#reachedInEvents(
+          settled === undefined ? "checks that recorded an event" : "checks that settled a hold",
+        );
+        if (settled !== undefined && (account.resetAt ?? NEVER) <= time)
+          this.#reachedInEvents("checks that settled in an earlier period");
+        return withLine(counter, { id, at, label, by, requested: cost, reserved: settled, time });
+      }
+      this.#reachedInEvents(
+        wanted > closesAt ? "holds cut short by the closing of their period" : "checks that reserved",
+      );
+      const { ids, holds = [] } = withoutId(counter, id);
+      const made = {
+        key: account.name,
+        at: Math.min(wanted, closesAt),
+        hold: { id, by },
+        eventAt: at,
+        ...(label && { label }),
+      };
+      return { ...counter, ids: [...ids, id], holds: [...holds, made] };
+    };
+    const after =
+      account.showing?.({ value: value + by, held: hold ? held + by : held }, edit, isUsage) ?? account;
+    return { after, event: { isHeld: hold !== undefined, isDuplicate: false, by, at } };
+  }
+
+  #verdict({ isEnforced, block }: Charge, account: Account, wait: number | undefined): Verdict {
+    const { capacity, denominator, windowMs, resetAt, value, name, held = 0n, slot } = account;
+    const extra = account.extraAt?.(this.#now) ?? 0n;
+    return {
+      isExceeded: wait !== 0,
+      isEnforced,
+      capacity,
+      used: least(INT64_MAX, (account.usedAt(this.#now) + denominator - 1n) / denominator),
+      windowMs,
+      resetAt,
+      retryAfterMs: wait,
+      counter: value === undefined ? undefined : name,
+      ...heldField(held),
+      ...(extra !== 0n && { extra: clamped(extra) }),
+      ...(slot && { slot }),
+      ...(isEnforced &&
+        block &&
+        block.until > this.#now && {
+          blockedUntil: block.until,
+          resetAt: Math.max(resetAt ?? 0, block.until),
+        }),
+    };
+  }
+
+  #open(limit: Limit, isDryRun: boolean): Omit<Charge, "limit"> | RefusalCode {
+    if (!("policy" in limit)) {
+      const eras =
+        limit.per === undefined ? [] : [{ per: limit.per, serial: 0, since: 0, start: 0, replacedAt: NEVER }];
+      const opened = this.#account(limit, limit.rule, eras);
+      return typeof opened === "string" ? opened : { ...opened, isEnforced: true };
+    }
+    const policy = this.policies.get(limit.policy);
+    if (policy === undefined) return "POLICY_NOT_FOUND";
+    const { settings, overrides, closedUpTo } = policy;
+    if (!isResolved(settings, limit)) return "POLICY_CHANGED";
+    const { eras, serial: latest } = this.hasLateTimers
+      ? this.#assignments.scheduleAt(limit.policy, limit.subject, this.#now)
+      : this.#assignments.schedule(limit.policy, limit.subject);
+    const serial = settings.unit && latest;
+    const resolved = limit.periods ?? limit.proposal;
+    const isOtherFormat = (this.isLegacy ? limit.proposal : limit.periods) !== undefined;
+    if (isOtherFormat || (resolved?.serial !== serial && !(isDryRun && this.isLegacy && !resolved))) {
+      this.#note("checks with outdated periods");
+      return "POLICY_CHANGED";
+    }
+    this.#note("checks under an override", overrides.has(limit.subject));
+    const planned = this.plans.limit(limit, this.#now);
+    this.#note("checks under a plan", planned !== undefined);
+    const {
+      max = planned?.max ?? settings.max,
+      burst = planned?.burst ?? settings.burst,
+      enforce = planned?.enforce ?? settings.enforce,
+      maxOverage = planned?.maxOverage ?? settings.maxOverage,
+    } = overrides.get(limit.subject) ?? {};
+    const rule = { ...settings, max, burst, maxOverage, closedUpTo };
+    const opened =
+      this.isLegacy || eras.length === 0
+        ? this.#account(limit, rule, eras)
+        : this.#openStored(policy, limit, rule, eras);
+    return typeof opened === "string"
+      ? opened
+      : { ...opened, isEnforced: enforce, block: this.#block(limit, settings) };
+  }
+
+  #block(
+    { policy, subject }: Extract<Limit, { policy: string }>,
+    { blockMs: ms }: PolicySettings,
+  ): Charge["block"] {
+    if (ms === undefined) return undefined;
+    const name = `block ${policy}:${subject}`;
+    const { since = NEVER, until = 0 } = this.#read(name) ?? {};
+    return { name, ms, until: since <= this.#now ? Math.min(until, since + ms) : 0 };
+  }
+
+  #openStored(
+    { periods, history, credits, settings, overrides }: Policy,
+    limit: Extract<Limit, { policy: string }>,
+    rule: PolicyRule,
+    eras: readonly Era[],
+  ): Opened | RefusalCode {
+    const { subject, at, event, proposal, running } = limit;
+    const now = this.#now;
+    const fits = (range: typeof proposal, time: number): boolean =>
+      range === undefined || (range.from <= time && time < range.until);
+    if (proposal === undefined || !fits(proposal, at ?? now) || !fits(running, now)) return "POLICY_CHANGED";
+    const open = (period: NaivePeriod): Opened => {
+      const max =
+        period.until > now ? rule.max : history.maxAt(subject, period.until - 1, period.nominalUntil);
+      return this.#openCounter(limit, { ...rule, max }, { key: period.key, period });
+    };
+    const placed = periods.place({
+      base: `${limit.policy}:${subject}`,
+      eras,
+      now,
+      at,
+      event,
+      keepMs: rule.keepMs ?? NEVER,
+      hasSubscriptions: this.hasSubscriptions,
+      proposal,
+      running,
+      isClosed: (period) => open(period).closesAt <= now,
+      hasEvent: (period) => event !== undefined && open(period).id?.state !== "free",
+    });
+    if (placed === undefined) return "POLICY_CHANGED";
+    const opened = open(placed.period);
+    this.#note("checks under the limit of an ended period", opened.account.capacity !== rule.max);
+    return {
+      ...opened,
+      account: credits.attach(opened.account, {
+        subject,
+        period: placed.period,
+        now,
+        at: opened.id?.at ?? at ?? now,
+        reservedAt: opened.id?.state === "held" ? opened.id.hold?.eventAt : undefined,
+        reserved: opened.id?.hold?.hold?.by,
+        isBlocked: overrides.get(subject)?.max === 0n,
+        notifyAt: settings.notifyAt ?? [],
+        notifyBelow: settings.notifyBelow,
+        maxOverage: rule.maxOverage ?? 0n,
+      }),
+      isExpired: placed.isExpired,
+      isElsewhere: placed.isElsewhere,
+      savePeriods: placed.save,
+    };
+  }
+
+  #account(limit: Limit, rule: PolicyRule, eras: readonly Era[]): Opened | RefusalCode {
+    const hasPolicy = "policy" in limit;
+    const key = hasPolicy ? `${limit.policy}:${limit.subject}` : limit.key;
+    if (eras.length === 0) {
+      const { algorithm, windowMs = 0 } = rule;
+      if (limit.at !== undefined && limit.event === undefined) return "INVALID_BODY";
+      if (algorithm === "fixed")
+        return this.#openCounter(limit, rule, { key: hasPolicy ? `${key}:window` : key });
+      if (algorithm === "concurrent") {
+        const opened = this.#openCounter(limit, rule, { key: `${key}:slots` });
+        return { ...opened, account: slotAccount(this.#counters, opened, this.#now, this.hasSubscriptions) };
+      }
+      const name = `${algorithm} ${windowMs} ${key}`;
+      const [windowed, note] = [{ ...rule, windowMs }, this.#read(name)];
+      if (algorithm === "bucket")
+        return { account: this.#bucket(name, windowed, this.#refilled(limit, rule, note)), closesAt: NEVER };
+      return {
+        account: (this.isLegacy ? this.#sliding : this.#timed).call(this, name, windowed, note),
+        closesAt: NEVER,
+      };
+    }
+    const time = limit.at ?? this.#now;
+    if (limit.periods !== undefined && (time < limit.periods.from || time >= limit.periods.until))
+      return "POLICY_CHANGED";
+    const known = eras.filter(({ since }, at) => limit.at === undefined || at === 0 || since <= time);
+    const later = this.#periodsAt(key, eras, time).filter(
+      ({ serial, isUsed }) => isUsed && known.every((era) => era.serial < serial),
+    );
+    const others =
+      limit.event === undefined ? [] : [...this.#recentCounters(key, known, time), ...later.reverse()];
+    const chosen = this.#choosePeriod(key, known, time);
+    const owner = this.#counter(chosen.key) && this.#read(`owner ${chosen.key}`);
+    // An event from before a change may name a counter of the later calendar, which keeps its own end.
+    const isLater = hasPolicy && limit.at !== undefined && (owner?.amount ?? 0n) > chosen.serial;
+    const first = isLater
+      ? { key: chosen.key, period: { ...chosen.period, until: owner?.end ?? 0 } }
+      : chosen;
+    const targets = [first, ...others].map((one) => this.#openCounter(limit, rule, one));
+    return targets.find(({ id }) => id?.state !== "free") ?? (targets[0] as Opened);
+  }
+
+  #openCounter(limit: Limit, rule: PolicyRule, target: Target): Opened {
+    const now = this.#now;
+    const { keepMs = NEVER, lateMs = NEVER, closedUpTo = 0 } = rule;
+    const { until = NEVER, nominalUntil: end = until } = target.period ?? {};
+    const closesAt = end <= closedUpTo ? 0 : end + lateMs;
+    const opened = {
+      account: this.#count(target, rule, "policy" in limit),
+      closesAt,
+      isExpired: end + keepMs <= now,
+      isReopened: closesAt <= now && end + lateMs > now,
+    };
+    if (limit.event === undefined) return opened;
+    const known = findId(this.#counter(target.key), limit.event);
+    const hold = Math.min(known.hold?.at ?? 0, closesAt) > now ? known.hold : undefined;
+    const state = hold ? "held" : known.isKnown && known.hold === undefined ? "recorded" : "free";
+    return {
+      ...opened,
+      id: { ...known, name: limit.event, state, at: timestamp(now, limit.at, hold, until) },
+    };
+  }
+
+  /** The counters of the running periods, and of those that have ended since the first running period began. */
+  #recentCounters(base: string, eras: readonly Era[], time: number): Target[] {
+    const running = this.#periodsAt(base, eras, time).reverse();
+    const start = Math.min(...running.map(({ period }) => period.from));
+    const ended = [...eras.entries()].reverse().flatMap(([at, { per, since, replacedAt }]) => {
+      const found: CalendarPeriod[] = [];
+      for (let one = findPeriod(per, start - 1); one.until <= time; one = findPeriod(per, one.until))
+        if (one.from <= replacedAt && (at === 0 || since < one.until)) found.unshift(one);
+      return found.map((period) => this.#locate(base, eras, at, period));
+    });
+    return [...running, ...ended].filter(({ isUsed }) => isUsed);
+  }
+
+  /** The periods in which a subject may be counting at a time, oldest calendar first. */
+  #periodsAt(base: string, eras: readonly Era[], time: number): Located[] {
+    return eras.flatMap(({ per, replacedAt }, at) => {
+      const period = findPeriod(per, time);
+      return at < eras.length - 1 && period.from > replacedAt ? [] : [this.#locate(base, eras, at, period)];
+    });
+  }
+
+  /** Finds the counter for a period of the calendar `eras[at]`. */
+  #locate(base: string, eras: readonly Era[], at: number, period: CalendarPeriod): Located {
+    const serial = eras[at]?.serial ?? 0;
+    const isSecond = eras.slice(0, at).some((earlier) => mayHaveHad(earlier, period.name));
+    const [plain, numbered] = [`${base}:${period.name}`, `${base}:${period.name}~${serial}`];
+    const owner = (key: string): number => Number(this.#read(`owner ${key}`)?.amount ?? 0n);
+    const used = (isSecond ? [numbered, plain] : [plain]).find(
+      (key) => this.#counter(key) !== undefined && (isSecond ? owner(key) === serial : owner(key) <= serial),
+    );
+    const key = used ?? (isSecond && this.#counter(plain) !== undefined ? numbered : plain);
+    const enteredAt = (owner(key) === serial ? this.#read(`owner ${key}`)?.since : undefined) ?? NEVER;
+    return { key, period, serial, isSecond, isUsed: used !== undefined, enteredAt };
+  }
+
+  /**
+   * A subject stays in a period in which it has counted, even if the period's calendar has been replaced. It does not return
+   * to a period that was running when it began to count in a later calendar.
+   */
+  #choosePeriod(base: string, eras: readonly Era[], time: number): Located {
+    const running = this.#periodsAt(base, eras, time);
+    const latest = running.at(-1);
+    if (latest === undefined) throw new Error("a limit with periods has a calendar");
+    const used = running.filter(({ isUsed }) => isUsed);
+    const target =
+      used.length === 0
+        ? latest
+        : used.reduceRight((later, earlier) => (later.enteredAt < earlier.period.until ? later : earlier));
+    this.#note("checks in the period of an earlier calendar", target !== latest);
+    this.#note("checks in a period whose name an earlier calendar had", target.isSecond);
+    const isClaimed = used.length === 0 && (running.length > 1 || latest.isSecond);
+    return isClaimed ? { ...target, claim: { amount: BigInt(target.serial), since: time } } : target;
+  }
+
+  #count({ key, period, claim }: Target, { max, windowMs, keepMs }: Rule, hasPolicy: boolean): Account {
+    const now = this.#now;
+    const stored: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
+    const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
+    const newExpiry =
+      period === undefined
+        ? windowMs && now + windowMs
+        : keepMs && (period.nominalUntil ?? period.until) + keepMs;
+    const isEndless =
+      !this.isLegacy &&
+      windowMs !== undefined &&
+      this.#counter(key) !== undefined &&
+      stored.expiry === undefined;
+    const account = (
+      value: bigint,
+      wantedOffset: bigint,
+      shown?: { held: bigint; edit: Edit | undefined },
+    ): Account => {
+      const { held = sumHolds(stored), edit } = shown ?? {};
+      const isWritten = isEndless || (shown === undefined ? value !== stored.value : edit !== undefined);
+      const refundable = this.#refundable(value, held);
+      const offset = least(wantedOffset, refundable);
+      const expiry = stored.expiry ?? (isWritten ? newExpiry : undefined);
+      const end = Math.min(expiry ?? NEVER, period?.until ?? NEVER);
+      const resetAt = end !== NEVER ? end : value === 0n && windowMs !== undefined ? now : undefined;
+      return {
+        kind: period === undefined ? "a fixed window" : "a period",
+        name: key,
+        capacity: max,
+        windowMs: period === undefined ? windowMs : period.until - period.from,
+        resetAt,
+        value,
+        held,
+        windowEnd: windowMs && (stored.expiry ?? newExpiry),
+        isEndless,
+        denominator: 1n,
+        usedAt: (time) => (time === now || time < end ? value - offset : 0n),
+        charge: (cost, elsewhere = 0n) =>
+          account(
+            cost > 0n ? value + cost : value - least(-cost, this.#refundable(value + elsewhere, held)),
+            offset,
+          ),
+        // Holds stay in force.
+        clear: () => account(value, most(0n, least(value, value - held))),
+        showing: (amounts, change) => account(amounts.value, offset, { held: amounts.held, edit: change }),
+        save: () => {
+          if (offset !== storedOffset)
+            this.#write(`offset ${key}`, offset === 0n ? now : (resetAt ?? EXPIRY_MS_MAX), {
+              amount: offset,
+            });
+          if (!isWritten) return [];
+          this.#note("windows that got their TTL back", isEndless);
+          if (claim !== undefined && period !== undefined)
+            this.#write(`owner ${key}`, period.until + (keepMs ?? 400 * DAY_MS), {
+              ...claim,
+              end: period.until,
+            });
+          return [this.#counters.put(key, value, expiry, edit)];
+        },
+      };
+    };
+    return account(stored.value, storedOffset);
+  }
+
+  /** After a clock reset, the counts of a window that has not begun yet are ignored. */
+  #sliding(name: string, rule: Rule & { windowMs: number }, note: Note | undefined): Account {
+    const { max, windowMs } = rule;
+    const now = this.#now;
+    const windowAt = (time: number): number => Math.floor(time / windowMs);
+    const counts = note !== undefined && windowAt(note.since) <= windowAt(now) ? note.counts : undefined;
+    const count = (window: number): bigint => counts?.get(window) ?? 0n;
+    const usedAt = (time: number): bigint =>
+      count(windowAt(time)) * BigInt(windowMs) +
+      count(windowAt(time) - 1) * BigInt(windowMs - (time % windowMs));
+    const resetAt = firstTime(now, (time) => usedAt(time) === 0n) ?? NEVER;
+    const window = windowAt(now);
+    const withCounts = (current: bigint, previous: bigint): Account =>
+      this.#sliding(name, rule, {
+        since: now,
+        until: NEVER,
+        counts: new Map([
+          [window, least(INT64_MAX, most(0n, current))],
+          [window - 1, most(0n, previous)],
+        ]),
+      });
+    return {
+      kind: "a sliding window",
+      name,
+      capacity: max,
+      windowMs,
+      resetAt,
+      denominator: BigInt(windowMs),
+      usedAt,
+      // A refund that exceeds the count of this window takes the rest from the previous window.
+      charge: (cost) => withCounts(count(window) + cost, count(window - 1) + least(0n, count(window) + cost)),
+      clear: () => withCounts(0n, 0n),
+      save: () => this.#write(name, resetAt, { counts: counts ?? new Map() }),
+    };
+  }
+
+  /** The sliding window of payload format 5. Even and odd windows each have a note. */
+  #timed(name: string, { max, windowMs }: Rule & { windowMs: number }, even: Note | undefined): Account {
+    const now = this.#now;
+    const window = Math.floor(now / windowMs);
+    const earlier =
+      even?.counts && even.since < (window + 1) * windowMs ? spreadCounts(even.counts, windowMs) : [];
+    const all = [...earlier, even?.calls, this.#read(`odd ${name}`)?.calls];
+    const find = (number: number): Calls | undefined =>
+      all.find((calls) => calls && costAfter(calls, 0) > 0n && Math.floor(calls.first / windowMs) === number);
+    const write = (number: number, calls: Calls | undefined): [] =>
+      this.#write(
+        number % 2 === 0 ? name : `odd ${name}`,
+        calls ? calls.last + windowMs : now,
+        calls ? { calls } : {},
+      );
+    const account = (
+      current: Calls | undefined,
+      previous: Calls | undefined,
+      writesBoth: boolean,
+    ): Account => {
+      const usedAt = (time: number): bigint =>
+        costAfter(current, time - windowMs) + costAfter(previous, time - windowMs);
+      const total = costAfter(current, 0);
+      return {
+        kind: "a sliding window",
+        name,
+        capacity: max,
+        windowMs,
+        resetAt: Math.max(now, ((current ?? previous)?.last ?? 0) + windowMs),
+        denominator: 1n,
+        usedAt,
+        charge: (cost) =>
+          total + cost < 0n
+            ? account(undefined, withCall(previous, total + cost, now), true)
+            : account(withCall(current, least(cost, INT64_MAX - total), now), previous, writesBoth),
+        clear: () => account(undefined, undefined, true),
+        save: () => [...write(window, current), ...(writesBoth ? write(window - 1, previous) : [])],
+      };
+    };
+    return account(find(window), find(window - 1), even?.counts !== undefined);
+  }
+
+  /** In payload format 5, a bucket has drained faster whenever its limit was above the rate of its last counted call. */
+  #refilled(limit: Limit, { max }: Rule, note: Note | undefined): Note | undefined {
+    const now = this.#now;
+    if (this.isLegacy || note === undefined || note.since > now) return note;
+    const { since, rate = max, amount = 0n } = note;
+    const dated =
+      "policy" in limit
+        ? this.policies.get(limit.policy)?.history.drained(limit.subject, rate, since, now)
+        : undefined;
+    const drained = dated ?? BigInt(now - since) * most(rate, max);
+    this.#note("buckets drained at a raised rate", drained > BigInt(now - since) * rate);
+    return { ...note, since: now, amount: amount - drained, rate: most(rate, max) };
+  }
+
+  /** The level falls at the rate of the last counted call. */
+  #bucket(name: string, rule: Rule & { windowMs: number }, note: Note | undefined): Account {
+    const { max, burst = max, windowMs } = rule;
+    const now = this.#now;
+    const { since = now, rate = max, amount = 0n } = note !== undefined && note.since <= now ? note : {};
+    const denominator = BigInt(windowMs);
+    const capacity = max === 0n ? 0n : burst;
+    const full = capacity * denominator;
+    const usedAt = (time: number): bigint => most(0n, amount - BigInt(time - since) * rate);
+    const resetAt = firstTime(now, (time) => usedAt(time) === 0n) ?? NEVER;
+    const withLevel = (level: bigint): Account =>
+      this.#bucket(name, rule, { since: now, until: NEVER, amount: level, rate: max === 0n ? rate : max });
+    return {
+      kind: "a bucket",
+      name,
+      capacity,
+      windowMs: max === 0n ? windowMs : firstTime(0, (ms) => BigInt(ms) * max >= full),
+      resetAt,
+      denominator,
+      usedAt,
+      // A bucket that is not enforced overflows.
+      charge: (cost) => withLevel(least(usedAt(now) + cost * denominator, most(full, usedAt(now)))),
+      clear: () => withLevel(0n),
+      save: () => this.#write(name, resetAt, { amount: usedAt(now), rate }),
+    };
+  }
+
+  #counter(key: string): Counter | undefined {
+    const counter = this.#counters.get(key);
+    return (counter?.expiry ?? NEVER) > this.#now ? counter : undefined;
+  }
+
+  #read(name: string): Note | undefined {
+    const note = this.notes.get(name);
+    return (note?.until ?? 0) > this.#now ? note : undefined;
+  }
+
+  #write(name: string, until: number, content: Partial<Note>): [] {
+    if (until > this.#now) this.notes.set(name, { since: this.#now, ...content, until });
+    else this.notes.delete(name);
+    return [];
+  }
+
+  #note(name: LimiterCase, isReached: boolean = true): void {
+    if (isReached) this.#reached(name);
+  }
+}
+
+/** Whether the ID is recorded, or is held and the call would reserve it again. */
+function isRepeat(id: OpenId | undefined, hold: Expiry | undefined): boolean {
+  return id?.state === "recorded" || (id?.state === "held" && hold !== undefined);
+}
+
+function waitMs(
+  { account, limit: { cost, at }, id }: Charge,
+  { hold }: CheckLimits,
+  now: number,
+): number | undefined {
+  const fits = (time: number, amount: bigint = cost): boolean =>
+    account.usedAt(time) <=
+    (account.capacity + (account.extraAt?.(time) ?? 0n) - amount) * account.denominator;
+  const [beyond, settles] = [cost - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
+  if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond) || account.fitsLate?.(beyond)) return 0;
+  // An event stays in the period of its timestamp or its hold.
+  const time =
+    (settles && !hold) || (at !== undefined && account.kind === "a period")
+      ? undefined
+      : firstTime(now, fits);
+  return time === undefined ? undefined : time - now;
+}
+
+/** The first ms from `start` on at which a condition holds that then keeps holding. */
+function firstTime(start: number, holds: (time: number) => boolean): number | undefined {
+  if (!holds(start + EXPIRY_MS_MAX)) return undefined;
+  let [low, high] = [start, start];
+  while (!holds(high)) [low, high] = [high + 1, 2 * high - start + 1];
+  while (low < high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if (holds(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+function refusal(code: RefusalCode, position: number): Outcome {
+  return { kind: "refused", code, detail: "", position, replayed: false };
+}

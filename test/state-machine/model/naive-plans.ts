@@ -1,0 +1,212 @@
+/** Plans and their subjects in the naive model, which counts nothing that it can search for. */
+
+import type {
+  Assignment,
+  PlanLimit,
+  PlanLimits,
+  PolicySettings,
+  PutPlan,
+  RefusalCode,
+} from "../../../src/state-machine/index.ts";
+import type { PlanResult } from "../../../src/state-machine/plans/plan-changes.ts";
+import type { StoredAssignment } from "../../../src/state-machine/plans/types.ts";
+
+/** The rules of plans, grants, slots and notices, which the model reports when they decide an outcome. */
+export const PLAN_CASES = [
+  "checks under a plan",
+  "scheduled changes of plans",
+  "calendars set with a plan",
+  "policies kept for a plan or a grant",
+  "usage paid by a grant",
+  "refunds to a grant",
+  "grants repeated",
+  "grants voided",
+  "calls allowed by slots",
+  "calls refused by slots",
+  "slots renewed",
+  "slots released",
+  "notices of a threshold",
+  "notices of the last grant",
+] as const;
+
+/** A few seconds of a cluster seldom reach these rules. */
+export const RARE_PLAN_CASES = [
+  "plans kept for their subjects",
+  "overage paid by a new grant",
+  "overage paid by a raised allowance",
+  "usage paid by an expired grant",
+  "credit held in another period",
+  "thresholds crossed again",
+] as const;
+
+/** The rules of payload format 6. */
+export const SUBSCRIPTION_CASES = [
+  "changes in the past",
+  "outdated changes",
+  "periods ended at an anchor",
+  "periods resumed",
+  "anchors on a boundary",
+  "calendars of a gained quota",
+  "calendars of a scheduled change",
+  "late usage under an earlier allowance",
+  "usage under the next period's allowance",
+  "usage carried from another fragment",
+  "holds in another fragment",
+  "holds settled without the policy",
+  "room for overage",
+  "notices of low credit",
+] as const;
+
+export type PlanCase = (typeof PLAN_CASES | typeof RARE_PLAN_CASES | typeof SUBSCRIPTION_CASES)[number];
+
+interface Phase {
+  since: number;
+  /** The ID of the plan. */
+  readonly plan: string | undefined;
+  readonly isScheduled?: boolean;
+  /** Set if a request with `asOf` has made it. */
+  readonly serial?: number;
+}
+
+export class NaivePlans {
+  readonly plans: Map<string | undefined, { readonly id: string; readonly limits: PlanLimits }> = new Map();
+  readonly subjects: Map<string, StoredAssignment> = new Map();
+  readonly #phases: (Phase & { readonly subject: string })[] = [];
+  readonly #note: (name: PlanCase) => void;
+  #created = 0;
+
+  constructor(note: (name: PlanCase) => void) {
+    this.#note = note;
+  }
+
+  get scheduled(): number {
+    return [...this.subjects.values()].filter(({ next }) => next).length;
+  }
+
+  policiesOf(plan: string | null | undefined): string[] {
+    return [...(this.plans.get(plan ?? undefined)?.limits.keys() ?? [])];
+  }
+
+  names(policy: string): boolean {
+    return [...this.plans.values()].some(({ limits }) => limits.has(policy));
+  }
+
+  limit(
+    { policy, subject }: Readonly<Record<"policy" | "subject", string>>,
+    now: number,
+  ): PlanLimit | undefined {
+    return this.plans.get(takeDue(this.subjects.get(subject) ?? {}, now).plan)?.limits.get(policy);
+  }
+
+  timeline(subject: string): readonly Phase[] {
+    const { next } = this.subjects.get(subject) ?? {};
+    const past = this.#past(subject);
+    return next ? [...past, { since: next.from, plan: this.plans.get(next.plan)?.id }] : past;
+  }
+
+  #past(subject: string): Phase[] {
+    return this.#phases.filter((phase) => phase.subject === subject).sort((a, b) => a.since - b.since);
+  }
+
+  /** The times of the requests that the subject's history remembers. */
+  requests(subject: string, now: number): number[] {
+    const times = this.#past(subject).flatMap(({ since, isScheduled }) => (isScheduled ? [] : since));
+    const last = Math.max(
+      0,
+      ...[times.at(-1), this.subjects.get(subject)?.asOf].flatMap((time = 0) =>
+        time <= now + 300_000 ? time : [],
+      ),
+    );
+    return [...times, Math.min(now, last)];
+  }
+
+  /** The names of the plans that the subject has had from `time` on. */
+  plansSince(subject: string, time: number): string[] {
+    const past = this.#past(subject);
+    const ids = past
+      .slice(
+        Math.max(
+          0,
+          past.findLastIndex(({ since }) => since <= time),
+        ),
+      )
+      .map(({ plan }) => plan);
+    return [...this.plans].flatMap(([name = "", { id }]) => (ids.includes(id) ? name : []));
+  }
+
+  /** The name of the subject's latest plan, unless that plan is deleted. */
+  lastPlan(subject: string): string | undefined {
+    const last = this.#past(subject).findLast(({ plan }) => plan)?.plan;
+    return [...this.plans].find(([, { id }]) => id === last)?.[0];
+  }
+
+  /** Makes a subscription the subject's history from `since` until `until`. */
+  enter(
+    subject: string,
+    described: Assignment,
+    { since, until, now, serial }: Readonly<Record<"since" | "until" | "now" | "serial", number>>,
+  ): void {
+    const past = this.#past(subject);
+    for (const phase of past) phase.since = Math.min(phase.since, now);
+    if (until <= now)
+      this.#phases.push({
+        subject,
+        since: until,
+        plan: past.findLast((phase) => phase.since <= until)?.plan,
+        serial,
+      });
+    const later = [...past.map((phase) => phase.since), described.next?.from ?? since].filter(
+      (time) => since < time && time < until && time <= now,
+    );
+    for (const time of [since, ...later])
+      this.#phases.push({
+        subject,
+        since: time,
+        plan: this.plans.get(takeDue(described, time).plan)?.id,
+        isScheduled: time > since,
+        serial,
+      });
+  }
+
+  backdate(time: number): void {
+    for (const phase of this.#phases) phase.since = Math.min(phase.since, time);
+  }
+
+  put(
+    { name, limits, policies }: PutPlan,
+    findPolicy: (name: string) => PolicySettings | undefined,
+  ): (PlanResult & { readonly id: string }) | RefusalCode {
+    if (![...this.policiesOf(name), ...(limits?.keys() ?? [])].every((one) => policies.includes(one)))
+      return "POLICY_CHANGED";
+    const { id = `plan:${++this.#created}`, limits: before } = this.plans.get(name) ?? {};
+    const subjects = [...this.subjects.values()].filter(
+      ({ plan, next }) => plan === name || next?.plan === name,
+    ).length;
+    if (limits === undefined && subjects > 0) {
+      this.#note("plans kept for their subjects");
+      return "PLAN_CONFLICT";
+    }
+    for (const [policy, { burst }] of limits ?? []) {
+      if (findPolicy(policy) === undefined) return "POLICY_NOT_FOUND";
+      if (burst !== undefined && findPolicy(policy)?.algorithm !== "bucket") return "PLAN_CONFLICT";
+    }
+    if (limits === undefined) this.plans.delete(name);
+    else this.plans.set(name, { id, limits });
+    return { id, before, subjects };
+  }
+
+  /** Records the plan unless it is the subject's current one. */
+  record(subject: string, plan: string | undefined, since: number, isScheduled = false): void {
+    if (plan === this.subjects.get(subject)?.plan) return;
+    for (const phase of this.#past(subject)) phase.since = Math.min(phase.since, since);
+    this.#phases.push({ subject, since, plan: this.plans.get(plan)?.id, isScheduled });
+  }
+}
+
+/** The assignment after its scheduled change, if that is due at `time`. */
+export function takeDue(assignment: StoredAssignment, time: number): StoredAssignment {
+  const { next, ...rest } = assignment;
+  return next !== undefined && next.from <= time
+    ? { ...rest, plan: next.plan, anchor: next.anchor ?? rest.anchor }
+    : assignment;
+}

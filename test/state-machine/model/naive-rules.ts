@@ -1,0 +1,116 @@
+/** Patches of rules, and the history of `max`, in the naive model. */
+
+import type { PolicySettings, RulePatch } from "../../../src/state-machine/index.ts";
+import { most } from "./naive-account.ts";
+import type { NaivePlans } from "./naive-plans.ts";
+
+export function patched<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
+  const {
+    per: unit,
+    window: windowMs,
+    expires: keepMs,
+    lateEvents: lateMs,
+    blockFor: blockMs,
+    ...others
+  } = patch;
+  const changes = Object.entries({ unit, windowMs, keepMs, lateMs, blockMs, ...others });
+  const fields = new Map(
+    [...Object.entries(settings), ...changes].filter(([, value]) => value !== undefined),
+  );
+  return Object.fromEntries([...fields].filter(([, value]) => value !== null)) as Settings;
+}
+
+/** Whether the optional fields fit the policy's algorithm and periods. */
+export function isConsistent({
+  algorithm,
+  unit,
+  burst,
+  zone,
+  anchor,
+  keepMs,
+  lateMs,
+  notifyAt,
+  windowMs,
+  blockMs,
+}: PolicySettings): boolean {
+  if (blockMs !== undefined && windowMs === undefined) return false;
+  if (burst !== undefined && algorithm !== "bucket") return false;
+  if (anchor !== undefined && !["week", "month", "year"].includes(unit ?? "")) return false;
+  if (unit === undefined) return (zone ?? keepMs ?? lateMs ?? notifyAt) === undefined;
+  return keepMs === undefined || keepMs > (lateMs ?? 0);
+}
+
+interface MaxChange {
+  /** A subject or the ID of a plan; undefined for a change of the policy. */
+  readonly subject: string | undefined;
+  readonly max: bigint | undefined;
+  /** 0 for a limit that covers all earlier time: a policy's first, and any that payload format 4 has set. */
+  since: number;
+}
+
+export class MaxHistory {
+  #changes: MaxChange[] = [];
+  readonly #plans: NaivePlans;
+  /** For the serial of each request with `asOf`: the periods that end by this time had closed. */
+  readonly closedBefore: Map<number | undefined, number> = new Map();
+
+  constructor(plans: NaivePlans) {
+    this.#plans = plans;
+  }
+
+  record({ subject, max, since }: MaxChange): void {
+    const last = this.#changes.findLast((change) => change.subject === subject);
+    if (last?.max !== max) this.#changes.push({ subject, max, since: Math.max(since, last?.since ?? 0) });
+  }
+
+  endOverrides(since: number): void {
+    for (const subject of new Set(this.#changes.flatMap((change) => change.subject ?? [])))
+      this.#changes.push({ subject, max: undefined, since });
+  }
+
+  backdate(time: number): void {
+    for (const change of this.#changes) change.since = Math.min(change.since, time);
+  }
+
+  /** The limit at the end of the ms `time`, for a period that closes as if it ended at `end`. */
+  maxAt(subject: string, time: number, end: number = Number.POSITIVE_INFINITY): bigint {
+    const { plan } =
+      this.#plans
+        .timeline(subject)
+        .findLast(({ since, serial }) => since <= time && end > (this.closedBefore.get(serial) ?? 0)) ?? {};
+    const find = (owner?: string): bigint | undefined =>
+      this.#changes.findLast((change) => change.subject === owner && change.since <= time)?.max;
+    return find(subject) ?? find(plan) ?? find() ?? 0n;
+  }
+
+  /** The highest limit from the ms `first` to the ms `last`. */
+  highest(subject: string, first: number, last: number, end?: number): bigint {
+    const times = [first, ...this.#times(subject)].filter((time) => first <= time && time < last);
+    return [...times, last].map((time) => this.maxAt(subject, time, end)).reduce(most);
+  }
+
+  #times(subject: string): number[] {
+    return [...this.#changes, ...this.#plans.timeline(subject)].map(({ since }) => since);
+  }
+
+  /** How far a bucket drains between two times, if its rate is the limit but at least `rate`. */
+  drained(subject: string, rate: bigint, from: number, until: number): bigint {
+    const change = this.#times(subject).find((since) => from < since && since < until);
+    if (change !== undefined)
+      return this.drained(subject, rate, from, change) + this.drained(subject, rate, change, until);
+    const max = this.maxAt(subject, from);
+    return BigInt(until - from) * (max > rate ? max : rate);
+  }
+}
+
+export const IPV4 = "192.0.2.1";
+export const MAPPED_IPV4 = "%3A%3Affff%3A192.0.2.1";
+export const WIDE_NETWORK = "192.0.2.0/24";
+
+/** Whether a front end has resolved the subject for this kind of policy. The model knows only the addresses above. */
+export function isResolved(
+  { subjects }: PolicySettings,
+  { subject, address = subject }: { readonly subject: string; readonly address?: string },
+): boolean {
+  return subject === (subjects === "ip" && address === MAPPED_IPV4 ? IPV4 : address);
+}

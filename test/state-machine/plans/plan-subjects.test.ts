@@ -1,0 +1,54 @@
+import { expect, it } from "vitest";
+import { WireWriter } from "../../../src/state-machine/encoding/wire-writer.ts";
+import { listPlanSubjects, type PlanListing, type SubjectKeys } from "../../../src/state-machine/index.ts";
+import { ASSIGNMENT_ROW } from "../../../src/state-machine/plans/codec.ts";
+import type { Assignment } from "../../../src/state-machine/plans/types.ts";
+
+const PRO = { plan: "pro" };
+const range = (start: string, plans = ["pro"]) => ({ table: "plans", prefix: ":", start, plans }) as const;
+
+/** Returns each page's subjects, and its cursor after a ">". */
+function listPages(assignments: Record<string, Assignment>, options: Partial<PlanListing> = {}): string[] {
+  const keys = Object.keys(assignments).map((subject) => `:${subject}`);
+  const source: SubjectKeys = {
+    page: (_, prefix, from) => keys.filter((key) => key.startsWith(prefix) && key >= from).slice(0, 2),
+    assignment(_, id) {
+      const out = new WireWriter();
+      out.value(ASSIGNMENT_ROW.encode(assignments[id.slice(1)] ?? {}));
+      return out.takeShared(64);
+    },
+  };
+  const listing = { time: 5, ranges: [range("")], seesAll: true, limit: 9, examinedMax: 9, ...options };
+  const pages: string[] = [];
+  let after: string | undefined;
+  do {
+    const { subjects, last } = listPlanSubjects({ kind: "subjects", ...PRO, ...listing, after }, source);
+    pages.push(subjects.join() + (last === undefined ? "" : `>${last}`));
+    after = last;
+  } while (after !== undefined);
+  return pages;
+}
+
+it("counts a scheduled change once it is due, even if it is not stored yet", () => {
+  const change = (plan: string, next: string, from: number) => ({ plan, next: { plan: next, from } });
+  const [a, b] = [change("free", "pro", 5), change("free", "pro", 6)];
+  expect(listPages({ a, b, c: change("pro", "free", 5), d: change("pro", "free", 6) })).toEqual(["a,d"]);
+});
+
+it("ends a page at its limit, or after examining a bounded number of subjects", () => {
+  const assignments = { "": PRO, a: PRO, b: { plan: "free" }, c: { zone: "UTC" }, d: PRO };
+  expect(listPages(assignments, { limit: 1 })).toEqual([">", "a>a", "d"]);
+  expect(listPages(assignments, { examinedMax: 2 })).toEqual([",a>a", ">c", "d"]);
+});
+
+it("never names a hidden subject in a cursor", () => {
+  const assignments = { a: { plan: "hidden" }, b: {}, c: { plan: "free" }, d: PRO };
+  const ranges = [range("", ["free", "pro"])];
+  expect(listPages(assignments, { ranges, seesAll: false, examinedMax: 1 })).toEqual([">c", "d"]);
+});
+
+it("lists each subject of overlapping prefixes once", () => {
+  const assignments = Object.fromEntries(["a", "ab", "abc", "b", "c", "cd", "d"].map((name) => [name, PRO]));
+  const ranges = ["c:", "ab", "a", "d:"].map((start) => range(start));
+  expect(listPages(assignments, { ranges, seesAll: false, limit: 2 })).toEqual(["a,ab>ab", "abc,c>c", "d"]);
+});

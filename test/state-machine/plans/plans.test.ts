@@ -1,0 +1,145 @@
+/** The cases of plans, grants, slots and labels that the random histories of limiter-model.test.ts seldom or never reach. */
+
+import { describe, expect, it, vi } from "vitest";
+import { putNotice } from "../../../src/state-machine/credits/notices.ts";
+import { readNotices } from "../../../src/state-machine/credits/queries.ts";
+import {
+  availableAmount,
+  LABELS_MAX,
+  LIVE_GRANTS_MAX,
+  type Limit,
+  NOTICES_KEPT,
+} from "../../../src/state-machine/index.ts";
+import { remove } from "../generators/commands.ts";
+import { check, DAY_MS, putPolicy, START_MS } from "../generators/limiter-commands.ts";
+import { assign, putGrant, putPlan, startPeriod } from "../generators/plan-commands.ts";
+import { firstVerdict, LimiterNode, nodeWith } from "../kits/limiter-node.ts";
+import { MAPPED_IPV4 } from "../model/naive-rules.ts";
+import { readRow } from "../model/plan-audit.ts";
+
+const JANUARY = "p:x:2026-01";
+const MONTH_MS = 31 * DAY_MS;
+
+function limit(cost: bigint, fields: Pick<Limit, "at" | "event" | "label"> = {}): Limit {
+  return { policy: "p", subject: "x", cost, ...fields };
+}
+
+function prepaidNode(amount: bigint): LimiterNode {
+  const node = nodeWith({ max: 0n, unit: "month" });
+  node.apply(putGrant("p", "x", "g", amount));
+  return node;
+}
+
+describe("grants", () => {
+  it("cannot be spent by two periods of one check", () => {
+    const outcome = prepaidNode(5n).run(check(limit(5n), limit(5n, { at: START_MS + MONTH_MS })));
+    expect(outcome).toMatchObject({ code: "INVALID_BODY", position: 1 });
+  });
+
+  it("are refused for an address that the policy counts under another name", () => {
+    const node = nodeWith({ max: 0n, unit: "month", subjects: "ip" });
+    expect(node.apply(putGrant("p", MAPPED_IPV4, "g", 1n))).toMatchObject({ code: "POLICY_CHANGED" });
+  });
+
+  it("stay reserved for a hold of the previous period", () => {
+    const node = prepaidNode(5n);
+    node.run({ ...check(limit(4n, { event: "e" })), hold: { afterMs: 2 * MONTH_MS } });
+    node.time += MONTH_MS;
+    expect(availableAmount(node.preview())).toBe(1n);
+  });
+
+  it("are limited in number until one is used up", () => {
+    const node = prepaidNode(1n);
+    for (let id = 1; id < LIVE_GRANTS_MAX; id++)
+      expect(node.apply(putGrant("p", "x", `${id}`, 1n)).kind).toBe("done");
+    expect(node.apply(putGrant("p", "x", "last", 1n))).toMatchObject({ code: "GRANT_CONFLICT" });
+    node.count();
+    expect(node.apply(putGrant("p", "x", "last", 1n)).kind).toBe("done");
+  });
+
+  it("do not pay for usage that was reset in cluster version 5", () => {
+    const node = nodeWith({ max: 5n, unit: "month" }, 4);
+    node.count(5n);
+    node.run({ ...check(limit(0n)), resets: true });
+    node.format = 5;
+    node.count(2n);
+    node.apply(putGrant("p", "x", "g", 10n));
+    expect(availableAmount(node.preview())).toBe(13n);
+  });
+});
+
+describe("overage", () => {
+  it("is kept for both periods of one check", () => {
+    const node = nodeWith({ max: 1n, unit: "month", enforce: false });
+    node.count(2n);
+    node.run(check(limit(3n, { at: START_MS - MONTH_MS }), limit(4n)));
+    expect(["p:x:2025-12", JANUARY].map((key) => readRow(node.table, key).overage)).toEqual([2n, 5n]);
+  });
+
+  it("is not paid by the allowance of a period that starts in the same ms", () => {
+    const node = nodeWith({ max: 1n, unit: "month", enforce: false });
+    node.apply(putPlan("pro", { p: { max: 100n } }));
+    node.count(5n);
+    node.apply(startPeriod("x", "pro", node.time));
+    node.count();
+    expect(readRow(node.table, JANUARY)).toMatchObject({ used: 6n, max: 1n, overage: 4n });
+  });
+});
+
+describe("a plan that was assigned under a wrong clock", () => {
+  it.each([
+    ["stays", "free", 10n],
+    ["is replaced", "pro", 20n],
+  ])("gives a later policy's ended period the right limit if it %s", (_, plan, max) => {
+    const node = new LimiterNode();
+    node.time += 100 * MONTH_MS;
+    node.apply(putPolicy("rate", { max: 1n, windowMs: 1 }));
+    node.apply(putPlan("free", { rate: { max: 2n } }));
+    node.apply(assign("x", { plan: "free" }));
+    node.apply({ kind: "resetClock" }, undefined, START_MS);
+    node.time = START_MS;
+    node.apply(putPolicy("p", { max: 1n, unit: "month" }));
+    node.apply(putPlan(plan, { p: { max } }));
+    node.apply(assign("x", { plan }));
+    node.count();
+    node.time += MONTH_MS;
+    node.apply(putPlan(plan, { p: { max: 99n } }));
+    expect(readRow(node.table, JANUARY).max).toBe(max);
+  });
+});
+
+describe("a finished call", () => {
+  it.each(["released", "settled", "expired"])("leaves no row after its slot is %s", (end) => {
+    const node = nodeWith({ max: 1n, algorithm: "concurrent" });
+    const before = node.table.digestOfRows();
+    const call = check(limit(1n, { event: firstVerdict(node.run(check(limit(1n)))).slot?.id }));
+    expect(node.count().isExceeded).toBe(true);
+    if (end === "expired") node.time += 60_000;
+    node.apply(
+      end === "expired" ? remove("other") : end === "released" ? { ...call, change: "release" } : call,
+    );
+    expect(node.table.digestOfRows()).toBe(before);
+  });
+});
+
+describe("labels", () => {
+  it("have a limited number of subtotals, which keep counting", () => {
+    const node = nodeWith({ max: 1n, unit: "month" });
+    const labels = [...Array.from({ length: LABELS_MAX + 1 }, (_, at) => `m${at}`), "m0"];
+    node.run({ ...check(...labels.map((label, at) => limit(1n, { event: `${at}`, label }))), isUsage: true });
+    const { subtotals } = readRow(node.table, JANUARY, "label");
+    expect([subtotals?.size, subtotals?.get("m0")]).toEqual([LABELS_MAX, 2n]);
+  });
+});
+
+it("removes the oldest notices beyond the stated number", () => {
+  const workingSet = new LimiterNode().table;
+  const totals = { ...workingSet.totals() };
+  const notice = { policy: "p", subject: "x", name: "2026-01", used: 1n, max: 1n, percent: 100 };
+  for (let time = 1; time <= NOTICES_KEPT + 2; time++) putNotice({ workingSet, totals }, { ...notice, time });
+  vi.spyOn(workingSet, "totals").mockReturnValue(totals);
+  expect(readNotices(workingSet, { kind: "notices", after: 0, limit: 1 })).toMatchObject({
+    removed: 2,
+    notices: [{ serial: 3, time: 3 }],
+  });
+});

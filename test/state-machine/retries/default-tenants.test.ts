@@ -1,0 +1,93 @@
+import { describe, expect, it, vi } from "vitest";
+import { Prng } from "../../../src/base/index.ts";
+import {
+  type Command,
+  INCREMENT_TENANT,
+  LIMIT_TENANT,
+  type Limits,
+  type Operation,
+  withTenant,
+} from "../../../src/state-machine/index.ts";
+import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
+import { add, asRetry, batch, command, keyed, OPEN, SMALL, set, WIDE } from "../generators/commands.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+import { applyBoth } from "../model/apply-both.ts";
+import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
+
+const DEFAULTS = [undefined, INCREMENT_TENANT, LIMIT_TENANT];
+const MOVES = DEFAULTS.flatMap((from) => DEFAULTS.filter((to) => to !== from).map((to) => ({ from, to })));
+const FIRST = command(add("a"), keyed("k"));
+const CAPPED = add("a", 1n, { max: 1n });
+const LIST: Operation = { kind: "list", operations: [CAPPED] };
+
+/** Returns a function that applies a command, and compares its outcome with the naive model's. */
+function start(limits: Limits = WIDE, table = new MemoryTable()) {
+  const model = new NaiveModel(limits);
+  return (tenant: string | undefined, request: Command, format: 6 | 7 = 7, elapsed = 0) => {
+    const items = [{ kind: "command", command: withTenant(request, tenant) }] as const;
+    const { outcomes, expected } = applyBoth(table, model, { format, elapsed, items }, limits);
+    expect(bareOutcomes(items, outcomes)).toEqual(expected);
+    return expected[0];
+  };
+}
+
+describe.for(MOVES)("a retry that moves from $from to $to", ({ from, to }) => {
+  it("replays an attempt that counted before the upgrade", () => {
+    const send = start();
+    const outcome = send(from, FIRST, 6);
+    expect(send(to, asRetry(FIRST))).toEqual({ ...outcome, replayed: true });
+  });
+
+  it("counts again without its mark, or in an old entry", () => {
+    for (const [retry, format] of [
+      [FIRST, 7],
+      [asRetry(FIRST), 6],
+    ] as const) {
+      const send = start();
+      send(from, FIRST, format);
+      expect(send(to, retry, format)).toMatchObject({ results: [{ value: 2n }] });
+    }
+  });
+
+  it.for([CAPPED, LIST])("ignores a planted refusal of $kind", (operation) => {
+    const [send, retry] = [start(), asRetry(command(operation, keyed("k")))];
+    send(from, command(set("a", 1n)));
+    send(from, retry);
+    send(from, command(set("a", 0n)));
+    expect(send(to, retry)).toMatchObject({ kind: "done", replayed: false });
+    expect(send(from, retry)).toMatchObject({ kind: "done", replayed: true });
+  });
+
+  it("ignores another request under its key", () => {
+    const send = start();
+    send(from, command(add("b"), keyed("k")));
+    expect(send(to, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
+  });
+});
+
+it.for([INCREMENT_TENANT, LIMIT_TENANT])("ignores a colliding fingerprint of %s", (tenant) => {
+  const [table, fingerprint] = [new MemoryTable(), fingerprintOf(FIRST.operation)];
+  const send = start(WIDE, table);
+  const addRow = table.outcomeRows.add.bind(table.outcomeRows);
+  vi.spyOn(table.outcomeRows, "add").mockImplementationOnce((row) => addRow({ ...row, fingerprint }));
+  send(tenant, command(add("b"), keyed("k")));
+  expect(table.outcome(`${tenant}\nk`)).toMatchObject({ fingerprint });
+  expect(send(undefined, asRetry(FIRST))).toMatchObject({ kind: "done", replayed: false });
+});
+
+it("agrees with the naive model on the retries of default and named tenants", () => {
+  const prng = new Prng(1);
+  const operations = [add("a"), CAPPED, LIST, set("a", 0n), batch(add("a"), add("b")), OPEN];
+  for (const operation of operations) {
+    const send = start(SMALL);
+    for (let step = 0; step < 150; step++) {
+      const first = command(prng.chance(0.8) ? operation : prng.pick(operations), keyed("k"));
+      send(
+        prng.pick([...DEFAULTS, "acme"]),
+        prng.chance(0.7) ? asRetry(first) : first,
+        7,
+        prng.between(0, 50),
+      );
+    }
+  }
+});

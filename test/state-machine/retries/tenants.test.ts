@@ -1,0 +1,102 @@
+import { beforeEach, describe, expect, it } from "vitest";
+import {
+  applyPayload,
+  type Command,
+  commandProblem,
+  commandVersion,
+  decodePayload,
+  encodePayload,
+  type IdempotencyToken,
+  type Operation,
+  type Outcome,
+  outcomeOf,
+  withTenant,
+} from "../../../src/state-machine/index.ts";
+import { sessionRowHash } from "../../../src/state-machine/retries/session-rows.ts";
+import { add, command, keyed, OPEN, place, seen, ticketAt, WIDE } from "../generators/commands.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+
+let table: MemoryTable;
+
+beforeEach(() => {
+  table = new MemoryTable();
+});
+
+/** Encodes, decodes and applies one command of the tenant. */
+function send(tenant: string | undefined, operation: Operation, token?: IdempotencyToken): Outcome {
+  const items = [{ kind: "command", command: withTenant(command(operation, token), tenant) }] as const;
+  const payload = decodePayload(encodePayload({ format: 3, elapsed: 0, items }));
+  return outcomeOf(applyPayload(table, payload, WIDE), ticketAt(0));
+}
+
+describe("an idempotency key", () => {
+  it("counts once for each tenant, and once for clients without a tenant", () => {
+    for (const replayed of [false, true]) {
+      for (const [at, tenant] of ["acme", "globex", undefined].entries()) {
+        const results = [{ value: BigInt(at + 1) }];
+        expect(send(tenant, add("a"), keyed("order-17"))).toMatchObject({ replayed, results });
+      }
+    }
+    expect(table.totals()).toMatchObject({ rememberedKeys: 3, digest: table.digestOfRows() });
+  });
+
+  it("is refused for another request only within its tenant", () => {
+    send("acme", add("a"), keyed("k"));
+    expect(send("globex", add("b"), keyed("k"))).toMatchObject({ kind: "done", replayed: false });
+    expect(send("acme", add("b"), keyed("k"))).toMatchObject({ code: "IDEMPOTENCY_KEY_REUSED" });
+  });
+
+  it("cannot be spelled so that it reaches the key of another tenant", () => {
+    send("acme", add("a"), keyed("k"));
+    expect(send("acm", add("a"), keyed("ek"))).toMatchObject({ replayed: false });
+    const separators = ["", ...Array.from({ length: 128 }, (_, code) => String.fromCharCode(code))];
+    const admitted = separators
+      .map((separator) => keyed(`acme${separator}k`))
+      .filter((key) => commandProblem(command(add("a"), key)) === undefined);
+    expect(admitted.length).toBeGreaterThan(95);
+    for (const key of admitted) expect(send(undefined, add("a"), key)).toMatchObject({ replayed: false });
+  });
+
+  it("opens a session for each tenant", () => {
+    expect(send("acme", OPEN, keyed("k"))).toMatchObject({ session: 1 });
+    expect(send("globex", OPEN, keyed("k"))).toMatchObject({ session: 2 });
+    expect(send("acme", OPEN, keyed("k"))).toMatchObject({ session: 1, replayed: true });
+    expect(send("globex", add("a"), place(2, 1))).toMatchObject({ kind: "done" });
+  });
+});
+
+describe("a session", () => {
+  it.each([
+    ["acme", "globex"],
+    ["acme", undefined],
+    [undefined, "acme"],
+  ])("does not exist for another tenant: owner %s, caller %s", (owner, other) => {
+    send(owner, OPEN);
+    const first = send(owner, add("a"), place(1, 1));
+    const before = seen(table);
+    const missing = send(other, add("a"), place(99, 1));
+    expect(missing).toMatchObject({ code: "SESSION_EXPIRED" });
+    expect(send(other, add("a"), place(1, 1))).toEqual(missing);
+    expect(send(other, add("a"), place(1, 50, 50))).toEqual(missing);
+    expect(seen(table)).toEqual(before);
+    expect(send(owner, add("a"), place(1, 1))).toEqual({ ...first, replayed: true });
+  });
+
+  it("has a hash that covers its tenant", () => {
+    const row = { id: 1, usedAt: 0, firstUnanswered: 0, outcomes: new Map() };
+    const rows = [row, { ...row, tenant: "acme" }, { ...row, tenant: "globex" }];
+    expect(new Set(rows.map(sessionRowHash)).size).toBe(3);
+  });
+});
+
+describe("a command", () => {
+  it("needs cluster version 4 only if it uses a key or a session of a tenant", () => {
+    const commands: readonly Command[] = [command(add("a")), command(add("a"), keyed("k")), command(OPEN)];
+    expect(commands.map((one) => commandVersion(withTenant(one, "acme")))).toEqual([2, 4, 4]);
+    expect(commands.map(commandVersion)).toEqual([2, 2, 2]);
+  });
+
+  it.each(["", "a\nb", "é", "a".repeat(65)])("is not admitted with the tenant %j", (tenant) => {
+    expect(commandProblem({ operation: OPEN, tenant })).toBeMessage("invalid tenant");
+  });
+});
